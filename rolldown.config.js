@@ -22,11 +22,16 @@ const pathOf = (id) => relative(import.meta.dirname, id).replaceAll('\\', '/');
 
 const program = {
   preserveEntrySignatures: 'allow-extension',
-  input: { index: 'src/index.ts', 'testing/index': 'src/testing/index.ts', 'cli/main': 'src/cli/main.ts' },
+  input: {
+    index: 'src/index.ts',
+    'testing/index': 'src/testing/index.ts',
+    'cli/main': 'src/tools/cli/main.ts',
+  },
   platform: 'node',
   // Programs exchange objects of XState and fast-check with our code, so both must use the same copies of these packages. This is also true
-  // for OpenTelemetry's API, because two versions of it may not work together. All other packages become part of our files.
-  external: ['xstate', 'fast-check', '@opentelemetry/api'],
+  // for OpenTelemetry's API, because two versions of it may not work together, and for Vitest, which knows the running test. All other
+  // packages become part of our files.
+  external: ['xstate', 'fast-check', '@opentelemetry/api', 'vitest'],
   resolve: { mainFields: ['module', 'main'] },
   // When tweetnacl is loaded, it looks for a source of random bytes in `self`, and then with `require('crypto')`, which fails in a bundled
   // program. If neither name is defined, it goes on without a source. It needs none, because we pass random bytes to its functions. Remove
@@ -66,8 +71,7 @@ const program = {
         // Without this, the checks that the dashboard loads on demand would split the code of a node into several files.
         {
           name: 'runtime',
-          test: (id) =>
-            isAbsolute(id) && !/^src\/(admin|cli|doctor|inspect|serve|testing)\//.test(pathOf(id)),
+          test: (id) => isAbsolute(id) && !/^src\/(serve|simulation|testing|tools)\//.test(pathOf(id)),
         },
       ],
     },
@@ -90,6 +94,14 @@ const serve = {
     codeSplitting: false,
     comments: { jsdoc: false },
   },
+};
+
+/** The port mapper as a program of its own. */
+const portMapper = {
+  ...serve,
+  input: 'src/beamish-epmd.ts',
+  // Nobody sees its errors, so names in them do not matter.
+  output: { ...serve.output, file: 'dist/beamish-epmd.js', minify: true, keepNames: false },
 };
 
 /** Without fast-check, a program can still compile with `beamish/testing`: the types of fast-check are then `any`. */
@@ -147,7 +159,7 @@ const helpers = ['elixir', 'vite'].map((name) => ({
 
 /** The dashboard: one HTML file with its script and its style. */
 export const dashboard = {
-  input: 'src/admin/page/main.tsx',
+  input: 'src/tools/admin/page/main.tsx',
   platform: 'browser',
   // Below a folder `node_modules`, where some package managers build packages from Git, Rolldown does not read tsconfig.json.
   tsconfig: false,
@@ -158,7 +170,7 @@ export const dashboard = {
       generateBundle(_options, bundle) {
         const [script] = Object.values(bundle);
         delete bundle[script.fileName];
-        const read = (name) => readFileSync(`src/admin/page/${name}`, 'utf8');
+        const read = (name) => readFileSync(`src/tools/admin/page/${name}`, 'utf8');
         const source = read('index.html')
           .replace('<style></style>', () => `<style>${read('style.css')}</style>`)
           // A script in HTML ends at the first `</script`, also in a string.
@@ -172,4 +184,4 @@ export const dashboard = {
   output: { dir: 'dist', minify: true, comments: { jsdoc: false } },
 };
 
-export default [program, serve, dashboard, ...helpers, types];
+export default [program, serve, portMapper, dashboard, ...helpers, types];

@@ -1,4 +1,6 @@
+import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { requiresAll } from './spec/support/needs.ts';
 import ListSkipped from './spec/support/skipped.ts';
 
 export default defineConfig({
@@ -12,10 +14,19 @@ export default defineConfig({
   test: {
     include: ['spec/**/*.spec.ts'],
     globalSetup: ['spec/support/compiled.ts'],
+    env: {
+      // Some tests start programs such as `dnsmasq`. Debian does not put their folder into the PATH of ordinary users.
+      PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
+      // Port mappers of tests are not open to other machines, also beside Erlang nodes. `within()` removes this variable.
+      ERL_EPMD_ADDRESS: '127.0.0.1',
+    },
+    // With one process for each file, a third of the time would go into loading modules. `.ci/run` does so all the same, because tests
+    // cannot disturb each other then.
+    isolate: requiresAll,
     setupFiles: ['spec/support/property-seed.ts'],
     reporters: ['default', new ListSkipped()],
-    // The default leaves one core unused.
-    maxWorkers: '100%',
+    // Many tests mostly wait, so one worker more than the machine has cores keeps all cores busy.
+    maxWorkers: availableParallelism() + 1,
     // Timeouts only end tests that hang. They are long, because tests are slow on a busy machine.
     testTimeout: 120_000,
     hookTimeout: 120_000,

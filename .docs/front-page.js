@@ -1,4 +1,4 @@
-/** Makes the front page: the beginning of README.md, its first examples, and a list of all guides. */
+/** Makes the front page: the beginning of README.md, its first program, a call from Elixir, and a list of all guides. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstSentence, PAGES } from './pages.js';
@@ -6,9 +6,9 @@ import { firstSentence, PAGES } from './pages.js';
 /** A code block, or neighbouring lines of text. */
 const BLOCKS = /^(`{3,})[\s\S]*?^\1$|^(?!```).+(\n(?!```).+)*/gm;
 
-const CODE = /^```/;
 const COMMANDS = /^```(sh)?\n/;
 const TYPESCRIPT = /^```ts\n/;
+const JAVASCRIPT = /^```js\n/;
 const ELIXIR = /^```elixir\n/;
 const PICTURE = /^!\[/;
 /** Text that is no heading, list, table, HTML or picture. */
@@ -19,15 +19,11 @@ const card = ({ page, title, text }) => `- [${title}](${page})\n\n  ${firstSente
 /** @param groups - the guides as `[name of the group, pages]` */
 export function writeFrontPage({ title, text }, groups) {
   const blocks = text.match(BLOCKS);
-  const first = (kind) => blocks.find((block) => kind.test(block)) ?? '';
-  /** The first code block of this kind, with the code and the paragraph directly above. */
-  const explained = (kind) => {
-    const end = blocks.findIndex((block) => kind.test(block));
-    let start = end;
-    while (CODE.test(blocks[start - 1])) start -= 1;
-    if (PARAGRAPH.test(blocks[start - 1])) start -= 1;
-    return blocks.slice(start, end + 1).join('\n\n');
-  };
+  const first = (kind, among = blocks) => among.find((block) => kind.test(block));
+  const commands = blocks.findIndex((block) => COMMANDS.test(block));
+  const pages = groups.flatMap(([, pages]) => pages);
+  const { text: erlang } = pages.find(({ file }) => file === 'examples/erlang/README.md');
+  const bothEnds = [JAVASCRIPT, ELIXIR].map((kind) => first(kind, erlang.match(BLOCKS)));
   const guides = groups.map(
     ([name, pages]) => `## ${name}\n\n<div class="guides">\n\n${pages.map(card).join('\n\n')}\n\n</div>`,
   );
@@ -46,7 +42,9 @@ ${first(PARAGRAPH)}
 
 <p class="actions"><a href="./start.html">Start</a><a href="./api/">API reference</a></p>
 
-${explained(COMMANDS)}
+${blocks[commands - 1]}
+
+${blocks[commands]}
 
 </div>
 <div>
@@ -56,7 +54,9 @@ ${first(TYPESCRIPT)}
 </div>
 </div>
 
-${explained(ELIXIR)}
+${firstSentence(erlang)}
+
+${bothEnds.join('\n\n')}
 
 ${first(PICTURE)}
 

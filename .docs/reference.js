@@ -9,18 +9,21 @@ import { GUIDES, PAGES, ROOT, read } from './pages.js';
  * page, and the value is the name of that page's file.
  */
 const TOPICS = [
-  [/^(node|options|cluster|process\/watch)/, 'Nodes'],
-  [/^(actor|process\/(self|types|options|system-messages))/, 'Actors'],
+  [/^(node|options|resolve-options|cluster|process\/watch)/, 'Nodes'],
+  [/^(actor|process\/(self|io|types|options|system-messages))/, 'Actors'],
   [/^process\/(destination|global-registry|groups)/, 'Names and groups'],
   [/^entity/, 'Entities'],
   [/^pool/, 'All cores'],
   [/^discovery/, 'Discovery'],
   [/^errors/, 'Errors', 'errors'],
-  [/^(term|otp)/, 'Values of Erlang'],
+  [/^(term|erlang)/, 'Values of Erlang'],
   [/^platform/, 'Platform and logs', 'platform-and-logs'],
-  [/^testing\/(cluster|member|predicates|convergence-error|entities|escapes)/, 'Testing: clusters'],
+  [
+    /^(simulation|testing)\/(cluster|member|predicates|convergence-error|entities|escapes)/,
+    'Testing: clusters',
+  ],
   [/^testing\/(plan|check|arbitrary)/, 'Testing: random faults'],
-  [/^testing/, 'Testing: network'],
+  [/^(simulation|testing)/, 'Testing: network'],
   [/^serve/, 'JavaScript for Elixir', 'javascript-for-elixir'],
   [/./, 'More'],
 ];

@@ -9,19 +9,20 @@
  *   --rounds N       number of rounds (default 2)
  *   --limit S        a measurement fails after S seconds, and says what each process is doing (default 120)
  *   --json FILE      also write the results as JSON
- *   --markdown FILE  also write the table as Markdown
+ *   --markdown FILE  also write the results as Markdown (default RESULTS.md in this folder, but none with --only)
  *   --profile        instead of measuring, show which functions take the most time, and how much memory each process allocates
  *   --list           only list the names of the rows
  */
 import { appendFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { beamAvailable, otpAvailable } from '../spec/support/beam-node.ts';
 import { etfRows } from './etf.ts';
 import { Fleet } from './fleet.ts';
 import { missingFor } from './foreign-node.ts';
 import { profileEtf, profileRow } from './profile.ts';
-import { describeMachine, machineLines, markdownTable, table } from './report.ts';
+import { describeMachine, machineLines, markdownPage, table } from './report.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
 import { discoveryRows } from './rows/discovery.ts';
 import { elixirRows } from './rows/elixir.ts';
@@ -60,6 +61,9 @@ const ROWS: readonly Row[] = [
 
 const ETF = 'codec';
 
+/** The guides link to this page instead of repeating its figures. */
+const RESULTS = fileURLToPath(new URL('RESULTS.md', import.meta.url));
+
 const { values: options } = parseArgs({
   options: {
     only: { type: 'string', multiple: true, default: [] },
@@ -86,7 +90,8 @@ async function run(): Promise<number> {
     console.error(`no row has ${options.only.join(' or ')} in its name; --list shows all names`);
     return 1;
   }
-  for (const file of [options.json, options.markdown]) if (file !== undefined) makeWritable(file);
+  const page = options.markdown ?? (options.only.length === 0 ? RESULTS : undefined);
+  for (const file of [options.json, page]) if (file !== undefined) makeWritable(file);
   const missing = missingNeeds(rows);
   const machine = describeMachine(!missing.has('erl'));
   console.log(machineLines(machine));
@@ -112,8 +117,7 @@ async function run(): Promise<number> {
   if (options.json !== undefined) {
     writeFileSync(options.json, `${JSON.stringify({ machine, rounds, results }, undefined, 2)}\n`);
   }
-  if (options.markdown !== undefined)
-    writeFileSync(options.markdown, markdownTable(machine, rounds, results));
+  if (page !== undefined) writeFileSync(page, markdownPage(machine, rounds, results));
   const failed = [...measured.values()].some(
     (numbers) => typeof numbers === 'string' && numbers.startsWith('FAILED'),
   );

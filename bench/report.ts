@@ -75,7 +75,15 @@ export function table(results: readonly (Result | Skipped)[]): string {
     .join('\n');
 }
 
-export function markdownTable(
+const INTRODUCTION = `# Results of the benchmark
+
+This table compares the speed and the memory of Beamish with Erlang and with other libraries. \`npm run bench\` writes it. BEAM is the virtual
+machine of Erlang and Elixir. The spread is half the distance between the lowest and the highest measurement. Compare only rows of one run.
+The file \`bench/NOTES.md\` in the repository says how to measure, and what takes the time.
+`;
+
+/** The whole text of `RESULTS.md`. */
+export function markdownPage(
   machine: Machine,
   rounds: number,
   results: readonly (Result | Skipped)[],
@@ -86,6 +94,7 @@ export function markdownTable(
       : `| ${result.name} | ${number(result.median)} ${result.unit} | ${spread(result)} | ${verdicts(result).join('<br>')} |`,
   );
   return [
+    INTRODUCTION,
     `${machineLines(machine).replaceAll('\n', '. ')}. Medians of ${rounds} rounds.`,
     '',
     '| row | median | spread | goals and comparisons |',

@@ -4,13 +4,14 @@
  */
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { takesLong } from './support/needs.ts';
 import { freePort } from './support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
@@ -34,7 +35,10 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe('the commands in README.md lead to a reply from another process', { timeout: LONG }, () => {
+describe('the commands in README.md lead to a reply from another process', {
+  ...takesLong,
+  timeout: LONG,
+}, () => {
   const [inClone = '', fromUrl = '', , fromFile = '', newFromFile = ''] = [
     ...README.matchAll(/^```\n([\s\S]+?)^```$/gm),
   ].map(([, commands]) => commands!);
@@ -116,6 +120,13 @@ describe('the commands in README.md lead to a reply from another process', { tim
     cpSync(join(clone, file), join(existing, file));
     await run(fromFile, existing);
     expect((await run('npx beamish --version', existing)).stdout).toMatch(/^\d/);
+
+    // `npm init` makes a CommonJS project.
+    await run('npm init --yes', existing);
+    const [, program = '', command = '', code = ''] =
+      /^Save this program as `(.+?)`.* `(npx .+?)`:\n+```ts\n([\s\S]+?)^```/m.exec(README)!;
+    writeFileSync(join(existing, program), code);
+    expect((await run(command.replace('npx', 'npx --yes'), existing)).stdout).toBe('12\n');
   });
 
   it('in two projects at the same time, which do not share their counters', async () => {

@@ -16,6 +16,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { takesLong } from './support/needs.ts';
 import { copyProject, MODULES, type Packed, packInto } from './support/packed.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'beamish-install-'));
@@ -29,10 +30,9 @@ beforeAll(async () => {
   copyProject(project);
   packed = await packInto(installed, project);
   writeFileSync(join(user, 'package.json'), '{ "type": "module" }');
-  // The oldest version of XState that the package allows.
-  use('xstate', 'xstate-oldest');
   use('@types/node');
   use('undici-types');
+  use('xstate');
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -46,7 +46,7 @@ function use(name: string, from = name, into = user): void {
   symlinkSync(join(MODULES, from), place);
 }
 
-describe('the build', () => {
+describe('the build', takesLong, () => {
   it('makes the same package in each folder, without warnings', async () => {
     expect(packed.warnings).toBe('');
     const elsewhere = join(folder, 'a folder/node_modules/beamish');
@@ -62,8 +62,13 @@ describe('the build', () => {
   });
 });
 
-describe('a program with an older XState than that of this project', () => {
-  const check = async () => {
+describe('a program with another XState than that of this project', takesLong, () => {
+  /** @param own - the copy of the package, if it does not use that of the program */
+  const check = async (program: string, own?: string) => {
+    for (const place of [user, installed])
+      rmSync(join(place, 'node_modules/xstate'), { recursive: true, force: true });
+    use('xstate', program);
+    if (own !== undefined) use('xstate', own, installed);
     cpSync(fileURLToPath(new URL('support/package/chart.ts', import.meta.url)), join(user, 'chart.ts'));
     const settings = [
       '--strict',
@@ -81,21 +86,23 @@ describe('a program with an older XState than that of this project', () => {
     expect((await run(user, process.execPath, 'chart.js')).stdout).toBe('42 on\n');
   };
 
-  it('shares it with the package, and its statecharts compile and run', async () => {
-    const versionOf = (name: string): string =>
-      JSON.parse(readFileSync(join(user, 'node_modules', name, 'package.json'), 'utf8')).version;
+  it('shares it with the package if the package allows it, and its statecharts compile and run', async () => {
     const { dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-    expect(dependencies.xstate).toBe(`^${versionOf('xstate')}`);
-    await check();
+    expect(dependencies.xstate).toBe('^5.19.0');
+    await check('xstate-5.19');
   });
 
-  it('also works if the package has another copy, as in a linked checkout', async () => {
-    use('xstate', 'xstate', installed);
-    await check();
+  it('can have an older one than the package allows', async () => {
+    await check('xstate-5.1', 'xstate');
+  });
+
+  // XState 5.18 and older cannot run machines of later versions. So the package does not allow them.
+  it('can have a newer one than the package, for example because a lock file keeps the copy of the package', async () => {
+    await check('xstate', 'xstate-5.19');
   });
 });
 
-describe('the script `prepare`', () => {
+describe('the script `prepare`', takesLong, () => {
   const prepare = (cwd: string) => run(cwd, 'npm', 'run', '--silent', 'prepare');
 
   it('builds again only after a change', async () => {

@@ -1,6 +1,6 @@
 /**
- * Checks rules about the source code: which folders a folder may import, which folders may use sockets, clocks and files, and
- * which names the package exports.
+ * Checks rules about the source code: which folders a folder may import, which folders may use sockets,
+ * clocks and files, and which names the package exports.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, sep } from 'node:path';
@@ -12,76 +12,104 @@ const SRC = join(ROOT, 'src');
 
 /** Folders and files of `src/`, lowest layer first. Each may import itself and lower layers. */
 const LAYERS: readonly (readonly string[])[] = [
-  ['copies.ts'],
+  ['copies.ts', 'node-name.ts', 'plain-text.ts'],
   ['errors.ts'],
   ['checks.ts'],
   ['platform'],
   ['term'],
-  ['wire'],
+  ['epmd', 'wire'],
   ['process'],
   ['actor', 'cluster', 'discovery'],
-  ['registry', 'otp'],
+  ['erlang', 'names'],
   ['entity'],
   ['options.ts', 'platform/node'],
   ['resolve-options.ts', 'pool'],
   ['runtime.ts'],
   ['node.ts'],
-  ['index.ts', 'inspect'],
-  ['doctor'],
-  ['admin'],
-  ['testing', 'cli', 'serve'],
+  ['index.ts'],
+  ['tools/inspect'],
+  ['tools/doctor'],
+  ['tools/admin'],
+  ['simulation/functions'],
+  ['simulation', 'tools/cli', 'serve', 'beamish-epmd.ts'],
+  ['testing', 'tools'],
 ];
 
 /** Folders that may import only these folders and files, and not all lower layers. */
 const ONLY: Readonly<Record<string, readonly string[]>> = {
-  'platform/node': ['errors.ts', 'checks.ts', 'platform'],
-  cli: ['index.ts', 'inspect', 'doctor', 'admin', 'platform/node'],
+  'platform/node': ['copies.ts', 'plain-text.ts', 'errors.ts', 'checks.ts', 'platform'],
+  'tools/cli': [
+    'plain-text.ts',
+    'index.ts',
+    'tools/inspect',
+    'tools/doctor',
+    'tools/admin',
+    'platform',
+    'platform/node',
+  ],
 };
 
 /** The only files and folders that may import the implementations in `platform/node/`. */
-const USERS_OF_NODE_JS = ['runtime.ts', 'node.ts', 'pool', 'testing', 'cli', 'doctor', 'serve'];
+const USERS_OF_NODE_JS = [
+  'beamish-epmd.ts',
+  'runtime.ts',
+  'node.ts',
+  'pool',
+  'simulation',
+  'tools/cli',
+  'tools/doctor',
+  'serve',
+];
 
 /** `node.ts` loads these with `import()`, and only if an option asks for them. */
-const ON_DEMAND = ['admin'];
+const ON_DEMAND = ['tools/admin'];
 
 /**
- * This import of a higher layer is allowed: a worker of a pool loads only the module of its actor, so the code of the worker must come with
- * `actor()`.
+ * This import of a higher layer is allowed: a worker of a pool loads only the module of its actor, so the
+ * code of the worker must come with `actor()`.
  */
 const ALLOWED = 'actor/behaviour.ts imports pool';
 
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */
-const OUTSIDE = ['platform/node', 'cli', 'doctor', 'serve'];
+const OUTSIDE = ['platform/node', 'simulation/functions', 'tools/cli', 'tools/doctor', 'serve'];
 
 /**
- * Files that may use sockets, clocks, randomness and files directly. Two of them are storages. The others belong to the simulation: they
- * detect simulated code that uses the real platform, read the seed from the environment, write a report, and load fast-check.
+ * Files that may use sockets, clocks, randomness and files directly. One is a program, two are storages. The
+ * others belong to the simulation: they detect simulated code that uses the real platform, read the seed from
+ * the environment, write a report, load fast-check, and share runs between processes.
  */
 const OUTSIDE_FILES = [
-  'entity/storage/files.ts',
+  'beamish-epmd.ts',
   'entity/storage/files/alarm-files.ts',
   'entity/storage/files/disk.ts',
   'entity/storage/files/fence.ts',
   'entity/storage/files/format-1.ts',
+  'entity/storage/files/index.ts',
+  'entity/storage/files/key-files.ts',
   'entity/storage/files/removed-keys.ts',
   'entity/storage/files/saved-keys.ts',
   'entity/storage/files/state-file.ts',
   'entity/storage/sqlite.ts',
-  'testing/escapes.ts',
-  'testing/replay.ts',
-  'testing/report.ts',
+  'simulation/program.ts',
+  'simulation/program-modules.ts',
+  'simulation/replay.ts',
+  'simulation/report.ts',
   'testing/arbitrary/library.ts',
+  'testing/explore/explore.ts',
+  'testing/explore/processes.ts',
+  'testing/explore/progress.ts',
 ];
 
 /** Modules of Node.js that a folder may use although it is not in `OUTSIDE`. */
 const OWN_MODULES: Readonly<Record<string, readonly string[]>> = {
-  admin: ['fs/promises', 'http', 'perf_hooks'],
+  'tools/admin': ['fs/promises', 'http', 'perf_hooks'],
 };
 
 /** Packages that a file uses only if they are installed. */
 const OPTIONAL: Readonly<Record<string, string>> = {
   'testing/arbitrary/library.ts': 'fast-check',
   'platform/node/tracing.ts': '@opentelemetry/api',
+  'simulation/replay.ts': 'vitest',
 };
 
 const OUTSIDE_MODULES = [
@@ -102,8 +130,8 @@ const OUTSIDE_MODULES = [
 ];
 
 /**
- * Global names of the platform, which need no import. The patterns ignore declarations of methods with these names, as
- * in `Clock`.
+ * Global names of the platform, which need no import. The patterns ignore declarations of methods with these
+ * names, as in `Clock`.
  */
 const OUTSIDE_NAMES: readonly (readonly [name: string, use: RegExp])[] = [
   ['Date.now', /\bDate\.now\b/],
@@ -113,7 +141,8 @@ const OUTSIDE_NAMES: readonly (readonly [name: string, use: RegExp])[] = [
   ['setInterval', /(?<![.\w])(?:globalThis\.)?setInterval\s*\((?!\s*\w+\s*:)/],
   ['setImmediate', /(?<![.\w])(?:globalThis\.)?setImmediate\s*\((?!\s*\w+\s*:)/],
   ['performance.now', /\bperformance\.now\b/],
-  // In `src`, a variable with the name `process` can be an actor. So these patterns match only uses of the global `process`.
+  // In `src`, a variable with the name `process` can be an actor. So these patterns match only uses of the
+  // global `process`.
   [
     'process.env or a similar property',
     /(?<![.\w])process\.(?:env|argv|hrtime|stdin|stdout|stderr|nextTick|memoryUsage)\b/,
@@ -217,7 +246,7 @@ describe('the layers of src', () => {
   it('only documented APIs of Node.js are used, except in simulations', () => {
     const wrong: string[] = [];
     for (const { path, folder, code } of sources) {
-      if (folder === 'testing') continue;
+      if (folder.startsWith('simulation')) continue;
       for (const pattern of UNDOCUMENTED) {
         const found = pattern.exec(code);
         if (found !== null) wrong.push(`${path}: ${found[0]}`);
@@ -289,7 +318,10 @@ describe('the public names', () => {
     );
     const missing = built.filter((file) => {
       const source = file.replace(/^(?:\.\/)?dist\//, '').replace(/(?:\.d\.c?ts|\.c?js)$/, '.ts');
-      return !/^(?:\.\/)?dist\//.test(file) || !existsSync(join(SRC, source));
+      return (
+        !/^(?:\.\/)?dist\//.test(file) ||
+        ![SRC, join(SRC, 'tools')].some((folder) => existsSync(join(folder, source)))
+      );
     });
     expect(missing).toEqual([]);
     expect(manifest.files).toContain('dist');
@@ -317,7 +349,7 @@ function readSources(): readonly Source[] {
       .map((path) => path.split(sep).join('/'))
       .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
       // The page of the dashboard runs in a browser.
-      .filter((path) => !path.startsWith('admin/page/'))
+      .filter((path) => !path.startsWith('tools/admin/page/'))
       .sort()
       .map((path) => {
         const code = withoutComments(readFileSync(join(SRC, path), 'utf8'));

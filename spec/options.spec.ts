@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import * as checks from '../src/checks.ts';
@@ -11,6 +12,7 @@ import {
   startNode,
   type Topology,
 } from '../src/index.ts';
+import { isLongName } from '../src/node-name.ts';
 import type { Env, Log } from '../src/platform/index.ts';
 import { platformEnv } from '../src/platform/node/index.ts';
 import { defaultHost, resolveAddress, resolveEnv, resolveOptions } from '../src/resolve-options.ts';
@@ -43,39 +45,17 @@ function refusal(options: object, variables: Record<string, string> = {}): Optio
 
 const One = actor('one', () => ({}));
 
-/** All options. When an option is added to `NodeOptions`, the compiler reports that it is missing here. */
-const KNOWN_OPTIONS: Readonly<Record<keyof NodeOptions, true>> = {
-  name: true,
-  namedBy: true,
-  cookie: true,
-  cookies: true,
-  authentication: true,
-  allow: true,
-  tls: true,
-  hidden: true,
-  listen: true,
-  epmd: true,
-  discovery: true,
-  actors: true,
-  entities: true,
-  entityWeight: true,
-  exports: true,
-  registry: true,
-  preventOverlappingPartitions: true,
-  netTickTime: true,
-  netTickIntensity: true,
-  busyWait: true,
-  binaries: true,
-  payload: true,
-  encodeLocal: true,
-  limits: true,
-  watchdog: true,
-  admin: true,
-  stopOnSignals: true,
-  asyncContext: true,
-  log: true,
-  env: true,
-};
+/** The names of all options, from the source of `NodeOptions`. */
+const KNOWN_OPTIONS = (() => {
+  const source = readFileSync(new URL('../src/options.ts', import.meta.url), 'utf8');
+  const body = source.slice(source.indexOf('export interface NodeOptions {'));
+  return Array.from(body.matchAll(/^ {2}readonly (\w+)\?:/gm), ([, name]) => name as keyof NodeOptions);
+})();
+
+it('every option of the type `NodeOptions` is known, and no other', () => {
+  expect(KNOWN_OPTIONS).toContain('env');
+  expect(refusal({ ssl: {} }).message).toBe(`unknown option ssl; known are: ${KNOWN_OPTIONS.join(', ')}`);
+});
 
 describe('an OptionsError names the option, what was expected and the value', () => {
   const cases: [object, string, RegExp][] = [
@@ -225,8 +205,7 @@ describe('an OptionsError names the option, what was expected and the value', ()
   });
 
   it('for null, because only a missing option or undefined means the default', () => {
-    const options = Object.keys(KNOWN_OPTIONS) as (keyof NodeOptions)[];
-    for (const option of options) {
+    for (const option of KNOWN_OPTIONS) {
       const error = refusal({ [option]: null });
       expect(error.option).toBe(option);
       expect(error.message).toMatch(/expected .*, got null$/);
@@ -265,7 +244,7 @@ describe('an OptionsError names the option, what was expected and the value', ()
   });
 
   it('but is not thrown for undefined, which means the default', () => {
-    const none = Object.fromEntries(Object.keys(KNOWN_OPTIONS).map((option) => [option, undefined]));
+    const none = Object.fromEntries(KNOWN_OPTIONS.map((option) => [option, undefined]));
     const { name: _, ...resolved } = resolveOptions(none as NodeOptions, machine());
     const { name: __, ...defaults } = resolveOptions({}, machine());
     expect(resolved).toEqual(defaults);
@@ -319,28 +298,27 @@ describe('an option `env` with only some parts', () => {
 describe('the defaults', () => {
   it('are the values in DEFAULT_OPTIONS', () => {
     expect(resolve({ cookie: 'c' })).toMatchObject({
-      cookie: 'c',
+      cookie: { text: 'c', isNew: false },
       hidden: DEFAULT_OPTIONS.hidden,
-      listen: { host: '127.0.0.1', port: 0 },
-      epmd: { mode: 'auto', port: 4369, host: '127.0.0.1' },
-      topologies: {},
+      listen: { host: '127.0.0.1', port: undefined },
+      epmd: { mode: 'auto', port: 4369, host: undefined },
+      discovery: {},
       actors: [],
-      netTickTimeMs: 60_000,
-      busyWaitMs: 0,
+      netTickTime: 60_000,
+      busyWait: 0,
       binaries: 'text',
       payload: 'msgpack',
       limits: DEFAULT_OPTIONS.limits,
     });
-    const { name, longNames } = resolveOptions({}, machine());
+    const { name } = resolveOptions({}, machine());
     expect(name).toMatch(/^beamish-[0-9a-f]{10}@127\.0\.0\.1$/);
-    expect(longNames).toBe(true);
     expect(resolveOptions({}, machine()).name).not.toBe(name);
   });
 
   it('take the cookie from BEAMISH_COOKIE, else from the cookie file', () => {
-    expect(resolve({}, { BEAMISH_COOKIE: 'fromenv' }).cookie).toBe('fromenv');
-    expect(resolve({ cookie: 'given' }, { BEAMISH_COOKIE: 'fromenv' }).cookie).toBe('given');
-    expect(resolve().cookie).toBe('FILECOOKIE');
+    expect(resolve({}, { BEAMISH_COOKIE: 'fromenv' }).cookie.text).toBe('fromenv');
+    expect(resolve({ cookie: 'given' }, { BEAMISH_COOKIE: 'fromenv' }).cookie.text).toBe('given');
+    expect(resolve().cookie.text).toBe('FILECOOKIE');
   });
 
   it('take the port mapper from ERL_EPMD_PORT and ERL_EPMD_ADDRESS', () => {
@@ -355,9 +333,9 @@ describe('the defaults', () => {
 
 describe('the name of a node', () => {
   it('is long if its host has a dot or is an address, else short', () => {
-    const kind = (name: string) => {
-      const options = resolve({ name, listen: false });
-      return [options.name, options.longNames];
+    const kind = (given: string) => {
+      const { name } = resolve({ name: given, listen: false });
+      return [name, isLongName(name)];
     };
     expect(kind('a')).toEqual(['a@shortname', false]);
     expect(kind('a@host')).toEqual(['a@host', false]);
@@ -374,33 +352,33 @@ describe('the name of a node', () => {
     expect(await host({})).toBe('127.0.0.1');
     expect(await host({ POD_IP: '10.0.0.5' }, { name: 'a' })).toBeUndefined();
     await expect(host({ BEAMISH_HOST: 'a@b' })).rejects.toThrow('BEAMISH_HOST: expected a host name');
-    expect(resolveOptions({}, machine(), 'api')).toMatchObject({
-      longNames: false,
-      listen: { host: undefined },
-    });
+    expect(resolveOptions({}, machine(), 'api').listen).toEqual({ host: undefined, port: undefined });
   });
 
   it('decides where the node listens: at the address in it, else on all interfaces', () => {
-    // Behind a router (NAT), the name of a node contains the address of the router, which the machine itself does not have.
+    // Behind a router (NAT), the name of a node contains the address of the router, which the machine itself
+    // does not have.
     const name = 'a@203.0.113.9';
     expect(refusal({ name }).message).toMatch(
       /^name: 203\.0\.113\.9 is on no .* set listen: { host: '0\.0\.0\.0' }/,
     );
-    expect(resolve({ name, listen: { host: '0.0.0.0' } }).listen).toEqual({ host: '0.0.0.0', port: 0 });
-    expect(resolveOptions({}, machine(), '203.0.113.9').listen).toEqual({ host: undefined, port: 0 });
-    expect(resolve({ name: 'a@127.0.0.1' }).listen).toEqual({ host: '127.0.0.1', port: 0 });
-    expect(resolve({ name: 'a@::1' }).listen).toEqual({ host: '::1', port: 0 });
-    expect(resolve({ name: 'a@host.example' }).listen).toEqual({ host: undefined, port: 0 });
+    expect(resolve({ name, listen: { host: '0.0.0.0' } }).listen).toEqual({
+      host: '0.0.0.0',
+      port: undefined,
+    });
+    expect(resolveOptions({}, machine(), '203.0.113.9').listen).toEqual({ host: undefined, port: undefined });
+    expect(resolve({ name: 'a@127.0.0.1' }).listen).toEqual({ host: '127.0.0.1', port: undefined });
+    expect(resolve({ name: 'a@::1' }).listen).toEqual({ host: '::1', port: undefined });
+    expect(resolve({ name: 'a@host.example' }).listen).toEqual({ host: undefined, port: undefined });
     expect(resolve({ listen: { host: '0.0.0.0', port: 7 } }).listen).toEqual({ host: '0.0.0.0', port: 7 });
     expect(resolve({ listen: false }).listen).toBe(false);
-    expect(resolve({ listen: false }).epmd.host).toBe('127.0.0.1');
   });
 });
 
 it('a single discovery strategy is named after its kind', () => {
   const strategy = gossip();
-  expect(resolve({ discovery: strategy }).topologies).toEqual({ [strategy.kind]: strategy });
-  expect(resolve({ discovery: { lan: strategy } }).topologies).toEqual({ lan: strategy });
+  expect(resolve({ discovery: strategy }).discovery).toEqual({ [strategy.kind]: strategy });
+  expect(resolve({ discovery: { lan: strategy } }).discovery).toEqual({ lan: strategy });
 });
 
 it('a limit with the value undefined keeps its default', () => {
@@ -443,11 +421,11 @@ it('an option may be an object without a prototype, a module, or an instance of 
     readonly strategy = new Found();
     connect() {}
   }
-  expect(Object.keys(resolve({ discovery: new Found() as unknown as Strategy }).topologies)).toEqual([
+  expect(Object.keys(resolve({ discovery: new Found() as unknown as Strategy }).discovery)).toEqual([
     'found',
   ]);
   const lan = new Tunnel() as unknown as Topology;
-  expect(resolve({ discovery: { lan } }).topologies).toEqual({ lan });
+  expect(resolve({ discovery: { lan } }).discovery).toEqual({ lan });
   class OwnEnv {
     readonly own = true;
   }

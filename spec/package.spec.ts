@@ -20,6 +20,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { UNSHARE } from './support/namespaces.ts';
+import { takesLong } from './support/needs.ts';
 import { describeNetns } from './support/netns/lab.ts';
 import { copyProject, DOCUMENTS, MODULES, type Packed, packInto } from './support/packed.ts';
 import { freePort, freeUdpPort } from './support/ports.ts';
@@ -55,6 +56,7 @@ describe('the package', () => {
     const files = packed.files.map(({ path }) => path).filter((path) => path.startsWith('dist/'));
     expect(files.sort()).toMatchInlineSnapshot(`
       [
+        "dist/beamish-epmd.js",
         "dist/cli/main.js",
         "dist/dashboard.html",
         "dist/index.cjs",
@@ -85,7 +87,7 @@ describe('the package', () => {
         "dist/testing/index.js",
       ]
     `);
-    expect(packed.size).toBeLessThan(900_000);
+    expect(packed.size).toBeLessThan(950_000);
   });
 
   it('has no `import()` in large files, because tsx would translate such files at each start of a program', () => {
@@ -131,6 +133,7 @@ describe('the package', () => {
     { kind: 'commonjs', module: 'commonjs', resolution: 'bundler' },
   ] as const)(
     'has types for a $kind project with $module and $resolution',
+    takesLong,
     async ({ kind, module, resolution }) => {
       setKind(kind);
       const settings = [
@@ -197,6 +200,7 @@ it.each([
   ['another package that depends on it', {}, /^file:beamish-/],
 ])(
   'a project made by an installation from %s gets it from there, or as a file',
+  takesLong,
   async (_from, manifest, expected) => {
     writeFileSync(join(user, 'package.json'), JSON.stringify(manifest));
     const app = join(folder, 'made');
@@ -212,6 +216,7 @@ it.each([
 );
 
 it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
+  ...takesLong,
   timeout: 600_000,
 }, async () => {
   const parent = join(folder, 'newcomer');
@@ -267,7 +272,7 @@ function printedPrograms() {
       .filter((path) => path.endsWith(ending))
       .map((path) => join(folder, path));
   // These guides are left out, because specs in spec/examples check their programs.
-  const guides = files('examples', 'README.md').filter((path) => !/simulation|images/.test(path));
+  const guides = files('examples', 'README.md').filter((path) => !/services|simulation|images/.test(path));
   return ['README.md', ...guides, ...files('src', '.ts')].flatMap((file) => {
     const text = readFileSync(join(ROOT, file), 'utf8');
     const lines = file.endsWith('.ts') ? text.replace(/^ *\* ?/gm, '') : text;

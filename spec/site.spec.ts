@@ -19,12 +19,13 @@ const URL_OF_SITE = 'https://site.test/beamish/';
 
 /** One page of each kind. */
 const KINDS = {
-  'the front page': '',
-  'the start page, with pictures and two languages side by side': 'start.html',
+  'the front page, with two languages side by side': '',
+  'the start page, with a picture': 'start.html',
   'a guide with a diagram and tables': 'examples/first-actor/',
   'a source file': 'examples/cluster/main-ts.html',
   'the architecture': 'ARCHITECTURE.html',
   'the changelog': 'CHANGELOG.html',
+  'a page with a wide table': 'bench/RESULTS.html',
   'the list of the reference': 'api/',
   'a function': 'api/startNode.html',
   'a class': 'api/Node.html',

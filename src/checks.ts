@@ -1,6 +1,6 @@
 /**
- * Checks of single options, used by every part of the package. Each check returns the value, or throws an `OptionsError`
- * in one form: `epmd.port: expected a whole number from 1 to 65535, got "x"`.
+ * Checks of single options, used by every part of the package. Each check returns the value, or throws an
+ * `OptionsError` in one form: `epmd.port: expected a whole number from 1 to 65535, got "x"`.
  */
 import { OptionsError } from './errors.ts';
 
@@ -24,9 +24,9 @@ export function show(value: unknown): string {
 }
 
 /**
- * Whether a value is an object literal, an object without a prototype, or the namespace of a module. Objects of another realm,
- * such as a `vm` context, count too. A `Map` or an instance of a class is not plain: its content may not be in its own keys, so the
- * checks would overlook it.
+ * Whether a value is an object literal, an object without a prototype, or the namespace of a module. Objects
+ * of another realm, such as a `vm` context, count too. A `Map` or an instance of a class is not plain: its
+ * content may not be in its own keys, so the checks would overlook it.
  */
 export function isPlain(value: unknown): value is object {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
@@ -45,8 +45,8 @@ export function checkPlain<T>(path: string, value: T): T {
 }
 
 /**
- * Like `checkOptions`, but also accepts an instance of a class. No key may have the value null, because null usually comes from a
- * configuration that was read wrongly.
+ * Like `checkOptions`, but also accepts an instance of a class. No key may have the value null, because null
+ * usually comes from a configuration that was read wrongly.
  */
 export function checkKeys<T>(path: string, value: T, known: readonly string[]): T {
   for (const [key, content] of Object.entries(value as object)) {

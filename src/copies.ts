@@ -1,7 +1,8 @@
 /**
- * Lets two copies of this package work together in one program: two versions in `node_modules`, or one in a bundle and
- * one that is installed. The copies share objects under `Symbol.for` keys of `globalThis`: what must exist only once, such as the table of
- * atoms, and one marker object for each class that `instanceof` must recognise.
+ * Lets two copies of this package work together in one program: two versions in `node_modules`, or one in a
+ * bundle and one that is installed. The copies share objects under `Symbol.for` keys of `globalThis`: what
+ * must exist only once, such as the table of atoms, and one marker object for each class that `instanceof`
+ * must recognise.
  */
 
 /** The copy that is loaded first creates the object, so other versions must be able to use it. */
@@ -16,9 +17,9 @@ const isInstance = Function.prototype[Symbol.hasInstance];
 const isBelow = Object.prototype.isPrototypeOf;
 
 /**
- * Makes `instanceof` true for instances of the same class from other copies: the prototypes of all copies inherit from
- * one marker object. A symbol on the prototype would also work, but reading it takes five times as long as
- * `instanceof`.
+ * Makes `instanceof` true for instances of the same class from other copies: the prototypes of all copies
+ * inherit from one marker object. A symbol on the prototype would also work, but reading it takes five times
+ * as long as `instanceof`.
  *
  * @param type - the class. From now on it inherits from its base class in the copy that was loaded first
  */

@@ -1,8 +1,10 @@
 /**
  * All error classes of the package. The class depends on who caused the error:
  *
- * - the caller: `OptionsError`, `EncodeError`, `NotSpawnableError`, `NameTakenError`. They are thrown before anything changes.
- * - a peer: `DecodeError`, `HandshakeError`. Its connection is closed, and the node continues.
+ * - the caller: `OptionsError`, `EncodeError`, `NotSpawnableError`, `NameTakenError`. They are thrown before
+ *   anything changes.
+ * - a peer: `DecodeError`, `HandshakeError`. Its message is dropped, or its connection is closed, and the
+ *   node continues.
  * - a peer or the caller: `LimitError`, when a size or a count exceeds its limit.
  * - the network: `ConnectionError`, `CallTimeoutError`. The caller may retry.
  * - a process that ended: `ExitError`, with the exit reason, such as `noproc`.
@@ -36,7 +38,9 @@ export abstract class BeamishError extends Error {
   abstract readonly code: ErrorCode;
 }
 
-/** An option or argument is unknown, has a wrong value, or is impossible on this machine. Nothing has changed. */
+/**
+ * An option or argument is unknown, has a wrong value, or is impossible on this machine. Nothing has changed.
+ */
 export class OptionsError extends BeamishError {
   readonly code = 'OptionsError';
   /** The path of the option: `epmd.port`. */
@@ -60,7 +64,10 @@ export class EncodeError extends BeamishError {
   }
 }
 
-/** Bytes are malformed. If a peer sent them, its connection is closed. */
+/**
+ * Bytes are malformed, or contain a value of an unknown kind. If a call or its answer has such a value, the
+ * call fails.
+ */
 export class DecodeError extends BeamishError {
   readonly code = 'DecodeError';
   /** The position of the fault: bytes from the start of the frame, datagram or buffer. */
@@ -72,7 +79,7 @@ export class DecodeError extends BeamishError {
   }
 }
 
-/** A size or a count exceeds its limit. If a peer caused it, its connection is closed. */
+/** A size or a count exceeds its limit. */
 export class LimitError extends BeamishError {
   readonly code = 'LimitError';
   /** The name of the limit. Usually this is a member of the option `limits`, such as `frameBytes`. */
@@ -116,12 +123,18 @@ export class NameTakenError extends BeamishError {
   }
 }
 
-/** A newer process has started for the same key of an entity, so the older process must not change the saved state any more. */
+/**
+ * A newer process has started for the same key of an entity, so the older process must not change the saved
+ * state any more.
+ */
 export class FencedError extends BeamishError {
   readonly code = 'FencedError';
   /** The key in the storage: `room/42`. */
   readonly key: string;
-  /** The file that another program or a person has changed. Undefined if a newer process of the cluster is the cause. */
+  /**
+   * The file that another program or a person has changed. Undefined if a newer process of the cluster is the
+   * cause.
+   */
   readonly file: string | undefined;
 
   constructor(
@@ -151,8 +164,8 @@ export class CallTimeoutError extends BeamishError {
 export class ExitError extends BeamishError {
   readonly code = 'ExitError';
   /**
-   * The exit reason, usually an atom: `noproc` (no such process), `noconnection` (its node is not connected), `draining` (its node stops
-   * soon and has not begun with the call, so you can repeat it on another node), …
+   * The exit reason, usually an atom: `noproc` (no such process), `noconnection` (its node is not connected),
+   * `draining` (its node stops soon and has not begun with the call, so you can repeat it on another node), …
    */
   readonly reason: unknown;
   /** The process, as text for people. */
@@ -165,14 +178,17 @@ export class ExitError extends BeamishError {
   }
 }
 
-/** The other node refuses to start a process, usually because its option `actors` does not list the actor. The message says why. */
+/**
+ * The other node refuses to start a process, usually because its option `actors` does not list the actor. The
+ * message says why.
+ */
 export class NotSpawnableError extends BeamishError {
   readonly code = 'NotSpawnableError';
 }
 
 /**
- * Throw it in a method of an actor to answer the call with an error. The actor continues. The caller's promise rejects with a
- * `ReplyError` that has the same message and `data`. Any other error ends the actor.
+ * Throw it in a method of an actor to answer the call with an error. The actor continues. The caller's
+ * promise rejects with a `ReplyError` that has the same message and `data`. Any other error ends the actor.
  *
  * ```ts
  * import { actor, ReplyError, startNode } from 'beamish';
@@ -194,12 +210,15 @@ export class NotSpawnableError extends BeamishError {
  * await node.stop();
  * ```
  *
- * A caller on an Erlang or Elixir node receives `{error, Data}`, or `{error, Message}` if there is no `data`. A `cast()` has no answer,
- * so there the error is logged as a warning.
+ * A caller on an Erlang or Elixir node receives `{error, Data}`, or `{error, Message}` if there is no `data`.
+ * A `cast()` has no answer, so there the error is logged as a warning.
  */
 export class ReplyError extends BeamishError {
   readonly code = 'ReplyError';
-  /** What the caller needs to know besides the message: any value that can be sent. Put your own error codes here. */
+  /**
+   * What the caller needs to know besides the message: any value that can be sent. Put your own error codes
+   * here.
+   */
   readonly data: unknown;
 
   /** @param message - the text of the error that the caller gets */
@@ -236,7 +255,10 @@ for (const [name, type] of Object.entries(ERROR_CLASSES)) {
  * throw when they are read, contain a value that is not text, or contain half of a surrogate pair.
  */
 
-/** Whether a value is an error, even if it was made with another `Error` class. In Jest, the errors of Node.js have their own class. */
+/**
+ * Whether a value is an error, even if it was made with another `Error` class. In Jest, the errors of Node.js
+ * have their own class.
+ */
 export function isError(thrown: unknown): thrown is Error {
   return thrown instanceof Error || types.isNativeError(thrown);
 }

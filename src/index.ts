@@ -1,17 +1,25 @@
 /** Every public name of the package. */
-export type { ActorOptions } from './actor/actor.ts';
-export { actor } from './actor/actor.ts';
-export type { EventSender, EventsAt } from './actor/actor-ref.ts';
-export { actorRef } from './actor/actor-ref.ts';
-export type { ActorSelf } from './actor/actor-self.ts';
-export type { ChildOptions, ChildSpec, Restart } from './actor/child.ts';
-export { child } from './actor/child.ts';
-export type { StatechartArgs, StatechartMethods, StatechartOptions } from './actor/statechart.ts';
-export { statechart } from './actor/statechart.ts';
-export type { StatechartSnapshot } from './actor/statechart-snapshot.ts';
-export type { SupervisorOptions } from './actor/supervision.ts';
-export type { ChildInfo, SupervisorMethods } from './actor/supervisor.ts';
-export { supervisor } from './actor/supervisor.ts';
+export {
+  type ActorOptions,
+  type ActorSelf,
+  actor,
+  actorRef,
+  type ChildInfo,
+  type ChildOptions,
+  type ChildSpec,
+  child,
+  type EventSender,
+  type EventsAt,
+  type Restart,
+  type StatechartArgs,
+  type StatechartMethods,
+  type StatechartOptions,
+  type StatechartSnapshot,
+  type SupervisorMethods,
+  type SupervisorOptions,
+  statechart,
+  supervisor,
+} from './actor/index.ts';
 export type { PeerInfo } from './cluster/node-events.ts';
 export type { TlsOptions, TlsSideOptions } from './cluster/tls.ts';
 export type {
@@ -41,9 +49,18 @@ export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/enti
 export type { EntityMove } from './entity/moves.ts';
 export type { EntitySelf } from './entity/self.ts';
 export { copies } from './entity/storage/copies.ts';
-export { files } from './entity/storage/files.ts';
+export { files } from './entity/storage/files/index.ts';
+export { memory, type Opened, type SaveDetails, type Storage } from './entity/storage/index.ts';
 export { sqlite } from './entity/storage/sqlite.ts';
-export { memory, type Opened, type SaveDetails, type Storage } from './entity/storage.ts';
+export {
+  type ExportedModules,
+  type ExportOptions,
+  type JsonFunctions,
+  json,
+  type PhoenixPubSub,
+  type PubSubNode,
+  phoenixPubSub,
+} from './erlang/index.ts';
 export type { ErrorCode } from './errors.ts';
 export {
   BeamishError,
@@ -70,8 +87,6 @@ export type {
   ReadyCheck,
   StopOptions,
 } from './options.ts';
-export { DEFAULT_OPTIONS } from './options.ts';
-export { type ExportedModules, type ExportOptions, type JsonFunctions, json } from './otp/exports.ts';
 export type {
   AppLogger,
   Clock,
@@ -125,6 +140,7 @@ export type {
   ResolverFunction,
 } from './process/global-registry.ts';
 export type { GroupEvent, GroupListener, GroupMonitor, Groups, Scope } from './process/groups.ts';
+export type { Io } from './process/io.ts';
 export type {
   CallOptions,
   MailboxOptions,
@@ -136,10 +152,11 @@ export type {
   SpawnOnOptions,
   SpawnOptions,
 } from './process/options.ts';
-export type { Io, Self } from './process/self.ts';
+export type { Self } from './process/self.ts';
 export { Down, Exit, NodeDown, NodeUp } from './process/system-messages.ts';
 export type { Actor, Client, Deferred } from './process/types.ts';
 export type { WatchOptions } from './process/watch.ts';
+export { DEFAULT_OPTIONS } from './resolve-options.ts';
 export type { DecodeOptions, EncodeOptions } from './term/index.ts';
 export {
   Atom,

@@ -1,21 +1,25 @@
-/** The class `Node`: everything that a program can do with a node. `runtime.ts` creates and connects the parts behind it. */
+/**
+ * The class `Node`: everything that a program can do with a node. `runtime.ts` creates and connects the parts
+ * behind it.
+ */
 
 import { show, wrongOption } from './checks.ts';
 import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
 import { type AnyEntity, definitionOf } from './entity/entity.ts';
 import type { EntitiesSnapshot, EntityPlace } from './entity/entity-view.ts';
+import type { NodeView } from './erlang/beamish.ts';
+import { VERSION } from './erlang/tools/applications.ts';
 import { BeamishError, ConnectionError, OptionsError } from './errors.ts';
 import type { NodeOptions, StopOptions } from './options.ts';
-import type { NodeView } from './otp/beamish.ts';
-import { VERSION } from './otp/tools/applications.ts';
 import type { Env, LogArea } from './platform/index.ts';
 import { LOG_AREAS } from './platform/logger.ts';
 import { platformEnv } from './platform/node/index.ts';
+import { simulated } from './platform/simulated.ts';
 import { within } from './platform/wait.ts';
 import { Pool } from './pool/index.ts';
 import type { PoolOptions } from './pool/options.ts';
-import { makeClient } from './process/calls.ts';
+import { makeClient } from './process/client.ts';
 import {
   type AnyDestination,
   type AnyPid,
@@ -35,8 +39,8 @@ import {
   type SpawnOnOptions,
   type SpawnOptions,
 } from './process/options.ts';
+import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './process/program.ts';
 import { toReason } from './process/reasons.ts';
-import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './process/self.ts';
 import type { AnyActor, Client, MethodArgs, MethodName, MethodResult } from './process/types.ts';
 import { Watch, type WatchOptions } from './process/watch.ts';
 import {
@@ -55,12 +59,16 @@ import { tuple } from './term/tuple.ts';
 /** Options of `node.connect()`. */
 export interface ConnectOptions {
   /**
-   * The port where the other node listens. It is also used when this node reconnects. @default the port mapper (EPMD) is asked each time
+   * The port where the other node listens. It is also used when this node reconnects. @default the port
+   * mapper (EPMD) is asked each time
    */
   readonly port?: number;
   /** The address for that port. @default the part of the node's name after the `@` */
   readonly host?: string;
-  /** Ends the wait when it is aborted. The attempt to connect goes on if something else waits for the same node. */
+  /**
+   * Ends the wait when it is aborted. The attempt to connect goes on if something else waits for the same
+   * node.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -77,7 +85,10 @@ export interface NodeSnapshot {
   readonly hidden: boolean;
   /** The TCP port where the node accepts connections. Undefined if it accepts none. */
   readonly port: number | undefined;
-  /** `role`: `owner` if this node runs the port mapper, `guest` if it is registered with another one, `none` if it is not registered. */
+  /**
+   * `role`: `owner` if this node runs the port mapper, `guest` if it is registered with another one, `none`
+   * if it is not registered.
+   */
   readonly epmd: { readonly mode: string; readonly port: number; readonly role: string };
   /** The connections to other nodes. */
   readonly connections: readonly (PeerInfo & {
@@ -85,7 +96,9 @@ export interface NodeSnapshot {
     readonly outgoing: boolean;
     /** The address and port of the other side. */
     readonly address: string;
-    /** The format of messages: `msgpack` between two Beamish nodes, unless one of them has `payload: 'etf'`. */
+    /**
+     * The format of messages: `msgpack` between two Beamish nodes, unless one of them has `payload: 'etf'`.
+     */
     readonly payload: 'msgpack' | 'etf';
     /** How many bytes have arrived. */
     readonly readBytes: number;
@@ -98,7 +111,10 @@ export interface NodeSnapshot {
     /** How many messages have arrived. */
     readonly received: number;
   })[];
-  /** `held`: how many found nodes discovery remembers. `trying`: to how many of them this node is connecting now. */
+  /**
+   * `held`: how many found nodes discovery remembers. `trying`: to how many of them this node is connecting
+   * now.
+   */
   readonly discovery: { readonly held: number; readonly trying: number } | undefined;
   /** The entities that this node hosts, and the latest moves of their keys to this node. */
   readonly entities: EntitiesSnapshot;
@@ -126,13 +142,14 @@ export interface NodeSnapshot {
  * ```
  */
 export async function startNode(options: NodeOptions = {}): Promise<Node> {
-  const env = resolveEnv(options, platformEnv());
+  const env = resolveEnv(options, simulated.env?.() ?? platformEnv());
   return await startWith(resolveOptions(options, env, await defaultHost(options, env)), env);
 }
 
 async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {
   const node = new Node(options, env);
   await node[START]();
+  env.started?.(node);
   return node;
 }
 
@@ -163,7 +180,7 @@ export class Node {
     if (runtime.options.admin === undefined) return;
     try {
       // Loaded on demand, so that importing the package stays fast.
-      const { startAdmin } = await import('./admin/index.ts');
+      const { startAdmin } = await import('./tools/admin/index.ts');
       runtime.admin = await startAdmin(this, runtime, runtime.options.admin, startWith);
     } catch (error) {
       await this.stop();
@@ -202,8 +219,8 @@ export class Node {
    * Starts a process on this node. Returns its pid at once. The arguments of the actor are an array:
    * `node.spawn(Counter, [10], { name: 'sales' })`.
    *
-   * @param actor - an actor, or a function. The function gets `self`. The process ends when the function returns, or when its
-   *   promise settles
+   * @param actor - an actor, or a function. The function gets `self`. The process ends when the function
+   *   returns, or when its promise settles
    */
   spawn<P extends Program>(actor: P, ...rest: SpawnRest<ProgramArgs<P>, SpawnOptions>): ProgramPid<P>;
   spawn(what: unknown, args?: unknown, options?: unknown): AnyPid {
@@ -215,14 +232,17 @@ export class Node {
   }
 
   /**
-   * Starts a process on another node: an actor that the node lists in its option `actors`, or, on an Erlang or Elixir node, the function
-   * in `mfa(...)`. The arguments of the actor are an array: `node.spawnOn('shop@10.0.0.5', Counter, [10])`.
+   * Starts a process on another node: an actor that the node lists in its option `actors`, or, on an Erlang
+   * or Elixir node, the function in `mfa(...)`. The arguments of the actor are an array:
+   * `node.spawnOn('shop@10.0.0.5', Counter, [10])`.
    *
    * @throws NotSpawnableError if the other node refuses
    * @throws NameTakenError if a process of that node has the `name`
-   * @throws ExitError with the reason `noconnection` if the node cannot be reached, or the connection breaks before the node has answered.
-   *   If the node cannot be reached, the `cause` is the error that `connect()` gives
-   * @throws ExitError with the reason `draining` if the other node only finishes its work before it stops (`stop({ drain })`)
+   * @throws ExitError with the reason `noconnection` if the node cannot be reached, or the connection breaks
+   *   before the node has answered. If the node cannot be reached, the `cause` is the error that `connect()`
+   *   gives
+   * @throws ExitError with the reason `draining` if the other node only finishes its work before it stops
+   *   (`stop({ drain })`)
    */
   spawnOn<P extends AnyActor | Mfa>(
     node: string,
@@ -243,26 +263,29 @@ export class Node {
   }
 
   /**
-   * Sends a message without a confirmation. If the node of the receiver is not connected, it is connected first.
+   * Sends a message without a confirmation. If the node of the receiver is not connected, it is connected
+   * first.
    *
-   * @param to - a pid, a name, `at(node, name)`, `global(name)`, or an alias: a reference that an Erlang process uses as its address
-   * @returns false if more than `limits.highWaterBytes` bytes wait to be sent to that node (then await `drained()`), or if the message was
-   *   dropped
+   * @param to - a pid, a name, `at(node, name)`, `global(name)`, or an alias: a reference that an Erlang
+   *   process uses as its address
+   * @returns false if more than `limits.highWaterBytes` bytes wait to be sent to that node (then await
+   *   `drained()`), or if the message was dropped
    * @throws EncodeError if the message contains a value that cannot be sent
    */
   send(to: AnyDestination | Ref, message: unknown): boolean {
-    return this.#runtime.processes.send(to, message);
+    const { messages, outside } = this.#runtime.processes;
+    return messages.send(to, message, outside);
   }
 
   /**
-   * Calls a method of an actor, `await node.call(pid, 'add', 2)`, and waits for the reply for up to 5 seconds. To set another timeout, use
-   * `client()`.
+   * Calls a method of an actor, `await node.call(pid, 'add', 2)`, and waits for the reply for up to 5
+   * seconds. To set another timeout, use `client()`.
    *
-   * If the package `@opentelemetry/api` is installed and a span is active here, the method runs in a child span, also on another
-   * Beamish node. No option is needed.
+   * If the package `@opentelemetry/api` is installed and a span is active here, the method runs in a child
+   * span, also on another Beamish node. No option is needed.
    *
-   * @throws ExitError if the process does not exist (`noproc`), cannot be reached (`noconnection`), or ends before it replies.
-   *   If the node cannot be reached, the `cause` is the error that `connect()` gives
+   * @throws ExitError if the process does not exist (`noproc`), cannot be reached (`noconnection`), or ends
+   *   before it replies. If the node cannot be reached, the `cause` is the error that `connect()` gives
    * @throws CallTimeoutError if there is no reply in time
    */
   call<T, M extends MethodName<NoInfer<T>>>(
@@ -271,19 +294,14 @@ export class Node {
     ...args: MethodArgs<NoInfer<T>, M>
   ): Promise<MethodResult<T, M>>;
   call(to: AnyDestination, method: string, ...args: unknown[]): Promise<never> {
-    return this.#runtime.processes.callMethod(
-      this.#runtime.processes.outside,
-      to,
-      method,
-      args,
-    ) as Promise<never>;
+    return this.#runtime.processes.ask(this.#runtime.processes.outside, to, method, args) as Promise<never>;
   }
 
   /**
    * Calls a method without waiting for a reply: `node.cast(pid, 'add', 2)`.
    *
-   * @returns false if more than `limits.highWaterBytes` bytes wait to be sent to that node (then await `drained()`), or if the call was
-   *   dropped
+   * @returns false if more than `limits.highWaterBytes` bytes wait to be sent to that node (then await
+   *   `drained()`), or if the call was dropped
    */
   cast<T, M extends MethodName<NoInfer<T>>>(
     to: Destination<T>,
@@ -291,7 +309,7 @@ export class Node {
     ...args: MethodArgs<NoInfer<T>, M>
   ): boolean;
   cast(to: AnyDestination, method: string, ...args: unknown[]): boolean {
-    return this.#runtime.processes.castMethod(this.#runtime.processes.outside, to, method, args);
+    return this.#runtime.processes.tell(this.#runtime.processes.outside, to, method, args);
   }
 
   /** Sends any value as a request, like Erlang's `gen_server:call/2`, and waits for the reply. */
@@ -300,11 +318,13 @@ export class Node {
   }
 
   /**
-   * Calls a function of another node, like Erlang's `erpc:call/5`. An Erlang or Elixir node runs any function, a Beamish node only the
-   * functions in its option `exports`. The call waits for 5 seconds, or for `timeout` ms. After that, the function may still run.
+   * Calls a function of another node, like Erlang's `erpc:call/5`. An Erlang or Elixir node runs any
+   * function, a Beamish node only the functions in its option `exports`. The call waits for 5 seconds, or for
+   * `timeout` ms. After that, the function may still run.
    *
-   * @throws ExitError if the function fails. The `reason` is `{Reason, Stack}` for a thrown `Error`, `{nocatch, Value}` for any other
-   *   thrown value, the exit reason if the function ends its process, and `noconnection` if the node cannot be reached
+   * @throws ExitError if the function fails. The `reason` is `{Reason, Stack}` for a thrown `Error`,
+   *   `{nocatch, Value}` for any other thrown value, the exit reason if the function ends its process, and
+   *   `noconnection` if the node cannot be reached
    * @throws CallTimeoutError if there is no result in time
    * @throws EncodeError if an argument cannot be sent
    * @throws NotSpawnableError if the node is too old to understand the request (`notsup`)
@@ -330,8 +350,8 @@ export class Node {
   }
 
   /**
-   * Calls the same function on several nodes at once. Resolves when every node has answered or failed, with one result for each node,
-   * in the order of `nodes`, as `Promise.allSettled()` does.
+   * Calls the same function on several nodes at once. Resolves when every node has answered or failed, with
+   * one result for each node, in the order of `nodes`, as `Promise.allSettled()` does.
    */
   multicall<T = unknown>(
     nodes: readonly string[],
@@ -348,6 +368,9 @@ export class Node {
   /**
    * Returns an object whose methods call the methods of a process. `actor` only provides the type.
    *
+   * A client can be logged, compared and converted to text or JSON. So it calls the methods `toJSON`,
+   * `toString`, `valueOf` and the like of an actor only when their result is awaited.
+   *
    * @example
    * ```ts
    * import { actor, startNode } from 'beamish';
@@ -363,17 +386,17 @@ export class Node {
   client<T>(to: Destination<T>, options?: CallOptions): Client<T>;
   client(...args: unknown[]): unknown {
     return makeClient(args, (to, method, callArgs, options) =>
-      this.#runtime.processes.callMethod(this.#runtime.processes.outside, to, method, callArgs, options),
+      this.#runtime.processes.ask(this.#runtime.processes.outside, to, method, callArgs, options),
     );
   }
 
   /**
-   * Iterates over the snapshots of a statechart on any node: first the current one, then the latest one after each change. A
-   * slow reader skips snapshots. The iteration ends when the statechart has finished. If the statechart is an entity, the iteration goes
-   * on when the process moves or its node is lost.
+   * Iterates over the snapshots of a statechart on any node: first the current one, then the latest one after
+   * each change. A slow reader skips snapshots. The iteration ends when the statechart has finished. If the
+   * statechart is an entity, the iteration goes on when the process moves or its node is lost.
    *
-   * @throws ExitError from the iteration if the process fails (any reason but `normal` and `shutdown`), does not exist, cannot
-   *   be reached, or has a snapshot that cannot be sent
+   * @throws ExitError from the iteration if the process fails (any reason but `normal` and `shutdown`), does
+   *   not exist, cannot be reached, or has a snapshot that cannot be sent
    * @example
    * ```js
    * for await (const { value, context } of node.watch(pid)) console.log(value, context);
@@ -384,16 +407,16 @@ export class Node {
   }
 
   /**
-   * Ends a process on any node, like Erlang's `exit/2`. A process that has set `trapExit` gets an `Exit` message instead, unless the
-   * reason is `kill`. The reason `normal` ends no process.
+   * Ends a process on any node, like Erlang's `exit/2`. A process that has set `trapExit` gets an `Exit`
+   * message instead, unless the reason is `kill`. The reason `normal` ends no process.
    */
   exit(pid: AnyPid, reason: unknown): void {
     this.#runtime.processes.exit(pid as Pid, toReason(reason));
   }
 
   /**
-   * Runs an actor on all cores: one copy in each of several workers, which are threads or operating system processes. Resolves when the
-   * workers are ready. They end with `pool.stop()`, or with the node.
+   * Runs an actor on all cores: one copy in each of several workers, which are threads or operating system
+   * processes. Resolves when the workers are ready. They end with `pool.stop()`, or with the node.
    *
    * @param url - the module that has the actor as its default export. Each worker loads it
    * @throws OptionsError if an option is wrong
@@ -431,7 +454,8 @@ export class Node {
   }
 
   /**
-   * Gives a process of this node a name, which is valid on this node. For a name in the whole cluster, use `global.register()`.
+   * Gives a process of this node a name, which is valid on this node. For a name in the whole cluster, use
+   * `global.register()`.
    *
    * @throws NameTakenError if another process has this name
    * @throws OptionsError if the pid belongs to another node
@@ -451,14 +475,17 @@ export class Node {
     return this.#runtime.processes.registered();
   }
 
-  /** Names that are unique in the whole cluster, and locks. Erlang and Elixir nodes share both, with their module `global`. */
+  /**
+   * Names that are unique in the whole cluster, and locks. Erlang and Elixir nodes share both, with their
+   * module `global`.
+   */
   get global(): GlobalRegistry {
     return this.#runtime.processes.registry.global;
   }
 
   /**
-   * Groups of processes on any node. Erlang and Elixir nodes share these groups, with their module `pg`. `groups.scope(name)` opens a
-   * separate set of groups.
+   * Groups of processes on any node. Erlang and Elixir nodes share these groups, with their module `pg`.
+   * `groups.scope(name)` opens a separate set of groups.
    *
    * @throws OptionsError if the node was started with `registry: false`
    */
@@ -491,8 +518,9 @@ export class Node {
   }
 
   /**
-   * Asks whether a node is alive, like Erlang's `net_adm:ping/1`. Connects first if necessary; `timeout` applies to each of the
-   * two steps. Returns `'pang'` if the node cannot be reached, refuses the cookie or does not answer.
+   * Asks whether a node is alive, like Erlang's `net_adm:ping/1`. Connects first if necessary; `timeout`
+   * applies to each of the two steps. Returns `'pang'` if the node cannot be reached, refuses the cookie or
+   * does not answer.
    */
   async ping(node: string, options: CallOptions = {}): Promise<'pong' | 'pang'> {
     checkWaiting(options);
@@ -500,7 +528,7 @@ export class Node {
     try {
       await this.#connectWithin(node, options);
       const request = tuple(atom('is_auth'), atom(this.name));
-      return (await this.#runtime.processes.call(at(node, 'net_kernel'), request, options)) === atom('yes')
+      return (await this.#runtime.processes.askTerm(at(node, 'net_kernel'), request, options)) === atom('yes')
         ? 'pong'
         : 'pang';
     } catch (error) {
@@ -529,9 +557,11 @@ export class Node {
   }
 
   /**
-   * Waits until this node is part of its cluster: enough other nodes are connected, and this node has the same global names as they have.
+   * Waits until this node is part of its cluster: enough other nodes are connected, and this node has the
+   * same global names as they have.
    *
-   * @throws CallTimeoutError after `timeout` ms. Its message lists the nodes that discovery has found but that are not connected, and why
+   * @throws CallTimeoutError after `timeout` ms. Its message lists the nodes that discovery has found but
+   *   that are not connected, and why
    * @throws ExitError if this node stops first. The promise then rejects when the node has stopped
    * @throws the reason of `signal` if it is aborted
    * @example
@@ -551,8 +581,8 @@ export class Node {
   }
 
   /**
-   * Calls `listener` when a node is connected or lost, also a hidden node. Each command such as `beamish ps` connects as a hidden node;
-   * `info.hidden` is true then. Returns a function that removes the listener.
+   * Calls `listener` when a node is connected or lost, also a hidden node. Each command such as `beamish ps`
+   * connects as a hidden node; `info.hidden` is true then. Returns a function that removes the listener.
    *
    * @example
    * ```js
@@ -566,8 +596,8 @@ export class Node {
   }
 
   /**
-   * Resolves when fewer than `limits.highWaterBytes` bytes wait to be sent to a node, or when the node cannot be reached. Use it when
-   * `send()` has returned false. It has nothing to do with `stop({ drain })`.
+   * Resolves when fewer than `limits.highWaterBytes` bytes wait to be sent to a node, or when the node cannot
+   * be reached. Use it when `send()` has returned false. It has nothing to do with `stop({ drain })`.
    *
    * @throws the reason of `signal` when it is aborted
    */
@@ -576,7 +606,10 @@ export class Node {
     await this.#runtime.drained(node, options.signal);
   }
 
-  /** Asks the port mapper (EPMD) of a host for the nodes on that host and their ports. @param host - default: this machine */
+  /**
+   * Asks the port mapper (EPMD) of a host for the nodes on that host and their ports. @param host - default:
+   * this machine
+   */
   names(host?: string): Promise<readonly { readonly name: string; readonly port: number }[]> {
     return this.#runtime.epmd.names(host);
   }
@@ -618,7 +651,8 @@ export class Node {
   }
 
   /**
-   * Finds out where a key of an entity lives, or why no node can run it. It asks all connected nodes, and does not start the process.
+   * Finds out where a key of an entity lives, or why no node can run it. It asks all connected nodes, and
+   * does not start the process.
    *
    * @param to - an address such as `Room('42')`, `Queue()` or `entityAt('room', '42')`
    * @throws OptionsError if `to` is anything else
@@ -642,8 +676,9 @@ export class Node {
   }
 
   /**
-   * Returns the keys of an entity that have a saved state, in any order. They come from its `storage`, so this works on every node
-   * that can reach the storage.
+   * Returns the keys of an entity that have a saved state, in any order. They come from the `storage` that
+   * this node uses for the entity, otherwise from that of the argument. So this works on every node that can
+   * reach the storage.
    *
    * @throws OptionsError if the entity has no `storage`, or is a singleton
    * @example
@@ -664,20 +699,23 @@ export class Node {
     const { name, isSingleton, options } = definition;
     const refuse = (why: string): OptionsError => new OptionsError('entity', `entityKeys: ${name} ${why}`);
     if (isSingleton) throw refuse('is a singleton, so it has no keys');
-    if (options.storage === undefined)
+    // This node may run the entity with another storage: `Room.with({ storage })`.
+    const storage = this.#runtime.entities.storageOf(name) ?? options.storage;
+    if (storage === undefined)
       throw refuse('has no storage, so nothing lists its keys. Give it the option storage');
-    return await options.storage.keys(name);
+    return await storage.keys(name);
   }
 
   // ---- stop
 
   /**
-   * Stops the processes, discovery and the connections of this node, and the port mapper if this node runs it. Resolves when the last
-   * timer and socket are closed: within 5 seconds, plus the `shutdown` times that children of supervisors use. Later calls return the same
-   * promise. Entities with a storage first save their states; the log names those that could not.
+   * Stops the processes, discovery and the connections of this node, and the port mapper if this node runs
+   * it. Resolves when the last timer and socket are closed: within 5 seconds, plus the `shutdown` times that
+   * children of supervisors use. Later calls return the same promise. Entities with a storage first save
+   * their states; the log names those that could not.
    *
-   * With `drain`, the node first finishes its work, for up to that many milliseconds more. (`node.drained()` is something else: it waits
-   * until the send buffer for another node has room.)
+   * With `drain`, the node first finishes its work, for up to that many milliseconds more. (`node.drained()`
+   * is something else: it waits until the send buffer for another node has room.)
    *
    * @throws OptionsError if `drain` has a wrong value
    * @example

@@ -1,10 +1,10 @@
-/** The options of `startNode()`, their defaults and meaning. `resolve-options.ts` checks them. */
+/** What the options of `startNode()` mean. `resolve-options.ts` has their defaults and checks. */
 import type { TlsOptions } from './cluster/tls.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
 import type { AnyEntity } from './entity/entity.ts';
-import type { ExportOptions } from './otp/exports.ts';
+import type { ExportOptions } from './erlang/exports.ts';
 import type { AppLogger, Env, LogLevel } from './platform/index.ts';
-import { DEFAULT_LIMITS, type Limits } from './platform/limits.ts';
+import type { Limits } from './platform/limits.ts';
 import type { AnyActor } from './process/types.ts';
 import type { Authentication } from './wire/handshake/handshake.ts';
 
@@ -12,31 +12,39 @@ import type { Authentication } from './wire/handshake/handshake.ts';
 export interface ListenOptions {
   /** The address to listen on. @default the address in the node's name; if it has none, all interfaces */
   readonly host?: string;
-  /** The port to listen on; 0 lets the system choose. @default 0 */
+  /** The port to listen on; 0 lets the system choose. @default `epmd.nodePort`, else 0 */
   readonly port?: number;
 }
 
 /**
- * How a node uses the port mapper (EPMD). Each machine has one. It tells other nodes on which port a node listens.
+ * How a node uses the port mapper (EPMD). Each machine has one. It tells other nodes on which port a node
+ * listens.
  */
 export interface EpmdOptions {
   /**
-   * - `auto`: register with the port mapper of this machine. If there is none, this node starts one.
+   * - `auto`: register with the port mapper of this machine. If there is none, this node starts one. It moves
+   *   to a program of its own when an Erlang node registers, and after a second if Erlang is installed,
+   *   because Erlang nodes must always reach it.
    * - `external`: use the port mapper of another program. The start fails if there is none.
-   * - `embedded`: run the port mapper in this node. The start fails if there is one already.
-   * - `off`: do not register. Other nodes must then learn the port in another way: from `connect(name, { port })`,
-   *   `hosts([{ name, port }])`, their own option `nodePort`, or `gossip({ secret, seal })`. This node still asks the port mappers of
-   *   other machines.
-   * @default "auto"
+   * - `embedded`: run the port mapper in this node until the node stops. The start fails if there is a port
+   *   mapper already.
+   * - `off`: do not register. Other nodes must then learn the port in another way: from
+   *   `connect(name, { port })`, `hosts([{ name, port }])`, their own option `nodePort`, or
+   *   `gossip({ secret, seal })`. This node still asks the port mappers of other machines. @default "auto"
    */
   readonly mode?: 'auto' | 'external' | 'embedded' | 'off';
   /** The port of the port mapper. @default `ERL_EPMD_PORT`, else 4369 */
   readonly port?: number;
-  /** The address where an embedded port mapper listens. @default `ERL_EPMD_ADDRESS`, else where the node listens */
+  /**
+   * The addresses where a port mapper of this node listens besides loopback, separated by commas or spaces.
+   * @default `ERL_EPMD_ADDRESS`, else all interfaces as soon as a node of this machine has an address that is
+   * not loopback
+   */
   readonly host?: string;
   /**
-   * The port where all other nodes listen, each on its own host. No port mapper is asked then. The same as Erlang's
-   * `-erl_epmd_port`. @default none
+   * The port where all nodes listen, each on its own host. No port mapper is asked then. This node listens
+   * there too, unless `listen.port` is set or the port is taken. The same as Erlang's `-erl_epmd_port`.
+   * @default none
    */
   readonly nodePort?: number;
 }
@@ -46,11 +54,13 @@ export interface StopOptions {
   /**
    * Milliseconds for the node to finish its work before it stops. During this time:
    *
-   * - `/ready` of the option `admin` answers 503. The node's processes leave their groups, and its discovery stops.
-   * - New calls, remote spawns and `rpc` to this node fail with an `ExitError` whose `reason` is the atom `draining`. They have not
-   *   begun, so the caller can repeat them on another node. Calls between processes of this node still work.
-   * - Handlers that run, and calls and messages that have arrived, are finished. A function that runs as a process counts as finished
-   *   while it waits in `receive()`.
+   * - `/ready` of the option `admin` answers 503. The node's processes leave their groups, and its discovery
+   *   stops.
+   * - New calls, remote spawns and `rpc` to this node fail with an `ExitError` whose `reason` is the atom
+   *   `draining`. They have not begun, so the caller can repeat them on another node. Calls between processes
+   *   of this node still work.
+   * - Handlers that run, and calls and messages that have arrived, are finished. A function that runs as a
+   *   process counts as finished while it waits in `receive()`.
    *
    * The node stops as soon as all work is done. @default 0
    */
@@ -58,8 +68,8 @@ export interface StopOptions {
 }
 
 /**
- * A check for `/ready`. It fails if it throws, rejects, returns or resolves to `false`, or takes longer than 5 seconds. `/ready` waits for
- * half a second. The result of a slower check counts for the next request.
+ * A check for `/ready`. It fails if it throws, rejects, returns or resolves to `false`, or takes longer than
+ * 5 seconds. `/ready` waits for half a second. The result of a slower check counts for the next request.
  */
 export type ReadyCheck = () => unknown;
 
@@ -72,14 +82,14 @@ export interface AdminOptions {
   /** Further conditions for `/ready`, by name: `{ database: () => pool.query('select 1') }`. @default none */
   readonly checks?: Readonly<Record<string, ReadyCheck>>;
   /**
-   * Further names under which browsers may open the dashboard, besides `localhost` and IP addresses. Needed behind a proxy that passes its
-   * own name on: `['ops.example.com']`. @default none
+   * Further names under which browsers may open the dashboard, besides `localhost` and IP addresses. Needed
+   * behind a proxy that passes its own name on: `['ops.example.com']`. @default none
    */
   readonly hosts?: readonly string[];
   /**
-   * Whether the dashboard can change the cluster: call methods, stop and restart processes, and stop nodes. Then everybody who has the
-   * address in `node.adminUrl` can do this, on all nodes. The log of this node gets a line at `info` for each of these actions.
-   * @default false
+   * Whether the dashboard can change the cluster: call methods, stop and restart processes, and stop nodes.
+   * Then everybody who has the address in `node.adminUrl` can do this, on all nodes. The log of this node
+   * gets a line at `info` for each of these actions. @default false
    */
   readonly write?: boolean;
 }
@@ -87,64 +97,69 @@ export interface AdminOptions {
 /** Options of `startNode()`. It throws an `OptionsError` for an unknown option, and for `null` as a value. */
 export interface NodeOptions {
   /**
-   * `name@host`, or `name` alone for this machine's short host name. Use letters, digits, `_` and `-` before the `@`. A host with a
-   * dot or an IP address makes a long name; nodes with long and short names cannot connect to each other. If the host is
-   * an IP address, the node listens only there.
+   * `name@host`, or `name` alone for this machine's short host name. Use letters, digits, `_` and `-` before
+   * the `@`. A host with a dot or an IP address makes a long name; nodes with long and short names cannot
+   * connect to each other. If the host is an IP address, the node listens only there.
    *
-   * Without this option the name is random. Its host is `BEAMISH_HOST`, else `POD_IP`, else the address of the interface that
-   * `discovery` uses, else 127.0.0.1.
-   * @default a random name
+   * Without this option the name is random. Its host is `BEAMISH_HOST`, else `POD_IP`, else the address of
+   * the interface that `discovery` uses, else 127.0.0.1. @default a random name
    */
   readonly name?: string;
   /**
-   * Another node that gives this node its name, as with Erlang's `-name undefined`. This node connects to the other node first, is hidden,
-   * and does not listen. `name` may set the host: `"undefined@host"`.
+   * Another node that gives this node its name, as with Erlang's `-name undefined`. This node connects to the
+   * other node first, is hidden, and does not listen. `name` may set the host: `"undefined@host"`.
    *
-   * The name is lost when the connection to the other node ends. Then all other connections end too, and this node cannot connect any more:
-   * start another one. @default none
+   * The name is lost when the connection to the other node ends. Then all other connections end too, and this
+   * node cannot connect any more: start another one. @default none
    */
   readonly namedBy?: string;
   /**
    * The shared secret of a cluster: 1 to 255 Latin-1 characters.
    *
-   * Without this option and without `BEAMISH_COOKIE`, the cookie comes from the file `~/.erlang.cookie`, which is created if it does not
-   * exist. If the project's `package.json` has `"beamish": { "cluster": "shop-1f9a" }`, as `beamish new` writes it, this file and this text
-   * give the project a cookie of its own. So several projects on one machine stay apart.
-   * @default `BEAMISH_COOKIE`, else the cookie of the project, else the file `~/.erlang.cookie`
+   * Without this option and without `BEAMISH_COOKIE`, the cookie comes from the file `~/.erlang.cookie`,
+   * which is created if it does not exist. If the project's `package.json` has
+   * `"beamish": { "cluster": "shop-1f9a" }`, as `beamish new` writes it, this file and this text give the
+   * project a cookie of its own. So several projects on one machine stay apart. @default `BEAMISH_COOKIE`,
+   * else the cookie of the project, else the file `~/.erlang.cookie`
    */
   readonly cookie?: string;
-  /** The cookies of nodes whose cookie differs from the cookie of this node, by full node name. @default none */
+  /**
+   * The cookies of nodes whose cookie differs from the cookie of this node, by full node name. @default none
+   */
   readonly cookies?: Readonly<Record<string, string>>;
   /**
    * How other nodes must prove that they know the cookie.
    *
-   * - `"cookie"`: with the proof that every node can give, also an Erlang or Elixir node. An attacker can relay the proof of an Erlang or
-   *   Elixir node: if such a node connects to the attacker, the attacker can join the cluster under any name.
-   * - `"bound"`: with a proof that is valid for this one connection, as all Beamish nodes give, or with a verified certificate (`tls` with
-   *   `ca` or `checkNodeName`). Erlang and Elixir nodes without such a certificate are refused.
+   * - `"cookie"`: with the proof that every node can give, also an Erlang or Elixir node. An attacker can
+   *   relay the proof of an Erlang or Elixir node: if such a node connects to the attacker, the attacker can
+   *   join the cluster under any name.
+   * - `"bound"`: with a proof that is valid for this one connection, as all Beamish nodes give, or with a
+   *   verified certificate (`tls` with `ca` or `checkNodeName`). Erlang and Elixir nodes without such a
+   *   certificate are refused.
    *
    * You can change it node by node while the cluster runs. @default "cookie"
    */
   readonly authentication?: Authentication;
   /**
-   * The only nodes that may connect to this node, and to which this node may connect: `a@host`, `host` (all nodes there) or `a@` (on any
-   * host), as in Erlang's `net_kernel:allow/1`. List every member of the cluster: with `preventOverlappingPartitions`, the other members
-   * disconnect from a node that cannot reach all members. @default all
+   * The only nodes that may connect to this node, and to which this node may connect: `a@host`, `host` (all
+   * nodes there) or `a@` (on any host), as in Erlang's `net_kernel:allow/1`. List every member of the
+   * cluster: with `preventOverlappingPartitions`, the other members disconnect from a node that cannot reach
+   * all members. @default all
    */
   readonly allow?: readonly string[];
   /**
    * Encrypts the connections. All nodes of a cluster need the same kind.
    *
    * - An object: TLS with certificates, compatible with Erlang's `-proto_dist inet_tls`.
-   * - `'cookie'`: TLS 1.3 with a key computed from the cookie, without certificates. Only for Beamish nodes on Node.js, not on Bun or
-   *   Deno. Use a long random cookie, because an attacker who relays a connection can guess a short one. Each cookie costs 0.1 s and
-   *   32 MiB at the start.
-   * @default none
+   * - `'cookie'`: TLS 1.3 with a key computed from the cookie, without certificates. Only for Beamish nodes
+   *   on Node.js, not on Bun or Deno. Use a long random cookie, because an attacker who relays a connection
+   *   can guess a short one. Each cookie costs 0.1 s and 32 MiB at the start. @default none
    */
   readonly tls?: TlsOptions | 'cookie';
   /**
-   * Whether this node is hidden. Other nodes do not list a hidden node in `nodes()`. It is not connected with the whole cluster
-   * automatically, and takes no part in global names and groups. @default false; true with `listen: false`
+   * Whether this node is hidden. Other nodes do not list a hidden node in `nodes()`. It is not connected with
+   * the whole cluster automatically, and takes no part in global names and groups. @default false; true with
+   * `listen: false`
    */
   readonly hidden?: boolean;
   /** `false`: other nodes cannot connect to this node, but this node can connect to them. @default `{}` */
@@ -152,115 +167,131 @@ export interface NodeOptions {
   /** How the node uses the port mapper of its machine. By default, it starts one if none runs. */
   readonly epmd?: EpmdOptions;
   /**
-   * How this node finds other nodes: a strategy such as `gossip()`, or several strategies by name. In place of a strategy, you can give
-   * `{ strategy, connect, disconnect, listNodes }`. Then your functions connect and disconnect the nodes that this strategy finds, and list
-   * the connected nodes.
-   * @default none
+   * How this node finds other nodes: a strategy such as `gossip()`, or several strategies by name. In place
+   * of a strategy, you can give `{ strategy, connect, disconnect, listNodes }`. Then your functions connect
+   * and disconnect the nodes that this strategy finds, and list the connected nodes. @default none
    */
   readonly discovery?: Strategy | Readonly<Record<string, Strategy | Topology>>;
-  /** The actors that other nodes may start here: with `spawnOn()`, or with the supervisors of Elixir. @default none */
+  /**
+   * The actors that other nodes may start here: with `spawnOn()`, or with the supervisors of Elixir.
+   * @default none
+   */
   readonly actors?: readonly AnyActor[];
   /** The entities whose processes this node may run. Any node can call them. @default none */
   readonly entities?: readonly AnyEntity[];
-  /** How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node with 1. @default 1 */
+  /**
+   * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node
+   * with 1. @default 1
+   */
   readonly entityWeight?: number;
   /**
-   * The functions that other nodes may call with `rpc:call` and `erpc:call`, by module: `{ math: { add: (a, b) => a + b } }`.
-   * `erlang: true` adds the functions that the shells of Erlang and Elixir call, such as `processes/0` and `process_info/2`. `tools: true`
-   * adds these too, and the functions that observer, LiveDashboard and other monitoring tools call. Nothing else can be called, except the
-   * module `beamish`, with which the command line inspects and stops nodes, and a few questions that every node answers, such as
-   * `Process.alive?/1`. Elixir can also run the functions as tasks, with the supervisor `{Beamish.Tasks, node}`. `json()` marks functions
-   * that exchange JSON values with Elixir. @default none
+   * The functions that other nodes may call with `rpc:call` and `erpc:call`, by module:
+   * `{ math: { add: (a, b) => a + b } }`. `erlang: true` adds the functions that the shells of Erlang and
+   * Elixir call, such as `processes/0` and `process_info/2`. `tools: true` adds these too, and the functions
+   * that observer, LiveDashboard and other monitoring tools call. Nothing else can be called, except the
+   * module `beamish`, with which the command line inspects and stops nodes, and a few questions that every
+   * node answers, such as `Process.alive?/1`. Elixir can also run the functions as tasks, with the supervisor
+   * `{Beamish.Tasks, node}`. `json()` marks functions that exchange JSON values with Elixir. @default none
    */
   readonly exports?: ExportOptions;
   /**
-   * Whether this node takes part in global names and groups. With `false`, also set `hidden: true`: `global:sync()` on Erlang and Elixir
-   * nodes waits without end for a visible node that takes no part. @default true
+   * Whether this node takes part in global names and groups. With `false`, also set `hidden: true`:
+   * `global:sync()` on Erlang and Elixir nodes waits without end for a visible node that takes no part.
+   * @default true
    */
   readonly registry?: boolean;
   /**
-   * What happens when two members of the cluster lose the connection to each other. With `true`, all other members disconnect from both of
-   * them, as in Erlang/OTP 25 and later. So every member is always connected with all others, and global names stay unique. All nodes of a
-   * cluster need the same value. @default true
+   * What happens when two members of the cluster lose the connection to each other. With `true`, all other
+   * members disconnect from both of them, as in Erlang/OTP 25 and later. So every member is always connected
+   * with all others, and global names stay unique. All nodes of a cluster need the same value. @default true
    */
   readonly preventOverlappingPartitions?: boolean;
   /**
-   * Milliseconds until a node that sends nothing counts as lost, plus or minus a quarter. All nodes of a cluster need the same value.
-   * @default 60_000
+   * Milliseconds until a node that sends nothing counts as lost, plus or minus a quarter. All nodes of a
+   * cluster need the same value. @default 60_000
    */
   readonly netTickTime?: number;
   /**
-   * How many times per `netTickTime` a silent connection is checked, from 4 to 1000, as Erlang's `net_tickintensity`. With more checks
-   * a loss is noticed closer to `netTickTime`. @default 4
+   * How many times per `netTickTime` a silent connection is checked, from 4 to 1000, as Erlang's
+   * `net_tickintensity`. With more checks a loss is noticed closer to `netTickTime`. @default 4
    */
   readonly netTickIntensity?: number;
   /**
-   * Milliseconds that the node spins while it waits for the next bytes of a connection, instead of sleeping; 0 to 1,000. It spins only
-   * while reads follow each other within 0.25 ms on average. On a machine with idle processors, calls one after the other become about
-   * a quarter faster. It costs processor time, and makes calls slower on a busy machine. Ignored with one processor. @default 0
+   * Milliseconds that the node spins while it waits for the next bytes of a connection, instead of sleeping;
+   * 0 to 1,000. It spins only while reads follow each other within 0.25 ms on average. On a machine with idle
+   * processors, calls one after the other become faster. It costs processor time, and makes calls slower on a
+   * busy machine. Ignored with one processor. @default 0
    */
   readonly busyWait?: number;
   /**
-   * How binaries arrive from Erlang and Elixir nodes. A binary can contain text or bytes. With `"text"`, it arrives as a string if it is
-   * valid UTF-8. With `"bytes"`, it always arrives as a `Uint8Array`. @default "text"
+   * How binaries arrive from Erlang and Elixir nodes. A binary can contain text or bytes. With `"text"`, it
+   * arrives as a string if it is valid UTF-8. With `"bytes"`, it always arrives as a `Uint8Array`.
+   * @default "text"
    */
   readonly binaries?: 'text' | 'bytes';
   /**
-   * The format of messages to other Beamish nodes. With `"msgpack"`, `undefined`, `Map`, `Date` and bytes arrive unchanged; `"etf"` is the
-   * format of Erlang and Elixir nodes. Two nodes use `"etf"` if one of them has this value. @default "msgpack"
+   * The format of messages to other Beamish nodes. With `"msgpack"`, `undefined`, `Map`, `Date` and bytes
+   * arrive unchanged; `"etf"` is the format of Erlang and Elixir nodes. Two nodes use `"etf"` if one of them
+   * has this value. @default "msgpack"
    */
   readonly payload?: 'msgpack' | 'etf';
   /**
-   * Whether messages between processes of this node are encoded and decoded, as if they went to another node. Then no two
-   * actors share an object, and a value that cannot be sent fails here too. It makes local messages several times slower, so
-   * use it in tests. @default false; true in a `SimCluster`
+   * Whether messages between processes of this node are encoded and decoded, as if they went to another node.
+   * Then no two actors share an object, and a value that cannot be sent fails here too. It makes local
+   * messages several times slower, so use it in tests. @default false; true in a `SimCluster`
    */
   readonly encodeLocal?: boolean;
   /**
-   * How large messages and queues may be, and how many connections others may open. Past a limit, the node refuses or delays what is too
-   * much, and goes on.
+   * How large messages and queues may be, and how many connections others may open. Past a limit, the node
+   * refuses or delays what is too much, and goes on.
    */
   readonly limits?: Partial<Limits>;
   /**
-   * Milliseconds, from 10 to 3,600,000. If code blocks the event loop for longer, another thread writes a line to standard error. The line
-   * names the process whose code it is, unless that code has already passed an `await`. All nodes of a program share the thread and the
-   * shortest value. Has no effect in simulations. @default none
+   * Milliseconds, from 10 to 3,600,000. If code blocks the event loop for longer, another thread writes a
+   * line to standard error. The line names the process whose code it is, unless that code has already passed
+   * an `await`. All nodes of a program share the thread and the shortest value. Has no effect in simulations.
+   * @default none
    */
   readonly watchdog?: number;
   /**
    * Starts an HTTP server with these pages:
    *
    * - `/live`: 200 while the event loop runs
-   * - `/ready`: 200 if discovery has found a node or 2 seconds have passed, the node is not stopping, and all `checks` pass. Otherwise 503
-   *   with the reasons.
+   * - `/ready`: 200 if discovery has found a node or 2 seconds have passed, the node is not stopping, and all
+   *   `checks` pass. Otherwise 503 with the reasons.
    * - `/metrics`: for Prometheus, in the OpenMetrics format
-   * - `/`: the dashboard, which shows the whole cluster live. With `write: true` it can also change the cluster. It needs the token in
-   *   `node.adminUrl`; the other pages need none.
+   * - `/`: the dashboard, which shows the whole cluster live. With `write: true` it can also change the
+   *   cluster. It needs the token in `node.adminUrl`; the other pages need none.
    *
    * Not available in simulations. @default none
    */
   readonly admin?: AdminOptions;
   /**
-   * Whether SIGTERM, SIGINT and SIGHUP stop this node, as `node.stop()` does with these options; `true` means without `drain`. When all
-   * such nodes of the program have stopped, the program ends by the same signal. A second signal ends it at once.
+   * Whether SIGTERM, SIGINT and SIGHUP stop this node, as `node.stop()` does with these options; `true` means
+   * without `drain`. When all such nodes of the program have stopped, the program ends by the same signal. A
+   * second signal ends it at once.
    *
-   * Without this option, the first program of a container ignores these signals, unless it listens for them: Linux does that with
-   * process 1. With the option it ends, and its exit code stands for the signal, such as 143 for SIGTERM.
+   * Without this option, the first program of a container ignores these signals, unless it listens for them:
+   * Linux does that with process 1. With the option it ends, and its exit code stands for the signal, such as
+   * 143 for SIGTERM.
    *
-   * If the program itself listens for SIGTERM or SIGINT, Beamish stops the nodes but does not end the program. If it listens for SIGHUP,
-   * Beamish does nothing at this signal. Not available in simulations and in worker threads. @default false
+   * If the program itself listens for SIGTERM or SIGINT, Beamish stops the nodes but does not end the
+   * program. If it listens for SIGHUP, Beamish does nothing at this signal. Not available in simulations and
+   * in worker threads. @default false
    */
   readonly stopOnSignals?: boolean | StopOptions;
   /**
-   * Whether an unhandled rejection ends the process that caused it, and not the program. A failed call without `await` causes such a
-   * rejection, for example. Errors of handlers end only their process in any case.
+   * Whether an unhandled rejection ends the process that caused it, and not the program. A failed call
+   * without `await` causes such a rejection, for example. Errors of handlers end only their process in any
+   * case.
    *
-   * Beamish then runs each process in a context of `AsyncLocalStorage`, which makes local calls about half as fast. Up to Node.js 22 it
-   * also makes every `await` of the program take about four times as long. To avoid this cost, set the option to `false`, and start work
-   * that you do not await with `self.spawn(work, [], { link: true })`. If `work` fails, this ends the actor, and not the program.
+   * Beamish then runs each process in a context of `AsyncLocalStorage`, which makes local calls about half as
+   * fast. Up to Node.js 22 it also makes every `await` of the program take about four times as long. To avoid
+   * this cost, set the option to `false`, and start work that you do not await with
+   * `self.spawn(work, [], { link: true })`. If `work` fails, this ends the actor, and not the program.
    *
-   * Unhandled rejections outside of all processes end the program as usual, but `uncaughtException` listeners get the origin
-   * `"uncaughtException"` instead of `"unhandledRejection"`.
+   * Unhandled rejections outside of all processes end the program as usual, but `uncaughtException` listeners
+   * get the origin `"uncaughtException"` instead of `"unhandledRejection"`.
    *
    * All nodes of a program need the same value. Not available on Bun (oven-sh/bun#40223).
    * @default true from Node.js 24 on and on Deno, else false
@@ -270,33 +301,17 @@ export interface NodeOptions {
    * Where the log lines of this node go.
    *
    * - A level: lines of this level and above go to standard error, as text. `"silent"` writes no lines.
-   * - A logger such as pino, winston or `console`: it gets all lines from `info` up, and the `debug` lines too if its own level is `debug`.
+   * - A logger such as pino, winston or `console`: it gets all lines from `info` up, and the `debug` lines
+   *   too if its own level is `debug`.
    *
-   * A line at `warn` or `error` asks somebody to act. `node.debug(area, true)` adds the `debug` lines of one area, at any level.
-   * @default "warn"; if `env.log` is given, it gets all lines from `info` up
+   * A line at `warn` or `error` asks somebody to act. `node.debug(area, true)` adds the `debug` lines of one
+   * area, at any level. @default "warn"; if `env.log` is given, it gets all lines from `info` up
    */
   readonly log?: LogLevel | 'silent' | AppLogger;
   /**
-   * The clock, network and other functions of the platform; simulations replace them. Parts that are missing come from Node.js. If you give
-   * a `clock`, the options `asyncContext`, `watchdog` and `stopOnSignals` work only if you also give the parts `rejections`, `watchdog` and
-   * `stopSignals`. @default Node.js
+   * The clock, network and other functions of the platform; simulations replace them. Parts that are missing
+   * come from Node.js. If you give a `clock`, the options `asyncContext`, `watchdog` and `stopOnSignals` work
+   * only if you also give the parts `rejections`, `watchdog` and `stopSignals`. @default Node.js
    */
   readonly env?: Partial<Env>;
 }
-
-/** The defaults of `startNode()` that do not depend on the machine. */
-export const DEFAULT_OPTIONS = {
-  authentication: 'cookie',
-  hidden: false,
-  epmd: { mode: 'auto', port: 4369 },
-  registry: true,
-  preventOverlappingPartitions: true,
-  netTickTime: 60_000,
-  netTickIntensity: 4,
-  busyWait: 0,
-  binaries: 'text',
-  payload: 'msgpack',
-  encodeLocal: false,
-  limits: DEFAULT_LIMITS,
-  log: 'warn',
-} as const;

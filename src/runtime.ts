@@ -1,61 +1,68 @@
 /**
- * Creates the parts of one node and connects them: port mapper, connections, processes, registry, discovery. Only this file knows all of
- * them. `node.ts` calls it.
+ * Creates the parts of one node and connects them: port mapper, connections, processes, registry, discovery.
+ * Only this file knows all of them. `node.ts` calls it.
  *
- * `start()` listens for other nodes, registers with the port mapper, and starts the system processes and then discovery. The port mapper
- * gives the node its creation, a number that is part of every pid. `stop()` stops the processes, one of which holds the registration with
- * the port mapper, and then the connections.
+ * `start()` listens for other nodes, registers with the port mapper, and starts the system processes and then
+ * discovery. The port mapper gives the node its creation, a number that is part of every pid.
+ *
+ * `stop()` stops the processes of the program, from the last started to the first, then discovery and the
+ * other system processes, and then the connections. One of the system processes holds the registration with
+ * the port mapper. `stop()` resolves when the last socket and timer are closed. With `drain`, the node first
+ * refuses new calls and finishes its work (`process/drain.ts`).
  */
 
-import { AllowedNodes } from './cluster/allowed-nodes.ts';
-import type { Connection } from './cluster/connection.ts';
-import type { ConnectionSettings } from './cluster/connection-settings.ts';
-import { Connections } from './cluster/connections.ts';
-import { CookieTls } from './cluster/cookie-tls.ts';
-import type { GivenName } from './cluster/dial.ts';
-import type { NodeToRegister } from './cluster/epmd-client.ts';
-import { EpmdKeeper } from './cluster/epmd-keeper.ts';
-import { Inbound } from './cluster/inbound.ts';
-import { isListening } from './cluster/is-listening.ts';
-import { NodeEvents, peerInfo } from './cluster/node-events.ts';
-import { Outbound } from './cluster/outbound.ts';
-import { PeerAddresses } from './cluster/peer-addresses.ts';
-import { CertificateTls } from './cluster/tls.ts';
+import {
+  AllowedNodes,
+  CertificateTls,
+  type Connection,
+  type ConnectionSettings,
+  Connections,
+  CookieTls,
+  type GivenName,
+  Inbound,
+  isListening,
+  NodeEvents,
+  Outbound,
+  PeerAddresses,
+  peerInfo,
+} from './cluster/index.ts';
 import { Discovery, type Whereabouts } from './discovery/index.ts';
 import { type JoinedOptions, type JoiningNode, joined } from './discovery/joined.ts';
-import { Entities } from './entity/host.ts';
-import { OptionsError } from './errors.ts';
-import { alwaysExported } from './otp/always.ts';
-import type { NodeView } from './otp/beamish.ts';
-import { beamishModule } from './otp/beamish.ts';
-import { erlangModule } from './otp/erlang.ts';
-import { Statistics } from './otp/erlang-statistics.ts';
-import { Exports } from './otp/exports.ts';
-import { loggerProxy } from './otp/logger-proxy.ts';
-import { NodeRecord } from './otp/node-record.ts';
-import { rex } from './otp/rex.ts';
-import { Rpc } from './otp/rpc.ts';
-import { Spawner } from './otp/spawn-request.ts';
-import { type Driver, SystemTree } from './otp/system-tree.ts';
-import { startTaskSupervisor, taskActor } from './otp/task.ts';
-import { exportTools } from './otp/tools/index.ts';
-import { UserOutput } from './otp/user.ts';
+import { Entities } from './entity/index.ts';
+import type { NodeToRegister } from './epmd/client.ts';
+import { EpmdKeeper } from './epmd/keeper.ts';
+import { alwaysExported } from './erlang/always.ts';
+import type { NodeView } from './erlang/beamish.ts';
+import { beamishModule } from './erlang/beamish.ts';
+import { erlangModule } from './erlang/erlang.ts';
+import { Statistics } from './erlang/erlang-statistics.ts';
+import { Exports } from './erlang/exports.ts';
+import { loggerProxy } from './erlang/logger-proxy.ts';
+import { NodeRecord } from './erlang/node-record.ts';
+import { rex } from './erlang/rex.ts';
+import { Rpc } from './erlang/rpc.ts';
+import { Spawner } from './erlang/spawn-request.ts';
+import { type Driver, SystemTree } from './erlang/system-tree.ts';
+import { startTaskSupervisor, taskActor } from './erlang/task.ts';
+import { exportTools } from './erlang/tools/index.ts';
+import { UserOutput } from './erlang/user.ts';
+import { messageOf, OptionsError } from './errors.ts';
+import { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER, GlobalRegistry } from './names/global/index.ts';
+import { Groups, SCOPES_SUPERVISOR } from './names/groups/groups.ts';
+import { aliveOf, hostOf, isLongName } from './node-name.ts';
 import { Telemetry } from './platform/events.ts';
 import type { Env, Rejections, Watch, Workers } from './platform/index.ts';
 import { Logger } from './platform/logger.ts';
 import type { Tracing } from './platform/tracing.ts';
 import type { PoolNumbers } from './pool/index.ts';
 import { stoppedError } from './process/exits.ts';
+import { ProcessSystem } from './process/index.ts';
 import type { Registry } from './process/services.ts';
 import { STOP_MS } from './process/shutdown.ts';
-import { ProcessSystem } from './process/system.ts';
-import { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER, GlobalRegistry } from './registry/global/index.ts';
-import { Groups, SCOPES_SUPERVISOR } from './registry/groups/groups.ts';
 import type { ResolvedOptions } from './resolve-options.ts';
 import { atom } from './term/atom.ts';
 import { BufferPool } from './term/bytes/buffer-pool.ts';
 import { offeredFlags } from './wire/handshake/flags.ts';
-import { aliveOf, hostOf } from './wire/node-name.ts';
 import { MsgpackPayload } from './wire/payload/msgpack.ts';
 import { copier, EtfPayload } from './wire/payload/payload.ts';
 
@@ -115,7 +122,7 @@ export class Runtime {
     this.options = options;
     this.env = env;
     this.telemetry = new Telemetry(options.name);
-    this.logger = new Logger(env.log, env.clock, options.name, this.telemetry, options.logLevel);
+    this.logger = new Logger(env.log, env.clock, options.name, this.telemetry, options.log);
     this.events = new NodeEvents(this.logger);
     this.viewOf = viewOf;
     this.#epmd = this.#makeKeeper();
@@ -140,21 +147,20 @@ export class Runtime {
       listen,
       limits,
       hidden,
-      longNames,
       namedBy,
       allow,
       tls,
       cookie,
       cookies,
       authentication,
-      netTickTimeMs,
+      netTickTime,
       netTickIntensity,
-      busyWaitMs,
+      busyWait,
       binaries,
       payload,
     } = this.options;
     const env = this.env;
-    const cookieFor = (peer: string) => cookies.get(peer) ?? cookie;
+    const cookieFor = (peer: string) => cookies.get(peer) ?? cookie.text;
     const settings: ConnectionSettings & { name: string; creation: number } = {
       name: this.name,
       creation: 0,
@@ -163,7 +169,7 @@ export class Runtime {
         tls === undefined
           ? undefined
           : tls === 'cookie'
-            ? await CookieTls.create(cookieFor, [cookie, ...cookies.values()], env.streams)
+            ? await CookieTls.create(cookieFor, [cookie.text, ...cookies.values()], env.streams)
             : new CertificateTls(tls, env.streams, ({ message }) =>
                 this.logger.error(
                   'connection',
@@ -172,9 +178,9 @@ export class Runtime {
               ),
       cookieFor,
       authentication,
-      netTickTimeMs,
+      netTickTimeMs: netTickTime,
       netTickIntensity,
-      busyWaitMs,
+      busyWaitMs: busyWait,
       binaries,
       payload,
       limits,
@@ -186,10 +192,10 @@ export class Runtime {
     };
     this.connections = new Connections({
       settings,
-      allowed: new AllowedNodes({ self: settings, longNames, allow }),
+      allowed: new AllowedNodes({ self: settings, longNames: isLongName(this.name), allow }),
       addresses: this.addresses,
-      cookieIsNew: this.options.cookieIsNew,
-      hasDiscovery: Object.keys(this.options.topologies).length > 0,
+      cookieIsNew: this.options.cookie.isNew,
+      hasDiscovery: Object.keys(this.options.discovery).length > 0,
       streams: env.streams,
       rejections: this.#rejections,
       logger: this.logger,
@@ -231,23 +237,30 @@ export class Runtime {
   }
 
   /**
-   * If the operating system gives this node the port that belongs to the port mapper, the node takes another one. So a port mapper can
-   * still start.
+   * If the user chooses no port, the node may need another one than the first: `nodePort` may be taken, or
+   * the operating system may give it the port of the port mapper, which could then not start.
    */
-  async #listen(host: string | undefined, port: number): Promise<number> {
-    const listener = await this.connections.listen(host, port);
-    if (port !== 0 || listener.port !== this.options.epmd.port) return listener.port;
+  async #listen(host: string | undefined, given: number | undefined): Promise<number> {
+    const { mode, nodePort, port: mapperPort } = this.options.epmd;
+    let port = given ?? nodePort ?? 0;
+    const listener = await this.connections.listen(host, port).catch((error: unknown) => {
+      if (given !== undefined || nodePort === undefined) throw error;
+      this.logger.warn('node', `epmd.nodePort: other nodes cannot find this node there: ${messageOf(error)}`);
+      port = 0;
+      return this.connections.listen(host, port);
+    });
+    if (port !== 0 || listener.port !== mapperPort || mode === 'off') return listener.port;
     const another = await this.connections.listen(host, port);
     await listener.close();
     return another.port;
   }
 
   /**
-   * `add` replaces functions of the same name that were added before. So the user's exports can replace only the functions of
-   * `alwaysExported`, because all other functions are added later.
+   * `add` replaces functions of the same name that were added before. So the user's exports can replace only
+   * the functions of `alwaysExported`, because all other functions are added later.
    */
   #makeExports(): Exports {
-    const { exports: given, limits, netTickTimeMs } = this.options;
+    const { exports: given, limits, netTickTime: netTickTimeMs } = this.options;
     const { processes, connections } = this;
     const { host } = this.env;
     const peers = () => [...connections.all()].map(({ peer }) => peer);
@@ -265,9 +278,12 @@ export class Runtime {
     return exports;
   }
 
-  /** Called when the node has its name and creation. The system processes exist by the end of this turn of the event loop. */
+  /**
+   * Called when the node has its name and creation. The system processes exist by the end of this turn of the
+   * event loop.
+   */
   #startProcesses(): Promise<void> {
-    const { limits, binaries, payload, actors, topologies } = this.options;
+    const { limits, binaries, payload, actors, discovery } = this.options;
     const { env, creation } = this;
     const sink = new Outbound({
       connections: this.connections,
@@ -276,9 +292,9 @@ export class Runtime {
       notSent: (message, error) => void this.processes.calls.failOf(message, error),
       unlinked: (id, from, to) => this.processes.signals.unlinkAckFrom(id, from, to),
     });
-    const { watchdogMs } = this.options;
-    if (watchdogMs !== undefined)
-      this.#watch = env.watchdog?.start(watchdogMs, this.name, ({ message }) =>
+    const { watchdog } = this.options;
+    if (watchdog !== undefined)
+      this.#watch = env.watchdog?.start(watchdog, this.name, ({ message }) =>
         this.logger.error('node', `the watchdog has failed and reports nothing more: ${message}`),
       );
     this.processes = new ProcessSystem({
@@ -307,7 +323,7 @@ export class Runtime {
     if (this.options.registry) this.groups = this.#makeGroups();
     this.processes.registry = this.#registry();
     this.entities = this.#makeEntities();
-    this.processes.entities = this.entities.router;
+    this.processes.router = this.entities.router;
     const exports = this.#makeExports();
     this.spawner = new Spawner(
       this.processes,
@@ -320,7 +336,8 @@ export class Runtime {
     const output = new UserOutput(env.host);
     this.processes.output = output;
     this.rpc = new Rpc(this.processes, this.spawner, exports);
-    this.processes.remoteCaller = (...call) => this.rpc.call(...call, {});
+    this.processes.remoteCaller = (nodeName, module, fn, args, options = {}) =>
+      this.rpc.call(nodeName, module, fn, args, options);
     this.#tree = new SystemTree({
       processes: this.processes,
       clock: env.clock,
@@ -339,21 +356,22 @@ export class Runtime {
         ...this.entities.services(),
       ],
       makeEpmd: () => this.#epmdDriver(),
-      makeDiscovery: Object.keys(topologies).length > 0 ? () => this.#makeDiscovery() : undefined,
+      makeDiscovery: Object.keys(discovery).length > 0 ? () => this.#makeDiscovery() : undefined,
       linkTo: (nodeName) => this.connections.up(nodeName),
       gaveUp: () => void this.stop(),
     });
     const treeStarted = this.#tree.start();
     if (Object.keys(this.options.exports).length > 0) startTaskSupervisor(this.processes);
     this.entities.start();
-    // A handshake takes several turns of the event loop, so the system processes exist before the first peer is connected.
+    // A handshake takes several turns of the event loop, so the system processes exist before the first peer
+    // is connected.
     this.connections.ready();
     return treeStarted;
   }
 
   /**
-   * The node is already registered when the system process `epmd` starts for the first time. If this process crashes, the next process
-   * registers the node again.
+   * The node is already registered when the system process `epmd` starts for the first time. If this process
+   * crashes, the next process registers the node again.
    */
   #epmdDriver(): Driver {
     const first = this.#epmd;
@@ -390,13 +408,15 @@ export class Runtime {
       logger: this.logger,
       mode: options.epmd.mode,
       port: options.epmd.port,
-      ...(options.epmd.host === undefined ? {} : { listenHost: options.epmd.host }),
+      isBesideErlang: options.epmd.isUsualPort && env.host.hasErlang === true,
+      listenHost: options.epmd.host,
+      nodeHost: options.listen === false ? '127.0.0.1' : options.listen.host,
       maxSockets: options.limits.unauthenticatedSockets,
     });
   }
 
   #makeGlobal(): GlobalRegistry {
-    const { hidden, registry, preventOverlappingPartitions, netTickTimeMs } = this.options;
+    const { hidden, registry, preventOverlappingPartitions, netTickTime } = this.options;
     const connections = this.connections;
     const global = new GlobalRegistry({
       processes: this.processes,
@@ -410,7 +430,7 @@ export class Runtime {
       },
       preventOverlappingPartitions,
       // A silent node is detected after at most 1.25 times netTickTime. We must wait longer than that.
-      answerLimitMs: 1.5 * netTickTimeMs,
+      answerLimitMs: 1.5 * netTickTime,
       absence: !registry
         ? 'it was started with registry: false'
         : hidden
@@ -422,21 +442,26 @@ export class Runtime {
   }
 
   #makeEntities(): Entities {
-    const { entities, entityWeight, topologies } = this.options;
+    const { entities, entityWeight, discovery } = this.options;
     return new Entities({
       system: this.processes,
       definitions: entities,
       weight: entityWeight,
+      frameBytes: this.options.limits.frameBytes,
       peers: () =>
         [...this.connections.all()].flatMap(({ isBeamish, peerName }) => (isBeamish ? [peerName] : [])),
-      isSettled: () => Object.keys(topologies).length === 0 || this.discovery?.isSettled === true,
-      missing: () =>
-        (this.discovery?.missing() ?? []).map(({ name, error, origin }) => {
+      isSettled: () => Object.keys(discovery).length === 0 || this.discovery?.isSettled === true,
+      missing: () => {
+        const found = (this.discovery?.missing() ?? []).map(({ name, error, origin }) => {
           // `from` is the sender of a datagram.
           const hasSent = origin.whereabouts?.from !== undefined && error === undefined;
           return { name, isAlive: hasSent || this.connections.isAnswering(name) };
-        }),
+        });
+        return this.connections.hasVisitors ? [...found, { name: '', isAlive: true }] : found;
+      },
       port: () => this.port,
+      drained: (nodeName) => this.drained(nodeName),
+      renewConnection: (nodeName) => this.connections.renew(nodeName),
       isGone: async (nodeName, port) =>
         !(await isListening(this.env.streams, this.env.clock, this.addresses.hostOf(nodeName), port)),
     });
@@ -454,23 +479,27 @@ export class Runtime {
   }
 
   #makeDiscovery(): Discovery {
-    const { topologies, limits } = this.options;
+    const { discovery, limits } = this.options;
     const env = this.env;
     const creation = this.creation;
     this.discovery = new Discovery({
       self: { name: this.name, port: this.port ?? 0, creation },
-      topologies,
+      topologies: discovery,
       env,
       telemetry: this.telemetry,
       logger: this.logger,
       limits,
       connect: (nodeName, whereabouts) => this.#connectAt(nodeName, whereabouts),
       connected: (nodeName) => this.connections.up(nodeName) !== undefined,
+      hasRestarted: (nodeName, creation) => {
+        const known = this.connections.up(nodeName)?.peer.creation;
+        return known !== undefined && creation !== undefined && known !== creation;
+      },
       heard: (nodeName, { host = hostOf(nodeName), port }) =>
         this.addresses.discovered(nodeName, { host, port }),
       disconnect: (nodeName) => void this.connections.disconnect(nodeName),
       connectedNodes: () => this.inbound.size,
-      cookieIsNew: this.options.cookieIsNew,
+      cookieIsNew: this.options.cookie.isNew,
       names: () => this.#epmd.names(),
     });
     return this.discovery;
@@ -510,8 +539,8 @@ export class Runtime {
   }
 
   /**
-   * Many programs await `joined()` and `pool()` at their top level, where an error ends the program. A node that stops must finish before
-   * that.
+   * Many programs await `joined()` and `pool()` at their top level, where an error ends the program. A node
+   * that stops must finish before that.
    */
   async #failAfterStop(work: Promise<void>): Promise<void> {
     try {
@@ -543,7 +572,8 @@ export class Runtime {
   /** Why the node should get no work now. Empty if it is ready. */
   get notReady(): readonly string[] {
     if (this.#stopped !== undefined) return ['the node is stopping'];
-    return this.discovery?.isSettled === false ? ['discovery has found no node yet'] : [];
+    const reasons = [...(this.processes?.notReady.values() ?? [])];
+    return this.discovery?.isSettled === false ? ['discovery has found no node yet', ...reasons] : reasons;
   }
 
   /**
@@ -567,7 +597,8 @@ export class Runtime {
     await this.processes?.stop();
     await this.entities?.close();
     await Promise.all([...this.#pools.keys()].map((pool) => pool.stop()));
-    // Processes that stopped slowly leave less time for the connections. If the start of the node has failed, there are no processes.
+    // Processes that stopped slowly leave less time for the connections. If the start of the node has failed,
+    // there are no processes.
     await this.connections.stop(this.processes?.stopTime.until(STOP_MS.connections) ?? STOP_MS.connections);
     await this.#epmd.stop();
     await this.#watch?.stop();
@@ -637,7 +668,10 @@ export class Runtime {
     if (name === this.options.namedBy) this.#nameLost(name);
   }
 
-  /** The node that gave us our name may now give it to another node. So this node must not connect under this name any more. */
+  /**
+   * The node that gave us our name may now give it to another node. So this node must not connect under this
+   * name any more.
+   */
   #nameLost(giver: string): void {
     this.logger.warn(
       'node',

@@ -12,10 +12,10 @@ const GROUPS = [
   ['Guides', /^examples/],
   ['Coming from other tools', /coming/],
   ['Elixir and Erlang', /^examples.(elixir|erlang|phoenix|values)/],
-  ['Operations', /operations|kubernetes|security|postgres/],
-  ['Testing', /simulation|testing/],
-  ['How it works', /^ARCHITECTURE/],
-  ['The project', /^(?!ARCHITECTURE|examples|api)/],
+  ['Operations', /operations|kubernetes|security|postgres|monitoring|updates/],
+  ['Testing', /services|simulation|testing/],
+  ['How it works', /^ARCHITECTURE|words|promises|RESULTS/],
+  ['The project', /^(?!ARCHITECTURE|examples|api|bench)/],
 ];
 
 const [readme, ...pages] = writePages();

@@ -4,8 +4,13 @@ defmodule Soak do
   # so that its memory can be compared.
   @troubled Soak.Troubled
   @quiet Soak.Quiet
+  # In the third pool, calls get bad values and cause late errors. No other call there may lose its process.
+  @bothered Soak.Bothered
+  @pools [@troubled, @quiet, @bothered]
   @callers 16
   @samples 10
+  # JavaScript cannot read values that are nested so deeply.
+  @too_deep Enum.reduce(1..1_100, [], fn _, list -> [list] end)
   @trouble_every_ms 1_500
   # On a busy machine, all timers are late. A time-out may be this much later than the latest plain timer (see `wait_forever`).
   @late_at_most_ms 50
@@ -16,10 +21,11 @@ defmodule Soak do
     Logger.configure(level: :none)
     :ets.new(:counts, [:named_table, :public])
     :ets.new(:late, [:named_table, :public])
-    :ets.insert(:counts, for(key <- [:ok, :wrong, :timeout, :exit], do: {key, 0}))
+    :ets.insert(:counts, for(key <- [:ok, :wrong, :timeout, :exit, :harmed], do: {key, 0}))
     write_version(dir, 0)
     options = [path: dir, allow: [Soak]]
     {:ok, _} = Beamish.start_link([name: @troubled, size: 2, reload: true] ++ options)
+    {:ok, _} = Beamish.start_link([name: @bothered, size: 2, reload: false] ++ options)
     {:ok, _} = Beamish.start_link([name: @quiet, size: 1, reload: false, node_args: ["--expose-gc"]] ++ options)
     children = children()
 
@@ -38,10 +44,10 @@ defmodule Soak do
       Process.exit(pid, :kill)
     end
 
-    # The pools have 2 and 1 processes. Each pool also has one process in reserve.
-    running = settle(5)
+    # The pools have 2, 2 and 1 processes. Each pool also has one process in reserve.
+    running = settle(8)
     same = children() == children
-    for pool <- [@troubled, @quiet], do: Supervisor.stop(pool)
+    for pool <- @pools, do: Supervisor.stop(pool)
     left = settle(0)
 
     {late, what} = latest(:call)
@@ -55,8 +61,9 @@ defmodule Soak do
       check(last_node / node <= @growth_at_most, "memory of Node.js ×#{Float.round(last_node / node, 2)}"),
       check(late <= late_at_most, "latest time-out #{late} ms late, #{what} (limit #{late_at_most} ms, latest timer #{timer} ms late)"),
       check(count(:wrong) == 0, "#{count(:wrong)} wrong answers of #{count(:ok)}"),
+      check(count(:harmed) == 0, "#{count(:harmed)} calls lost their process after bad values and late errors of others"),
       check(same, "the pools have not restarted"),
-      check(running == 5, "#{running} Node.js processes after the trouble (expected 5)"),
+      check(running == 8, "#{running} Node.js processes after the trouble (expected 8)"),
       check(left == 0, "#{left} Node.js processes left behind")
     ]
 
@@ -72,7 +79,7 @@ defmodule Soak do
 
   defp call_forever do
     Process.sleep(:rand.uniform(10))
-    pool = Enum.random([@troubled, @quiet])
+    pool = Enum.random(@pools)
 
     case :rand.uniform(12) do
       1 -> call(pool, :untilAborted, [], 50, fn _ -> false end)
@@ -93,6 +100,7 @@ defmodule Soak do
     from = now()
     result = Beamish.call({"work.js", function}, args, [name: pool, timeout: timeout] ++ options)
     note(:call, now() - from - timeout, "#{function} in #{inspect(pool)}")
+    if pool == @bothered and match?({:error, %{reason: :exit}}, result), do: add(:harmed)
     judge(result, right?)
   end
 
@@ -130,6 +138,8 @@ defmodule Soak do
 
   defp make_trouble(dir, number) do
     Process.sleep(@trouble_every_ms)
+    call(@bothered, :failLater, [], 2_000, &(&1 == nil))
+    {:error, _} = Beamish.call({"work.js", :echo}, [@too_deep], name: @bothered)
 
     case rem(number, 4) do
       0 -> call(@troubled, :crash, [], 2_000, fn _ -> false end)
@@ -194,6 +204,8 @@ defmodule Soak do
     for file <- Path.wildcard("/proc/[0-9]*/cmdline"),
         {:ok, command} <- [File.read(file)],
         String.contains?(command, program),
+        # The shell that has started a Node.js process.
+        not String.starts_with?(command, "/bin/sh"),
         do: file
   end
 
@@ -205,7 +217,7 @@ defmodule Soak do
     end
   end
 
-  defp children, do: for(pool <- [@troubled, @quiet], {id, pid, _, _} <- Supervisor.which_children(pool), do: {id, pid})
+  defp children, do: for(pool <- @pools, {id, pid, _, _} <- Supervisor.which_children(pool), do: {id, pid})
   defp now, do: System.monotonic_time(:millisecond)
   defp add(key), do: :ets.update_counter(:counts, key, 1)
   defp count(key), do: :ets.lookup_element(:counts, key, 2)

@@ -12,11 +12,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { type Atom, atom, startNode, type Tuple, tuple } from 'beamish';
-import { joinPubSub } from './pubsub.ts';
+import { type Atom, atom, phoenixPubSub, startNode, type Tuple, tuple } from 'beamish';
 
 const node = await startNode({ name: 'typescript@127.0.0.1', hidden: false });
-const pubsub = joinPubSub(node, 'MyApp.PubSub');
+const pubsub = phoenixPubSub(node, 'MyApp.PubSub');
 
 // This script takes the place of your Phoenix application.
 const script = fileURLToPath(new URL('./my_app.exs', import.meta.url));

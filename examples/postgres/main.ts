@@ -8,7 +8,7 @@ import { Pool } from 'pg';
 import { postgres } from './storage.ts';
 
 // Without this limit, the pool waits forever for a server that accepts connections, but does not answer.
-const pool = new Pool({ connectionString: process.env.DATABASE_URL, connectionTimeoutMillis: 5_000 });
+const pool = new Pool({ connectionString: process.env.DATABASE_URL, connectionTimeoutMillis: 3_000 });
 
 const Counter = entity(
   'counter',

@@ -45,6 +45,33 @@ afterEach(async () => {
   unhandled = [];
 });
 
+class Tally {
+  readonly #name = 'tally';
+  label(): string {
+    return this.#name;
+  }
+}
+
+class Stock extends Tally {
+  #count: number;
+  unit = 'apples';
+  constructor(count: number) {
+    super();
+    this.#count = count;
+  }
+  add(by: number): number {
+    this.#count += by;
+    return this.#count;
+  }
+  twice = (by: number): number => this.add(by) + this.add(by);
+  get size(): number {
+    return this.#count;
+  }
+  static make(): void {}
+}
+
+const StockActor = actor('stock', (_self, count: number) => new Stock(count));
+
 describe.each([
   ['within a node', 'a@one'],
   ['between nodes', 'b@two'],
@@ -60,17 +87,30 @@ describe.each([
     to: Pid | string | ReturnType<typeof at>,
     method: string,
     ...args: unknown[]
-  ) => from.callMethod(from.outside, to, method, args);
+  ) => from.ask(from.outside, to, method, args);
+
+  it('the methods of a class, its private fields and its base class work', async () => {
+    const { home, from } = start();
+    const pid = home.spawn(StockActor, [10]);
+    expect(await call(from, pid, 'add', 2)).toBe(12);
+    expect(await call(from, pid, 'twice', 1)).toBe(27);
+    expect(await call(from, pid, 'label')).toBe('tally');
+    from.tell(from.outside, pid, 'add', [1]);
+    expect(await call(from, pid, 'add', 0)).toBe(15);
+    for (const name of ['size', 'unit', 'constructor', 'toString', 'hasOwnProperty', '__proto__', 'make'])
+      await expect(call(from, pid, name), name).rejects.toThrow('has no such method');
+    expect(home.lookup(pid)!.behaviour!.methods).toEqual(['twice', 'add', 'label']);
+  });
 
   it('an actor answers calls by pid and by name, and handles casts', async () => {
     const { from, pid } = start();
     expect(await call(from, pid, 'get')).toBe(5);
     expect(await call(from, at('a@one', 'counter'), 'add', 2)).toBe(7);
-    from.castMethod(from.outside, pid, 'add', [3]);
-    from.cast(pid, tuple(atom('add'), 1));
-    from.cast(pid, 'nonsense');
-    expect(await from.call(pid, atom('get'))).toBe(11);
-    expect(await from.call(pid, tuple(atom('add'), 1))).toBe(12);
+    from.tell(from.outside, pid, 'add', [3]);
+    from.tellTerm(pid, tuple(atom('add'), 1));
+    from.tellTerm(pid, 'nonsense');
+    expect(await from.askTerm(pid, atom('get'))).toBe(11);
+    expect(await from.askTerm(pid, tuple(atom('add'), 1))).toBe(12);
     expect(await call(from, pid, 'args', 1, [2], 'three')).toEqual([1, [2], 'three']);
   });
 
@@ -88,9 +128,9 @@ describe.each([
         reason: tuple(atom('undef'), atom(method)),
       });
     }
-    await expect(from.call(pid, 42)).rejects.toMatchObject({ reason: tuple(atom('undef'), 42) });
-    await expect(from.call(pid, tuple())).rejects.toMatchObject({ reason: tuple(atom('undef'), tuple()) });
-    from.castMethod(from.outside, pid, 'constructor', []);
+    await expect(from.askTerm(pid, 42)).rejects.toMatchObject({ reason: tuple(atom('undef'), 42) });
+    await expect(from.askTerm(pid, tuple())).rejects.toMatchObject({ reason: tuple(atom('undef'), tuple()) });
+    from.tell(from.outside, pid, 'constructor', []);
     expect(await call(from, pid, 'get')).toBe(5);
   });
 
@@ -122,7 +162,7 @@ describe.each([
   it('a call to a process that does not exist fails with the reason noproc', async () => {
     const { from } = start();
     await expect(call(from, at('a@one', 'missing'), 'get')).rejects.toMatchObject({ reason: atom('noproc') });
-    await expect(from.call(global('missing'), 'get')).rejects.toThrow('keeps no global names');
+    await expect(from.askTerm(global('missing'), 'get')).rejects.toThrow('keeps no global names');
   });
 
   it('a call times out, and a late answer is dropped', async () => {
@@ -155,10 +195,10 @@ describe.each([
     const { from, home } = start();
     const pid = home.spawn(async (self: Self) => self.receive(() => false), []);
     const controller = new AbortController();
-    const waiting = from.call(pid, 'get', { signal: controller.signal });
+    const waiting = from.askTerm(pid, 'get', { signal: controller.signal });
     controller.abort(new Error('enough'));
     await expect(waiting).rejects.toThrow('enough');
-    await expect(from.call(pid, 'get', { signal: controller.signal })).rejects.toThrow('enough');
+    await expect(from.askTerm(pid, 'get', { signal: controller.signal })).rejects.toThrow('enough');
     await settled();
     expect(home.info(pid)?.monitoredBy).toEqual([]);
   });
@@ -256,7 +296,7 @@ describe('actor()', () => {
     });
     const tidy = system.spawn(Tidy, [], { name: 'tidy' });
     void system.ended(tidy).then(() => order.push('ended'));
-    await expect(system.callMethod(system.outside, tidy, 'leave', [])).rejects.toMatchObject({
+    await expect(system.ask(system.outside, tidy, 'leave', [])).rejects.toMatchObject({
       reason: atom('shutdown'),
     });
     expect(order).toEqual([atom('shutdown'), 'first', 'ended']);
@@ -274,7 +314,7 @@ describe('actor()', () => {
       throw new Error('no database');
     });
     const pid = system.spawn(Broken, []);
-    await expect(system.callMethod(system.outside, pid, 'get', [])).rejects.toThrow('no database');
+    await expect(system.ask(system.outside, pid, 'get', [])).rejects.toThrow('no database');
   });
 
   it('an actor with a method called `then` cannot start, because `await` would call this method', async () => {
@@ -290,7 +330,7 @@ describe('actor()', () => {
     ];
     for (const [setup, started] of setups) {
       const pid = system.spawn(actor('thenable', setup), []);
-      const outcome = system.callMethod(system.outside, pid, 'get', []);
+      const outcome = system.ask(system.outside, pid, 'get', []);
       if (started) expect(await outcome).toBe(1);
       else await expect(outcome).rejects.toThrow(/TypeError: the setup of thenable .* method called `then`/);
     }
@@ -300,7 +340,7 @@ describe('actor()', () => {
     const system = new World().start('a@one');
     const Loop = actor('loop', (self) => ({ go: () => self.call('loop', 'go') }));
     const pid = system.spawn(Loop, [], { name: 'loop' });
-    await expect(system.callMethod(system.outside, pid, 'go', [])).rejects.toMatchObject({
+    await expect(system.ask(system.outside, pid, 'go', [])).rejects.toMatchObject({
       reason: atom('calling_self'),
     });
   });
@@ -348,10 +388,10 @@ describe('actor()', () => {
     });
     const pid = system.spawn(Keeper, []);
     const item = { a: 1 };
-    await system.callMethod(system.outside, pid, 'keep', [item]);
+    await system.ask(system.outside, pid, 'keep', [item]);
     item.a = 2;
-    expect(await system.callMethod(system.outside, pid, 'kept', [])).toEqual([{ a: 1 }]);
-    await expect(system.callMethod(system.outside, pid, 'keep', [() => {}])).rejects.toThrow();
+    expect(await system.ask(system.outside, pid, 'kept', [])).toEqual([{ a: 1 }]);
+    await expect(system.ask(system.outside, pid, 'keep', [() => {}])).rejects.toThrow();
   });
 
   it('a call fails when its answer cannot be encoded, and the actor goes on', async () => {
@@ -372,16 +412,16 @@ describe('actor()', () => {
       ['fn', 'value.f'],
       ['late', 'value[0]'],
     ]) {
-      const failed = system.callMethod(system.outside, pid, method as string, []);
+      const failed = system.ask(system.outside, pid, method as string, []);
       const { reason } = (await failed.catch((error: unknown) => error)) as ExitError;
       expect((reason as Tuple).elements[0]).toBe(atom('encode_error'));
       expect(String((reason as Tuple).elements[1])).toContain(path);
     }
-    expect(await system.callMethod(system.outside, pid, 'fine', [])).toBe(1);
+    expect(await system.ask(system.outside, pid, 'fine', [])).toBe(1);
     expect(world.log.filter(({ level }) => level === 'error')).toHaveLength(2);
     // Without encodeLocal, processes of one node share values, so a method can return a function.
     const plain = world.start('b@two');
-    const answer = await plain.callMethod(plain.outside, plain.spawn(Odd, []), 'fn', []);
+    const answer = await plain.ask(plain.outside, plain.spawn(Odd, []), 'fn', []);
     expect((answer as { f(): number }).f()).toBe(1);
   });
 
@@ -401,9 +441,7 @@ describe('actor()', () => {
       }, []);
     });
     await settled();
-    const error = await system
-      .callMethod(system.outside, pid, 'buy', [])
-      .catch((failure: unknown) => failure);
+    const error = await system.ask(system.outside, pid, 'buy', []).catch((failure: unknown) => failure);
     const { cause, reason } = error as ExitError;
     const errorIn = (ended: unknown) => ((ended as Tuple).at(0) as ErrorReason).error;
     for (const copy of [cause, errorIn(reason), errorIn((await down).reason)]) {

@@ -84,7 +84,7 @@ afterEach(async () => {
 });
 
 const call = (from: ProcessSystem, to: AnyDestination, method: string, ...args: unknown[]) =>
-  from.callMethod(from.outside, to, method, args);
+  from.ask(from.outside, to, method, args);
 const watch = (from: ProcessSystem, to: Pid, signal?: AbortSignal) => new Watch(from, to, {}, signal);
 const failure = (promise: Promise<unknown>): Promise<ExitError> =>
   promise.then(
@@ -147,7 +147,7 @@ describe.each([
   it('a call of the method send returns when the machine has handled the event', async () => {
     const { from, pid } = start();
     expect(await call(from, pid, 'send', { type: 'tick', by: 2 })).toBe(undefined);
-    from.castMethod(from.outside, pid, 'send', [{ type: 'tick', by: 2 }]);
+    from.tell(from.outside, pid, 'send', [{ type: 'tick', by: 2 }]);
     expect(await call(from, pid, 'snapshot')).toMatchObject({ context: { n: 9 } });
   });
 

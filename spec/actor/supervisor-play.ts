@@ -89,7 +89,7 @@ class Play {
     const pid = this.#latest.get(id);
     switch (verb) {
       case 'leave':
-        this.#system.castMethod(this.#system.outside, pid!, 'leave', [termOf(reason)]);
+        this.#system.tell(this.#system.outside, pid!, 'leave', [termOf(reason)]);
         return '';
       case 'kill':
         this.#system.exit(pid!, 'kill');
@@ -114,7 +114,7 @@ class Play {
 
   async #ask(top: Pid, method: string, what: unknown): Promise<string> {
     try {
-      await this.#system.callMethod(this.#system.outside, top, method, [what]);
+      await this.#system.ask(this.#system.outside, top, method, [what]);
       return 'ok ';
     } catch (error) {
       const { reason } = error as ExitError;
@@ -135,7 +135,7 @@ class Play {
 
   async #specs(top: Pid): Promise<string> {
     const method = 'whichChildren';
-    const children = await this.#system.callMethod(this.#system.outside, top, method, []);
+    const children = await this.#system.ask(this.#system.outside, top, method, []);
     const ids = (children as ChildInfo[]).map((one) => one.id);
     return this.#simple ? String(ids.length) : ids.join(' ');
   }

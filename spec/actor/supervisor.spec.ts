@@ -1,3 +1,4 @@
+import { type Profiler, Session } from 'node:inspector/promises';
 import { describe, expect, it } from 'vitest';
 import { actor } from '../../src/actor/actor.ts';
 import { child } from '../../src/actor/child.ts';
@@ -31,7 +32,7 @@ class Scene {
   }
 
   call(to: Pid | string, method: string, ...args: unknown[]): Promise<unknown> {
-    return this.system.callMethod(this.system.outside, to, method, args);
+    return this.system.ask(this.system.outside, to, method, args);
   }
 
   async crash(id: string, reason: unknown = 'boom'): Promise<void> {
@@ -43,6 +44,24 @@ class Scene {
   take(): string {
     return this.events.splice(0).join(' ');
   }
+}
+
+/** Returns how many functions of `src/` were called while `run` ran. Unlike the time, this does not depend on the machine. */
+async function countCalls(run: () => Promise<void>): Promise<number> {
+  const session = new Session();
+  session.connect();
+  await session.post('Profiler.enable');
+  await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: false });
+  await run();
+  const { result }: Profiler.TakePreciseCoverageReturnType = await session.post(
+    'Profiler.takePreciseCoverage',
+  );
+  await session.post('Profiler.stopPreciseCoverage');
+  session.disconnect();
+  const counts = result.flatMap(({ url, functions }) =>
+    url.includes('/src/') ? functions.map(({ ranges }) => ranges[0]!.count) : [],
+  );
+  return counts.reduce((sum, count) => sum + count, 0);
 }
 
 describe('supervisor()', () => {
@@ -202,7 +221,7 @@ describe('supervisor()', () => {
   it("a supervisor answers the requests of Erlang's module supervisor", async () => {
     const scene = new Scene();
     const top = scene.start({}, ['a']);
-    const request = (term: unknown): Promise<unknown> => scene.system.call(top, term);
+    const request = (term: unknown): Promise<unknown> => scene.system.askTerm(top, term);
     expect(await request(atom('count_children'))).toEqual([
       tuple(atom('specs'), 1),
       tuple(atom('active'), 1),
@@ -267,6 +286,229 @@ describe('supervisor()', () => {
     await ended;
     const texts = scene.world.log.map(({ message }) => message);
     expect(texts.find((text) => text.includes('too many restarts'))).toMatch(/last one of b\. .*onGiveUp/);
+  });
+
+  it.each<RestartStrategy>(['one_for_one', 'one_for_all', 'rest_for_one'])(
+    'a supervisor with the strategy %s that cannot start a child calls `onGiveUp` after its children have stopped',
+    async (strategy) => {
+      const scene = new Scene();
+      scene.failing.add('b');
+      const top = scene.start({ strategy, intensity: 3, onGiveUp: () => scene.events.push('gave up') });
+      const reason = (await scene.system.ended(top)) as Tuple;
+      expect(reason.elements[0]).toBe(atom('shutdown'));
+      expect(scene.take()).toBe('+a -a gave up');
+      expect([...scene.system.notReady.values()]).toEqual([
+        expect.stringContaining('b cannot start: Error: b cannot start'),
+      ]);
+    },
+  );
+
+  it('`onGiveUp` is called if the list of children is wrong, and not if the supervisor is stopped', async () => {
+    const scene = new Scene();
+    const onGiveUp = (): unknown => scene.events.push('gave up');
+    const twice = scene.start({ onGiveUp }, ['a', 'a']);
+    await scene.system.ended(twice);
+    expect(scene.take()).toBe('+a -a gave up');
+    const Slow = actor('slow', () => new Promise<object>(() => {}));
+    const stopped = scene.system.spawn(
+      supervisor('slow', { onGiveUp }, () => [child(Slow, [])]),
+      [],
+    );
+    await settled();
+    scene.system.exit(stopped, 'shutdown');
+    await scene.world.clock.advance(5_000);
+    expect(scene.system.isAlive(stopped)).toBe(false);
+    expect(scene.take()).toBe('');
+  });
+
+  it('the node is ready again when a supervisor that has given up was started again', async () => {
+    const scene = new Scene();
+    await scene.system.ended(scene.start({}, ['a', 'a']));
+    expect(scene.system.notReady.size).toBe(1);
+    await scene.call(scene.start({}), 'countChildren');
+    expect(scene.system.notReady.size).toBe(0);
+  });
+
+  it('a supervisor that another one restarts does not change whether the node is ready', async () => {
+    const scene = new Scene();
+    const Inner = supervisor('inner', { intensity: 0 }, () => [child(scene.Worker, ['x'], { name: 'x' })]);
+    const outer = scene.system.spawn(
+      supervisor('outer', () => [child(Inner, [])]),
+      [],
+    );
+    await scene.call(outer, 'countChildren');
+    await scene.crash('x');
+    expect(scene.system.notReady.size).toBe(0);
+  });
+
+  describe('with `maxBackoff`', () => {
+    it('a supervisor starts a child again after growing pauses, and then the children after it', async () => {
+      const scene = new Scene();
+      const { clock } = scene.world;
+      const attemptsMs: number[] = [];
+      const beganMs = clock.nowMs();
+      const Repo = actor('repo', () => {
+        attemptsMs.push(clock.nowMs() - beganMs);
+        if (clock.nowMs() - beganMs < 60_000) throw new Error('connect ECONNREFUSED');
+        return {};
+      });
+      const Top = supervisor('top', { maxBackoff: 10_000 }, () => [
+        child(Repo, []),
+        child(scene.Worker, ['b'], { id: 'b' }),
+      ]);
+      const top = scene.system.spawn(Top, []);
+      const ready = scene.system.ask(scene.system.outside, top, 'countChildren', [], {
+        timeout: 120_000,
+      });
+      await clock.advance(59_000);
+      expect(attemptsMs).toEqual([
+        0, 0, 100, 300, 700, 1_500, 3_100, 6_300, 12_700, 22_700, 32_700, 42_700, 52_700,
+      ]);
+      expect(scene.take()).toBe('');
+      expect([...scene.system.notReady.values()]).toEqual([expect.stringContaining('ECONNREFUSED')]);
+      await clock.advance(10_000);
+      expect(await ready).toMatchObject({ specs: 2, active: 2 });
+      expect(scene.take()).toBe('+b');
+      expect(scene.system.notReady.size).toBe(0);
+    });
+
+    it('a sibling that crashes during the pause is restarted at once', async () => {
+      const scene = new Scene();
+      scene.failing.add('b');
+      scene.start({ maxBackoff: 60_000 });
+      await scene.world.clock.advance(20_000);
+      expect(scene.take()).toBe('+a');
+      await scene.crash('a');
+      expect(scene.take()).toBe('-a +a');
+      scene.failing.clear();
+      await scene.world.clock.advance(60_000);
+      expect(scene.take()).toBe('+b +c');
+    });
+
+    it.each<[RestartStrategy, string, string]>([
+      ['one_for_one', '-b', '+b'],
+      ['one_for_all', '-b -c -a', '+a +b +c'],
+      ['rest_for_one', '-b -c', '+b +c'],
+    ])('with the strategy %s, children wait together for their restart', async (strategy, before, after) => {
+      const scene = new Scene();
+      const top = scene.start({ strategy, maxBackoff: 60_000 });
+      await scene.call(top, 'countChildren');
+      await scene.crash('b');
+      scene.take();
+      await scene.crash('b');
+      expect(scene.take()).toBe(before);
+      expect(await scene.call(top, 'restartChild', 'b').catch(({ reason }) => reason)).toBe(
+        atom('restarting'),
+      );
+      await scene.world.clock.advance(99);
+      expect(scene.take()).toBe('');
+      await scene.world.clock.advance(1);
+      expect(scene.take()).toBe(after);
+    });
+
+    it('children that were started later are restarted after pauses, too', async () => {
+      const scene = new Scene();
+      const Top = supervisor('pool', { strategy: 'simple_one_for_one', maxBackoff: 1_000 }, () => [
+        child(scene.Worker, [] as never),
+      ]);
+      const top = scene.system.spawn(Top, []);
+      const first = (await scene.call(top, 'startChild', ['x'])) as Pid;
+      scene.failing.add('x');
+      await expect(scene.call(top, 'startChild', ['x'])).rejects.toThrow('x cannot start');
+      await scene.call(first, 'leave', 'boom').catch(() => {});
+      await scene.world.clock.advance(30_000);
+      expect(await scene.call(top, 'countChildren')).toMatchObject({ active: 0 });
+      scene.failing.clear();
+      await scene.world.clock.advance(1_000);
+      expect(await scene.call(top, 'countChildren')).toMatchObject({ active: 1 });
+    });
+
+    it('a child that was stopped during its pause stays stopped', async () => {
+      const scene = new Scene();
+      const top = scene.start({ maxBackoff: 1_000 }, ['a']);
+      await scene.call(top, 'countChildren');
+      await scene.crash('a');
+      await scene.crash('a');
+      await scene.call(top, 'terminateChild', 'a');
+      scene.take();
+      await scene.world.clock.advance(5_000);
+      expect(scene.take()).toBe('');
+    });
+
+    it('a supervisor that waits for a child can be stopped at once', async () => {
+      const scene = new Scene();
+      scene.failing.add('b');
+      const gaveUp: string[] = [];
+      const top = scene.start({ maxBackoff: 60_000, onGiveUp: () => gaveUp.push('gave up') });
+      await scene.world.clock.advance(10_000);
+      scene.system.exit(top, 'shutdown');
+      await settled();
+      expect(scene.system.isAlive(top)).toBe(false);
+      expect(scene.take()).toBe('+a -a');
+      expect(gaveUp).toEqual([]);
+      expect(scene.system.notReady.size).toBe(0);
+      expect(scene.world.clock.pending).toBeLessThanOrEqual(1);
+    });
+
+    it('an `intensity` limits how often the supervisor tries', async () => {
+      const scene = new Scene();
+      scene.failing.add('a');
+      const top = scene.start({
+        maxBackoff: 10_000,
+        intensity: 10,
+        period: 600_000,
+        onGiveUp: () => scene.events.push('gave up'),
+      });
+      const ended = scene.system.ended(top);
+      await scene.world.clock.advance(32_000);
+      expect(scene.take()).toBe('');
+      await scene.world.clock.advance(10_000);
+      expect(scene.take()).toBe('gave up');
+      expect(await ended).toBe(atom('shutdown'));
+    });
+  });
+
+  it.each([
+    [undefined, 'got undefined'],
+    [Promise.resolve([]), 'got a Promise'],
+    [[{}], 'contains an object'],
+  ])('an error says that the list of children is wrong: %s', async (list, text) => {
+    const scene = new Scene();
+    const top = scene.system.spawn(
+      supervisor('top', () => list as never),
+      [],
+    );
+    await expect(scene.call(top, 'whichChildren')).rejects.toThrow(text);
+  });
+
+  it('a child without arguments needs only its actor', async () => {
+    const scene = new Scene();
+    const Inner = supervisor('inner', () => []);
+    const top = scene.system.spawn(
+      supervisor('top', () => [child(Inner)]),
+      [],
+    );
+    expect(await scene.call(top, 'whichChildren')).toMatchObject([{ id: 'inner', type: 'supervisor' }]);
+  });
+
+  it('twice as many children cost twice as much work to start, crash, restart and stop', async () => {
+    const run = async (count: number): Promise<void> => {
+      const scene = new Scene();
+      const ids = Array.from({ length: count }, (_, i) => `c${i}`);
+      const top = scene.start({ intensity: Number.POSITIVE_INFINITY }, ids, { restart: 'transient' });
+      await scene.call(top, 'countChildren');
+      for (const id of ids) scene.system.exit(scene.system.whereis(id)!, 'boom');
+      while (scene.events.length < 3 * count) await settled();
+      const ended = scene.system.ended(top);
+      scene.system.exit(top, 'shutdown');
+      await ended;
+      expect(scene.events.length).toBe(4 * count);
+    };
+    await run(10);
+    const once = await countCalls(() => run(500));
+    const twice = await countCalls(() => run(1_000));
+    expect(twice / once).toBeLessThan(2.2);
+    expect(twice / once).toBeGreaterThan(1.8);
   });
 
   it('the options can be left out', async () => {

@@ -55,7 +55,7 @@ function start(): {
 }
 
 const call = (system: ProcessSystem, pid: Pid, method: string, ...args: unknown[]) =>
-  system.callMethod(system.outside, pid, method, args);
+  system.ask(system.outside, pid, method, args);
 
 describe("requests of Erlang's module sys", () => {
   it('after `suspend`, a process handles no messages. After `resume`, it handles them in order', async () => {
@@ -63,7 +63,7 @@ describe("requests of Erlang's module sys", () => {
     expect(await ask(atom('suspend'))).toBe(atom('ok'));
     const calls = [call(system, pid, 'slowly', 'one'), call(system, pid, 'log', 'two')];
     system.send(pid, 'three');
-    system.castMethod(system.outside, pid, 'log', ['four']);
+    system.tell(system.outside, pid, 'log', ['four']);
     await settled();
     expect(log).toEqual([]);
     expect(await ask(atom('suspend'))).toBe(atom('ok'));
@@ -132,7 +132,7 @@ describe("requests of Erlang's module sys", () => {
     await call(system, watcher, 'watch', victim);
     expect(await call(system, watcher, 'later')).toBe('late');
     const deferred = call(system, watcher, 'defer');
-    system.castMethod(system.outside, watcher, 'answer', []);
+    system.tell(system.outside, watcher, 'answer', []);
     expect(await deferred).toBe(7);
     system.exit(victim, atom('gone'));
     await settled();

@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { takesLong } from '../support/needs.ts';
 
 /* The number of type instantiations does not depend on the machine. TypeScript 7 needs 195 for one method and its calls. */
 const ACTORS = 60;
@@ -80,12 +81,16 @@ async function check(source: string): Promise<{ errors: string[]; instantiations
   };
 }
 
-it('the compiler checks 60 actors with 20 methods each at a low cost, and finds the one mistake in 4,800 calls', async () => {
-  const empty = await check(`import { startNode } from '${INDEX}';\nvoid startNode;`);
-  const full = await check(program());
-  expect(empty.errors).toEqual([]);
-  expect(full.errors).toEqual([expect.stringMatching(/TS2353.*'k18' does not exist in type/)]);
-  const perMethod = (full.instantiations - empty.instantiations) / (ACTORS * METHODS);
-  expect(perMethod).toBeLessThan(MAX_INSTANTIATIONS_PER_METHOD);
-  expect(perMethod).toBeGreaterThan(0);
-});
+it(
+  'the compiler checks 60 actors with 20 methods each at a low cost, and finds the one mistake in 4,800 calls',
+  takesLong,
+  async () => {
+    const empty = await check(`import { startNode } from '${INDEX}';\nvoid startNode;`);
+    const full = await check(program());
+    expect(empty.errors).toEqual([]);
+    expect(full.errors).toEqual([expect.stringMatching(/TS2353.*'k18' does not exist in type/)]);
+    const perMethod = (full.instantiations - empty.instantiations) / (ACTORS * METHODS);
+    expect(perMethod).toBeLessThan(MAX_INSTANTIATIONS_PER_METHOD);
+    expect(perMethod).toBeGreaterThan(0);
+  },
+);

@@ -47,6 +47,41 @@ const neverNode = (_run: (node: Node, pid: Pid<typeof Counter>) => void): void =
 const never = (_run: (self: Self, pid: Pid<typeof Counter>) => void): void => {};
 
 describe('types of actors', () => {
+  it('the public methods of a class are methods of its actor', () => {
+    class Base {
+      label(): string {
+        return '';
+      }
+    }
+    class Stock extends Base {
+      #count = 0;
+      add(by: number): number {
+        this.#count += by;
+        return this.#count;
+      }
+      private reset(): void {
+        this.#count = 0;
+      }
+      get size(): number {
+        this.reset();
+        return 0;
+      }
+    }
+    const Shop = actor('shop', (_self, _name: string) => new Stock());
+    neverNode((node) => {
+      const client = node.client(Shop, node.spawn(Shop, ['a']));
+      expectTypeOf(client.add(1)).toEqualTypeOf<Promise<number>>();
+      expectTypeOf(client.label()).toEqualTypeOf<Promise<string>>();
+      expectTypeOf<keyof typeof client>().toEqualTypeOf<'add' | 'label'>();
+    });
+  });
+
+  it('a child without arguments needs no array', () => {
+    expectTypeOf(child(Silent)).toEqualTypeOf(child(Silent, []));
+    // @ts-expect-error the argument is missing
+    never(() => child(Counter));
+  });
+
   it('calls check the method, its arguments and its result', () => {
     never((self, pid) => {
       expectTypeOf(self.call(pid, 'get')).toEqualTypeOf<Promise<number>>();

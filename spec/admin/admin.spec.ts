@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { METRICS } from '../../src/admin/metrics.ts';
 import {
   actor,
   child,
@@ -16,6 +15,7 @@ import {
 } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { METRICS } from '../../src/tools/admin/metrics.ts';
 import { Nodes } from '../support/nodes.ts';
 import { type Family, parseOpenMetrics } from './open-metrics.ts';
 
@@ -120,6 +120,27 @@ describe('/ready', () => {
     expect(await get(second, '/ready')).toMatchObject({ status: 503 });
     addedMs = 2_000;
     expect(await get(second, '/ready')).toMatchObject({ status: 200 });
+  });
+
+  it('fails while the highest supervisor does not run, because a child cannot start', async () => {
+    let isUp = false;
+    const Repo = actor('repo', () => {
+      if (!isUp) throw new Error('connection refused\nby \u009bdb');
+      return {};
+    });
+    const Shop = supervisor('shop', () => [child(Repo)]);
+    const node = await nodes.start({ admin: {} });
+    const shop = node.spawn(Shop);
+    await expect(node.client(Shop, shop).whichChildren()).rejects.toThrow('connection refused');
+    expect(await get(node, '/ready')).toMatchObject({
+      status: 503,
+      text: expect.stringMatching(
+        /^.*\(shop\) ends: repo cannot start: Error: connection refused by \\u009bdb\n$/,
+      ),
+    });
+    isUp = true;
+    await node.client(Shop, node.spawn(Shop)).whichChildren();
+    expect(await get(node, '/ready')).toMatchObject({ status: 200 });
   });
 
   it('names each failed function of the option `checks`', async () => {

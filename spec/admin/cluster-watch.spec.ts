@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { ClusterWatch } from '../../src/admin/dashboard/cluster-watch.ts';
-import { Inspector } from '../../src/inspect/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { ClusterWatch } from '../../src/tools/admin/dashboard/cluster-watch.ts';
+import { Inspector } from '../../src/tools/inspect/index.ts';
 
 it('the dashboard asks the nodes while somebody looks, and sends nothing otherwise', async () => {
   await using cluster = new SimCluster({ seed: 1 });

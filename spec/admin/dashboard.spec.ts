@@ -3,19 +3,7 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import type {
-  EntityList,
-  FoundKeys,
-  GroupList,
-  KeyList,
-  MeasuredMethods,
-  NameList,
-  ProcessList,
-  ProcessView,
-  RecordView,
-  Snapshot,
-} from '../../src/admin/dashboard/messages.ts';
-import { runProgram } from '../../src/cli/program.ts';
+import { VERSION } from '../../src/erlang/tools/applications.ts';
 import {
   actor,
   child,
@@ -28,8 +16,20 @@ import {
   singleton,
   supervisor,
 } from '../../src/index.ts';
-import { VERSION } from '../../src/otp/tools/applications.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
+import type {
+  EntityList,
+  FoundKeys,
+  GroupList,
+  KeyList,
+  MeasuredMethods,
+  NameList,
+  ProcessList,
+  ProcessView,
+  RecordView,
+  Snapshot,
+} from '../../src/tools/admin/dashboard/messages.ts';
+import { runProgram } from '../../src/tools/cli/program.ts';
 import { draw, launchBrowser, openPage, paleTexts } from '../support/browser.ts';
 import {
   apiUrl,

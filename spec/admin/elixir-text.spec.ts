@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { elixirText } from '../../src/admin/dashboard/elixir-text.ts';
+import { elixirText } from '../../src/tools/admin/dashboard/elixir-text.ts';
 
 it.each([
   ['{sell,<<"tea">>,3.5}', '{:sell, "tea", 3.5}'],

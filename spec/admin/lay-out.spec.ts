@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { layOut } from '../../src/admin/page/lay-out.ts';
 import { atom, inspectTerm, tuple } from '../../src/index.ts';
 import { valueText } from '../../src/term/value-text.ts';
+import { layOut } from '../../src/tools/admin/page/lay-out.ts';
 
 describe('a long value', () => {
   it('has one line for each field, and several elements of a list in a line', () => {

@@ -1,11 +1,11 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { NodeFinding } from '../../src/admin/dashboard/messages.ts';
 import { gossip, hosts, type Node, type NodeOptions } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
+import type { NodeFinding } from '../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
 import { apiUrl, buildDashboard, eventsOf, follow, httpRequest } from '../support/dashboard.ts';
-import { needs } from '../support/needs.ts';
+import { needs, takesLong } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { freePort, freeUdpPort } from '../support/ports.ts';
 
@@ -147,7 +147,7 @@ describe('the dashboard of a cluster with missing nodes', () => {
     expect(joined).toEqual([]);
   });
 
-  it('says that another secret encrypts the gossip of a node', async () => {
+  it('says that another secret encrypts the gossip of a node', takesLong, async () => {
     const options = { port: await freeUdpPort(), multicastAddr: '239.255.7.7', multicastIf: '127.0.0.1' };
     const shop = await nodes.start({ admin: {}, discovery: gossip({ ...options, secret: 'one' }) });
     const other = await nodes.start({ discovery: gossip({ ...options, secret: 'two' }) });

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeState } from '../../src/admin/dashboard/messages.ts';
-import { pastOf } from '../../src/admin/dashboard/past.ts';
-import { PoolWatch } from '../../src/admin/dashboard/pool-watch.ts';
-import { isSlow, MailboxGrowth, problemsOf } from '../../src/admin/dashboard/problems.ts';
-import { treeLines } from '../../src/admin/dashboard/process-lines.ts';
-import type { ClusterProcess } from '../../src/inspect/cluster.ts';
-import type { PoolRow } from '../../src/inspect/index.ts';
+import type { NodeState } from '../../src/tools/admin/dashboard/messages.ts';
+import { pastOf } from '../../src/tools/admin/dashboard/past.ts';
+import { PoolWatch } from '../../src/tools/admin/dashboard/pool-watch.ts';
+import { isSlow, MailboxGrowth, problemsOf } from '../../src/tools/admin/dashboard/problems.ts';
+import { treeLines } from '../../src/tools/admin/dashboard/process-lines.ts';
+import type { ClusterProcess } from '../../src/tools/inspect/cluster.ts';
+import type { PoolRow } from '../../src/tools/inspect/index.ts';
 
 const process = (more: Partial<ClusterProcess>): ClusterProcess => ({
   node: 'shop@a',

@@ -1,10 +1,10 @@
 import { EventEmitter, once } from 'node:events';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { GroupList, NameList, ProcessView } from '../../src/admin/dashboard/messages.ts';
-import { serveDashboard } from '../../src/admin/index.ts';
-import { serve } from '../../src/admin/server.ts';
 import { actor, entity } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
+import type { GroupList, NameList, ProcessView } from '../../src/tools/admin/dashboard/messages.ts';
+import { serveDashboard } from '../../src/tools/admin/index.ts';
+import { serve } from '../../src/tools/admin/server.ts';
 import { apiUrl, ask, buildDashboard, follow, httpRequest, tokenOf } from '../support/dashboard.ts';
 import { Nodes } from '../support/nodes.ts';
 

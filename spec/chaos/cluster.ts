@@ -2,19 +2,17 @@
  * Starts the members of the chaos cluster, and causes faults with signals and firewall rules. Each host is a network namespace. Members of
  * a host share its port mapper: OTP's `epmd` on hosts with an Erlang node, elsewhere the port mapper of a Beamish node.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, rmSync } from 'node:fs';
+import { type ChildProcess, execFileSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
-import { ip } from '../support/netns/ip.ts';
+import { bundle, OUT, removeBundles } from './bundle.ts';
+import { Network } from './network.ts';
 import type { View, Views } from './problems.ts';
 
 const HERE = fileURLToPath(new URL('.', import.meta.url));
-/** Inside `node_modules`, so that the members can import packages. */
-const OUT = fileURLToPath(new URL(`../../node_modules/.cache/beamish-chaos/${process.pid}`, import.meta.url));
 /** Members report every second. Without a report for this long, something is wrong. */
 const SILENT_AFTER_MS = 3_000;
 const KEPT_LINES = 200;
@@ -45,15 +43,13 @@ interface Member {
   readonly log: string[];
 }
 
-const addressOf = (host: number): string => `10.77.0.${host + 1}`;
-
 export class ChaosCluster {
-  readonly #id = `beamish-${process.pid}`;
+  readonly #network = new Network(HOST_COUNT);
   readonly #members: readonly Member[] = HOSTS.flatMap((ids, host) =>
     ids.map((id) => ({
       id,
       host,
-      name: `${id}@${addressOf(host)}`,
+      name: `${id}@${this.#network.address(host)}`,
       child: undefined,
       shouldRun: false,
       view: undefined,
@@ -61,64 +57,30 @@ export class ChaosCluster {
       log: [],
     })),
   );
+  #program = '';
   readonly #portMappers: ChildProcess[] = [];
   #crashes: string[] = [];
 
   async open(): Promise<void> {
     mkdirSync(OUT, { recursive: true });
     execFileSync('erlc', ['-o', OUT, join(HERE, 'beam_member.erl')]);
-    await build({
-      entryPoints: [join(HERE, 'beamish-member.ts')],
-      outfile: join(OUT, 'beamish-member.mjs'),
-      bundle: true,
-      packages: 'external',
-      platform: 'node',
-      target: 'node20',
-      format: 'esm',
-      logLevel: 'silent',
-    });
-    const bridge = this.#namespace('bridge');
-    ip('netns', 'add', bridge);
-    ip('-n', bridge, 'link', 'add', 'br0', 'type', 'bridge');
-    ip('-n', bridge, 'link', 'set', 'br0', 'up');
+    this.#program = await bundle('beamish-member');
+    this.#network.open();
     for (const host of HOSTS.keys()) {
-      const namespace = this.#namespace(host);
-      ip('netns', 'add', namespace);
-      ip('-n', namespace, 'link', 'set', 'lo', 'up');
-      const port = `port${host}`;
-      ip('link', 'add', 'eth0', 'netns', namespace, 'type', 'veth', 'peer', 'name', port, 'netns', bridge);
-      ip('-n', namespace, 'addr', 'add', `${addressOf(host)}/24`, 'dev', 'eth0');
-      ip('-n', namespace, 'link', 'set', 'eth0', 'up');
-      ip('-n', bridge, 'link', 'set', port, 'master', 'br0', 'up');
       if (HOSTS[host]!.some((id) => BEAMS.includes(id)))
-        this.#portMappers.push(spawn('ip', ['netns', 'exec', namespace, 'epmd'], { stdio: 'ignore' }));
-      this.#nft(host, 'add table inet chaos');
-      this.#nft(host, 'add chain inet chaos input { type filter hook input priority 0; }');
+        this.#portMappers.push(this.#network.spawn(host, ['epmd']));
     }
   }
 
   close(): void {
     this.killAll();
     for (const mapper of this.#portMappers) mapper.kill();
-    for (const host of ['bridge', ...HOSTS.keys()])
-      try {
-        ip('netns', 'del', this.#namespace(host));
-      } catch {
-        // The namespace does not exist.
-      }
-    rmSync(OUT, { recursive: true, force: true });
+    this.#network.close();
+    removeBundles();
   }
 
   killAll(): void {
     for (const { id } of this.#members) this.kill(id);
-  }
-
-  #namespace(host: number | string): string {
-    return `${this.#id}-${host}`;
-  }
-
-  #nft(host: number, command: string): void {
-    execFileSync('ip', ['netns', 'exec', this.#namespace(host), 'nft', command]);
   }
 
   #member(id: MemberId): Member {
@@ -142,10 +104,9 @@ export class ChaosCluster {
       ? ['erl', '-noshell', '-name', name, '-setcookie', 'chaos', '-start_epmd', 'false', '-pa', OUT]
           .concat('-kernel', 'net_ticktime', '4')
           .concat('-eval', `beam_member:start(${all}, ${others})`)
-      : [process.execPath, join(OUT, 'beamish-member.mjs'), name, ...names];
-    const child = spawn('ip', ['netns', 'exec', this.#namespace(host), ...command], {
-      env: { ...process.env, HOME: OUT, ERL_CRASH_DUMP: '/dev/null' },
-    });
+      : [process.execPath, this.#program, name, ...names];
+    const env = { ...process.env, HOME: OUT, ERL_CRASH_DUMP: '/dev/null' };
+    const child = this.#network.spawn(host, command, env);
     member.child = child;
     member.view = undefined;
     createInterface({ input: child.stdout }).on('line', (line) => {
@@ -186,9 +147,9 @@ export class ChaosCluster {
 
   /** Drops all packets from one host to another host. The other direction stays open. */
   async cut(from: number, to: number, ms: number): Promise<void> {
-    this.#nft(to, `add rule inet chaos input ip saddr ${addressOf(from)} drop`);
+    this.#network.cut(from, to);
     await sleep(ms);
-    this.#nft(to, 'flush chain inet chaos input');
+    this.#network.join(from, to);
   }
 
   views(): Views {
@@ -209,12 +170,12 @@ export class ChaosCluster {
     return this.#crashes.splice(0);
   }
 
-  duplicateConnections(): string[] {
+  async duplicateConnections(): Promise<string[]> {
     const owners = new Map(this.#members.map(({ child, name }) => [child?.pid, name]));
     const ends = new Map<string, string>();
     for (const host of HOSTS.keys()) {
-      const ss = ['netns', 'exec', this.#namespace(host), 'ss', '-tnpH', 'state', 'established'];
-      for (const line of execFileSync('ip', ss, { encoding: 'utf8' }).split('\n')) {
+      const connections = await this.#network.run(host, ['ss', '-tnpH', 'state', 'established']);
+      for (const line of connections.split('\n')) {
         const [, , near, far, users = ''] = line.trim().split(/\s+/);
         const owner = owners.get(Number(/pid=(\d+)/.exec(users)?.[1]));
         if (near === undefined || far === undefined || owner === undefined) continue;

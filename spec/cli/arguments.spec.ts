@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { helpLines, parseCommandLine } from '../../src/cli/arguments.ts';
-import type { Command, Input } from '../../src/cli/command.ts';
-import { UsageError } from '../../src/cli/errors.ts';
+import { helpLines, parseCommandLine } from '../../src/tools/cli/arguments.ts';
+import type { Command, Input } from '../../src/tools/cli/command.ts';
+import { UsageError } from '../../src/tools/cli/errors.ts';
 
 const COMMAND: Command = {
   name: 'call',
@@ -64,6 +64,7 @@ describe('command-line arguments', () => {
       expect(() => parse(...args)).toThrow(UsageError);
       expect(() => parse(...args)).toThrow(error);
     }
+    expect(() => parseCommandLine({ ...COMMAND, flags: {} }, ['--force'])).toThrow(/the flags are --help$/);
   });
 
   it('may be missing with --help or -h', () => {

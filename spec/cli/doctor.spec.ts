@@ -6,15 +6,16 @@ import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { runProgram } from '../../src/cli/program.ts';
-import { EpmdClient } from '../../src/cluster/epmd-client.ts';
-import { examine, type Finding } from '../../src/doctor/index.ts';
+import { EpmdClient } from '../../src/epmd/client.ts';
 import { type Node, type NodeOptions, startNode } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
+import { runProgram } from '../../src/tools/cli/program.ts';
+import { examine, type Finding } from '../../src/tools/doctor/index.ts';
 import { sealedFormat } from '../../src/wire/gossip/sealed.ts';
 import { DistFlag, OFFERED_FLAGS } from '../../src/wire/handshake/flags.ts';
 import { encodeChallenge, encodeStatus, framed } from '../../src/wire/handshake/messages.ts';
 import { compiled } from '../support/compiled.ts';
+import { takesLong } from '../support/needs.ts';
 import { within } from '../support/netns/ip.ts';
 import { describeNetns, type Host, NetLab } from '../support/netns/lab.ts';
 import { freePort, freeUdpPort } from '../support/ports.ts';
@@ -323,7 +324,7 @@ describeNetns('beamish doctor on one of two machines', () => {
   afterEach(() => lab.close());
 
   const ask = (...args: string[]): Promise<Result['failures']> => {
-    const program = [process.execPath, compiled('src/cli/main'), 'doctor', '--json'];
+    const program = [process.execPath, compiled('src/tools/cli/main'), 'doctor', '--json'];
     const options = ['--cookie', 'netns', '--epmd-port', '5369', ...args];
     const [file, ...argv] = within(here.namespace, [...program, ...options]);
     return new Promise((resolve) =>
@@ -331,14 +332,18 @@ describeNetns('beamish doctor on one of two machines', () => {
     );
   };
 
-  it('reports a loopback address in the name of the other node, and two nodes with the same name', async () => {
-    await there.start('app', { address: '127.0.0.1' });
-    expect(await ask()).toMatchObject({
-      names: expect.stringContaining('app@127.0.0.1 runs on another machine (10.77.1.2)'),
-    });
-    const { names } = await ask('--name', 'app@127.0.0.1');
-    expect(names).toContain('another node, at 10.77.1.2, is called app@127.0.0.1 too');
-  });
+  it(
+    'reports a loopback address in the name of the other node, and two nodes with the same name',
+    takesLong,
+    async () => {
+      await there.start('app', { address: '127.0.0.1' });
+      expect(await ask()).toMatchObject({
+        names: expect.stringContaining('app@127.0.0.1 runs on another machine (10.77.1.2)'),
+      });
+      const { names } = await ask('--name', 'app@127.0.0.1');
+      expect(names).toContain('another node, at 10.77.1.2, is called app@127.0.0.1 too');
+    },
+  );
 
   it('reports that no machine answers at an address', async () => {
     const failures = await ask('app@10.77.1.9', '--no-gossip');
@@ -347,7 +352,7 @@ describeNetns('beamish doctor on one of two machines', () => {
     });
   });
 
-  it('reports gossip with another secret, and missing gossip of the other node', async () => {
+  it('reports gossip with another secret, and missing gossip of the other node', takesLong, async () => {
     await there.start('app');
     expect((await ask('--secret', 's')).gossip).toContain('heard from 10.77.1.2');
     expect((await ask('app@10.77.1.2', '--gossip-port', '45894')).gossip).toContain(
@@ -357,11 +362,15 @@ describeNetns('beamish doctor on one of two machines', () => {
     expect(await ask()).toEqual({});
   });
 
-  it('counts missing gossip of a node as a failure only if the user sets an option of gossip', async () => {
-    await there.start('app', { gossip: { port: 45894 } });
-    expect(await ask('app@10.77.1.2')).toEqual({});
-    expect(Object.keys(await ask('app@10.77.1.2', '--gossip-port', '45892'))).toEqual(['gossip']);
-  });
+  it(
+    'counts missing gossip of a node as a failure only if the user sets an option of gossip',
+    takesLong,
+    async () => {
+      await there.start('app', { gossip: { port: 45894 } });
+      expect(await ask('app@10.77.1.2')).toEqual({});
+      expect(Object.keys(await ask('app@10.77.1.2', '--gossip-port', '45892'))).toEqual(['gossip']);
+    },
+  );
 
   it('checks the nodes whose gossip it receives, if no node is given', async () => {
     await there.start('app');

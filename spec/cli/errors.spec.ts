@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CannotConnectError, errorLine } from '../../src/cli/errors.ts';
+import { CannotConnectError, errorLine } from '../../src/tools/cli/errors.ts';
 
 describe('errorLine', () => {
   it('returns one line for anything that was thrown', () => {

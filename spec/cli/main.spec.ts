@@ -25,7 +25,7 @@ beforeAll(async () => {
 afterAll(() => rm(directory, { recursive: true, force: true }));
 
 function launch(args: readonly string[], env: Record<string, string> = {}): ChildProcess {
-  return spawn(process.execPath, [compiled('src/cli/main'), ...args], {
+  return spawn(process.execPath, [compiled('src/tools/cli/main'), ...args], {
     cwd: ROOT,
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ERL_EPMD_PORT: String(epmdPort), BEAMISH_COOKIE: COOKIE, ...env },
@@ -359,7 +359,7 @@ it('`beamish start` writes log lines of level info and above to stderr', { timeo
 it.runIf(existsSync('/dev/full'))('a full disk causes an error on stderr and the exit code 1', async () => {
   const full = openSync('/dev/full', 'w');
   const end = async (argument: string, stdout: 'pipe' | number, stderr: 'pipe' | number) => {
-    const child = spawn(process.execPath, [compiled('src/cli/main'), argument], {
+    const child = spawn(process.execPath, [compiled('src/tools/cli/main'), argument], {
       cwd: ROOT,
       stdio: ['ignore', stdout, stderr],
     });
@@ -384,7 +384,7 @@ describeContainer('as process 1 of a container, the command line', () => {
     const [program, ...args] = [
       ...CONTAINER,
       process.execPath,
-      compiled('src/cli/main'),
+      compiled('src/tools/cli/main'),
       'start',
       '--load',
       file,

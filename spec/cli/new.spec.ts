@@ -5,8 +5,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { Io } from '../../src/cli/command.ts';
-import { runProgram } from '../../src/cli/program.ts';
+import type { Io } from '../../src/tools/cli/command.ts';
+import { runProgram } from '../../src/tools/cli/program.ts';
+import { takesLong } from '../support/needs.ts';
 
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..');
 /** The package as a file, in each new project. */
@@ -64,19 +65,24 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
   expect(await readManifest('my-app')).toMatchObject({
     name: 'my-app',
     dependencies: { beamish: `file:${COPY}` },
+    allowScripts: { esbuild: false, [`file:${COPY}`]: false }, // else npm warns at each installation
   });
 });
 
-it('the copy of Beamish in a new project goes into its repository, although the user ignores such files', async () => {
-  await run('my-app');
-  const git = (...args: string[]) => execFileSync('git', ['-C', 'my-app', ...args], { encoding: 'utf8' });
-  git('init', '--quiet');
-  await writeFile('ignored', '*.tgz\n');
-  git('config', 'core.excludesFile', join(parent, 'ignored'));
-  expect(git('status', '--short', '--untracked-files=all')).toContain(`?? ${COPY}\n`);
-});
+it(
+  'the copy of Beamish in a new project goes into its repository, although the user ignores such files',
+  takesLong,
+  async () => {
+    await run('my-app');
+    const git = (...args: string[]) => execFileSync('git', ['-C', 'my-app', ...args], { encoding: 'utf8' });
+    git('init', '--quiet');
+    await writeFile('ignored', '*.tgz\n');
+    git('config', 'core.excludesFile', join(parent, 'ignored'));
+    expect(git('status', '--short', '--untracked-files=all')).toContain(`?? ${COPY}\n`);
+  },
+);
 
-it('each new project has a cluster of its own', async () => {
+it('each new project has a cluster of its own', takesLong, async () => {
   const clusters = [];
   for (const folder of ['a', 'b']) {
     await mkdir(folder);
@@ -87,7 +93,7 @@ it('each new project has a cluster of its own', async () => {
   expect(clusters[0]).not.toBe(clusters[1]);
 });
 
-it('pnpm can install a new project, also in a workspace', async () => {
+it('pnpm can install a new project, also in a workspace', takesLong, async () => {
   const pnpm = { npm_config_user_agent: 'pnpm/12.30.1 npm/? node/? linux x64' };
   expect((await run('my-app', pnpm)).out).toContain('\n  cd my-app && pnpm install && pnpm start\n');
   expect(await readFile('my-app/pnpm-workspace.yaml', 'utf8')).toBe('allowBuilds:\n  esbuild: false\n');
@@ -95,17 +101,20 @@ it('pnpm can install a new project, also in a workspace', async () => {
   expect(await readdir('my-app/packages/shop')).not.toContain('pnpm-workspace.yaml');
 });
 
-it('`beamish new` says so if npm cannot pack Beamish, and can be repeated', async () => {
-  vi.stubEnv('PATH', parent);
-  expect(await run('my-app')).toMatchObject({
-    code: 1,
-    err: expect.stringMatching(/new: npm cannot pack .*npm: (command )?not found/),
-  });
-  vi.unstubAllEnvs();
+it('`beamish new` says why npm cannot pack Beamish, and can be repeated', takesLong, async () => {
+  for (const [variable, value, reason] of [
+    ['PATH', parent, /new: npm cannot pack .*npm: (command )?not found/],
+    // As in a container whose user has no home folder.
+    ['npm_config_cache', '/dev/null/cache', /new: npm cannot pack .*ENOTDIR/s],
+  ] as const) {
+    vi.stubEnv(variable, value);
+    expect(await run('my-app')).toMatchObject({ code: 1, err: expect.stringMatching(reason) });
+    vi.unstubAllEnvs();
+  }
   expect(await run('my-app')).toMatchObject({ code: 0 });
 });
 
-it('a new project uses the versions of packages with which Beamish is tested', async () => {
+it('a new project uses the versions of packages with which Beamish is tested', takesLong, async () => {
   await run('my-app');
   const { devDependencies } = await readManifest('my-app');
   expect((await readManifest(ROOT)).devDependencies).toMatchObject(devDependencies);
@@ -118,7 +127,7 @@ it('`beamish new .` uses the current folder if it contains at most a Git reposit
   expect(await readManifest('.')).toMatchObject({ name: 'shop' });
 });
 
-it('`beamish new` does not change a folder that contains files', async () => {
+it('`beamish new` does not change a folder that contains files', takesLong, async () => {
   await run('my-app');
   await writeFile('my-app/src/main.ts', 'my work');
   await rm('my-app/package.json');
@@ -137,6 +146,7 @@ it.each([
   ['My-App', 'npm does not allow "M" in names'],
   ['my app', 'npm does not allow " " in names'],
   ['.app', 'names begin with a letter or a digit'],
+  ['node_modules', 'npm installs packages into folders with this name'],
 ])('`beamish new` says what is wrong with the name %j', async (name, reason) => {
   const { code, err } = await run(name);
   expect(err).toContain(`a project cannot have the name "${name}": ${reason}. Use lowercase letters`);

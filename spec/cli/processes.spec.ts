@@ -1,10 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Io, Key, Terminal } from '../../src/cli/command.ts';
-import { runProgram } from '../../src/cli/program.ts';
-import { nodeLines } from '../../src/cli/top/view.ts';
-import { TopWatch } from '../../src/cli/top/watch.ts';
 import {
   actor,
   atom,
@@ -17,6 +13,10 @@ import {
   supervisor,
   tuple,
 } from '../../src/index.ts';
+import type { Io, Key, Terminal } from '../../src/tools/cli/command.ts';
+import { runProgram } from '../../src/tools/cli/program.ts';
+import { nodeLines } from '../../src/tools/cli/top-view.ts';
+import { TopWatch } from '../../src/tools/cli/top-watch.ts';
 import { type Beam, describeBeam, startBeam } from '../support/beam.ts';
 import { Nodes } from '../support/nodes.ts';
 import { freeUdpPort } from '../support/ports.ts';
@@ -88,6 +88,15 @@ async function json<T = Record<string, unknown>[]>(...args: string[]): Promise<T
   expect(code).toBe(0);
   return JSON.parse(out.join('\n')) as T;
 }
+
+describe('`beamish call`', () => {
+  it('calls an entity through a node that hosts none', async () => {
+    const host = await nodes.start({ entities: [Customer] });
+    await host.connect(shop.name);
+    expect(await json('call', shop.name, 'customer/ada', 'order', '"tea"')).toEqual({ result: 1 });
+    expect(await host.locate(Customer('ada'))).toMatchObject({ node: host.name, isRunning: true });
+  });
+});
 
 describe('`beamish ps`', () => {
   it('shows what an entity saves as its state', async () => {

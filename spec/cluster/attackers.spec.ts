@@ -1,6 +1,6 @@
 /** Attackers without the cookie make a node connect to them, and pass its messages on to another node. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { EpmdClient } from '../../src/cluster/epmd-client.ts';
+import { EpmdClient } from '../../src/epmd/client.ts';
 import { gossip, type Node } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { datagrams } from '../../src/platform/node/udp.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { actor, at, atom, ExitError } from '../../src/index.ts';
+import { actor, at, atom, EncodeError, ExitError } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { ByteWriter } from '../../src/term/bytes/writer.ts';
 import { internPid } from '../../src/term/identifiers.ts';
@@ -113,22 +113,66 @@ describe('backpressure', () => {
       if (i % 4 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     expect(await down).toBe('unsent_limit');
-    expect(most).toBeLessThanOrEqual(unsentBytes);
+    expect(most).toBeLessThanOrEqual(2 * unsentBytes);
     await drained;
     expect(a.inspect().counters['connection.closed.unsent']).toBe(1);
     expect(a.nodes('connected')).toEqual([]);
   });
 
   it('allows one message that is longer than limits.unsentBytes', async () => {
-    const limits = { highWaterBytes: 1_000, unsentBytes: 1_000_000 };
+    const limits = { highWaterBytes: 1_000, unsentBytes: 100_000 };
     const [a, b] = await nodes.pair({ limits });
     const { take } = collector(b, 'sink');
     const long = new Uint8Array(20_000_000).fill(0xfe);
     await a.connect(b.name);
     expect(a.send(at(b.name, 'sink'), long)).toBe(false);
+    // Small messages are sent between the fragments, and must not close the connection.
+    for (let i = 0; i < 20; i++) {
+      a.send(at(b.name, 'nobody'), i);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
     const [got] = (await take(1)) as [Uint8Array];
     expect(got.length).toBe(long.length);
     expect(a.nodes('connected')).toEqual([b.name]);
+  });
+
+  it('refuses many calls and answers above limits.unsentBytes, and the connection stays', async () => {
+    const [a, b] = await nodes.pair({ limits: { highWaterBytes: 1_000, unsentBytes: 1_000_000 } });
+    const Blocks = actor('blocks', () => ({ get: () => block, put: (_: Uint8Array) => 'ok' }));
+    b.spawn(Blocks, [], { name: 'blocks' });
+    await a.connect(b.name);
+    const blocks = a.client<typeof Blocks>(at(b.name, 'blocks'));
+    const errorsOf = async (calls: readonly Promise<unknown>[]): Promise<unknown[]> =>
+      (await Promise.allSettled(calls)).flatMap((call) => (call.status === 'rejected' ? [call.reason] : []));
+    const notSent = await errorsOf(Array.from({ length: 200 }, () => blocks.put(block)));
+    const notAnswered = await errorsOf(Array.from({ length: 200 }, () => blocks.get()));
+    expect(notSent.length).toBeGreaterThan(0);
+    expect(notSent.length).toBeLessThan(200);
+    for (const error of [...notSent, ...notAnswered])
+      expect(error).toMatchObject({ message: /limits\.unsentBytes/ });
+    expect(await blocks.put(block)).toBe('ok');
+    expect(a.inspect().counters['connection.closed.unsent']).toBeUndefined();
+  });
+
+  it('refuses long calls above limits.unsentBytes, and the connection stays', async () => {
+    const [a, b] = await nodes.pair({ limits: { highWaterBytes: 1_000, unsentBytes: 1_000_000 } });
+    b.spawn(
+      actor('size', () => ({ of: (bytes: Uint8Array) => bytes.length })),
+      [],
+      { name: 'size' },
+    );
+    await a.connect(b.name);
+    const size = a.client<{ of(bytes: Uint8Array): number }>(at(b.name, 'size'));
+    const long = new Uint8Array(900_000).fill(0xfe);
+    const results = await Promise.allSettled(Array.from({ length: 5 }, () => size.of(long)));
+    const refused = results.filter((result) => result.status === 'rejected');
+    expect(refused).toHaveLength(3);
+    for (const { reason } of refused) {
+      expect(reason).toBeInstanceOf(EncodeError);
+      expect(reason.message).toMatch(/reads too slowly: \d+ bytes .* are unsent.*limits\.unsentBytes/);
+    }
+    expect(await size.of(long)).toBe(long.length);
+    expect(a.inspect().counters['connection.closed.unsent']).toBeUndefined();
   });
 
   it('allows another message that is longer than limits.unsentBytes after the first one is sent', async () => {

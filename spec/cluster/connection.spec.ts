@@ -1,17 +1,20 @@
 import { inspect } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { EpmdClient } from '../../src/cluster/epmd-client.ts';
-import { at, atom, HandshakeError, type Node, type NodeOptions, tuple } from '../../src/index.ts';
+import { EpmdClient } from '../../src/epmd/client.ts';
+import { actor, at, atom, HandshakeError, type Node, type NodeOptions, Ref, tuple } from '../../src/index.ts';
 import { Telemetry } from '../../src/platform/events.ts';
 import type { Env } from '../../src/platform/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import type { Stream, Streams } from '../../src/platform/streams.ts';
+import { ByteWriter } from '../../src/term/bytes/writer.ts';
+import { internPid } from '../../src/term/identifiers.ts';
 import { Acceptor } from '../../src/wire/handshake/acceptor.ts';
 import { offeredFlags } from '../../src/wire/handshake/flags.ts';
 import { encodeName } from '../../src/wire/handshake/messages.ts';
 import { collector, history, Nodes, once } from '../support/nodes.ts';
 import { RawListener, RawPeer } from '../support/raw-peer.ts';
 import { watchedStreams } from '../support/watched-streams.ts';
+import { decodeFrame, encoder } from '../wire/control/recorder.ts';
 import { connectPeer } from './connect-peer.ts';
 
 let nodes: Nodes;
@@ -288,13 +291,36 @@ describe('a connected peer', () => {
     expect(await a.ping(b.name)).toBe('pong');
   });
 
-  it('that announces a frame longer than limits.frameBytes is disconnected', async () => {
-    const a = await nodes.start({ limits: { frameBytes: 10_000 } });
+  it('that sends calls above a limit gets an answer that names it, and the next call is answered', async () => {
+    const a = await nodes.start({ limits: { frameBytes: 10_000, termDepth: 20 } });
+    a.spawn(
+      actor('echo', () => ({ echo: (value: unknown) => value })),
+      [],
+      { name: 'echo' },
+    );
     const [peer, name] = await proven(a);
-    const down = once(a, 'nodedown', name);
-    peer.write('00002711');
-    expect(await down).toBe('malformed');
-    expect(nodes.log.some(({ message }) => message.includes('limits.frameBytes'))).toBe(true);
+    const pid = internPid(name, 1, 0, 1);
+    const call = async (id: number, value: unknown): Promise<unknown[]> => {
+      const ref = new Ref(name, 1, [id]);
+      const writer = new ByteWriter();
+      const request = tuple(atom('$gen_call'), tuple(pid, ref), tuple(atom('echo'), value));
+      encoder().monitor(writer, pid, atom('echo'), ref);
+      encoder().regSend(writer, pid, atom('echo'), request);
+      peer.write(writer.toBytes());
+      for (;;) {
+        const frame = (await peer.frame(4))!;
+        const [got] = frame.length === 0 ? [] : decodeFrame(Buffer.concat([Buffer.alloc(4), frame]), a.name);
+        if (got !== undefined) return [got[0], got.at(-1)];
+      }
+    };
+    let deep: unknown = [];
+    for (let i = 0; i < 20; i++) deep = [deep];
+    const error = (text: string) => tuple(atom('decode_error'), expect.stringContaining(text));
+    expect(await call(1, deep)).toEqual(['monitorExit', error('limits.termDepth')]);
+    expect(await call(2, new Uint8Array(10_000))).toEqual(['monitorExit', error('limits.frameBytes')]);
+    expect(await call(3, 'small')).toEqual(['send', tuple(new Ref(name, 1, [3]), 'small')]);
+    expect(a.inspect().counters['connection.unreadable']).toBe(2);
+    expect(nodes.log.filter(({ message }) => message.includes('cannot be read'))).toHaveLength(2);
   });
 
   it('that sends unknown control messages stays connected, and the messages are counted', async () => {

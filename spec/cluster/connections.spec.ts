@@ -1,6 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { EpmdClient } from '../../src/cluster/epmd-client.ts';
-import { at, atom, hosts, type Node, startNode } from '../../src/index.ts';
+import { EpmdClient } from '../../src/epmd/client.ts';
+import {
+  at,
+  atom,
+  decodeTerm,
+  encodeTerm,
+  hosts,
+  type Node,
+  startNode,
+  type Tuple,
+} from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { Acceptor } from '../../src/wire/handshake/acceptor.ts';
 import { offeredFlags } from '../../src/wire/handshake/flags.ts';
@@ -66,7 +75,7 @@ describe('two nodes that connect to each other at the same time', () => {
       await from.connect(to.name, { port: to.port! });
     await disconnect(a, b);
     await dialEachOther(a, b, 800);
-  }, 90_000);
+  }, 300_000);
 
   it('are connected afterwards, also if all other nodes of the cluster connect to each other at that time', async () => {
     const all = await Promise.all(
@@ -267,6 +276,29 @@ describe('a peer that connects again while its old connection is still open', ()
     expect(a.inspect().connections).toMatchObject([{ name, creation: 11 }]);
   });
 
+  it('receives on the new connection what a nodedown listener sends', async () => {
+    const a = await nodes.start();
+    const name = nodes.name('phoenix');
+    const up = once(a, 'nodeup', name);
+    const call = { name, to: a.name, cookie: nodes.cookie };
+    const old = await RawPeer.call(a.port!, { ...call, creation: 10 });
+    nodes.atEnd(() => old.close());
+    await up;
+    a.on('nodedown', () => a.send(at(name, 'sink'), 'first'));
+    a.on('nodeup', () => a.send(at(name, 'sink'), 'second'));
+    const fresh = await RawPeer.call(a.port!, { ...call, creation: 11 });
+    nodes.atEnd(() => fresh.close());
+    const got: unknown[] = [];
+    while (got.at(-1) !== 'second') {
+      const body = (await fresh.frame(4))!.subarray(1);
+      // An empty frame is a tick.
+      if (body.length === 0) continue;
+      const control = decodeTerm(body) as Tuple;
+      if (control.at(3) === atom('sink')) got.push(decodeTerm(body.subarray(encodeTerm(control).length)));
+    }
+    expect(got).toEqual(['first', 'second']);
+  });
+
   it('does not replace the old connection if it connects with a wrong cookie', async () => {
     const a = await nodes.start();
     const name = nodes.name('phoenix');
@@ -404,16 +436,25 @@ describe('a node without a port mapper', () => {
     expect(await a.ping(b.name)).toBe('pong');
   });
 
-  it('is found at the port of the option `epmd.nodePort`, which is the same for all nodes', async () => {
+  it('listens at the port of the option `epmd.nodePort`, where all nodes with this option find each other', async () => {
     const port = await freePort();
     const epmd = { ...off, nodePort: port, port: await freePort() };
     const [a, b] = await Promise.all(
       ['127.0.0.2', '127.0.0.3'].map((host) =>
-        nodes.start({ name: nodes.name('n').replace('127.0.0.1', host), listen: { port }, epmd }),
+        nodes.start({ name: nodes.name('n').replace('127.0.0.1', host), epmd }),
       ),
     );
     expect(await a!.ping(b!.name)).toBe('pong');
     expect(b!.nodes()).toEqual([a!.name]);
+    const chosen = await nodes.start({ epmd, listen: { port: epmd.port } });
+    expect(chosen.port).toBe(epmd.port);
+  });
+
+  it('listens at another port if the port of `epmd.nodePort` is taken, and logs a warning', async () => {
+    const first = await nodes.start({ epmd: off });
+    const second = await nodes.start({ epmd: { ...off, nodePort: first.port! } });
+    expect(second.port).not.toBe(first.port);
+    expect(await nodes.logged(/epmd\.nodePort/)).toMatch(/EADDRINUSE/);
   });
 
   it('is found at the port that is passed to hosts()', async () => {

@@ -304,6 +304,7 @@ describe('a TLS stream', () => {
       accept = resolve;
     });
     const accepting = tls.server({
+      timeoutMs: 7_000,
       enter: () => () => {},
       failed: (_, error) => expect.unreachable(error.message),
     });

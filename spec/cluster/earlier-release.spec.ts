@@ -3,16 +3,24 @@
  * an earlier commit. After each minor release, change `COMMIT` to its tag.
  */
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { trace } from '@opentelemetry/api';
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { actor, at, global, type Node, type Pid } from '../../src/index.ts';
-import { skipBecause } from '../support/needs.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import * as beamish from '../../src/index.ts';
+import { actor, at, global, gossip, type Node, type Pid } from '../../src/index.ts';
+import { skipBecause, takesLong } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
+import { freeUdpPort } from '../support/ports.ts';
+import { counters } from '../support/releases/counters.ts';
 import { EarlierRelease, hasCommit } from '../support/releases/earlier.ts';
 
-const COMMIT = '27f1991abf0fad3dd315cfec7cabbda43955379b';
-const history = hasCommit(COMMIT) ? {} : skipBecause('no full clone (git fetch --unshallow)');
+const COMMIT = '02954b5f6f9776f1f0b500cbddb28be8e05aa29a';
+const history = hasCommit(COMMIT)
+  ? takesLong
+  : skipBecause('this machine has no full clone (git fetch --unshallow)');
 
 const Worker = actor('worker', (self) => ({
   add: (a: number, b: number) => a + b,
@@ -25,7 +33,7 @@ describe('a node of an earlier release', history, () => {
   let nodes: Nodes;
   let node: Node;
   let pid: Pid<typeof Worker>;
-  /** The process `worker` of the earlier release. `spec/support/releases/program.js` defines its methods. */
+  /** The process `worker` of the earlier release. `spec/support/releases/program.ts` defines its methods. */
   let old: ReturnType<typeof at>;
 
   beforeAll(async () => {
@@ -98,4 +106,77 @@ describe('a node of an earlier release', history, () => {
     expect(await sum).toBe(11);
     await provider.shutdown();
   });
+});
+
+it('entities keep their states while all nodes are updated, and while one goes back', history, async () => {
+  const release = await EarlierRelease.build(COMMIT);
+  const nodes = await Nodes.open();
+  const folder = mkdtempSync(join(tmpdir(), 'beamish-mixed-'));
+  onTestFinished(async () => {
+    await nodes.close();
+    release.remove();
+    rmSync(folder, { recursive: true });
+  });
+  const port = await freeUdpPort();
+  const discovery = () => gossip({ port, multicastIf: '127.0.0.1' });
+  const startOld = async () => {
+    const options = { name: nodes.name('old'), cookie: nodes.cookie, epmd: { port: nodes.epmdPort } };
+    const child = await release.start(options, [String(port), folder]);
+    const stop = async () => {
+      if (child.exitCode !== null || child.signalCode !== null) return;
+      child.kill();
+      await once(child, 'close');
+    };
+    nodes.atEnd(stop);
+    return stop;
+  };
+  const startNew = async () => {
+    const node = await nodes.start({
+      discovery: discovery(),
+      entities: Object.values(counters(beamish, folder)),
+    });
+    // Only when it has given this node some keys does a host of the earlier release know that it can give it all of them.
+    await expect
+      .poll(
+        async () => (await Promise.all(keys.map((key) => caller.locate(none(key))))).map((at) => at.node),
+        {
+          timeout: 60_000,
+        },
+      )
+      .toContain(node.name);
+    return node;
+  };
+
+  const caller = await nodes.start({ discovery: discovery() });
+  const keys = Array.from({ length: 8 }, (_, key) => String(key));
+  const { none, copies, files } = counters(beamish, folder);
+  const client = (counter: typeof none, key: string) => caller.client(counter(key), { timeout: 60_000 });
+  const expectAll = async (count: number, of = [none, copies, files]) => {
+    for (const counter of of) {
+      const counts = await Promise.all(keys.map((key) => client(counter, key).add(counter !== none)));
+      expect([counter.name, ...counts]).toEqual([counter.name, ...keys.map(() => count)]);
+    }
+  };
+
+  const stopOld = await startOld();
+  await expectAll(1);
+  const node = await startNew();
+  await expectAll(2);
+  for (const counter of [copies, files]) await client(counter, 'alarm').remind();
+  await stopOld();
+  await expectAll(3);
+  for (const counter of [copies, files])
+    await expect.poll(() => client(counter, 'alarm').read(), { timeout: 90_000 }).toBe(100);
+
+  const stopOldAgain = await startOld();
+  await expectAll(4);
+  for (const key of keys) expect((await caller.locate(files(key))).node).toBe(node.name);
+  await node.stop({ drain: 60_000 });
+  await expectAll(5, [none, copies]);
+  // The earlier release cannot read the new files. It must not start with empty states.
+  await expect(client(files, '0').add(true)).rejects.toThrow('ENOTDIR');
+  await startNew();
+  await stopOldAgain();
+  await expectAll(5, [files]);
+  await expectAll(6, [none, copies]);
 });

@@ -6,6 +6,8 @@ import type { Stream } from '../../src/platform/streams.ts';
 import { DistFlag } from '../../src/wire/handshake/flags.ts';
 import { ALPHA, acceptor, BETA, initiator } from '../wire/handshake/pair.ts';
 
+const SETUP_MS = 9_000;
+
 function pair(
   options: { status?: 'ok' | 'nok' | 'alive'; wanted?: boolean; asksName?: boolean; names?: boolean } = {},
 ) {
@@ -34,7 +36,7 @@ function pair(
       return options.status ?? 'ok';
     },
     giveName: (host) => (options.names ? { name: `X1@${host}`, creation: 77 } : undefined),
-    stillWanted: () => options.wanted ?? true,
+    stillWanted: (decide) => decide(options.wanted ?? true),
     up: ({ peer, replacesOld }) => events.push(`${who} up with ${peer.name}${replacesOld ? ' again' : ''}`),
     failed: ({ error, status }) => events.push(`${who} failed at ${error.stage}, ${status ?? error.message}`),
   });
@@ -46,12 +48,14 @@ function pair(
     to(() => two),
     clock,
     owner('alpha'),
+    SETUP_MS,
   );
   const two: HandshakeDriver = new HandshakeDriver(
     acceptor(),
     to(() => one),
     clock,
     owner('beta'),
+    SETUP_MS,
   );
   const start = (): void => {
     two.start();
@@ -118,7 +122,7 @@ describe('the handshake driver', () => {
   it('has one timer of seven seconds for each step', () => {
     const { start, queue, events, timers } = pair();
     start();
-    expect([...timers.values()].map(({ ms }) => ms)).toEqual([7_000, 7_000]);
+    expect([...timers.values()].map(({ ms }) => ms)).toEqual([SETUP_MS, SETUP_MS]);
     for (let step = 0; step < 3; step++) {
       queue.shift()!();
       expect(timers.size).toBe(2);
@@ -126,9 +130,9 @@ describe('the handshake driver', () => {
     for (const { fn } of [...timers.values()]) fn();
     expect(events.slice(1)).toEqual([
       'beta failed at recv_challenge_reply, ' +
-        'handshake with alpha@127.0.0.1 (127.0.0.1:5000) failed at recv_challenge_reply: no answer within 7000 ms',
+        'handshake with alpha@127.0.0.1 (127.0.0.1:5000) failed at recv_challenge_reply: no answer within 9000 ms',
       'alpha failed at recv_challenge_ack, ' +
-        'handshake with beta@127.0.0.1 failed at recv_challenge_ack: no answer within 7000 ms',
+        'handshake with beta@127.0.0.1 failed at recv_challenge_ack: no answer within 9000 ms',
     ]);
   });
 
@@ -140,10 +144,8 @@ describe('the handshake driver', () => {
       'beta failed at recv_name, handshake with 127.0.0.1:5000 failed at recv_name: too long',
     ]);
     two.unreadable(new LimitError('handshakeBytes', 'too long'), '127.0.0.1:5000');
-    two.timeout();
     two.closed();
     run();
-    one.timeout();
     one.closed();
     expect(events).toHaveLength(2);
     expect(timers.size).toBe(0);

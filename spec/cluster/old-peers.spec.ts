@@ -1,6 +1,6 @@
 /** Tests peers that use version 5 of the handshake: OTP 22 and earlier, and sometimes OTP 23. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { EpmdClient } from '../../src/cluster/epmd-client.ts';
+import { EpmdClient } from '../../src/epmd/client.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { genDigest } from '../../src/wire/handshake/digest.ts';
 import { DistFlag, offeredFlags } from '../../src/wire/handshake/flags.ts';

@@ -11,7 +11,7 @@ import { Acceptor } from '../../src/wire/handshake/acceptor.ts';
 import { offeredFlags } from '../../src/wire/handshake/flags.ts';
 import { MsgpackPayload } from '../../src/wire/payload/msgpack.ts';
 import { PackedMessage } from '../../src/wire/payload/payload.ts';
-import { collector, Nodes, once } from '../support/nodes.ts';
+import { collector, Nodes } from '../support/nodes.ts';
 import { RawListener, RawPeer } from '../support/raw-peer.ts';
 import { ALL, type Call, recorder } from '../wire/control/recorder.ts';
 
@@ -257,7 +257,7 @@ describe('a value that only a newer version of Beamish can read', () => {
 
   it.each([
     ['a kind of typed array', insideOf(8, 255), /kind 255 of typed array/],
-    ['a tag of a term', insideOf(1, 255), /tag 255 of a term/],
+    ['a tag of a term', insideOf(1, 255), /unknown tag 255/],
     ['a key of a map', aKey, /MessagePack extension type 99/],
   ])(
     'such as %s makes the node drop the message, and makes a call fail if its reply contains the value',
@@ -355,11 +355,13 @@ describe('a value that only a newer version of Beamish can read', () => {
     expect(await peer.next()).toEqual(['spawnReply', ref, peer.pid, 0, atom('badarg')]);
   });
 
-  it('does not close the connection, but malformed MessagePack does', async () => {
+  it('costs only itself, also if it is malformed', async () => {
     const node = await nodes.start();
+    const { take } = collector(node, 'sink');
     const peer = await beamishPeer(node);
-    const down = once(node, 'nodedown', peer.name);
     peer.send('sink', new PackedMessage(Uint8Array.of(0x92, 1)));
-    expect(await down).toBe('malformed');
+    peer.send('sink', 'after');
+    expect(await take(1)).toEqual(['after']);
+    expect(node.inspect().counters['connection.unreadable']).toBe(1);
   });
 });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { PeerAddresses, type PeerAddressesOptions } from '../../src/cluster/peer-addresses.ts';
 import { ConnectionError } from '../../src/errors.ts';
 
-const { signal } = new AbortController();
+const WAIT = { signal: new AbortController().signal, timeoutMs: 7_000 };
 const REFUSED = new ConnectionError('cannot connect to 127.0.0.1, port 4369: ECONNREFUSED');
 
 function setUp(options: Partial<PeerAddressesOptions> = {}) {
@@ -20,9 +20,9 @@ function setUp(options: Partial<PeerAddressesOptions> = {}) {
   });
   const discover = (name: string, port: number) => {
     addresses.discovered(name, { host: 'h', port });
-    return addresses.during(name, { host: 'h', port }, () => addresses.find(name, signal));
+    return addresses.during(name, { host: 'h', port }, () => addresses.find(name, WAIT));
   };
-  const portOf = async (name: string) => (await addresses.find(name, signal)).port;
+  const portOf = async (name: string) => (await addresses.find(name, WAIT)).port;
   return { addresses, asked, discover, portOf };
 }
 

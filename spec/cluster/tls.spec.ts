@@ -398,13 +398,17 @@ describe('a node with TLS', () => {
 
   it('mentions the option `tls` in the error if the peer never answers', async () => {
     const env = platformEnv();
+    const setupMs = 9_876;
     let isOver = (): void => {};
     const setTimeout: typeof env.clock.setTimeout = (fn, ms) => {
-      if (ms !== 7_000) return env.clock.setTimeout(fn, ms);
+      if (ms !== setupMs) return env.clock.setTimeout(fn, ms);
       isOver = fn;
       return undefined;
     };
-    const a = await start('a', tls(good()), { env: { ...env, clock: { ...env.clock, setTimeout } } });
+    const a = await start('a', tls(good()), {
+      limits: { setupMs },
+      env: { ...env, clock: { ...env.clock, setTimeout } },
+    });
     const server = createServer((socket) => {
       socket.on('error', () => {});
       // An Erlang node without TLS does not answer either. It reads the first bytes as a length.
@@ -414,7 +418,7 @@ describe('a node with TLS', () => {
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
     await expect(a.connect('mute@127.0.0.1', { port })).rejects.toThrow(
-      `no connection to mute@127.0.0.1 within 7000 ms: no answer from 127.0.0.1, port ${port}, which perhaps does not speak TLS (option tls)`,
+      `no connection to mute@127.0.0.1 within ${setupMs} ms: no answer from 127.0.0.1, port ${port}, which perhaps does not speak TLS (option tls)`,
     );
   });
 

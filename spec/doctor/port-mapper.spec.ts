@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { registeredNodes } from '../../src/doctor/index.ts';
+import { registeredNodes } from '../../src/tools/doctor/index.ts';
 
 const servers: Server[] = [];
 afterEach(() => {

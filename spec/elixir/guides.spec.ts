@@ -80,6 +80,32 @@ describe('the guides for Elixir', { ...needs('Elixir'), timeout: LONG }, () => {
     expect((await elixir.follow('mix test', shop)).printed).toContain('0 failures');
   });
 
+  it('the renderers for live_vue, live_svelte and live_react call the JavaScript files of these packages', async () => {
+    const renderers = blocksOf('live-view.md').filter(({ text }) => text.startsWith('defmodule'));
+    expect(renderers).toHaveLength(3);
+    const folder = elixir.mkdir('live-view');
+    // The packages are not installed here, so this test defines what the renderers use.
+    const script = [
+      'defmodule LiveSvelte.Encoder, do: def(encode(props), do: props)',
+      `{:ok, _} = Beamish.start_link(path: ${JSON.stringify(folder)})`,
+    ];
+    for (const { text } of renderers) {
+      const [, behaviour] = /@behaviour (\S+)/.exec(text)!;
+      const file = join(folder, /\{"(\S+)", :render\}/.exec(text)![1]!);
+      mkdirSync(dirname(file), { recursive: true });
+      writeFileSync(file, `export const render = (name) => '${behaviour} ' + name;`);
+      script.push(
+        `defmodule ${behaviour}, do: @callback render(String.t(), map, map) :: term`,
+        text,
+        'IO.puts(Shop.Renderer.render("Cart", %{items: 2}, %{}))',
+      );
+    }
+    writeFileSync(join(folder, 'run.exs'), script.join('\n'));
+    const printed = await elixir.run(['run', join(folder, 'run.exs')]);
+    for (const name of ['LiveVue', 'LiveSvelte', 'LiveReact'])
+      expect(printed).toContain(`${name}.SSR Cart\n`);
+  });
+
   it('a program that uses the hex package nodejs works after the one changed line of the guide', async () => {
     const { cwd } = await elixir.follow(
       `mix new shop --sup

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { Coordinator, LOST_MS, type Report } from '../../src/entity/coordinator.ts';
-import { type Beat, Hearing, mayJoin } from '../../src/entity/hearing.ts';
+import { Coordinator, type Report } from '../../src/entity/coordinator.ts';
+import { type Beat, Hearing, LOST_MS, mayJoin } from '../../src/entity/hearing.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 

@@ -415,6 +415,8 @@ describe('a saved entity', () => {
     await cluster.run(node!.stop(), { withinMs: 20_000 });
     expect(cluster.nowMs - startedMs).toBeLessThan(6_000);
     expect(cluster.timeline.toString()).toContain('the state of account/t1, account/t2 was not saved');
+    await cluster.advance(60_000);
+    expect(cluster.timeline.toString().split('was not saved').length - 1).toBe(1);
   });
 
   it('stops when it is idle, continues with the next call, and can be removed', async () => {
@@ -465,11 +467,10 @@ describe('a saved entity', () => {
 });
 
 describe('entities that call each other', () => {
+  const other = (key: string) => entityAt<{ ask(o: string, ms: number): string }>('pair', key);
   const Pair = entity('pair', (self, key: string) => ({
-    ask: async (other: string, timeout: number): Promise<string> =>
-      await self
-        .client(entityAt<{ ask(o: string, ms: number): string }>('pair', other), { timeout })
-        .ask(key, timeout),
+    ask: async (to: string, timeout: number): Promise<string> =>
+      await self.client(other(to), { timeout }).ask(key, timeout),
   }));
 
   it.each([
@@ -484,5 +485,39 @@ describe('entities that call each other', () => {
     const text = [one, two].map((result) => String((result as PromiseRejectedResult).reason)).join();
     expect(text).toContain('pair/x waits for pair/y, which waits for pair/x');
     expect(text).not.toContain(CallTimeoutError.name);
+  });
+
+  it('get the same error if they use the methods of their nodes, and not those of self', async () => {
+    const Same = entity('pair', (self, key: string) => ({
+      ask: async (to: string): Promise<unknown> =>
+        await cluster.node(self.pid.node).call(other(to), 'ask', key, 0),
+    }));
+    const [a] = await start([A, B, C], { entities: [Same] });
+    const keys = ['x', 'y', 'z'];
+    const calls = keys.map((key, i) => a!.call(Same(key), 'ask', keys[(i + 1) % 3]!));
+    const results = await cluster.run(Promise.allSettled(calls));
+    expect(results.map((result) => String((result as PromiseRejectedResult).reason)).join()).toContain(
+      'pair/x waits for pair/y, which waits for pair/z, which waits for pair/x',
+    );
+  });
+
+  it('may call themselves with node during a long method, if they do not wait for the answer', async () => {
+    let note: Promise<string> | undefined;
+    let finish = (): void => {};
+    const Long = entity('long', (self, key: string) => ({
+      work: (): Promise<void> => {
+        note = cluster.node(self.pid.node).call(entityAt<{ note(): string }>('long', key), 'note');
+        return new Promise((resolve) => {
+          finish = resolve;
+        });
+      },
+      note: () => 'noted',
+    }));
+    const [a] = await start([A], { entities: [Long] });
+    const work = a!.call(Long('x'), 'work');
+    await cluster.advance(4_000);
+    finish();
+    await cluster.run(work);
+    expect(await cluster.run(note!)).toBe('noted');
   });
 });

@@ -103,6 +103,29 @@ describe('a copy of the folder', () => {
 });
 
 describe('in the folder', () => {
+  it('the list of removed keys is made again if it is missing or belongs to other states', async () => {
+    const [root, backup] = [newRoot(), newRoot()];
+    const storage = files(root);
+    const names = async () => [...(await storage.keys('room'))].sort();
+    for (const key of ['a', 'b', 'c', 'x'.repeat(300)]) await save(storage, `room/${key}`, 1);
+    for (const key of ['b', 'c', 'x'.repeat(300)])
+      await storage.remove(`room/${key}`, (await storage.open(`room/${key}`)).token);
+    expect(await names()).toEqual(['a']);
+    await storage.due(7, 10);
+    expect(await names()).toEqual(['a']);
+    cpSync(join(root, 'keys'), join(backup, 'keys'), { recursive: true });
+    await save(storage, 'room/b', 2);
+    expect(await names()).toEqual(['a', 'b']);
+
+    rmSync(join(root, 'removed'), { recursive: true });
+    for (const restored of [files(root), files(backup)]) {
+      const left = (await restored.keys('room')).length;
+      await restored.due(7, 10);
+      expect(await restored.keys('room')).toHaveLength(left);
+      expect(await restored.keys('room')).not.toContain('c');
+    }
+  });
+
   it('foreign files are ignored', async () => {
     const root = newRoot();
     await save(files(root), 'room/42', 1, 5);
@@ -172,7 +195,7 @@ it('the short file of a removed key is deleted after 30 days, unless the key is 
   await save(storage, 'room/saved', 2);
   const used = await storage.open('room/used');
   const [today] = readdirSync(join(root, 'removed'));
-  renameSync(join(root, 'removed', today!), join(root, 'removed/2020-01-01'));
+  renameSync(join(root, 'removed', today!), join(root, 'removed/2020-01-01_1_host'));
   // Each program looks for such files at its first removal of a day.
   const next = files(root);
   await next.remove('room/other', await save(next, 'room/other', 1));
@@ -180,6 +203,18 @@ it('the short file of a removed key is deleted after 30 days, unless the key is 
   expect(readdirSync(join(root, 'keys/room')).sort()).toEqual(['new', 'other', 'saved', 'used']);
   await storage.save('room/used', 3, used.token, SHARD);
   expect(await stateOf(root, 'room/saved')).toBe(2);
+});
+
+it('a state that is on the disk already is not written again, but a replaced process still gets an error', async () => {
+  const root = newRoot();
+  const storage = files(root);
+  const token = await save(storage, 'room/1', ['same']);
+  const file = join(root, 'keys', 'room', '1');
+  const { ino } = statSync(file);
+  await storage.save('room/1', ['same'], token, SHARD);
+  expect(statSync(file).ino).toBe(ino);
+  await files(root).open('room/1');
+  await expect(storage.save('room/1', ['same'], token, SHARD)).rejects.toThrow(FencedError);
 });
 
 it('a key is opened before most of the saves that were waiting', async () => {
@@ -298,7 +333,7 @@ describe('a key of format 1', () => {
       () => {},
       (root) => rmSync(join(innerOf(root), readdirSync(innerOf(root))[0]!)),
       (root) => rmSync(innerOf(root), { recursive: true }),
-      (root) => rmSync(join(root, outer), { recursive: true }),
+      (root) => renameSync(join(root, outer), join(root, `${outer}.old`)),
     ];
     for (const step of steps) {
       const root = unpack();

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, hosts, memory } from '../../src/index.ts';
 import { oneProcessPerKey, SimCluster } from '../../src/testing/index.ts';
+import { takesLong } from '../support/needs.ts';
 
 const names = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
@@ -9,6 +10,25 @@ const Count = entity('count', (self: EntitySelf<number>, _key, saved = 0) => {
   self.onSave(() => count);
   return { add: (by: number) => (count += by) };
 });
+
+/** Each call of `add` saves. */
+const savedCount = () =>
+  entity(
+    'saved',
+    (self: EntitySelf<number>, _key, saved = 0) => {
+      let count = saved;
+      self.onSave(() => count);
+      return {
+        add: async () => {
+          count += 1;
+          await self.save();
+          return count;
+        },
+        get: () => count,
+      };
+    },
+    { storage: memory() },
+  );
 
 describe('a node that joins', () => {
   for (const latencyMs of [20, 50, 150, 500])
@@ -31,33 +51,39 @@ describe('a node that joins', () => {
     });
 });
 
+it('a node that stops gives its keys to a host that has only just connected', async () => {
+  for (const [stops, joins] of [names, names.slice(0, 2).reverse()] as [string, string][]) {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
+    const options = { entities: [Count], discovery: hosts(names.slice(0, 2)) };
+    const stopping = await cluster.start(stops, options);
+    const caller = await cluster.start(names[2], { discovery: options.discovery });
+    await cluster.advance(15_000);
+    await cluster.run(caller.call(Count('k'), 'add', 10));
+    const joining = await cluster.start(joins, options);
+    await cluster.run(joining.joined());
+    await cluster.run(stopping.stop({ drain: 60_000 }));
+    expect(await cluster.run(caller.call(Count('k'), 'add', 1)), `${stops} stops`).toBe(11);
+  }
+});
+
+/** Starts two hosts, saves 1 for each key, and splits the cluster. */
+async function splitWithSaves(cluster: SimCluster) {
+  const Saved = savedCount();
+  const options = { entities: [Saved], discovery: hosts([names[0]]) };
+  const a = await cluster.start(names[0], options);
+  const b = await cluster.start(names[1], options);
+  await cluster.advance(15_000);
+  const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
+  for (const key of keys) await cluster.run(a.call(Saved(key), 'add'));
+  cluster.partition(a.name, b.name);
+  await cluster.advance(90_000);
+  return { Saved, a, b, keys };
+}
+
 describe('after a split', () => {
   it('every read gives the last saved state', async () => {
-    const Saved = entity(
-      'saved',
-      (self: EntitySelf<number>, _key, saved = 0) => {
-        let count = saved;
-        self.onSave(() => count);
-        return {
-          add: async () => {
-            count += 1;
-            await self.save();
-            return count;
-          },
-          get: () => count,
-        };
-      },
-      { storage: memory() },
-    );
     await using cluster = new SimCluster({ seed: 1 });
-    const options = { entities: [Saved], discovery: hosts([names[0]]) };
-    const a = await cluster.start(names[0], options);
-    const b = await cluster.start(names[1], options);
-    await cluster.advance(15_000);
-    const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
-    for (const key of keys) await cluster.run(a.call(Saved(key), 'add'));
-    cluster.partition(a.name, b.name);
-    await cluster.advance(90_000);
+    const { Saved, a, b, keys } = await splitWithSaves(cluster);
     for (const key of keys) await cluster.run(a.call(Saved(key), 'add'));
     for (const key of keys)
       await cluster.run(b.call(Saved(key), 'add')).catch(() => cluster.run(b.call(Saved(key), 'add')));
@@ -65,4 +91,93 @@ describe('after a split', () => {
     await cluster.advance(120_000);
     for (const key of keys) expect(await cluster.run(a.call(Saved(key), 'get')), key).toBe(3);
   });
+
+  it('every read gives the last saved state, also if the host that has saved it was killed before the split was over', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { Saved, a, b, keys } = await splitWithSaves(cluster);
+    for (const key of keys) await cluster.run(a.call(Saved(key), 'get'));
+    for (const key of keys)
+      await cluster.run(b.call(Saved(key), 'add')).catch(() => cluster.run(b.call(Saved(key), 'add')));
+    cluster.crash(b.name);
+    cluster.heal();
+    await cluster.restart(b.name);
+    await cluster.advance(30_000);
+    for (const key of keys) expect(await cluster.run(a.call(Saved(key), 'get')), key).toBe(2);
+  });
+
+  it('the states of the larger part remain, whichever of its hosts reports first', takesLong, async () => {
+    const Named = entity('named', (self: EntitySelf<string>, _key, saved = '') => {
+      let name = saved;
+      self.onSave(() => name);
+      return { set: (next: string) => (name = next), get: () => name };
+    });
+    for (const seed of [1, 2, 3, 4]) {
+      await using cluster = new SimCluster({ seed });
+      const [a, b] = await Promise.all(
+        names.map((name) => cluster.start(name, { entities: [Named], discovery: hosts(names) })),
+      );
+      await cluster.advance(20_000);
+      cluster.partition([names[0]], names.slice(1));
+      await cluster.advance(30_000);
+      const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
+      for (const key of keys) {
+        await cluster.run(a!.call(Named(key), 'set', 'smaller part'));
+        await cluster.run(b!.call(Named(key), 'set', 'larger part'));
+      }
+      cluster.heal();
+      await cluster.advance(90_000);
+      for (const key of keys)
+        expect(await cluster.run(a!.call(Named(key), 'get')), `${key} of ${seed}`).toBe('larger part');
+    }
+  });
+
+  it('merge gets the states of both parts, also if a long method runs meanwhile', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const List = entity(
+      'list',
+      (self: EntitySelf<readonly string[]>, _key, saved: readonly string[] = []) => {
+        const items = [...saved];
+        self.onSave(() => items);
+        return {
+          add: async (item: string, ms = 0) => {
+            items.push(item);
+            await new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
+          },
+          get: () => items,
+        };
+      },
+      { merge: (mine, theirs) => [...new Set([...mine, ...theirs])] },
+    );
+    const options = { entities: [List], discovery: hosts([names[0]]), preventOverlappingPartitions: false };
+    const a = await cluster.start(names[0], options);
+    const b = await cluster.start(names[1], options);
+    await cluster.advance(15_000);
+    cluster.partition(a.name, b.name);
+    await cluster.advance(90_000);
+    const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
+    const long = [a, b].flatMap((node) =>
+      keys.map((key) =>
+        node
+          .client(List(key), { timeout: 200_000 })
+          .add(node.name, 60_000)
+          .catch(() => {}),
+      ),
+    );
+    await cluster.advance(100);
+    cluster.heal();
+    await cluster.run(Promise.all(long), { withinMs: 300_000 });
+    await cluster.advance(30_000);
+    for (const key of keys)
+      expect([...(await cluster.run(a.call(List(key), 'get')))].sort(), key).toEqual([a.name, b.name]);
+  });
+});
+
+it('a node that is alone answers soon after a pause, as in a debugger', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const node = await cluster.start(names[0], { entities: [Count], discovery: hosts([names[1]]) });
+  await cluster.run(node.call(Count('k'), 'add', 1));
+  cluster.pause(node.name);
+  await cluster.advance(20_000);
+  cluster.resume(node.name);
+  expect(await cluster.run(node.call(Count('k'), 'add', 1), { withinMs: 3_000 })).toBe(2);
 });

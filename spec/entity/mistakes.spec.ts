@@ -57,6 +57,25 @@ describe('the option merge', () => {
   });
 });
 
+describe('the option upgrade', () => {
+  it.each([
+    ['returns nothing', (saved: string[]) => void saved.push('new'), 'returned nothing'],
+    ['is asynchronous', async (saved: string[]) => saved, 'returned a promise, and not a state'],
+  ])('leaves the saved state as it is if it %s', async (_what, upgrade, text) => {
+    const List = listWith((mine) => mine).with({ storage: memory() });
+    const a = await cluster.start(A, { entities: [List] });
+    await cluster.run(a.call(List('x'), 'add', 'old'));
+    await cluster.run(a.stop());
+    const b = await cluster.start(B, { entities: [List.with({ version: 2, upgrade: upgrade as never })] });
+    await expect(cluster.run(b.call(List('x'), 'read'))).rejects.toThrow(
+      `the option upgrade ${text} for list/x`,
+    );
+    await cluster.run(b.stop());
+    const c = await cluster.start('c@c.sim', { entities: [List] });
+    expect(await cluster.run(c.call(List('x'), 'read'))).toEqual(['old']);
+  });
+});
+
 describe('a storage', () => {
   const hanging = (method: keyof Storage, hangs: { on: boolean }): Storage => {
     const storage = memory();

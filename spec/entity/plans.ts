@@ -317,21 +317,24 @@ export async function entitiesKeepTheirPromises(seed: number): Promise<void> {
       ],
       finally: async (cluster) => {
         await cluster.advance(12_000);
-        const [node] = cluster.nodes();
         const wanted = [...answered];
-        const read = async (key: string): Promise<State> => {
+        const read = async (node: Node, key: string): Promise<State> => {
           for (let tries = 0; ; tries += 1)
             try {
-              return await node!.client(Account(key), { timeout: 20_000 }).read();
+              return await node.client(Account(key), { timeout: 20_000 }).read();
             } catch (error) {
               if (tries === 3) throw error;
             }
         };
-        for (const key of KEYS) {
-          const state = await cluster.run(read(key), { withinMs: 100_000 });
-          const lost = wanted.filter(([to, what]) => to === key && !state.includes(what));
-          assert(lost.length === 0, () => `${key} has lost the acknowledged calls ${lost.join('; ')}`);
-        }
+        for (const node of cluster.nodes())
+          for (const key of KEYS) {
+            const state = await cluster.run(read(node, key), { withinMs: 100_000 });
+            const lost = wanted.filter(([to, what]) => to === key && !state.includes(what));
+            assert(
+              lost.length === 0,
+              () => `${key}, read by ${node.name}, has lost the acknowledged calls ${lost.join('; ')}`,
+            );
+          }
       },
     },
   );

@@ -3,6 +3,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { entityAt, gossip, type Node } from '../../src/index.ts';
 import { compiled } from '../support/compiled.ts';
+import { takesLong } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { freeUdpPort } from '../support/ports.ts';
 import { Program } from '../support/program.ts';
@@ -14,7 +15,7 @@ const PATIENT = { timeout: 60_000 };
 
 const counterAt = (key: number) => entityAt<typeof Counter>('counter', String(key));
 
-describe('entities on five programs', { timeout: 600_000 }, () => {
+describe('entities on five programs', { ...takesLong, timeout: 600_000 }, () => {
   let nodes: Nodes;
   let gossipPort: number;
   let caller: Node;

@@ -1,4 +1,4 @@
-/** States that are easily lost: `null`, states that cannot be sent, and states that are saved after `remove()`. */
+/** States that are easily lost: `null`, states that cannot be sent, states without `onSave`, and states that are saved after `remove()`. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { copies, type EntitySelf, entity, memory, type Node } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -90,8 +90,37 @@ describe('a state that cannot be sent to another node', () => {
     await cluster.run(a.stop({ drain: 20_000 }), { withinMs: 60_000 });
     expect(cluster.nowMs - startedMs).toBeLessThan(15_000);
     for (const key of even) expect(logged(`the state of cell/${key} `)).toBeGreaterThan(0);
+    // The path starts at the state, and not at the message that should have contained it.
+    expect(logged('value[')).toBe(0);
     expect(await readAll(b, odd)).toEqual(odd.map((_, index) => 2 * index + 1));
     expect(await readAll(b, even)).toEqual(even.map(() => 'nothing'));
+  });
+});
+
+describe('a state that is too long for a message to another node', () => {
+  const limits = { frameBytes: 1_000_000 };
+  const tooLong = 'x'.repeat(3_000_000);
+
+  it('stays where it is when a node joins', async () => {
+    const a = await cluster.start(A, { entities: [Cell], limits });
+    for (const key of KEYS) await cluster.run(a.call(Cell(key), 'keep', tooLong));
+    await cluster.start(B, { entities: [Cell], limits });
+    await cluster.advance(15_000);
+    for (const key of KEYS) expect(await cluster.run(a.call(Cell(key), 'read')), key).toHaveLength(3_000_000);
+    expect(logged('limits.frameBytes')).toBeGreaterThan(0);
+  });
+
+  it('is refused by copies(), and harms no other copy', async () => {
+    const options = { entities: [Cell.with({ storage: copies(2) })], limits };
+    const a = await cluster.start(A, options);
+    await expect(cluster.run(a.call(Cell('long'), 'set', tooLong))).rejects.toThrow('limits.frameBytes');
+    const long = 'x'.repeat(900_000);
+    for (const key of KEYS) await cluster.run(a.call(Cell(key), 'set', long));
+    const b = await cluster.start(B, options);
+    await cluster.advance(5_000);
+    cluster.crash(A);
+    await cluster.advance(15_000);
+    for (const key of KEYS) expect(await cluster.run(b.call(Cell(key), 'read')), key).toHaveLength(900_000);
   });
 });
 
@@ -158,3 +187,84 @@ it('an entity that uses self.sendAfter() is named in the log once, because the m
   for (const key of ['1', '2']) await cluster.run(a.call(Offer(key), 'start'));
   expect(logged('offer uses self.sendAfter()')).toBe(1);
 });
+
+interface Failing {
+  fail(): unknown;
+}
+
+describe('a saved state', () => {
+  const storage = memory();
+  const version2 = (setup: (self: EntitySelf<unknown>, key: string, saved?: unknown) => Failing) =>
+    entity('cell', setup, { storage });
+
+  beforeEach(async () => {
+    const a = await cluster.start(A, { entities: [Cell.with({ storage })] });
+    await cluster.run(a.call(Cell('x'), 'set', 1));
+    await cluster.run(a.stop());
+  });
+
+  const readWith = async (code: ReturnType<typeof version2>) => {
+    const b = await cluster.start(B, { entities: [code] });
+    const failed = await cluster.run(b.call(code('x'), 'fail')).catch((error) => String(error));
+    expect(failed).toContain('no database');
+    await cluster.run(b.stop());
+    const a = await cluster.start('c@c.sim', { entities: [Cell.with({ storage })] });
+    return await cluster.run(a.call(Cell('x'), 'read'));
+  };
+  const fail = () => {
+    throw new Error('no database');
+  };
+
+  it('stays if an alarm is set before onSave() is called', async () => {
+    const code = version2((self) => {
+      const set = self.alarm({ in: 60_000 });
+      self.onSave(() => 2);
+      return { fail: () => set.then(fail) };
+    });
+    expect(await readWith(code)).toBe(1);
+  });
+
+  it('stays if the code does not call onSave() any more, and the log says that save() has no effect', async () => {
+    const code = version2((self) => ({
+      fail: async () => {
+        await self.save();
+        fail();
+      },
+    }));
+    expect(await readWith(code)).toBe(1);
+    expect(logged('cell has called self.save() without self.onSave()')).toBe(1);
+  });
+});
+
+it('the log says once that save() has saved nothing because onSave() returned nothing', async () => {
+  const Forgetful = entity(
+    'forgetful',
+    (self: EntitySelf) => {
+      self.onSave(() => {});
+      return { save: () => self.save(), later: () => self.alarm({ in: 60_000 }) };
+    },
+    { storage: memory() },
+  );
+  const a = await cluster.start(A, { entities: [Forgetful] });
+  await cluster.run(a.call(Forgetful('0'), 'later'));
+  expect(logged('forgetful has saved')).toBe(0);
+  for (const key of ['1', '2']) await cluster.run(a.call(Forgetful(key), 'save'));
+  expect(logged('forgetful has saved undefined')).toBe(1);
+});
+
+it.each(['without a storage', 'with a storage'])(
+  'each key answers with its state after a host has accepted keys too late, %s',
+  async (how) => {
+    const options = { entities: [how === 'with a storage' ? Cell.with({ storage: memory() }) : Cell] };
+    const a = await cluster.start(A, options);
+    for (const [index, key] of KEYS.entries()) await cluster.run(a.call(Cell(key), 'keep', index));
+    const b = await cluster.start(B, options);
+    await cluster.advance(300);
+    // B takes keys, but A does not get its answer in time and keeps them. So both run them, and each waits for the state of the other.
+    cluster.link(B, A, { latencyMs: [3_500, 3_500] });
+    await cluster.advance(5_000);
+    cluster.link(B, A, { latencyMs: [1, 3] });
+    await cluster.advance(15_000);
+    for (const node of [a, b]) expect(await readAll(node, KEYS)).toEqual(KEYS.map((_, index) => index));
+  },
+);

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, copies, type EntitySelf, entity, type Node } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { takesLong } from '../support/needs.ts';
 
 const storage = copies(2);
 const Account = entity(
@@ -119,41 +120,56 @@ describe('a state with two copies', () => {
     expect(await cluster.run(a.call(Account('k1'), 'add', 1))).toBe(2);
   });
 
-  it('is merged after a split in which both parts have saved it', async () => {
-    const Room = entity(
-      'room',
-      (self: EntitySelf<string[]>, _key: string, saved: string[] = []) => {
-        self.onSave(() => saved);
-        return {
-          join: async (who: string) => {
-            saved.push(who);
-            await self.save();
-            return saved;
-          },
-        };
-      },
-      { storage: copies(2), idleTimeout: 3_000, merge: (mine, theirs) => [...new Set([...mine, ...theirs])] },
-    );
-    const names = [A, B, C, D];
-    const nodes = await Promise.all(names.map((name) => cluster.start(name, { entities: [Room] })));
-    await cluster.advance(3_000);
-    const join = (node: Node, who: string) =>
-      cluster.run(Promise.all(KEYS.map((key) => node.call(Room(key), 'join', who))));
-    await join(nodes[0]!, 'ada');
-    cluster.partition([A, B], [C, D]);
-    await cluster.advance(90_000);
-    await join(nodes[0]!, 'bob');
-    await join(nodes[3]!, 'eve');
-    // All processes stop, so only the copies of both parts are left.
-    await cluster.advance(10_000);
-    cluster.heal();
-    await cluster.advance(90_000);
-    for (const members of await join(nodes[1]!, 'joe'))
-      expect([...members].sort()).toEqual(['ada', 'bob', 'eve', 'joe']);
-  });
+  it.each(['have stopped', 'go on in one part'])(
+    'is merged after a split in which both parts have saved it, if its processes %s',
+    takesLong,
+    async (how) => {
+      const Room = entity(
+        'room',
+        (self: EntitySelf<string[]>, _key: string, saved: string[] = []) => {
+          self.onSave(() => saved);
+          return {
+            join: async (who: string) => {
+              saved.push(who);
+              await self.save();
+              return saved;
+            },
+          };
+        },
+        {
+          storage: copies(2),
+          idleTimeout: 3_000,
+          merge: (mine, theirs) => [...new Set([...mine, ...theirs])],
+        },
+      );
+      const names = [A, B, C, D];
+      const nodes = await Promise.all(names.map((name) => cluster.start(name, { entities: [Room] })));
+      await cluster.advance(3_000);
+      const join = (node: Node, who: string) =>
+        cluster.run(Promise.all(KEYS.map((key) => node.call(Room(key), 'join', who))));
+      await join(nodes[0]!, 'ada');
+      cluster.partition([A, B], [C, D]);
+      await cluster.advance(90_000);
+      await join(nodes[0]!, 'bob');
+      await join(nodes[3]!, 'eve');
+      // The processes of one part stop, or those of both parts.
+      const rest = async (seconds: number) => {
+        for (let i = 0; i < seconds; i += 1) {
+          await cluster.advance(1_000);
+          if (how === 'go on in one part') await join(nodes[3]!, 'eve');
+        }
+      };
+      await rest(10);
+      cluster.heal();
+      await rest(60);
+      for (const members of await join(nodes[1]!, 'joe'))
+        expect([...new Set(members)].sort()).toEqual(['ada', 'bob', 'eve', 'joe']);
+    },
+  );
 
   it.each([A, B])(
     'is not saved by a process that was paused on %s while other nodes took over its key',
+    takesLong,
     async (name) => {
       await start(A, B, C);
       const caller = await cluster.start(D);
@@ -186,49 +202,53 @@ describe('a state with two copies', () => {
     },
   );
 
-  it('contains every acknowledged save while nodes are killed, lose their power, stop and start again', async () => {
-    for (let seed = 1; seed <= SEEDS; seed += 1) {
-      await cluster.dispose();
-      cluster = new SimCluster({ seed, latencyMs: [1, 20] });
-      const random = randomFrom(seed);
-      const names = [A, B, C, D];
-      const a = await start(...names);
-      await cluster.advance(2_000);
-      const acknowledged = new Map<string, number>();
-      let calls = 0;
-      const add = async (key: string): Promise<void> => {
-        const before = acknowledged.get(key) ?? 0;
-        calls += 1;
-        const balance = await a.call(Account(key), 'add', 1).catch(() => undefined);
-        if (balance === undefined) return;
-        expect(balance, `seed ${seed}: ${key} after ${before}`).toBeGreaterThan(before);
-        acknowledged.set(key, Math.max(balance, acknowledged.get(key) ?? 0));
-      };
-      for (let round = 0; round < 6; round += 1) {
-        const name = names[1 + random(3)]!;
-        const running: Promise<unknown>[] = [];
-        const addSome = async (): Promise<void> => {
-          for (let i = 0; i < 20; i += 1) {
-            running.push(add(KEYS[random(10)]!));
-            await cluster.advance(random(30));
-          }
+  it(
+    'contains every acknowledged save while nodes are killed, lose their power, stop and start again',
+    takesLong,
+    async () => {
+      for (let seed = 1; seed <= SEEDS; seed += 1) {
+        await cluster.dispose();
+        cluster = new SimCluster({ seed, latencyMs: [1, 20] });
+        const random = randomFrom(seed);
+        const names = [A, B, C, D];
+        const a = await start(...names);
+        await cluster.advance(2_000);
+        const acknowledged = new Map<string, number>();
+        let calls = 0;
+        const add = async (key: string): Promise<void> => {
+          const before = acknowledged.get(key) ?? 0;
+          calls += 1;
+          const balance = await a.call(Account(key), 'add', 1).catch(() => undefined);
+          if (balance === undefined) return;
+          expect(balance, `seed ${seed}: ${key} after ${before}`).toBeGreaterThan(before);
+          acknowledged.set(key, Math.max(balance, acknowledged.get(key) ?? 0));
         };
-        await addSome();
-        const fault = random(3);
-        if (fault === 2) running.push(cluster.node(name).stop({ drain: 5_000 }));
-        else cluster.crash(name, { silently: fault === 0 });
-        await addSome();
-        await cluster.run(Promise.all(running));
-        // Before the next node is lost, the other nodes have time to make new copies.
-        if (fault !== 1) await cluster.advance(fault === 0 ? 15_000 : 3_000);
-        await cluster.restart(name);
-        await cluster.advance(random(2) === 0 ? 3_000 : 10_000);
+        for (let round = 0; round < 6; round += 1) {
+          const name = names[1 + random(3)]!;
+          const running: Promise<unknown>[] = [];
+          const addSome = async (): Promise<void> => {
+            for (let i = 0; i < 20; i += 1) {
+              running.push(add(KEYS[random(10)]!));
+              await cluster.advance(random(30));
+            }
+          };
+          await addSome();
+          const fault = random(3);
+          if (fault === 2) running.push(cluster.node(name).stop({ drain: 5_000 }));
+          else cluster.crash(name, { silently: fault === 0 });
+          await addSome();
+          await cluster.run(Promise.all(running));
+          // Before the next node is lost, the other nodes have time to make new copies.
+          if (fault !== 1) await cluster.advance(fault === 0 ? 15_000 : 3_000);
+          await cluster.restart(name);
+          await cluster.advance(random(2) === 0 ? 3_000 : 10_000);
+        }
+        for (const key of acknowledged.keys()) await cluster.run(add(key));
+        expect(acknowledged.size).toBe(10);
+        expect(calls).toBeGreaterThan(200);
       }
-      for (const key of acknowledged.keys()) await cluster.run(add(key));
-      expect(acknowledged.size).toBe(10);
-      expect(calls).toBeGreaterThan(200);
-    }
-  });
+    },
+  );
 });
 
 function randomFrom(seed: number): (limit: number) => number {

@@ -1,7 +1,7 @@
 /** Runs the example `postgres/` with a new PostgreSQL server. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, mkdtempSync, rmSync } from 'node:fs';
+import { chownSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,6 +11,7 @@ import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgres } from '../../examples/postgres/storage.ts';
 import { storageCases } from '../../examples/postgres/storage-cases.ts';
+import { DEFAULT_CALL_TIMEOUT_MS } from '../../src/process/calls.ts';
 import { needs, postgresFolder } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
@@ -62,6 +63,15 @@ class Network {
     for (const sockets of this.#open) for (const socket of sockets) socket.destroy();
   }
 }
+
+it.each(['main.ts', 'README.md'])(
+  'in examples/postgres/%s, connecting fails before the call that needs it, so the caller gets the reason',
+  (file) => {
+    const text = readFileSync(new URL(`../../examples/postgres/${file}`, import.meta.url), 'utf8');
+    const [, limitMs = ''] = /connectionTimeoutMillis: ([\d_]+)/.exec(text)!;
+    expect(Number(limitMs.replaceAll('_', ''))).toBeLessThan(DEFAULT_CALL_TIMEOUT_MS);
+  },
+);
 
 describe('examples/postgres, with a server', needs('PostgreSQL'), () => {
   const bin = postgresFolder()!;

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, FencedError, type Storage, sqlite, startNode } from '../../src/index.ts';
+import { needsSqlite } from '../support/needs.ts';
 
 interface Database {
   exec(sql: string): void;
@@ -30,7 +31,7 @@ const change = (file: string, ...commands: readonly string[]): void => {
 const save = async (storage: Storage, key: string, state: unknown): Promise<void> =>
   storage.save(key, state, (await storage.open(key)).token, { shard: 1, alarm: undefined });
 
-describe.skipIf(sql === undefined)('sqlite()', () => {
+describe('sqlite()', needsSqlite, () => {
   it('waits for a lock of another program while the event loop goes on', async () => {
     const file = newFile();
     const storage = sqlite(file);

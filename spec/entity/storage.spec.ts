@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { storageCases } from '../../examples/postgres/storage-cases.ts';
 import { CopyKeeper, holderOf } from '../../src/entity/storage/copy-keeper.ts';
+import { StateCodec } from '../../src/entity/storage/state-codec.ts';
 import { copies, files, memory, OptionsError, sqlite } from '../../src/index.ts';
 import { compiled } from '../support/compiled.ts';
 
@@ -81,6 +82,7 @@ describe('copies()', () => {
       keepers.set(
         node,
         new CopyKeeper({
+          codec: new StateCodec(),
           clock: {
             wallMs: Date.now,
             nowMs: () => performance.now(),

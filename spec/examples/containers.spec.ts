@@ -15,7 +15,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { compiled } from '../support/compiled.ts';
 import { process1Of } from '../support/container.ts';
 import { build, type Image } from '../support/image.ts';
-import { needs } from '../support/needs.ts';
+import { needs, takesLong } from '../support/needs.ts';
 import { within } from '../support/netns/ip.ts';
 import { describeNetns, NetLab } from '../support/netns/lab.ts';
 
@@ -80,6 +80,7 @@ describeNetns('the files for containers in the guides', () => {
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
   it('the containers of the Compose file find each other, and end when Docker stops them', {
+    ...takesLong,
     timeout: LONG,
   }, async () => {
     const [file] = objectsIn(/```yaml\n(services:.*?)```/s.exec(GUIDE)![1]!);
@@ -100,23 +101,25 @@ describeNetns('the files for containers in the guides', () => {
     const bridge = net.bridge('lan');
     const containers = Array.from({ length: deploy.replicas }, (_, index) => {
       const { namespace } = net.host(`shop${index}`, { bridge, address: `172.18.0.${index + 2}` });
-      return start(within(namespace, image.run(variables)));
+      return { namespace, program: start(within(namespace, image.run(variables))) };
     });
-    const names = await Promise.all(containers.map(firstLine));
+    const names = await Promise.all(containers.map(({ program }) => firstLine(program)));
     const [, service, command = ''] = /`docker compose exec (\w+) (.*?)`/.exec(GUIDE)!;
     expect(service).toBe('shop');
     const top = async () => {
-      const [program, ...args] = image.exec(containers[0]!, variables, command.split(' '));
-      return (await run(program!, args)).stdout;
+      const [{ namespace, program }] = containers as [(typeof containers)[number]];
+      const [file, ...args] = within(namespace, image.exec(program, variables, command.split(' ')));
+      return (await run(file, args)).stdout;
     };
     await expect
       .poll(top, { timeout: 120_000 })
       .toSatisfy((output: string) => names.every((name) => output.includes(name)));
-    for (const container of containers)
-      expect(await stop(container, Number.parseInt(grace, 10))).toEqual([143, null]);
+    for (const { program } of containers)
+      expect(await stop(program, Number.parseInt(grace, 10))).toEqual([143, null]);
   });
 
   it('Kubernetes can replace all pods, and no call is lost', {
+    ...takesLong,
     ...needs('dnsmasq'),
     timeout: LONG,
   }, async () => {
@@ -125,7 +128,11 @@ describeNetns('the files for containers in the guides', () => {
     const [service, deployment] = objectsIn(readFileSync(join(EXAMPLE, 'shop.yaml'), 'utf8'));
     const { replicas, template } = deployment.spec;
     const { terminationGracePeriodSeconds: graceS, containers } = template.spec;
-    const [{ env, readinessProbe }] = containers;
+    const [{ env, ports, livenessProbe, readinessProbe }] = containers;
+    // The file says nothing else about how a container runs. So the command is that of the image.
+    const parts = ['name', 'image', 'env', 'ports', 'livenessProbe', 'readinessProbe'];
+    expect(Object.keys(containers[0])).toEqual(parts);
+    expect(Object.keys(template.spec)).toEqual(['terminationGracePeriodSeconds', 'containers']);
 
     const net = new NetLab();
     onTestFinished(() => net.close());
@@ -175,9 +182,9 @@ describeNetns('the files for containers in the guides', () => {
       const pod = start(within(namespace, image.run(Object.fromEntries(variables)), { etc }));
       addresses.add(address);
       publish();
-      const { httpGet, periodSeconds, timeoutSeconds = 1 } = readinessProbe;
-      const url = `http://${address}:${httpGet.port}`;
-      await answers(url + httpGet.path, 'ready', periodSeconds, timeoutSeconds);
+      const url = `http://${address}:${ports[0].containerPort}`;
+      for (const { httpGet, periodSeconds = 10, timeoutSeconds = 1 } of [readinessProbe, livenessProbe])
+        await answers(`http://${address}:${httpGet.port}${httpGet.path}`, '', periodSeconds, timeoutSeconds);
       return { address, pod, url };
     };
 

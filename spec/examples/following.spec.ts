@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { needs } from '../support/needs.ts';
+import { needs, takesLong } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -98,14 +98,13 @@ async function follow(guide: string, section?: string): Promise<string> {
   return done.join(' ');
 }
 
-it('the guide to the first actor works in a new project', LONG, async () => {
+it('the guide to the first actor works in a new project', { ...LONG, ...takesLong }, async () => {
   expect(await follow('examples/first-actor/README.md')).toBe('ts sh ts sh sh sh');
 });
 
 describe('the program and the Elixir code work together', { ...needs('Erlang', 'Elixir'), ...LONG }, () => {
   it.each([
     ['examples/erlang/README.md', undefined, 'js sh erlang elixir elixir js sh'],
-    ['README.md', 'From Elixir and Erlang', 'ts elixir'],
     ['examples/values/README.md', "JSON instead of Erlang's terms", 'ts elixir'],
     ['examples/supervision/README.md', 'From Elixir', 'ts elixir elixir elixir'],
   ])('in %s', async (guide, section, blocks) => {

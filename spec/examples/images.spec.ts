@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import jpeg from 'jpeg-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { takesLong } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -48,21 +49,25 @@ describe('examples/images', () => {
     expect(code).not.toContain(oneCore);
   });
 
-  it('one changed line hashes 10,000 files on all cores instead of one, with the same result', async () => {
-    const [, oneCore, allCores] = blocks;
-    const single = join(folder, 'one-core.mts');
-    writeFileSync(
-      single,
-      read('hash-files.ts').replace(allCores!, oneCore!).replace('./hasher.ts', join(EXAMPLE, 'hasher.ts')),
-    );
-    const before = await run(single, files);
-    const after = await run(join(EXAMPLE, 'hash-files.ts'), files);
-    expect(after.stdout.split('\n')).toHaveLength(FILES + 1);
-    expect(after.stdout).toBe(before.stdout);
-    expect(after.stderr).toBe('');
-  });
+  it(
+    'one changed line hashes 10,000 files on all cores instead of one, with the same result',
+    takesLong,
+    async () => {
+      const [, oneCore, allCores] = blocks;
+      const single = join(folder, 'one-core.mts');
+      writeFileSync(
+        single,
+        read('hash-files.ts').replace(allCores!, oneCore!).replace('./hasher.ts', join(EXAMPLE, 'hasher.ts')),
+      );
+      const before = await run(single, files);
+      const after = await run(join(EXAMPLE, 'hash-files.ts'), files);
+      expect(after.stdout.split('\n')).toHaveLength(FILES + 1);
+      expect(after.stdout).toBe(before.stdout);
+      expect(after.stderr).toBe('');
+    },
+  );
 
-  it('killing a worker in the middle fails only the task that it ran', async () => {
+  it('killing a worker in the middle fails only the task that it ran', takesLong, async () => {
     const { stdout } = await run(join(EXAMPLE, 'kill.ts'), files);
     const lines = stdout.trim().split('\n');
     const hashed = lines.pop();
@@ -73,7 +78,7 @@ describe('examples/images', () => {
     expect(hashed).toBe(`${FILES - lines.length} of ${FILES} files are hashed`);
   });
 
-  it('works when it is bundled as the guide says', async () => {
+  it('works when it is bundled as the guide says', takesLong, async () => {
     const outdir = join(folder, 'dist');
     await build({
       entryPoints: ['hash-files.ts', 'hasher.ts'].map((file) => join(EXAMPLE, file)),
@@ -89,7 +94,7 @@ describe('examples/images', () => {
     expect(stdout.split('\n')).toHaveLength(FILES + 1);
   });
 
-  it('makes thumbnails of all photos, and shows the progress', async () => {
+  it('makes thumbnails of all photos, and shows the progress', takesLong, async () => {
     const [photos, small] = [join(folder, 'photos'), join(folder, 'small')];
     mkdirSync(photos);
     const photo = { width: 800, height: 600, data: Buffer.alloc(800 * 600 * 4, 200) };

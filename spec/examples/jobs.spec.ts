@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
+import { takesLong } from '../support/needs.ts';
 import { within } from '../support/netns/ip.ts';
 import { describeNetns, NetLab } from '../support/netns/lab.ts';
 import { Program } from '../support/program.ts';
@@ -11,7 +12,7 @@ const path = (file: string) => fileURLToPath(new URL(`../../${file}`, import.met
 const FETCH = 'process.stdout.write(await (await fetch(process.argv[1])).text())';
 
 describeNetns('jobs/main.ts', () => {
-  it('does all accepted jobs, although nodes are killed', { timeout: 300_000 }, async () => {
+  it('does all accepted jobs, although nodes are killed', { ...takesLong, timeout: 300_000 }, async () => {
     const net = new NetLab();
     onTestFinished(() => net.close());
     const { namespace } = net.host('jobs', { bridge: net.bridge('lan'), address: '10.81.0.2' });
@@ -34,8 +35,8 @@ describeNetns('jobs/main.ts', () => {
 
     const queue = await start();
     await queue.until((lines) => lines.includes('the queue is here, with 0 jobs'));
-    // One worker does a job in half a second, so the queue fills also on a busy machine.
-    expect(await submit(queue, 'zero')).toBe('refused: zero 39: the queue is full');
+    // The only worker does two jobs a second. On a very busy machine, jobs may arrive as slowly.
+    for (let round = 1; !(await submit(queue, `early${round}`)).startsWith('refused'); round += 1);
     const [client, worker, other] = await Promise.all([start(), start(), start()]);
     const programs = [queue, client, worker, other];
     const said = (what: string) =>

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { draw, launchBrowser } from '../support/browser.ts';
-import { needs } from '../support/needs.ts';
+import { needs, takesLong } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -62,6 +62,7 @@ async function enter(
 }
 
 it('rooms/: three people go on talking when the node of their room is killed', {
+  ...takesLong,
   ...needs('Chromium'),
   ...LONG,
 }, async () => {

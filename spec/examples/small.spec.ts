@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { needs } from '../support/needs.ts';
+import { needs, takesLong } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -35,7 +35,7 @@ describe('simulation/README.md', () => {
   const blocks = (text: string, kind: string) =>
     [...text.matchAll(/^```(\w*)\n(.*?)\n```$/gms)].flatMap(([, of, block]) => (of === kind ? [block!] : []));
 
-  it('the guide shows the code and the output of its example', async () => {
+  it('the guide shows the code and the output of its example', takesLong, async () => {
     const guide = await read('README.md');
     const files = await Promise.all(['transfer.ts', 'property.ts', 'transfer.test.ts'].map(read));
     const code = files.join('\n');

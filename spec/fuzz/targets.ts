@@ -3,25 +3,25 @@ import { readFileSync } from 'node:fs';
 import { inflateSync } from 'node:zlib';
 import { encode } from '@msgpack/msgpack';
 import nacl from 'tweetnacl';
+import {
+  decodeAlive2Response,
+  decodeNamesResponse,
+  decodePort2Response,
+  decodeRequest,
+} from '../../src/epmd/messages.ts';
+import { isNodeName } from '../../src/node-name.ts';
 import { LengthFramer } from '../../src/term/bytes/framer.ts';
 import { ByteWriter } from '../../src/term/bytes/writer.ts';
 import { decodeTerm } from '../../src/term/etf/codec.ts';
 import { TermDecoder } from '../../src/term/etf/decode.ts';
 import { encodeTerm } from '../../src/term/index.ts';
 import { DistDecoder } from '../../src/wire/control/decode.ts';
-import {
-  decodeAlive2Response,
-  decodeNamesResponse,
-  decodePort2Response,
-  decodeRequest,
-} from '../../src/wire/epmd/messages.ts';
 import { plainFormat, SEALED_PRELUDE } from '../../src/wire/gossip/datagram.ts';
 import { encryptedFormat } from '../../src/wire/gossip/encrypted.ts';
 import { sealedFormat } from '../../src/wire/gossip/sealed.ts';
 import { Acceptor, type AcceptorAction, type Decision } from '../../src/wire/handshake/acceptor.ts';
 import { offeredFlags } from '../../src/wire/handshake/flags.ts';
 import { Initiator } from '../../src/wire/handshake/initiator.ts';
-import { isNodeName } from '../../src/wire/node-name.ts';
 import { MsgpackPayload } from '../../src/wire/payload/msgpack.ts';
 import { recorder } from '../wire/control/recorder.ts';
 import { SURVIVES } from '../wire/payload/values.ts';

@@ -5,6 +5,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type Node, startNode } from '../../src/index.ts';
 import { describeBeam, startBeam, startEpmd } from '../support/beam.ts';
 import { compiled } from '../support/compiled.ts';
+import { needs } from '../support/needs.ts';
 import { ip, within } from '../support/netns/ip.ts';
 import { describeNetns, NetLab } from '../support/netns/lab.ts';
 import { freePort } from '../support/ports.ts';
@@ -14,9 +15,13 @@ afterEach(async () => {
   for (const stop of stops.splice(0).reverse()) await stop();
 });
 
+/** Separated as OTP allows it. */
+const LOOPBACK = '127.0.0.1, 127.0.0.2 127.0.0.3';
+
 describeBeam('nodes with different loopback addresses', () => {
   const ours = async (name: string, port: number): Promise<Node> => {
-    const node = await startNode({ name, cookie: 'lab', hidden: true, epmd: { port } });
+    const epmd = { port, host: LOOPBACK };
+    const node = await startNode({ name, cookie: 'lab', hidden: true, epmd });
     stops.push(() => node.stop());
     return node;
   };
@@ -26,7 +31,7 @@ describeBeam('nodes with different loopback addresses', () => {
     async (kind) => {
       let port = await freePort();
       if (kind === 'external') {
-        const epmd = await startEpmd('127.0.0.1,127.0.0.2,127.0.0.3');
+        const epmd = await startEpmd(LOOPBACK);
         stops.push(() => epmd.stop());
         port = epmd.port;
       }
@@ -68,6 +73,7 @@ function several(namespace: string, names: readonly string[]) {
     return ended;
   });
   return {
+    ended,
     pairs: async (): Promise<string[]> => JSON.parse((await lines.next()).value ?? '[]'),
     stopFirst: () => child.stdin.end(),
   };
@@ -103,7 +109,7 @@ describeNetns('nodes of one machine', () => {
     60_000,
   );
 
-  it('can be looked up from another machine only if that machine can reach their addresses', async () => {
+  it('can be looked up from another machine as soon as that machine can reach the address of one of them', async () => {
     const net = lab();
     const lan = net.bridge('lan');
     const one = net.host('one', { bridge: lan, address: '10.77.0.1' });
@@ -123,8 +129,56 @@ describeNetns('nodes of one machine', () => {
     await several(one.namespace, ['inner@127.0.0.1']).pairs();
     expect(await ask()).toBe('ECONNREFUSED\n');
     await several(one.namespace, ['outer@10.77.0.1']).pairs();
-    expect(await ask()).toMatch(/^name outer at port \d+\s+$/);
+    expect(await ask()).toMatch(/^name outer at port \d+\nname inner at port \d+\s+$/);
   }, 60_000);
+
+  it('include an Erlang node that other machines find, also if a Beamish program has started first, and after it has ended', {
+    ...needs('Erlang'),
+    timeout: 60_000,
+  }, async () => {
+    const net = lab();
+    const lan = net.bridge('lan');
+    const start = async (alive: string, address: string) => {
+      const { namespace } = net.host(alive, { bridge: lan, address });
+      const first = several(namespace, ['first@127.0.0.1']);
+      await first.pairs();
+      const name = `${alive}@${address}`;
+      const options = { name, cookie: 'k', epmdPort: PORT, listen: '{0,0,0,0}' };
+      const beam = await startBeam({ ...options, within: (program) => within(namespace, program) });
+      stops.push(() => beam.kill());
+      return { first, beam };
+    };
+    const [one, two] = [await start('one', '10.77.0.1'), await start('two', '10.77.0.2')];
+    const ping = (): Promise<string> => two.beam.eval(`net_adm:ping('one@10.77.0.1')`);
+    expect(await ping()).toBe('pong');
+    one.first.stopFirst();
+    await one.first.ended;
+    await two.beam.eval(`erlang:disconnect_node('one@10.77.0.1')`);
+    expect(await ping()).toBe('pong');
+  });
+
+  it(
+    'include an Erlang node that starts while the first Beamish program is suspended',
+    needs('Erlang'),
+    async () => {
+      const net = lab();
+      const { namespace } = net.host('one', { bridge: net.bridge('lan'), address: '10.77.0.1' });
+      const program = `
+      const { startNode } = await import(${JSON.stringify(compiled('src/index'))});
+      const node = await startNode({ cookie: 'x', log: 'silent' });
+      while (node.inspect().epmd.role === 'owner') await new Promise((resolve) => setTimeout(resolve, 50));
+      console.log('ready');`;
+      const [file, ...args] = within(namespace, [process.execPath, '--input-type=module', '-e', program]);
+      const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+      stops.push(() => child.kill('SIGKILL'));
+      await once(child.stdout, 'data');
+      child.kill('SIGSTOP');
+      const erl = ['erl', '-name', 'app@127.0.0.1', '-noinput', '-eval', 'halt(7).'];
+      const [command, ...rest] = within(namespace, erl);
+      const [code] = await once(spawn(command, rest, { stdio: 'ignore' }), 'close');
+      expect(code).toBe(7);
+    },
+  );
 
   it('connect although the DNS server does not answer', async () => {
     const net = lab();

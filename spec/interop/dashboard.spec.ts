@@ -1,4 +1,5 @@
 import { afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
+import { inspectTerm, type Node } from '../../src/index.ts';
 import type {
   ClusterEvent,
   GroupList,
@@ -6,9 +7,8 @@ import type {
   ProcessList,
   ProcessView,
   RecordView,
-} from '../../src/admin/dashboard/messages.ts';
-import { inspectTerm, type Node } from '../../src/index.ts';
-import { Inspector } from '../../src/inspect/index.ts';
+} from '../../src/tools/admin/dashboard/messages.ts';
+import { Inspector } from '../../src/tools/inspect/index.ts';
 import { type Beam, describeBeam, startBeam } from '../support/beam.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
 import { ask, buildDashboard, expectNoSecret, follow } from '../support/dashboard.ts';

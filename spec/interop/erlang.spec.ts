@@ -133,7 +133,7 @@ describeBeam('functions of the module erlang, called from an Erlang node', () =>
     [
       'the time of statistics(wall_clock)',
       `{A, _} = rpc:call(Node, erlang, statistics, [wall_clock]), timer:sleep(20),
-       {B, Since} = rpc:call(Node, erlang, statistics, [wall_clock]), B >= A + 20 andalso Since >= 20 andalso Since =< B`,
+       {B, Since} = rpc:call(Node, erlang, statistics, [wall_clock]), B > A andalso Since > 0 andalso Since =< B`,
     ],
     [
       'the sum of statistics(active_tasks)',

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { at, atom, type Node, tuple } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
-import { inProcess, Lab, once } from './lab.ts';
+import { inProcess, Lab } from './lab.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -74,33 +74,30 @@ describeBeam('a peer that stops reading', () => {
     60_000,
   );
 
-  it('is disconnected before the memory is full, if the sender does not wait', async () => {
+  it('stays connected if the sender does not wait, and long messages fail before the memory is full', async () => {
     const limitBytes = 8 * MIB;
     const hasty = await lab.node('hasty', { limits: { unsentBytes: limitBytes } });
     await hasty.connect(beam.name);
     const before = bufferBytes();
-    const down = once(hasty, 'nodedown', beam.name);
-    let isUp = true;
-    void down.then(() => {
-      isUp = false;
-    });
     let mostBytes = 0;
     beam.signal('SIGSTOP');
     try {
       // Large messages are sent in fragments, and small messages between these fragments.
       const data = new Uint8Array(300 * KIB).fill(255);
-      for (let i = 0; isUp && i < 2_000; i++) {
-        hasty.send(at(beam.name, 'count'), data);
-        hasty.send(at(beam.name, 'count'), 'small');
-        if (i % 8 === 7) await nextTurn();
-        mostBytes = Math.max(mostBytes, bufferBytes() - before);
-      }
-      await down;
+      const flood = async (): Promise<void> => {
+        for (let i = 0; ; i++) {
+          hasty.send(at(beam.name, 'count'), 'small');
+          hasty.send(at(beam.name, 'count'), data);
+          if (i % 8 === 7) await nextTurn();
+          mostBytes = Math.max(mostBytes, bufferBytes() - before);
+        }
+      };
+      await expect(flood()).rejects.toThrow(/reads too slowly.*limits\.unsentBytes/);
     } finally {
       beam.signal('SIGCONT');
     }
-    expect(hasty.inspect().counters['connection.closed.unsent']).toBe(1);
     expect(mostBytes).toBeLessThan(6 * limitBytes);
     expect(await hasty.ping(beam.name)).toBe('pong');
+    expect(hasty.inspect().counters['connection.closed.unsent']).toBeUndefined();
   }, 60_000);
 });

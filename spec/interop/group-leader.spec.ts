@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { ioFormat } from '../../src/erlang/io-lib.ts';
 import {
   actor,
   atom,
@@ -12,7 +13,6 @@ import {
   type Tuple,
   tuple,
 } from '../../src/index.ts';
-import { ioFormat } from '../../src/otp/io-lib.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { inProcess, Lab } from './lab.ts';

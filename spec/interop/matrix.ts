@@ -2,8 +2,8 @@
  * Runs the tests of this folder with several releases of OTP: `npm run test:matrix [-- 23 27 29] [--write]`.
  * `--write` writes the resulting table into MATRIX.md.
  *
- * For releases that are not installed, set BEAMISH_OTP_MATRIX to a script that starts a program of a given release, as in
- * `script 27 erl …`.
+ * Releases that are not installed come from conda-forge and are removed at the end, if `micromamba` or `conda` is installed. It has no
+ * Elixir for OTP 23. For that release, set BEAMISH_OTP_MATRIX to a script that starts a program of a given release, as in `script 23 erl …`.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -39,7 +39,7 @@ const WITHOUT_BEAM = ['spec/interop/netns*.spec.ts'];
 /** Only the installed release runs these tests. They need other programs of OTP than `erl`, or Erlang nodes in network namespaces. */
 const INSTALLED_ONLY = ['spec/interop/c-and-java.spec.ts', 'spec/interop/splits.spec.ts'];
 
-const ALL = ['23', '25', '27', '29'];
+const ALL = ['23', '25', '26', '27', '28', '29'];
 
 const given = process.argv.slice(2);
 const releases = given.filter((argument) => /^\d+$/.test(argument));
@@ -61,7 +61,6 @@ function versionOf(command: string, prefix: readonly string[]): string | undefin
 }
 
 const installed = spawnSync('erl', ['-noshell', '-eval', PRINT_VERSION], { encoding: 'utf8' }).stdout ?? '';
-const script = process.env.BEAMISH_OTP_MATRIX ?? '';
 const columns: { release: string; version: string; counts: Map<string, Counts>; date: string }[] = [];
 const work = mkdtempSync(join(tmpdir(), 'beamish-matrix-'));
 let failures = 0;
@@ -69,16 +68,17 @@ let failures = 0;
 try {
   for (const release of releases) {
     const isInstalled = installed.startsWith(`${release} `);
-    const version = isInstalled ? installed : script === '' ? undefined : versionOf(script, [release]);
+    const script = isInstalled ? undefined : scriptFor(release);
+    const version = isInstalled ? installed : script && versionOf(script, [release]);
     if (version === undefined) {
       console.error(
-        `cannot run OTP ${release}: set BEAMISH_OTP_MATRIX to a script that runs "script ${release} erl ..."`,
+        `cannot run OTP ${release}: install micromamba, or set BEAMISH_OTP_MATRIX to a script that runs "script ${release} erl ..."`,
       );
       failures += 1;
       continue;
     }
     console.log(`OTP ${release} (erts ${version.split(' ')[1]}) ...`);
-    const counts = run(release, isInstalled);
+    const counts = run(release, script);
     columns.push({ release, version, counts, date: new Date().toISOString().slice(0, 10) });
   }
 } finally {
@@ -97,13 +97,28 @@ else if (given.includes('--write')) {
 }
 process.exitCode = failures === 0 ? 0 : 1;
 
-function run(release: string, isInstalled: boolean): Map<string, Counts> {
+/** Returns a script that starts a program of this release. */
+function scriptFor(release: string): string | undefined {
+  const given = process.env.BEAMISH_OTP_MATRIX ?? '';
+  if (given !== '' && versionOf(given, [release]) !== undefined) return given;
+  const folder = join(work, release);
+  const create = ['create', '-y', '-q', '-p', folder, '--override-channels', '-c', 'conda-forge'];
+  const isMade = ['micromamba', 'conda'].some(
+    (conda) => spawnSync(conda, [...create, `erlang=${release}`, 'elixir'], { stdio: 'ignore' }).status === 0,
+  );
+  if (!isMade) return undefined;
+  const script = join(work, `otp-${release}`);
+  writeFileSync(script, `#!/bin/sh\nshift\nPATH="${folder}/bin:$PATH" exec "$@"\n`, { mode: 0o755 });
+  return script;
+}
+
+function run(release: string, script: string | undefined): Map<string, Counts> {
   const file = join(work, `${release}.json`);
   spawnSync(
     'npx',
     [
       ...['vitest', 'run', 'spec/interop', '--reporter=json', `--outputFile=${file}`],
-      ...[...WITHOUT_BEAM, ...(isInstalled ? [] : INSTALLED_ONLY)].flatMap((pattern) => [
+      ...[...WITHOUT_BEAM, ...(script === undefined ? [] : INSTALLED_ONLY)].flatMap((pattern) => [
         '--exclude',
         pattern,
       ]),
@@ -114,7 +129,7 @@ function run(release: string, isInstalled: boolean): Map<string, Counts> {
       env: {
         ...process.env,
         BEAMISH_REQUIRE_ALL: '1',
-        ...(isInstalled ? {} : { BEAMISH_OTP_RELEASE: release }),
+        ...(script !== undefined && { BEAMISH_OTP_RELEASE: release, BEAMISH_OTP_MATRIX: script }),
       },
     },
   );

@@ -68,6 +68,7 @@ describeBeam('messages with a trace token', () => {
       }
       return got;
     });
+    await expect.poll(() => node.whereis('traced')).toBeDefined();
     // When the Erlang process receives a message without a token, it loses its own token and must set it again.
     const evaluated = beam.eval(`
       Trace = fun() -> seq_trace:set_token(label, {my, <<"label">>}), seq_trace:set_token(send, true), seq_trace:set_token(serial, {1, 0}) end,

@@ -1,7 +1,7 @@
 /** An Erlang node sends the messages that an Elixir node with Phoenix would send. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { joinPubSub } from '../../examples/phoenix/pubsub.ts';
-import { atom, atoms, type Node, tuple } from '../../src/index.ts';
+import { atom, atoms, type Node, type PhoenixPubSub, phoenixPubSub, tuple } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { Lab } from './lab.ts';
 
@@ -13,8 +13,8 @@ describeBeam('a Beamish node in a Phoenix.PubSub', () => {
   let beam: Beam;
   let node: Node;
   let other: Node;
-  let pubsub: ReturnType<typeof joinPubSub>;
-  let theirs: ReturnType<typeof joinPubSub>;
+  let pubsub: PhoenixPubSub;
+  let theirs: PhoenixPubSub;
 
   beforeAll(async () => {
     lab = await Lab.open();
@@ -23,8 +23,8 @@ describeBeam('a Beamish node in a Phoenix.PubSub', () => {
       lab.node('ours', { hidden: false }),
       lab.node('other', { hidden: false }),
     ]);
-    pubsub = joinPubSub(node, 'MyApp.PubSub', 2);
-    theirs = joinPubSub(other, 'MyApp.PubSub', 2);
+    pubsub = phoenixPubSub(node, 'MyApp.PubSub', 2);
+    theirs = phoenixPubSub(other, 'MyApp.PubSub', 2);
     // Starts an Erlang process that joins the group and keeps all messages that it gets.
     await beam.eval(`
       {ok, _} = pg:start(${SCOPE}),
@@ -102,6 +102,26 @@ describeBeam('a Beamish node in a Phoenix.PubSub', () => {
     const sent = `[{forward_to_local, <<"room:3">>, ${struct}, 'Elixir.Phoenix.Channel.Server'},
       {forward_to_local, <<"room:4">>, 1, 'Elixir.Phoenix.PubSub'}]`;
     await expect.poll(() => hasReceived(sent)).toBe('true');
+  });
+
+  it('delivers a message to all subscribers, also if one of them fails', async () => {
+    const adapter = node.whereis('Elixir.MyApp.PubSub.Adapter');
+    pubsub.subscribe('room:6', () => {
+      throw new Error('this subscriber fails');
+    });
+    const second = next(pubsub, 'room:6');
+    theirs.broadcast('room:6', 'hi');
+    expect(await second).toBe('hi');
+    expect(node.whereis('Elixir.MyApp.PubSub.Adapter')).toBe(adapter);
+  });
+
+  it('is not hidden', async () => {
+    const hidden = await lab.node('hidden', { hidden: true });
+    expect(() => phoenixPubSub(hidden, 'MyApp.PubSub')).toThrow(/is hidden, so it takes no part/);
+  });
+
+  it('has its earlier name in the folder of the example', () => {
+    expect(joinPubSub).toBe(phoenixPubSub);
   });
 
   it('ignores unknown messages', async () => {

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { actor, type Node, type Self, statechart } from '../../src/index.ts';
 import { delay, limitWait, type TimeLimit, waitFor, within } from '../../src/platform/wait.ts';
-import { VirtualClock } from '../../src/testing/virtual-clock.ts';
+import { VirtualClock } from '../../src/simulation/virtual-clock.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const listenersOf = (signal: AbortSignal): number => getEventListeners(signal, 'abort').length;

@@ -15,6 +15,7 @@ import {
   ReplyError,
   transfer,
 } from '../../src/index.ts';
+import { takesLong } from '../support/needs.ts';
 import { collector, Nodes } from '../support/nodes.ts';
 import type Worker from '../support/pool/worker.ts';
 
@@ -330,7 +331,7 @@ describe('a pool', () => {
     await expect(running).rejects.toThrow('spin() failed');
   });
 
-  it('starts more workers when tasks wait, and stops idle workers', async () => {
+  it('starts more workers when tasks wait, and stops idle workers', takesLong, async () => {
     await using pool = await open({ minimum: 1, maximum: 3, idleTime: 10 });
     expect(pool.pids()).toHaveLength(1);
     const memory = new Int32Array(new SharedArrayBuffer(4));
@@ -343,7 +344,7 @@ describe('a pool', () => {
     await expect.poll(() => pool.pids().length).toBe(1);
   });
 
-  it('gives each task its own result or error, whatever happens to the workers', async () => {
+  it('gives each task its own result or error, whatever happens to the workers', takesLong, async () => {
     await using pool = await open({ size: 2 });
     const outcome = async (i: number): Promise<string> => {
       const client = pool.client();
@@ -367,7 +368,7 @@ describe('a pool', () => {
     expect([pool.running, pool.waiting]).toEqual([0, 0]);
   });
 
-  it('replaces a worker that needs too much memory', async () => {
+  it('replaces a worker that needs too much memory', takesLong, async () => {
     await using pool = await open({ memory: 32 });
     await expect(pool.client().fill()).rejects.toThrow('fill() failed: its thread has used up its memory');
     expect(await pool.client().echo(1)).toBe(1);

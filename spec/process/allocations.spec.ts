@@ -6,6 +6,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { actor, Down, type Node, startNode, tuple } from '../../src/index.ts';
 import { atom } from '../../src/term/atom.ts';
 import { bytesMade } from '../support/counted.ts';
+import { needsOwnProcess } from '../support/needs.ts';
 
 let node: Node;
 beforeEach(async () => {
@@ -34,7 +35,7 @@ const Sink = actor('sink', (self) => {
   };
 });
 
-it('send() allocates almost no memory', async () => {
+it('send() allocates almost no memory', needsOwnProcess, async () => {
   const sink = node.spawn(Sink, []);
   const message = tuple(atom('msg'), 7);
   let sent = 0;
@@ -48,7 +49,7 @@ it('send() allocates almost no memory', async () => {
   expect(bytes).toBeLessThan(60);
 });
 
-it('a cast allocates an array for its arguments and one object', async () => {
+it('a cast allocates an array for its arguments and one object', needsOwnProcess, async () => {
   const sink = node.spawn(Sink, []);
   let sum = 0;
   const bytes = await bytesMade(async (count) => {
@@ -61,32 +62,40 @@ it('a cast allocates an array for its arguments and one object', async () => {
   expect(bytes).toBeLessThan(150);
 });
 
-it('a call allocates one object, the promise that it returns, and what `await` needs', async () => {
-  const sink = node.spawn(Sink, []);
-  let wrong = 0;
-  const bytes = await bytesMade(async (count) => {
-    for (let i = 0; i < count; i++) if ((await node.call(sink, 'add', i)) !== i + 1) wrong += 1;
-  });
-  expect(wrong).toBe(0);
-  // In December 2026, a call took 920 bytes, half of them for promises. On Node.js 24 it took 1,400.
-  expect(bytes).toBeLessThan(HAS_CONTEXT ? 1_650 : 1_100);
-});
+it(
+  'a call allocates one object, the promise that it returns, and what `await` needs',
+  needsOwnProcess,
+  async () => {
+    const sink = node.spawn(Sink, []);
+    let wrong = 0;
+    const bytes = await bytesMade(async (count) => {
+      for (let i = 0; i < count; i++) if ((await node.call(sink, 'add', i)) !== i + 1) wrong += 1;
+    });
+    expect(wrong).toBe(0);
+    // In December 2026, a call took 920 bytes, half of them for promises. On Node.js 24 it took 1,400.
+    expect(bytes).toBeLessThan(HAS_CONTEXT ? 1_650 : 1_100);
+  },
+);
 
-it('a spawn with a monitor allocates a process, a monitor and the message `Down`', async () => {
-  let ends = 0;
-  const bytes = await bytesMade(
-    (count) =>
-      new Promise((resolve) => {
-        node.spawn(async (self) => {
-          for (let i = 0; i < count; i++) {
-            self.monitor(self.spawn(() => {}));
-            if ((await self.receive()) instanceof Down) ends += 1;
-          }
-          resolve();
-        });
-      }),
-  );
-  expect(ends).toBe(330 * 200);
-  // In December 2026, a spawn took 1,770 bytes, and 2,340 on Node.js 24.
-  expect(bytes).toBeLessThan(HAS_CONTEXT ? 2_650 : 2_000);
-});
+it(
+  'a spawn with a monitor allocates a process, a monitor and the message `Down`',
+  needsOwnProcess,
+  async () => {
+    let ends = 0;
+    const bytes = await bytesMade(
+      (count) =>
+        new Promise((resolve) => {
+          node.spawn(async (self) => {
+            for (let i = 0; i < count; i++) {
+              self.monitor(self.spawn(() => {}));
+              if ((await self.receive()) instanceof Down) ends += 1;
+            }
+            resolve();
+          });
+        }),
+    );
+    expect(ends).toBe(330 * 200);
+    // In December 2026, a spawn took 1,770 bytes, and 2,340 on Node.js 24.
+    expect(bytes).toBeLessThan(HAS_CONTEXT ? 2_650 : 2_000);
+  },
+);

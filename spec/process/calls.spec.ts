@@ -8,8 +8,8 @@ import { describe, expect, it } from 'vitest';
 import { actor } from '../../src/actor/actor.ts';
 import type { ActorSelf } from '../../src/actor/actor-self.ts';
 import { ExitError } from '../../src/errors.ts';
-import { GEN_CALL } from '../../src/process/calls.ts';
 import { At, type Destination } from '../../src/process/destination.ts';
+import { GEN_CALL } from '../../src/process/pending-calls.ts';
 import type { Self } from '../../src/process/self.ts';
 import type { ProcessSystem } from '../../src/process/system.ts';
 import type { Deferred } from '../../src/process/types.ts';
@@ -175,7 +175,7 @@ class Run {
         (error: Error) => this.#ended(index, `${error.name}: ${error.message}`),
       );
     };
-    if (from === 'node') note(this.here.callMethod(this.here.outside, to, method, [], options));
+    if (from === 'node') note(this.here.ask(this.here.outside, to, method, [], options));
     else this.here.send(this.#caller, (self: Self) => note(self.client(to, options)[method]!()));
   }
 

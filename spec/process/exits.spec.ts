@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import type { Self } from '../../src/process/self.ts';
 import type { Pid } from '../../src/term/identifiers.ts';
+import { takesLong } from '../support/needs.ts';
 import { settled, World } from './world.ts';
 
 describe('the end of a process', () => {
-  it('also ends 100,000 linked processes, without a stack overflow', async () => {
+  it('also ends 100,000 linked processes, without a stack overflow', takesLong, async () => {
     const system = new World().start('a@one');
     let last: Pid | undefined;
     const first = system.spawn(async (self: Self) => self.receive(), []);
@@ -88,7 +89,7 @@ describe('the end of a process', () => {
       for await (const message of self) void message;
     }, []);
     void system.ended(stubborn).then((reason) => order.push(`stubborn ${String(reason)}`));
-    const call = system.call(stubborn, 'get').catch((error) => order.push(`call ${error.reason}`));
+    const call = system.askTerm(stubborn, 'get').catch((error) => order.push(`call ${error.reason}`));
     await settled();
     const stopped = system.stop();
     await world.clock.advance(1_000);

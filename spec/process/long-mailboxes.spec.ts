@@ -28,11 +28,11 @@ async function scene(limits: Partial<Limits> = {}) {
   const slow = system.spawn(Slow, [], { name: 'stock' });
   const [main, other] = [1, 2].map(() => system.spawn(Feeder, [slow]));
   const feed = async (pid: Pid | undefined, count: number, message: () => unknown = () => 'hello') => {
-    system.castMethod(system.outside, pid!, 'feed', [count, message]);
+    system.tell(system.outside, pid!, 'feed', [count, message]);
     await world.clock.advance(0);
   };
   const block = async () => {
-    system.castMethod(system.outside, slow, 'work', []);
+    system.tell(system.outside, slow, 'work', []);
     await world.clock.advance(0);
   };
   await block();

@@ -116,7 +116,7 @@ describe('stop', () => {
       [],
     );
     await world.clock.advance(0);
-    system.cast('later', 'crash');
+    system.tellTerm('later', 'crash');
     await world.clock.advance(0);
     expect(starts).toBe(3);
     const stopped = system.stop();

@@ -141,7 +141,7 @@ describe('signals between nodes', () => {
     });
     a.heard.length = 0;
     await b.does((self) => self.link(a.pid));
-    one.call(b.pid, 'never').catch((error) => outcome.push(error.reason));
+    one.askTerm(b.pid, 'never').catch((error) => outcome.push(error.reason));
     await settled();
     world.disconnect('a@one', 'b@two');
     world.disconnect('a@one', 'b@two');
@@ -158,10 +158,10 @@ describe('signals between nodes', () => {
       [],
     );
     world.trace.length = 0;
-    expect(await one.call(counter, atom('get'), { monitor: false })).toBe(0);
+    expect(await one.askTerm(counter, atom('get'), { monitor: false })).toBe(0);
     expect(world.trace).toEqual(['a@one SEND b@two', 'b@two SEND a@one']);
     const silent = new Puppet(two);
-    const lost = one.call(silent.pid, 'never', { monitor: false, timeout: Number.POSITIVE_INFINITY });
+    const lost = one.askTerm(silent.pid, 'never', { monitor: false, timeout: Number.POSITIVE_INFINITY });
     const outcome = expect(lost).rejects.toMatchObject({ reason: NOCONNECTION });
     await settled();
     world.trace.length = 0;
@@ -249,7 +249,7 @@ describe('signals between nodes', () => {
     const later = world.start('a@one', { creation: 8 });
     const c = new Puppet(later);
     expect(c.pid.id).toBe(a.pid.id);
-    later.deliver(a.pid, 'hello');
+    later.messages.deliver(a.pid, 'hello');
     await settled();
     later.signals.exit2From(b.pid, a.pid, atom('kill'));
     await settled();

@@ -82,7 +82,7 @@ describe('receive', () => {
       self.send(from, tuple(tag, 'again'));
       await self.receive();
     }, []);
-    const answer = await system.callMethod(system.outside, pid, 'add', [2]);
+    const answer = await system.ask(system.outside, pid, 'add', [2]);
     expect([...(answer as Iterable<unknown>)]).toEqual([atom('add'), 2]);
     expect(system.telemetry.counter('call.late_answer')).toBe(1);
   });
@@ -214,7 +214,7 @@ describe('the scheduler', () => {
           },
         }));
         players.push(system.spawn(Player, [1]), system.spawn(Player, [0]));
-        system.cast(players[0]!, atom('ball'));
+        system.tellTerm(players[0]!, atom('ball'));
       },
     ],
     [
@@ -296,7 +296,7 @@ describe('a bounded mailbox', () => {
     };
     const pid = system.spawn(body, [], { mailbox: { max: 2 } });
     expect([1, 2, 3].map((message) => system.send(pid, message))).toEqual([true, true, false]);
-    await expect(system.call(pid, 'get')).rejects.toMatchObject({ reason: atom('mailbox_full') });
+    await expect(system.askTerm(pid, 'get')).rejects.toMatchObject({ reason: atom('mailbox_full') });
     expect(system.telemetry.counter('process.mailbox_full')).toBe(2);
   });
 

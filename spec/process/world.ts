@@ -89,16 +89,16 @@ class Wire implements SignalSink {
   }
 
   send(_from: Pid, to: Pid, message: unknown): boolean {
-    return this.#to(to.node, 'SEND', (s) => s.deliver(to, message));
+    return this.#to(to.node, 'SEND', (s) => s.messages.deliver(to, message));
   }
   sendName(_from: Pid, node: string, name: ReturnType<typeof atom>, message: unknown): boolean {
-    return this.#to(node, 'REG_SEND', (s) => s.deliverName(name, message));
+    return this.#to(node, 'REG_SEND', (s) => s.messages.deliverName(name, message));
   }
   hasAlias(): boolean {
     return this.#world.aliases;
   }
   sendAlias(_from: Pid, alias: Parameters<SignalSink['sendAlias']>[1], message: unknown): boolean {
-    return this.#to(alias.node, 'ALIAS_SEND', (s) => s.deliverAlias(alias, message));
+    return this.#to(alias.node, 'ALIAS_SEND', (s) => s.messages.deliverAlias(alias, message));
   }
   link(from: Pid, to: Pid): void {
     if (!this.#to(to.node, 'LINK', (s) => s.signals.linkFrom(from, to))) {
@@ -132,12 +132,12 @@ class Wire implements SignalSink {
       );
     }
   }
-  call(...[from, target, ref, request]: Parameters<NonNullable<SignalSink['call']>>): boolean {
+  sendCall(...[from, target, ref, request]: Parameters<NonNullable<SignalSink['sendCall']>>): boolean {
     if (!this.#takesCalls(target.node)) return false;
     const wireTarget = target instanceof Pid ? target : target.name;
-    return this.#to(target.node, 'CALL', (s) => s.calls.callFrom(from, wireTarget, ref, request));
+    return this.#to(target.node, 'CALL', (s) => s.answers.callFrom(from, wireTarget, ref, request));
   }
-  reply(...[, to, ref, value]: Parameters<NonNullable<SignalSink['reply']>>): boolean {
+  sendReply(...[, to, ref, value]: Parameters<NonNullable<SignalSink['sendReply']>>): boolean {
     if (!this.#takesCalls(to.node)) return false;
     return this.#to(to.node, 'REPLY', (s) => s.calls.replyFrom(ref, value));
   }

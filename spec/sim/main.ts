@@ -23,6 +23,7 @@ for (const [name, text] of Object.entries({ seeds: values.seeds, seed: values.se
 const env = {
   ...process.env,
   BEAMISH_SIM_SEEDS: values.seeds,
+  BEAMISH_REQUIRE_ALL: '1',
   ...(values.seed === undefined ? {} : { BEAMISH_SIM_ONE_SEED: values.seed }),
 };
 const only = values.testNamePattern === undefined ? [] : ['-t', values.testNamePattern];

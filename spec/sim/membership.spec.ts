@@ -6,8 +6,9 @@ import {
   type SimClusterOptions,
   type SimNodeOptions,
 } from '../../src/testing/index.ts';
+import { requiresAll } from '../support/needs.ts';
 
-const SEEDS = [1, 2, 3, 4, 5];
+const SEEDS = requiresAll ? [1, 2, 3, 4, 5] : [1];
 
 function names(count: number, apart = false): string[] {
   return Array.from({ length: count }, (_, number) => {

@@ -1,11 +1,12 @@
 /** Each test puts one bug of `mutants/list.ts` into the source code, and runs the property that should fail. */
 import { describe, expect, it } from 'vitest';
+import { takesLong } from '../support/needs.ts';
 import { firstFailure, propertiesWith } from './mutants/build.ts';
 import { MUTANTS } from './mutants/list.ts';
 
 const DEFAULT_SEEDS = 12;
 
-describe('the statements in properties.ts', () => {
+describe('the statements in properties.ts', takesLong, () => {
   it('hold for the unchanged source code', { timeout: 120_000 }, async () => {
     const properties = await propertiesWith(undefined, 'none');
     const caughtBy = [...new Set(MUTANTS.map((mutant) => mutant.caughtBy))];

@@ -24,13 +24,17 @@ const USUAL: Readonly<Record<string, number>> = {
   plannedMovesFailNoCall: 30,
   lostKeysReturn: 30,
   frozenEntitiesWait: 30,
+  restartsKeepStates: 8,
 };
 
 /**
- * Seeds that have found a bug. With seed 24, a node was disconnected when the others freed the lock on global names. So the lock stayed set
- * there, and no node could join it.
+ * Seeds that have found a bug. With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
+ * names. So the lock stayed set there, and no node could join it.
  */
-const FOUND: Readonly<Record<string, readonly number[]>> = { namesAndGroupsAgree: [24] };
+const FOUND: Readonly<Record<string, readonly number[]>> = {
+  namesAndGroupsAgree: [24],
+  restartsKeepStates: [14, 23],
+};
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {

@@ -25,6 +25,7 @@ import {
   frozenEntitiesWait,
   lostKeysReturn,
   plannedMovesFailNoCall,
+  restartsKeepStates,
   splitEntitiesMerge,
 } from '../entity/plans.ts';
 import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
@@ -472,5 +473,6 @@ export const PROPERTIES = {
   plannedMovesFailNoCall,
   lostKeysReturn,
   frozenEntitiesWait,
+  restartsKeepStates,
   crashedEntitiesKeepTheirSaves,
 } satisfies Readonly<Record<string, Property>>;

@@ -1,12 +1,13 @@
 /** Decides how many seeds the simulations try: a few by default, more with `npm run test:sim`. See `main.ts`. */
+import { usualRuns } from '../support/needs.ts';
 import { replayOf } from './common.ts';
 
-/** @param usual - how many seeds `npm test` tries. `npm run test:sim` tries at least as many. */
+/** @param usual - how many seeds `.ci/run` tries. `npm test` tries fewer, and `npm run test:sim` at least as many. */
 export function seedsFor(usual: number): number[] {
   const one = process.env.BEAMISH_SIM_ONE_SEED;
   if (one !== undefined) return [Number(one)];
   const wanted = Number(process.env.BEAMISH_SIM_SEEDS ?? 0);
-  return Array.from({ length: Math.max(usual, wanted) }, (_, at) => at + 1);
+  return Array.from({ length: Math.max(usualRuns(usual), wanted) }, (_, at) => at + 1);
 }
 
 export function timeoutFor(seeds: readonly number[]): number {

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort } from './ports.ts';
 
-export type OtpRelease = 23 | 25 | 27 | 29;
+export type OtpRelease = 23 | 25 | 26 | 27 | 28 | 29;
 
 export interface BeamOptions {
   /** Such as `alpha@127.0.0.1`. If the host is a single word, the node starts with `-sname` instead of `-name`. */

@@ -51,7 +51,10 @@ export async function openPage(
   const page = await context.newPage();
   const errors: string[] = [];
   page.on('pageerror', (error) => errors.push(error.message));
-  page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+  page.on('console', (message) => {
+    // On a busy machine, a node may answer too late. Then the page gets the status 502, and asks again.
+    if (message.type() === 'error' && !message.text().includes('status of 502')) errors.push(message.text());
+  });
   await page.goto(url);
   return { page, errors };
 }

@@ -15,7 +15,8 @@ const LIBRARY = { beamish: 'src/index', 'beamish/testing': 'src/testing/index' }
 const MODULES = [
   'src/index',
   'src/testing/index',
-  'src/cli/main',
+  'src/tools/cli/main',
+  'src/beamish-epmd',
   'spec/entity/member',
   'spec/entity/storage-program',
   'spec/support/descriptors/certificate',
@@ -28,6 +29,7 @@ const MODULES = [
   'spec/support/netns/several',
   'spec/support/netns/silent-dns',
   'spec/support/rejections/program',
+  'spec/support/releases/program',
   'spec/support/signals/program',
   'spec/support/trusting-caller',
   'spec/support/watchdog/no-descriptors',

@@ -4,8 +4,8 @@ import { type IncomingHttpHeaders, request } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { type RolldownOptions as Config, rolldown } from 'rolldown';
 import { expect } from 'vitest';
-import type { ProcessList, Snapshot } from '../../src/admin/dashboard/messages.ts';
 import type { Node } from '../../src/index.ts';
+import type { ProcessList, Snapshot } from '../../src/tools/admin/dashboard/messages.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 

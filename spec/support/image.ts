@@ -80,10 +80,10 @@ class Stage {
     return [...start, `--wd=${this.workdir}`, ...this.#program(variables, command)];
   }
 
-  /** Returns the command that does what `docker exec` does. @param container - the program that `run` has started */
+  /** Returns the command that does what `docker exec` does, for the network of the container. @param container - the program that `run` has started */
   exec(container: ChildProcess, variables: Variables, command: readonly string[]): readonly string[] {
     const owner = UNSHARE.length === 1 ? [] : ['--user', '--preserve-credentials'];
-    const namespaces = [`--target=${process1Of(container)}`, ...owner, '--mount', '--pid', '--net', '--root'];
+    const namespaces = [`--target=${process1Of(container)}`, ...owner, '--mount', '--pid', '--root'];
     return ['nsenter', ...namespaces, `--wdns=${this.workdir}`, ...this.#program(variables, command)];
   }
 

@@ -18,6 +18,6 @@ export function needsNamespaces(attempt: () => unknown): TestOptions {
   } catch (error) {
     const allow = 'sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0';
     const problem = (error as Error).message.trim().split('\n').at(-1);
-    return skipBecause(`no right to create namespaces (on Ubuntu: ${allow}): ${problem}`);
+    return skipBecause(`this machine gives no right to create namespaces (on Ubuntu: ${allow}): ${problem}`);
   }
 }

@@ -1,6 +1,7 @@
 /**
  * What some tests need besides Node.js. If it is missing, they are skipped, and `npm test` says at its end how to get it (`skipped.ts`).
- * With BEAMISH_REQUIRE_ALL=1 they fail instead. `.ci/run` installs all packages of `NEEDS`.
+ * It also skips tests that take long. With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, no test is skipped: a test whose needs are missing fails.
+ * `.ci/run` installs all packages of `NEEDS`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -12,9 +13,11 @@ import { eiFolder, jinterfaceJar } from './other-implementations.ts';
 declare module 'vitest' {
   interface TaskMeta {
     /** Why a test is skipped, and what to do about it. */
-    readonly missing?: string;
+    readonly skippedBecause?: string;
   }
 }
+
+export const requiresAll = process.env.BEAMISH_REQUIRE_ALL === '1';
 
 const isInstalled = (command: string) => () => spawnSync('sh', ['-c', `command -v ${command}`]).status === 0;
 
@@ -42,14 +45,26 @@ export function needs(...needs: readonly Need[]): TestOptions {
   const [missing] = unmet(...needs);
   return missing === undefined
     ? {}
-    : skipBecause(`no ${missing} (apt-get install ${NEEDS[missing].packages})`);
+    : skipBecause(`this machine has no ${missing} (apt-get install ${NEEDS[missing].packages})`);
 }
 
-export function skipBecause(missing: string): TestOptions {
-  if (process.env.BEAMISH_REQUIRE_ALL === '1')
-    throw new Error(`BEAMISH_REQUIRE_ALL=1 forbids to skip tests. Missing: ${missing}`);
-  return { skip: true, meta: { missing } };
+export function skipBecause(reason: string): TestOptions {
+  if (requiresAll) throw new Error(`BEAMISH_REQUIRE_ALL=1 forbids to skip tests, but ${reason}`);
+  return { skip: true, meta: { skippedBecause: reason } };
 }
+
+/** Options for tests that take so long that `npm test` would not end in a few minutes. */
+export const takesLong: TestOptions = requiresAll
+  ? {}
+  : skipBecause('they take long (run them with BEAMISH_REQUIRE_ALL=1)');
+
+/** Options for tests that only work if no other test file has run in the same process. See `isolate` in `vitest.config.ts`. */
+export const needsOwnProcess: TestOptions = requiresAll
+  ? {}
+  : skipBecause('they need a process of their own (run them with BEAMISH_REQUIRE_ALL=1)');
+
+/** How many random runs a test makes: `.ci/run` makes all, and `npm test` a twentieth of them. */
+export const usualRuns = (all: number): number => (requiresAll ? all : Math.ceil(all / 20));
 
 export const missingPackages = (): readonly string[] =>
   Object.values(NEEDS).flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
@@ -61,3 +76,9 @@ export function postgresFolder(): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(':'), ...debian];
   return folders.find((folder) => existsSync(join(folder, 'initdb')) && existsSync(join(folder, 'postgres')));
 }
+
+/** Options for tests of `sqlite()`. `.ci/run` runs them on Node.js 24, too. */
+export const needsSqlite: TestOptions =
+  process.getBuiltinModule?.('node:sqlite') === undefined
+    ? { skip: true, meta: { skippedBecause: 'this Node.js has no node:sqlite (install 22.13 or later)' } }
+    : {};

@@ -18,6 +18,7 @@ const SOURCES = [
 ];
 export const DOCUMENTS = [
   'README.md',
+  'bench/RESULTS.md',
   'spec/interop/MATRIX.md',
   'ARCHITECTURE.md',
   'CHANGELOG.md',

@@ -1,6 +1,6 @@
 import type { Reporter, TestModule, Vitest } from 'vitest/node';
 
-/** At the end of a run, lists the skipped tests by what this machine lacks. */
+/** At the end of a run, lists the skipped tests by their reasons. */
 export default class ListSkipped implements Reporter {
   #isFiltered = false;
 
@@ -13,8 +13,8 @@ export default class ListSkipped implements Reporter {
     const reasons = new Map<string, Map<string, number>>();
     for (const module of modules)
       for (const test of module.children.allTests('skipped')) {
-        const { missing } = test.meta();
-        const reason = missing === undefined ? 'for other reasons' : `because this machine has ${missing}`;
+        const { skippedBecause } = test.meta();
+        const reason = skippedBecause === undefined ? 'for other reasons' : `because ${skippedBecause}`;
         const suites = reasons.get(reason) ?? new Map<string, number>();
         const suite = `${module.relativeModuleId}: ${test.fullName.split(' > ')[0]}`;
         reasons.set(reason, suites.set(suite, (suites.get(suite) ?? 0) + 1));

@@ -25,6 +25,8 @@ export function watchedStreams(
     });
   return {
     ...streams,
+    // Another program cannot get a stream that is watched here.
+    startSuccessor: undefined,
     listen: (options, onStream) => streams.listen(options, (stream) => onStream(watch(stream))),
     connect: async (options) => watch(await streams.connect(options)),
   };

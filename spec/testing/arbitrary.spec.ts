@@ -1,17 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeTerm, encodeTerm, equalTerms } from '../../src/index.ts';
+import { isNodeName } from '../../src/node-name.ts';
 import { anyDatagram, anyNodeName, anySchedule, anyTerm, clusterCommands } from '../../src/testing/index.ts';
 import { plainFormat } from '../../src/wire/gossip/datagram.ts';
 import { encryptedFormat } from '../../src/wire/gossip/encrypted.ts';
-import { isNodeName } from '../../src/wire/node-name.ts';
+import { usualRuns } from '../support/needs.ts';
 
 describe('generators of random test data', () => {
   it('anyTerm generates values that do not change when they are encoded and decoded', () => {
     fc.assert(
       fc.property(anyTerm(), (term) => equalTerms(decodeTerm(encodeTerm(term)), term)),
       {
-        numRuns: 500,
+        numRuns: usualRuns(500),
       },
     );
   });
@@ -32,7 +33,7 @@ describe('generators of random test data', () => {
         if (kind === 'heartbeat') expect(decoded).toEqual({ node });
         if (kind === 'noise') expect(decoded).toHaveProperty('ignored');
       }),
-      { numRuns: 300, seed: 1 },
+      { numRuns: usualRuns(300), seed: 1 },
     );
     expect(kinds.size).toBe(3);
   });

@@ -1,7 +1,9 @@
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { actor, gossip } from '../../src/index.ts';
-import { enter, leave, watchPlatform } from '../../src/testing/escapes.ts';
+import { enter, leave, replaceFunctions } from '../../src/simulation/functions/index.ts';
 import { converged, EscapeError, SimCluster } from '../../src/testing/index.ts';
 
 const realNow = Date.now;
@@ -23,8 +25,8 @@ const Leaky = actor('leaky', () => ({
   fetched: () => void fetch('http://127.0.0.1:1/').catch(() => {}),
 }));
 
-async function leaky(escapes?: 'record' | 'ignore') {
-  const cluster = new SimCluster({ seed: 1, ...(escapes && { escapes }) });
+async function leaky(escapes: 'error' | 'record' | 'ignore' = 'error') {
+  const cluster = new SimCluster({ seed: 1, escapes });
   const node = await cluster.start('a@a.sim');
   return { cluster, node, pid: node.spawn(Leaky, []) };
 }
@@ -62,8 +64,8 @@ describe('simulated code that uses the real platform', () => {
 
   it('is not reported if it runs in a real timer that the test itself has set', async () => {
     const escaped: string[] = [];
-    const watch = { escaped: (what: string) => void escaped.push(what) };
-    const stopWatching = watchPlatform();
+    const watch = { guest: () => undefined, escaped: (what: string) => void escaped.push(what) };
+    const stopWatching = replaceFunctions();
     enter(watch);
     await new Promise<void>((resolve) =>
       realImmediate(() => {
@@ -76,6 +78,28 @@ describe('simulated code that uses the real platform', () => {
     expect(escaped).toEqual(['Date.now']);
     leave(watch);
     stopWatching();
+  });
+
+  it('is not reported if Node.js itself reads the clock for a request of the test', async () => {
+    const server = createServer((_request, response) => {
+      response.write('begin');
+      server.once('finish', () => response.end());
+    });
+    await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
+    const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+    const escaped: string[] = [];
+    const watch = {
+      guest: () => undefined,
+      escaped: (what: string, where: string) => void escaped.push(`${what} at ${where}`),
+    };
+    const stopWatching = replaceFunctions();
+    enter(watch);
+    server.emit('finish');
+    expect(await response.text()).toBe('begin');
+    leave(watch);
+    stopWatching();
+    expect(escaped).toEqual([]);
+    server.close();
   });
 
   it("is only recorded with escapes: 'record', and ignored with escapes: 'ignore'", async () => {

@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
+import { actor, entity, statechart } from '../../src/index.ts';
+import { recordedRun } from '../../src/simulation/report.ts';
+import { converged, SimCluster, type SimClusterOptions } from '../../src/testing/index.ts';
 import type {
   EntityList,
   GroupList,
@@ -7,12 +10,10 @@ import type {
   NameList,
   ProcessList,
   ProcessView,
-} from '../../src/admin/dashboard/messages.ts';
-import type { RecordedRun } from '../../src/admin/dashboard/recorded-run.ts';
-import { Run } from '../../src/admin/page/run.ts';
-import { actor, entity, statechart } from '../../src/index.ts';
-import { converged, SimCluster, type SimClusterOptions } from '../../src/testing/index.ts';
-import { recordedRun } from '../../src/testing/report.ts';
+} from '../../src/tools/admin/dashboard/messages.ts';
+import type { RecordedRun } from '../../src/tools/admin/dashboard/recorded-run.ts';
+import { Run } from '../../src/tools/admin/page/run.ts';
+import { takesLong } from '../support/needs.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [A, B, C] = NAMES;
@@ -232,7 +233,7 @@ describe('the recording of a simulation', () => {
     expect(JSON.stringify(run).length).toBeLessThan(3_000_000);
   });
 
-  it('keeps all processes and the latest moments when much has changed', async () => {
+  it('keeps all processes and the latest moments when much has changed', takesLong, async () => {
     await using cluster = await three();
     const node = cluster.node(A);
     const tills = Array.from({ length: 200 }, () => node.spawn(Till));

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { VirtualClock } from '../../src/testing/index.ts';
+import { takesLong } from '../support/needs.ts';
 import { clockSuite } from '../support/platform/clock-suite.ts';
 
 clockSuite('VirtualClock', () => {
@@ -63,7 +64,7 @@ describe('VirtualClock', () => {
     await expect(clock.run(new Promise(() => {}))).rejects.toThrow('no timer is left at 0 ms');
   });
 
-  it('rejects if endless callbacks prevent time from advancing', async () => {
+  it('rejects if endless callbacks prevent time from advancing', takesLong, async () => {
     const clock = new VirtualClock();
     const again = () => clock.setImmediate(again);
     again();

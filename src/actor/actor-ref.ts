@@ -1,4 +1,4 @@
-import type { ActorRef, AnyEventObject, EventObject, Snapshot } from 'xstate';
+import type { ActorRef, AnyEventObject, EventObject, Snapshot, Subscribable } from 'xstate';
 import { recognise } from '../copies.ts';
 import { type AnyDestination, type Destination, describeDestination } from '../process/destination.ts';
 import type { MethodArgs } from '../process/types.ts';
@@ -9,7 +9,10 @@ export interface EventSender {
   send(to: AnyDestination, message: unknown): unknown;
 }
 
-/** The event types that a `Destination<T>` accepts: the events of its statechart, or any event if `T` is not a statechart. */
+/**
+ * The event types that a `Destination<T>` accepts: the events of its statechart, or any event if `T` is not a
+ * statechart.
+ */
 export type EventsAt<T> = unknown extends T
   ? AnyEventObject
   : MethodArgs<T, 'send'> extends readonly [infer Event extends EventObject]
@@ -17,13 +20,17 @@ export type EventsAt<T> = unknown extends T
     : AnyEventObject;
 
 /**
- * XState's `ActorRef`. Where the types of its versions differ, it has `any`, because the program may have another version than this package.
+ * XState's `ActorRef`. Where the types of its versions differ, it has `any`, because the program may have
+ * another version than this package.
  */
 export type ProcessActorRef<Event extends EventObject> = {
   [Key in keyof ActorRef<Snapshot<unknown>, Event>]: Key extends '_parent' | 'src' | 'system'
     ? // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with the types of all versions
       any
     : ActorRef<Snapshot<unknown>, Event>[Key];
+} & {
+  /** New versions of XState require this method. Older ones do not have it. */
+  select<T>(selector: (snapshot: Snapshot<unknown>) => T): Subscribable<T> & { get(): T };
 };
 
 /**
@@ -43,7 +50,8 @@ export type ProcessActorRef<Event extends EventObject> = {
  * await node.stop();
  * ```
  *
- * Inside a `statechart()`, the process of the statechart sends the events. In other XState actors, pass a `sender`.
+ * Inside a `statechart()`, the process of the statechart sends the events. In other XState actors, pass a
+ * `sender`.
  *
  * The reference only sends. Its snapshot is always active and empty; use `node.watch` to see the real state.
  *
@@ -75,8 +83,8 @@ export class ProcessRef {
   }
 
   /**
-   * Sets how the next call of `_send` sends its event. Later calls do not use `route`, because statecharts of several nodes may share this
-   * reference.
+   * Sets how the next call of `_send` sends its event. Later calls do not use `route`, because statecharts of
+   * several nodes may share this reference.
    */
   routeNext(route: (to: AnyDestination, event: AnyEventObject) => void): void {
     this.#route = route;

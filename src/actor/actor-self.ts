@@ -1,12 +1,12 @@
+import type { Process } from '../process/process.ts';
 import { Self } from '../process/self.ts';
-import type { Process } from '../process/system.ts';
 import type { Down, Exit } from '../process/system-messages.ts';
 import type { Deferred } from '../process/types.ts';
 import type { ActorBehaviour } from './behaviour.ts';
 
 /**
- * The `self` of an actor: all that any process can do, and handlers for messages that are not method calls. Set the
- * handlers in `setup` or later.
+ * The `self` of an actor: all that any process can do, and handlers for messages that are not method calls.
+ * Set the handlers in `setup` or later.
  */
 export class ActorSelf extends Self {
   readonly #behaviour: ActorBehaviour;
@@ -18,8 +18,8 @@ export class ActorSelf extends Self {
   }
 
   /**
-   * Adds a handler for messages that are not method calls. With a guard, the handler gets only the messages that the guard accepts. With
-   * several handlers, only the first one that accepts a message gets it.
+   * Adds a handler for messages that are not method calls. With a guard, the handler gets only the messages
+   * that the guard accepts. With several handlers, only the first one that accepts a message gets it.
    *
    * ```ts
    * import { actor, startNode } from 'beamish';
@@ -45,51 +45,55 @@ export class ActorSelf extends Self {
     this.#behaviour.onMessage(guard, handler);
   }
 
-  /** Sets the handler for `Down` messages, which `monitor` causes. Without this handler they go to `onMessage`. */
+  /**
+   * Sets the handler for `Down` messages, which `monitor` causes. Without this handler they go to
+   * `onMessage`.
+   */
   onDown(handler: (down: Down) => unknown): void {
     this.#behaviour.hooks.onDown = handler;
   }
 
   /**
-   * Sets the handler for `Exit` messages, which arrive only if `trapExit` is set. Without this handler they go to `onMessage`.
+   * Sets the handler for `Exit` messages, which arrive only if `trapExit` is set. Without this handler they
+   * go to `onMessage`.
    */
   onExit(handler: (exit: Exit) => unknown): void {
     this.#behaviour.hooks.onExit = handler;
   }
 
   /**
-   * Adds a handler that runs before the process ends, also after a crash. It receives the exit reason and may be async. With several
-   * handlers, the last handler that was added runs first.
+   * Adds a handler that runs before the process ends, also after a crash. It receives the exit reason and may
+   * be async. With several handlers, the last handler that was added runs first.
    *
-   * It does not run when the process is killed, or ends before `setup` is done. For cleanup that must always happen,
-   * use `self.signal`.
+   * It does not run when the process is killed, or ends before `setup` is done. For cleanup that must always
+   * happen, use `self.signal`.
    */
   onStop(handler: (reason: unknown) => unknown): void {
     this.#behaviour.hooks.onStop.push(handler);
   }
 
   /**
-   * Sets the function that returns the state for `beamish ps` and for Erlang's debugging tools (`sys:get_state/1`,
-   * `sys:get_status/1`, observer). By default the state is a map of the properties that `setup` returned and that are not methods.
-   * Variables of `setup` are not visible.
+   * Sets the function that returns the state for `beamish ps` and for Erlang's debugging tools
+   * (`sys:get_state/1`, `sys:get_status/1`, observer). By default the state is a map of the properties that
+   * `setup` returned and that are not methods. Variables of `setup` are not visible.
    */
   onGetState(read: () => unknown): void {
     this.#behaviour.hooks.onGetState = read;
   }
 
   /**
-   * Sets the function that receives a new state from Erlang's `sys:replace_state/2`. By default, this replaces the
-   * properties that `setup` returned and that are not methods. An actor with `onGetState` and without this handler
-   * refuses a new state.
+   * Sets the function that receives a new state from Erlang's `sys:replace_state/2`. By default, this
+   * replaces the properties that `setup` returned and that are not methods. An actor with `onGetState` and
+   * without this handler refuses a new state.
    */
   onReplaceState(replace: (state: unknown) => void): void {
     this.#behaviour.hooks.onReplaceState = replace;
   }
 
   /**
-   * Lets a method answer its caller later. Return the object, so that callers see the right type, and call its `reply`
-   * or `fail` when the answer is known. Meanwhile the process handles other messages. If the method was called with `cast()`,
-   * `reply` and `fail` do nothing.
+   * Lets a method answer its caller later. Return the object, so that callers see the right type, and call
+   * its `reply` or `fail` when the answer is known. Meanwhile the process handles other messages. If the
+   * method was called with `cast()`, `reply` and `fail` do nothing.
    *
    * ```ts
    * import { actor, type Deferred, startNode } from 'beamish';

@@ -1,11 +1,21 @@
+/**
+ * Handles the messages of one actor. It understands two forms of a call:
+ *
+ * - `PendingCall` and `Cast` from processes of this node
+ * - the tuples of gen_server, Erlang's module for processes that answer calls:
+ *   `{'$gen_call', {Pid, Tag}, Request}`, answered with `{Tag, Result}`, and `{'$gen_cast', Request}`. The
+ *   request is the name of a method, or a tuple of the name and the arguments.
+ *
+ * A call of an unknown method fails for its caller with `undef`; the actor goes on, as it does after a
+ * `ReplyError`.
+ */
 import { shared } from '../copies.ts';
 import { ExitError, isError, messageOf, ReplyError } from '../errors.ts';
 import { isPromise } from '../platform/listeners.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { runWorker } from '../pool/worker.ts';
-import { GEN_CALL, GEN_CAST } from '../process/calls.ts';
-import { Cast, PendingCall } from '../process/pending-calls.ts';
-import type { Behaviour } from '../process/process.ts';
+import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
+import type { Behaviour, Process } from '../process/process.ts';
 import {
   CALLING_SELF,
   describePid,
@@ -16,25 +26,25 @@ import {
   UNDEF,
   unsendableReason,
 } from '../process/reasons.ts';
-import type { Process } from '../process/system.ts';
 import { Down, Exit } from '../process/system-messages.ts';
 import type { Deferred } from '../process/types.ts';
-import { Atom, atom } from '../term/atom.ts';
+import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { ActorSelf } from './actor-self.ts';
+import { inheritedMethod, methodNames } from './methods.ts';
 import { isSystemRequest, replaceVisibleState, Sys, visibleState } from './sys.ts';
 import type { SysDebug } from './sys-debug.ts';
 
 /**
- * A worker of a pool loads only the module of its actor, which may be bundled. Every actor imports this file, so the worker finds the code
- * that runs the actor here.
+ * A worker of a pool loads only the module of its actor, which may be bundled. Every actor imports this file,
+ * so the worker finds the code that runs the actor here.
  */
 shared('worker', () => ({ run: runWorker }));
 
 type Handler = (...args: readonly unknown[]) => unknown;
 
-/** The object that `setup` returned. Only its own functions are methods, so callers cannot reach `constructor`. */
+/** The object that `setup` returned. */
 type Handlers = Readonly<Record<string, unknown>>;
 
 export type Setup = (self: ActorSelf, ...args: readonly unknown[]) => unknown;
@@ -48,12 +58,17 @@ class Hooks {
   onExit: ((exit: Exit) => unknown) | undefined = undefined;
   readonly onStop: ((reason: unknown) => unknown)[] = [];
   onGetState: (() => unknown) | undefined = undefined;
-  /** Returns what an entity saves. Without `onGetState`, tools show the same value as the state of its process. */
+  /**
+   * Returns what an entity saves. Without `onGetState`, tools show the same value as the state of its
+   * process.
+   */
   onSave: (() => unknown) | undefined = undefined;
   onReplaceState: ((state: unknown) => void) | undefined = undefined;
 }
 
-/** A caller whose request is a `$gen_call` tuple, not a `PendingCall`. It gets `{Tag, Reply}` as a message. */
+/**
+ * A caller whose request is a `$gen_call` tuple, not a `PendingCall`. It gets `{Tag, Reply}` as a message.
+ */
 class TermCaller {
   readonly pid: Pid;
   readonly tag: unknown;
@@ -71,16 +86,6 @@ class TermCaller {
 const NO_HANDLERS: Handlers = Object.freeze({});
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
 
-/**
- * Handles the messages of one actor. It understands two forms of a call:
- *
- * - `PendingCall` and `Cast` from processes of this node
- * - the tuples of gen_server, Erlang's module for processes that answer calls: `{'$gen_call', {Pid, Tag}, Request}`, answered
- *   with `{Tag, Result}`, and `{'$gen_cast', Request}`. The request is the name of a method, or a tuple of the name and the
- *   arguments.
- *
- * A call of an unknown method fails for its caller with `undef`; the actor goes on, as it does after a `ReplyError`.
- */
 export class ActorBehaviour implements Behaviour {
   readonly #process: Process;
   readonly #onThrow: 'exit' | 'reply' | undefined;
@@ -163,7 +168,8 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #dispatch(message: unknown): unknown {
-    // The order of these checks matters for speed: `instanceof` is a noticeable part of the cost of a small message.
+    // The order of these checks matters for speed: `instanceof` is a noticeable part of the cost of a small
+    // message.
     if (message instanceof Tuple) {
       const { elements } = message;
       if (elements[0] === GEN_CALL && elements.length === 3) return this.#handleGenCall(message);
@@ -187,10 +193,7 @@ export class ActorBehaviour implements Behaviour {
   }
 
   get methods(): readonly string[] {
-    // This calls no getters, because they may throw.
-    return Object.entries(Object.getOwnPropertyDescriptors(this.#handlers)).flatMap(([name, { value }]) =>
-      typeof value === 'function' ? [name] : [],
-    );
+    return methodNames(this.#handlers);
   }
 
   observe(listener: (event: Tuple) => void): () => void {
@@ -221,7 +224,7 @@ export class ActorBehaviour implements Behaviour {
     if (!(from instanceof Tuple) || from.length !== 2 || !(from.elements[0] instanceof Pid)) {
       return this.#handleMessage(message);
     }
-    const trace = this.#process.system.calls.traceOf(message);
+    const trace = this.#process.system.answers.traceOf(message);
     const caller = new TermCaller(from.elements[0], from.elements[1], trace);
     return this.#handleRequest(caller, message.elements[2]);
   }
@@ -245,7 +248,7 @@ export class ActorBehaviour implements Behaviour {
     const handlers = this.#handlers;
     // If a getter throws, the process ends, and the call must fail.
     if (caller instanceof PendingCall) this.#process.current = caller;
-    const handler = Object.hasOwn(handlers, method) ? handlers[method] : undefined;
+    const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
     if (typeof handler !== 'function') {
       this.#refuse(caller, tuple(UNDEF, atom(method)));
       return undefined;
@@ -296,7 +299,7 @@ export class ActorBehaviour implements Behaviour {
 
   #handleCast(method: string, args: readonly unknown[]): unknown {
     const handlers = this.#handlers;
-    const handler = Object.hasOwn(handlers, method) ? handlers[method] : undefined;
+    const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
     if (typeof handler !== 'function') return this.#dropCast();
     try {
       return this.#survive(this.#invoke(handler as Handler, method, args));
@@ -324,8 +327,9 @@ export class ActorBehaviour implements Behaviour {
   }
 
   /**
-   * Whether a message is an exit signal that ends this process even if it has set `trapExit` or is suspended. A signal from its
-   * parent always ends it, as in Erlang's gen_server. A supervisor also ends after a signal from code outside of all processes.
+   * Whether a message is an exit signal that ends this process even if it has set `trapExit` or is suspended.
+   * A signal from its parent always ends it, as in Erlang's gen_server. A supervisor also ends after a signal
+   * from code outside of all processes.
    */
   #isOrder(message: unknown): message is Exit {
     if (!(message instanceof Exit)) return false;
@@ -371,7 +375,8 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     if (caller instanceof PendingCall) process.extras?.unanswered?.delete(caller);
     if (caller !== undefined && !caller.settled) this.#answerError(caller, answer);
-    // A late `ReplyError` is dropped, like any late answer. Any other error is logged, because no caller gets it.
+    // A late `ReplyError` is dropped, like any late answer. Any other error is logged, because no caller gets
+    // it.
     else if (caller === undefined || answer !== error) {
       process.system.logger.warn(
         'process',
@@ -399,18 +404,18 @@ export class ActorBehaviour implements Behaviour {
   }
 
   /**
-   * If the value cannot be encoded, the call fails, but the actor goes on. Otherwise callers could crash an actor by asking for such a
-   * value.
+   * If the value cannot be encoded, the call fails, but the actor goes on. Otherwise callers could crash an
+   * actor by asking for such a value.
    */
   #answer(caller: PendingCall | TermCaller, value: unknown): void {
     const process = this.#process;
     // If the process has ended, the call has failed already.
     if (!process.alive) return;
     try {
-      if (caller instanceof PendingCall) process.system.calls.answer(caller, value);
+      if (caller instanceof PendingCall) process.system.answers.answer(caller, value);
       else {
         this.#settle(caller);
-        process.system.calls.answerTerm(process, caller.pid, caller.tag, value);
+        process.system.answers.answerTerm(process, caller.pid, caller.tag, value);
       }
       if (this.#sys?.debug.isOn) {
         const [pid, tag] = caller instanceof PendingCall ? [caller.caller.pid, []] : [caller.pid, caller.tag];
@@ -424,12 +429,12 @@ export class ActorBehaviour implements Behaviour {
   #answerError(caller: PendingCall | TermCaller, answer: ReplyError): void {
     const process = this.#process;
     if (!process.alive) return;
-    const { calls } = process.system;
+    const { answers } = process.system;
     try {
-      if (caller instanceof PendingCall) calls.answerError(caller, answer);
+      if (caller instanceof PendingCall) answers.answerError(caller, answer);
       else {
         this.#settle(caller);
-        calls.answerTermError(process, caller.pid, caller.tag, answer);
+        answers.answerTermError(process, caller.pid, caller.tag, answer);
       }
     } catch (error) {
       this.#unsendable(caller, error);
@@ -458,7 +463,7 @@ export class ActorBehaviour implements Behaviour {
     if (caller instanceof PendingCall) system.calls.fail(caller, 'refused', reason);
     else {
       this.#settle(caller);
-      system.calls.refuseTerm(this.#process, caller.pid, caller.tag, reason);
+      system.answers.refuseTerm(this.#process, caller.pid, caller.tag, reason);
     }
   }
 
@@ -508,11 +513,6 @@ export class ActorBehaviour implements Behaviour {
     }
     if (failure !== undefined) throw failure.error;
   }
-}
-
-export function methodOf(request: unknown): string | undefined {
-  const head = request instanceof Tuple ? request.elements[0] : request;
-  return head instanceof Atom ? head.name : typeof head === 'string' ? head : undefined;
 }
 
 export function argsOf(request: unknown): readonly unknown[] {

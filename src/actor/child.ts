@@ -1,6 +1,7 @@
 import { checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { LOCAL_ONLY } from '../process/calls.ts';
 import { checkProgram } from '../process/options.ts';
+import type { SpawnRest } from '../process/program.ts';
 import type { AnyActor, ArgsOf } from '../process/types.ts';
 
 /**
@@ -14,14 +15,15 @@ export type Restart = 'permanent' | 'transient' | 'temporary';
 
 /** Options of `child()`. */
 export interface ChildOptions {
-  /** Identifies the child. Two children of one supervisor cannot have the same id. @default the actor's name */
+  /**
+   * Identifies the child. Two children of one supervisor cannot have the same id. @default the actor's name
+   */
   readonly id?: string;
   /** @default 'permanent' */
   readonly restart?: Restart;
   /**
-   * How many milliseconds a child may take to end when the supervisor stops it; then it is killed. `brutal_kill` kills
-   * it at once.
-   * @default 5000, and Infinity for a supervisor
+   * How many milliseconds a child may take to end when the supervisor stops it; then it is killed.
+   * `brutal_kill` kills it at once. @default 5000, and Infinity for a supervisor
    */
   readonly shutdown?: number | 'brutal_kill';
   /** Local name of the process. A restarted child has the same name, so callers need no new pid. */
@@ -50,7 +52,8 @@ export interface ChildSpec {
 export const SUPERVISES: unique symbol = Symbol.for('beamish.supervises') as never;
 
 /**
- * Describes a child for `supervisor()`: which actor to start, with which arguments, and what to do when it ends.
+ * Describes a child for `supervisor()`: which actor to start, with which arguments, and what to do when it
+ * ends.
  *
  * ```ts
  * import { actor, child, startNode, supervisor } from 'beamish';
@@ -66,10 +69,12 @@ export const SUPERVISES: unique symbol = Symbol.for('beamish.supervises') as nev
  * await node.stop();
  * ```
  *
- * @param args - the arguments that the actor's `setup` receives after `self`, at every start
+ * @param rest - the arguments that the actor's `setup` receives after `self`, at every start, and the
+ *   options. The arguments are an array, which can be left out if it is empty and there are no options
  * @throws OptionsError for an unknown option or a wrong value
  */
-export function child<A extends AnyActor>(actor: A, args: ArgsOf<A>, options: ChildOptions = {}): ChildSpec {
+export function child<A extends AnyActor>(actor: A, ...rest: SpawnRest<ArgsOf<A>, ChildOptions>): ChildSpec;
+export function child(actor: AnyActor, args: unknown = [], options: ChildOptions = {}): ChildSpec {
   checkProgram(actor, args);
   if (typeof actor === 'function')
     throw wrongOption('actor', 'an actor; make one from the function with actor()', 'a function');

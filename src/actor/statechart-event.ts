@@ -10,8 +10,8 @@ import { Tuple } from '../term/tuple.ts';
  *     {tick, #{by => 2}}          a tuple of the type and a map
  *     tick                        an atom
  *
- * The keys of a map may be atoms or text. Types that XState reserves (all that begin with `xstate.`, the wildcard
- * `*`, the empty type) are refused, so that a message cannot stop or crash the machine.
+ * The keys of a map may be atoms or text. Types that XState reserves (all that begin with `xstate.`, the
+ * wildcard `*`, the empty type) are refused, so that a message cannot stop or crash the machine.
  */
 export function eventOf(message: unknown): AnyEventObject | undefined {
   if (message instanceof Atom) return withType(message, undefined);
@@ -32,7 +32,8 @@ function withType(
   if (typeof name !== 'string' || name === '' || name === '*' || name.startsWith('xstate.')) return undefined;
   if (fields === undefined) return { type: name };
   const isMap = fields instanceof Map;
-  // A plain object with a text type is an event already. Maps, and objects whose type is an atom, are converted.
+  // A plain object with a text type is an event already. Maps, and objects whose type is an atom, are
+  // converted.
   if (!isMap && !(fields instanceof AtomMap) && fields.type === name) return fields as AnyEventObject;
   return { ...(isMap ? fieldsOf(fields) : fields), type: name };
 }

@@ -1,7 +1,8 @@
 /**
- * References between the XState actors of one machine, in its saved state. XState saves a reference as the id of the actor. It restores only
- * references to children, and only in objects and arrays. Others would be undefined after a restart, such as the reference to the parent that a
- * child has got as its input. So this file also saves the path of the actor.
+ * References between the XState actors of one machine, in its saved state. XState saves a reference as the id
+ * of the actor. It restores only references to children, and only in objects and arrays. Others would be
+ * undefined after a restart, such as the reference to the parent that a child has got as its input. So this
+ * file also saves the path of the actor.
  */
 import type { AnyActorRef, Snapshot } from 'xstate';
 import { EncodeError } from '../errors.ts';
@@ -91,7 +92,10 @@ export function withoutActors<T>(data: T, paths: ReadonlyMap<AnyActorRef, ActorP
   }) as T;
 }
 
-/** Takes a tenth of the time of `replaceInside`. Most machines have no references, but save their state after each event. */
+/**
+ * Takes a tenth of the time of `replaceInside`. Most machines have no references, but save their state after
+ * each event.
+ */
 function holdsActor(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false;
   if (Array.isArray(value)) return value.some(holdsActor);
@@ -100,7 +104,10 @@ function holdsActor(value: unknown): boolean {
   return items.some(holdsActor);
 }
 
-/** Returns where `target` is inside of `value`: `.order.stock`, or `[0]`. Returns undefined if it is not there. */
+/**
+ * Returns where `target` is inside of `value`: `.order.stock`, or `[0]`. Returns undefined if it is not
+ * there.
+ */
 function pathTo(target: object, value: unknown, seen = new Set<unknown>()): string | undefined {
   if (value === target) return '';
   if (typeof value !== 'object' || value === null || seen.has(value)) return undefined;

@@ -3,8 +3,8 @@ import { reasonOf } from '../process/reasons.ts';
 import type { LogicSnapshot, StatechartLogic } from './statechart-logic.ts';
 
 /**
- * A snapshot of a statechart as plain data: `status`, and if they are defined `value`, `tags`, `context`, `output` and
- * `error`.
+ * A snapshot of a statechart as plain data: `status`, and if they are defined `value`, `tags`, `context`,
+ * `output` and `error`.
  */
 export type StatechartSnapshot<Logic extends StatechartLogic = StatechartLogic> = Readonly<
   Pick<
@@ -18,8 +18,8 @@ export type StatechartSnapshot<Logic extends StatechartLogic = StatechartLogic> 
 const MAX_DEPTH = 64;
 
 /**
- * Converts XState's snapshot to plain data. A reference to an XState actor becomes the result of its `toJSON`, which holds the id.
- * Everything else is shared, not copied.
+ * Converts XState's snapshot to plain data. A reference to an XState actor becomes the result of its
+ * `toJSON`, which holds the id. Everything else is shared, not copied.
  */
 export function snapshotData(snapshot: Snapshot<unknown>): Readonly<Record<string, unknown>> {
   const { status, error } = snapshot;
@@ -42,7 +42,8 @@ export function snapshotData(snapshot: Snapshot<unknown>): Readonly<Record<strin
 const withoutRefs = (value: unknown): unknown => replaceInside(value, isActorRef, (ref) => ref.toJSON());
 
 /**
- * Replaces the objects inside of `value` for which `is` returns true. Copies only the arrays, sets, maps and plain objects that hold one.
+ * Replaces the objects inside of `value` for which `is` returns true. Copies only the arrays, sets, maps and
+ * plain objects that hold one.
  */
 export function replaceInside<T extends object>(
   value: unknown,
@@ -66,7 +67,10 @@ export function replaceInside<T extends object>(
   return visit(value, 0);
 }
 
-/** Returns a changed copy of an array, set, map or plain object. Returns undefined for any other value, and if `change` does. */
+/**
+ * Returns a changed copy of an array, set, map or plain object. Returns undefined for any other value, and if
+ * `change` does.
+ */
 function rebuilt(
   value: object,
   change: (items: readonly unknown[]) => readonly unknown[] | undefined,

@@ -1,6 +1,7 @@
 /**
- * The state of a statechart that is an entity. XState's `getPersistedSnapshot` holds the states of the machine and of its child
- * actors, but no delays: a restored machine would wait for ever in a state with `after`. So this file saves the delays too.
+ * The state of a statechart that is an entity. XState's `getPersistedSnapshot` holds the states of the
+ * machine and of its child actors, but no delays: a restored machine would wait for ever in a state with
+ * `after`. So this file saves the delays too.
  */
 import type { Actor, AnyActorLogic, AnyActorRef, EventObject, Snapshot } from 'xstate';
 import { EncodeError } from '../errors.ts';
@@ -64,7 +65,10 @@ interface StateOptions {
 }
 
 export class MachineState {
-  /** The clock for XState. The process handles the end of a delay like a message. Each timer knows when it ends, so it can be saved. */
+  /**
+   * The clock for XState. The process handles the end of a delay like a message. Each timer knows when it
+   * ends, so it can be saved.
+   */
   readonly clock: {
     setTimeout(fire: () => void, delayMs: number): Timer;
     clearTimeout(timer: Timer | undefined): void;
@@ -106,7 +110,10 @@ export class MachineState {
     return timer;
   }
 
-  /** XState passes only a function to its clock, and not the event. So we note the event when XState schedules it. */
+  /**
+   * XState passes only a function to its clock, and not the event. So we note the event when XState schedules
+   * it.
+   */
   #noteEvents({ scheduler }: AnyActorRef['system']): void {
     const { schedule } = scheduler;
     scheduler.schedule = (source, target, event, delayMs, id) => {
@@ -117,8 +124,8 @@ export class MachineState {
   }
 
   /**
-   * XState reports each new actor. It numbers those that have no id, and begins with 0 in each program. So this chooses another id, if a
-   * restored actor has the same one.
+   * XState reports each new actor. It numbers those that have no id, and begins with 0 in each program. So
+   * this chooses another id, if a restored actor has the same one.
    */
   created(actor: { id: string; readonly sessionId: string }): void {
     if (actor.id !== actor.sessionId) return;
@@ -130,11 +137,15 @@ export class MachineState {
     const isFirst = !this.#snapshots.has(actor);
     const last = this.#snapshots.get(actor);
     this.#snapshots.set(actor, snapshot);
-    // The first snapshot of a child needs no report, because the snapshot of its parent changes at the same time.
+    // The first snapshot of a child needs no report, because the snapshot of its parent changes at the same
+    // time.
     if (!isFirst && last !== snapshot) this.#options.changed();
   }
 
-  /** Starts the machine, and continues the saved delays. Delays that have ended before the start fire now, the earliest first. */
+  /**
+   * Starts the machine, and continues the saved delays. Delays that have ended before the start fire now, the
+   * earliest first.
+   */
   start(root: Actor<AnyActorLogic>, saved: StatechartState | undefined): void {
     this.#root = root;
     this.#noteEvents(root.system);
@@ -208,7 +219,8 @@ function isWorking(actor: AnyActorRef): boolean {
   if (actor.getSnapshot().status !== 'active') return false;
   const children = childrenOf(actor);
   if (children !== undefined) return Object.values(children).some(isWorking);
-  // Logic from XState's `fromTransition` has no `start`. It only reacts to events, and never sends one by itself.
+  // Logic from XState's `fromTransition` has no `start`. It only reacts to events, and never sends one by
+  // itself.
   return typeof (actor as Partial<Actor<AnyActorLogic>>).logic?.start === 'function';
 }
 

@@ -13,12 +13,12 @@ interface Subscriber {
 }
 
 /**
- * The processes that watch one statechart (`node.watch`). The statechart monitors them, so a subscription ends when its process ends or the
- * connection to it is lost.
+ * The processes that watch one statechart (`node.watch`). The statechart monitors them, so a subscription
+ * ends when its process ends or the connection to it is lost.
  *
- * A subscriber asks for the next snapshot when it has used the previous one. It then gets the latest snapshot and misses all earlier
- * snapshots, so a slow subscriber needs no queue. When the machine is done, all subscribers get its last snapshot, even if they have not
- * asked for it.
+ * A subscriber asks for the next snapshot when it has used the previous one. It then gets the latest snapshot
+ * and misses all earlier snapshots, so a slow subscriber needs no queue. When the machine is done, all
+ * subscribers get its last snapshot, even if they have not asked for it.
  */
 export class Subscribers {
   readonly #self: ActorSelf;

@@ -1,8 +1,16 @@
-import { isCleanExit, KILLED, reasonOf, SHUTDOWN } from '../process/reasons.ts';
-import type { Process } from '../process/system.ts';
+/**
+ * Starts, stops and restarts the children of one supervisor, by the rules of OTP's supervisor. The supervisor
+ * handles one message at a time, so it never calls two async methods at once. Only `end` may be called while
+ * one of them runs.
+ */
+import { backoffMs } from '../platform/wait.ts';
+import type { Process } from '../process/process.ts';
+import { describeReason, isCleanExit, KILLED, reasonOf, SHUTDOWN } from '../process/reasons.ts';
+import type { Exit } from '../process/system-messages.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
-import { type Tuple, tuple } from '../term/tuple.ts';
+import { Tuple, tuple } from '../term/tuple.ts';
+import type { ActorSelf } from './actor-self.ts';
 import type { ChildSpec } from './child.ts';
 
 export type RestartStrategy = 'one_for_one' | 'one_for_all' | 'rest_for_one' | 'simple_one_for_one';
@@ -15,76 +23,146 @@ export interface SupervisorOptions {
    * - `one_for_one`: only that child
    * - `one_for_all`: all children
    * - `rest_for_one`: that child, and the children that were started after it
-   * - `simple_one_for_one`: only that child. All children are of one kind, and are started later with `startChild`.
+   * - `simple_one_for_one`: only that child. All children are of one kind, and are started later with
+   *   `startChild`.
    *
    * @default 'one_for_one'
    */
   readonly strategy?: RestartStrategy;
   /**
-   * How many restarts are allowed within `period`. Instead of one more restart, the supervisor ends with the reason `shutdown`.
-   * @default 1
+   * How many restarts are allowed within `period`. Instead of one more restart, the supervisor ends with the
+   * reason `shutdown`. @default 1, or no limit with `maxBackoff`
    */
   readonly intensity?: number;
   /** The time in which restarts are counted, in milliseconds. @default 5000 */
   readonly period?: number;
   /**
-   * Called when the supervisor ends because of too many restarts, after its children have stopped. Without a supervisor above it, nothing
-   * starts them again, so calls to them fail with `noproc` while the program goes on. Let the program end then:
-   * `onGiveUp: () => process.exit(1)`. What has started the program, such as systemd or Kubernetes, can start it again. @default nothing
+   * Adds pauses between restarts, up to this many milliseconds. Use it for children that need a service that
+   * may come later, such as a database. The first restart happens at once, the second one after 100 ms, and
+   * each further pause is twice as long. After a child has run for longer than `maxBackoff`, its next restart
+   * happens at once again.
+   *
+   * If a child cannot start when the supervisor starts, the supervisor tries again in the same way. The
+   * children after it wait until it runs. A child that `startChild` cannot start fails at once, as without
+   * this option. @default 0: no pauses
+   */
+  readonly maxBackoff?: number;
+  /**
+   * Called when the supervisor ends because a child cannot start, or because of too many restarts, after its
+   * children have stopped. Without a supervisor above it, nothing starts them again, so calls to them fail
+   * with `noproc` while the program goes on. Let the program end then: `onGiveUp: () => process.exit(1)`.
+   * What has started the program, such as systemd or Kubernetes, can start it again. @default nothing
    */
   readonly onGiveUp?: () => void;
 }
 
 export type SupervisionSettings = Required<Omit<SupervisorOptions, 'onGiveUp'>>;
 
-export interface Child {
+/** OTP's word for a child that waits for its restart. */
+export const RESTARTING = atom('restarting');
+const FIRST_PAUSE_MS = 100;
+/**
+ * The first element of the message that ends the pause before a restart. The second one is the number of the
+ * pause.
+ */
+const RESTART_DUE = atom('$restart_due');
+
+export function isRestartDue(message: unknown): message is Tuple {
+  return message instanceof Tuple && message.elements[0] === RESTART_DUE;
+}
+
+export class Child {
   readonly spec: ChildSpec;
   /**
-   * Undefined for children of a `simple_one_for_one` supervisor, and for children that Elixir nodes start with
-   * `DynamicSupervisor.start_child`. They have only a pid.
+   * Undefined for children of a `simple_one_for_one` supervisor, and for children that Elixir nodes start
+   * with `DynamicSupervisor.start_child`. They have only a pid.
    */
   readonly id: string | undefined;
-  process: Process | undefined;
-  restarts: number;
+  process: Process | undefined = undefined;
+  restarts = 0;
+  hasRun = false;
+  /** When the process became ready. Infinity if the last start has failed. */
+  readyMs = Number.POSITIVE_INFINITY;
+  /** The failures in a row, which decide how long the next pause is. */
+  failures = 0;
+  /** The pause before the next restart. */
+  pause: { readonly number: number; readonly cancel: () => void } | undefined = undefined;
+
+  constructor(spec: ChildSpec, id: string | undefined) {
+    this.spec = spec;
+    this.id = id;
+  }
 }
 
 export interface StartFailure {
   readonly reason: unknown;
 }
 
-/**
- * Starts, stops and restarts the children of one supervisor, by the rules of OTP's supervisor. The supervisor handles one message at a
- * time, so it never calls two async methods at once. Only `end` may be called while one of them runs.
- */
+interface FailedStart extends StartFailure {
+  readonly child: Child;
+}
+
 export class Supervision {
   readonly #process: Process;
+  readonly #self: ActorSelf;
   readonly #strategy: RestartStrategy;
   readonly #intensity: number;
   readonly #periodMs: number;
+  readonly #maxBackoffMs: number;
   readonly #restartsMs: number[] = [];
   #starting: Child | undefined;
-  /** Set when the supervisor must end: it then starts no more children. Resolves when `#starting` has ended. */
+  /**
+   * Set when the supervisor must end: it then starts no more children. Resolves when `#starting` has ended.
+   */
   #ending: Promise<void> | undefined;
-  children: Child[] = [];
+  readonly #paused = new Map<number, Child>();
+  #lastPause = 0;
+  /** In the order of their first start. */
+  readonly children = new Set<Child>();
+  readonly #byId = new Map<string, Child>();
+  readonly #byPid = new Map<Pid, Child>();
 
-  constructor(process: Process, options: SupervisionSettings) {
+  constructor(process: Process, self: ActorSelf, options: SupervisionSettings) {
     this.#process = process;
+    this.#self = self;
     this.#strategy = options.strategy;
     this.#intensity = options.intensity;
     this.#periodMs = options.period;
+    this.#maxBackoffMs = options.maxBackoff;
+  }
+
+  /** Whether the supervisor must end, because another process or the node has ended it. */
+  get isEnding(): boolean {
+    return !this.#process.alive || this.#ending !== undefined || this.#process.system.stopping;
+  }
+
+  /** Whether a child waits for its restart. */
+  get isPaused(): boolean {
+    return this.#paused.size > 0;
   }
 
   byId(id: string): Child | undefined {
-    return this.children.find((child) => child.id === id);
+    return this.#byId.get(id);
   }
 
   byPid(pid: Pid): Child | undefined {
-    const own = this.#process.system.genuine(pid);
-    return this.children.find((child) => child.process?.pid === own);
+    return this.#byPid.get(this.#process.system.genuine(pid));
+  }
+
+  add(child: Child): void {
+    this.children.add(child);
+    if (child.id !== undefined) this.#byId.set(child.id, child);
   }
 
   remove(child: Child): void {
-    this.children = this.children.filter((other) => other !== child);
+    this.children.delete(child);
+    if (child.id !== undefined) this.#byId.delete(child.id);
+  }
+
+  #setProcess(child: Child, process: Process | undefined): void {
+    if (child.process !== undefined) this.#byPid.delete(child.process.pid);
+    child.process = process;
+    if (process !== undefined) this.#byPid.set(process.pid, child);
   }
 
   /** Waits until the child's setup is done. Returns undefined if it succeeded. */
@@ -105,31 +183,37 @@ export class Supervision {
     process.extra.parent = this.#process.pid;
     system.inheritGroupLeader(process, this.#process);
     system.signals.link(this.#process, process.pid);
-    child.process = process;
+    this.#setProcess(child, process);
     this.#starting = child;
     const failure = await new Promise<StartFailure | undefined>((resolve) => {
       process.extra.onReady = () => resolve(undefined);
       system.whenEnded(process, (reason) => resolve({ reason }));
     });
     this.#starting = undefined;
-    if (failure !== undefined) child.process = undefined;
+    if (failure !== undefined) this.#setProcess(child, undefined);
+    else {
+      child.hasRun = true;
+      child.readyMs = system.clock.nowMs();
+    }
     if (this.#ending === undefined) return failure;
-    // The supervisor must end. The child's setup may still have succeeded, so wait until the child has ended too.
+    // The supervisor must end. The child's setup may still have succeeded, so wait until the child has ended
+    // too.
     await this.#ending;
     return { reason: SHUTDOWN };
   }
 
   /**
-   * Called as soon as the supervisor receives an order to end. The supervisor cannot handle that message while it waits
-   * for the setup of a child, and that setup may hang. So this stops the child at once.
+   * Called as soon as the supervisor receives an order to end. The supervisor cannot handle that message
+   * while it waits for the setup of a child, and that setup may hang. So this stops the child at once.
    */
   end(): void {
     this.#ending ??= this.#starting === undefined ? Promise.resolve() : this.stop(this.#starting);
   }
 
   async stop(child: Child): Promise<void> {
+    this.#endPause(child);
     const { process, spec } = child;
-    child.process = undefined;
+    this.#setProcess(child, undefined);
     if (process === undefined || !process.alive) return;
     const { system } = this.#process;
     // We end the child ourselves, so we need no exit signal from it.
@@ -150,48 +234,108 @@ export class Supervision {
 
   async stopAll(): Promise<void> {
     if (this.#strategy === 'simple_one_for_one') {
-      await Promise.all(this.children.map((child) => this.stop(child)));
+      await Promise.all(Array.from(this.children, (child) => this.stop(child)));
       return;
     }
     for (const child of [...this.children].reverse()) await this.stop(child);
   }
 
   /**
-   * A child has ended by itself. Restarts the children that the strategy names, and tries again if a child fails to start. Returns false if
-   * there were too many restarts and the supervisor must end.
+   * A process has ended by itself. If it was a child, restarts the children that the strategy names, and
+   * tries again if a child fails to start. Returns the child that has failed once too often, if any. Then the
+   * supervisor must end.
    */
-  async ended(child: Child, reason: unknown): Promise<boolean> {
-    child.process = undefined;
+  async ended({ pid, reason }: Exit): Promise<Child | undefined> {
+    const child = this.byPid(pid);
+    // As in OTP, the exits of other processes, and of children that failed to start, are ignored.
+    if (child === undefined) return undefined;
+    this.#setProcess(child, undefined);
     const { restart } = child.spec;
     const wanted = restart === 'permanent' || (restart === 'transient' && !isCleanExit(reason));
-    if (!wanted) {
-      // A transient child stays in the list, because `restartChild` can start it again by id.
-      if (restart === 'temporary' || child.id === undefined) this.remove(child);
-      return true;
+    if (wanted) return await this.recover(child, reason);
+    // A transient child stays in the list, because `restartChild` can start it again by id.
+    if (restart === 'temporary' || child.id === undefined) this.remove(child);
+    return undefined;
+  }
+
+  /** The pause before a restart is over. Returns the same as `ended`. */
+  async restartDue({ elements }: Tuple): Promise<Child | undefined> {
+    const child = this.#paused.get(elements[1] as number);
+    if (child === undefined) return undefined;
+    const failed = await this.#restart(child);
+    return failed && (await this.recover(failed.child, failed.reason));
+  }
+
+  /**
+   * Restarts a child that has ended or could not start, now or after a pause. Returns the same as `ended`.
+   * @param reason - why it does not run
+   */
+  async recover(child: Child, reason: unknown): Promise<Child | undefined> {
+    let failed: FailedStart | undefined = { child, reason };
+    while (failed !== undefined && !this.isEnding) {
+      if (!this.#mayRestart()) return failed.child;
+      const pauseMs = this.#nextPauseMs(failed.child);
+      if (pauseMs > 0) {
+        await this.#pause(failed, pauseMs);
+        return undefined;
+      }
+      failed = await this.#restart(failed.child);
     }
-    let failed: Child | undefined = child;
-    while (failed !== undefined && this.#process.alive && !this.#ending && !this.#process.system.stopping) {
-      if (!this.#mayRestart()) return false;
-      failed = await this.#restart(failed);
-    }
-    return true;
+    return undefined;
+  }
+
+  #nextPauseMs(child: Child): number {
+    const maxMs = this.#maxBackoffMs;
+    if (maxMs === 0) return 0;
+    const isStable = this.#process.system.clock.nowMs() - child.readyMs > maxMs;
+    child.failures = isStable ? 1 : child.failures + 1;
+    child.readyMs = Number.POSITIVE_INFINITY;
+    return child.failures === 1 ? 0 : backoffMs(child.failures - 1, FIRST_PAUSE_MS, maxMs);
+  }
+
+  async #pause({ child, reason }: FailedStart, pauseMs: number): Promise<void> {
+    for (const other of this.#groupOf(child).reverse()) await this.stop(other);
+    if (this.isEnding) return;
+    const { logger } = this.#process.system;
+    const who = this.#process.describe();
+    logger.warn(
+      'process',
+      `${who} restarts ${child.spec.id} in ${pauseMs} ms, after ${describeReason(reason)}`,
+    );
+    this.#lastPause += 1;
+    const number = this.#lastPause;
+    const cancel = this.#self.sendAfter(pauseMs, tuple(RESTART_DUE, number));
+    this.#paused.set(number, child);
+    child.pause = { number, cancel };
+  }
+
+  #endPause(child: Child): void {
+    if (child.pause === undefined) return;
+    this.#paused.delete(child.pause.number);
+    child.pause.cancel();
+    child.pause = undefined;
+  }
+
+  /** Returns the children that restart together with a child, in the order of their start. */
+  #groupOf(child: Child): Child[] {
+    if (this.#strategy === 'one_for_one' || this.#strategy === 'simple_one_for_one') return [child];
+    const all = [...this.children];
+    return this.#strategy === 'one_for_all' ? all : all.slice(all.indexOf(child));
   }
 
   /** Returns the child that could not be started, if any. */
-  async #restart(child: Child): Promise<Child | undefined> {
+  async #restart(child: Child): Promise<FailedStart | undefined> {
     this.#process.system.telemetry.count('supervisor.restarted');
-    let group = [child];
-    if (this.#strategy === 'one_for_all') group = this.children;
-    if (this.#strategy === 'rest_for_one') group = this.children.slice(this.children.indexOf(child));
+    const group = this.#groupOf(child);
     for (const other of [...group].reverse()) await this.stop(other);
     for (const other of group) {
-      if (other.spec.restart === 'temporary') {
+      if (other.spec.restart === 'temporary' && other.hasRun) {
         this.remove(other);
         continue;
       }
       other.restarts += 1;
       const failure = await this.start(other);
-      if (failure !== undefined) return other;
+      if (failure !== undefined) return { child: other, reason: failure.reason };
     }
     return undefined;
   }
@@ -207,20 +351,20 @@ export class Supervision {
   /** As in OTP, the child that was added last comes first. */
   which(): Tuple[] {
     const none = atom('undefined');
-    return [...this.children]
-      .reverse()
-      .map(({ id, spec, process }) =>
-        tuple(id ?? none, process?.pid ?? none, atom(spec.type), [atom(spec.actor.name)]),
-      );
+    return [...this.children].reverse().map(({ id, spec, process, pause }) => {
+      const pid = process?.pid ?? (pause === undefined ? none : RESTARTING);
+      return tuple(id ?? none, pid, atom(spec.type), [atom(spec.actor.name)]);
+    });
   }
 
   count(): { specs: number; active: number; supervisors: number; workers: number } {
-    const supervisors = this.children.filter((child) => child.spec.type === 'supervisor').length;
+    const all = [...this.children];
+    const supervisors = all.filter((child) => child.spec.type === 'supervisor').length;
     return {
-      specs: this.#strategy === 'simple_one_for_one' ? 1 : this.children.length,
-      active: this.children.filter((child) => child.process !== undefined).length,
+      specs: this.#strategy === 'simple_one_for_one' ? 1 : all.length,
+      active: all.filter((child) => child.process !== undefined).length,
       supervisors,
-      workers: this.children.length - supervisors,
+      workers: all.length - supervisors,
     };
   }
 }

@@ -1,10 +1,11 @@
+/** Defines supervisors, and answers their calls. `supervision.ts` starts, stops and restarts the children. */
 import { checkMs, checkNumber, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
-import { ExitError, OptionsError } from '../errors.ts';
+import { ExitError, messageOf, OptionsError } from '../errors.ts';
 import { argsToJson } from '../process/json-messages.ts';
 import { checkNamed } from '../process/options.ts';
+import type { Process } from '../process/process.ts';
 import { describePid, describeReason, SHUTDOWN } from '../process/reasons.ts';
-import type { Process } from '../process/system.ts';
-import type { Exit } from '../process/system-messages.ts';
+import { Exit } from '../process/system-messages.ts';
 import type { Actor, AnyActor, Deferred } from '../process/types.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { type AtomMap, atoms } from '../term/atom-map.ts';
@@ -15,7 +16,9 @@ import type { ActorSelf } from './actor-self.ts';
 import { ActorBehaviour } from './behaviour.ts';
 import { type ChildSpec, child as describeChild, SUPERVISES } from './child.ts';
 import {
-  type Child,
+  Child,
+  isRestartDue,
+  RESTARTING,
   type StartFailure,
   Supervision,
   type SupervisionSettings,
@@ -35,18 +38,19 @@ export interface ChildInfo {
 }
 
 /**
- * The methods of a supervisor. A call that is refused rejects with an `ExitError`. It has the same reason as with OTP's supervisor, for
- * example `not_found`, `running` or `{already_started, Pid}`.
+ * The methods of a supervisor. A call that is refused rejects with an `ExitError`. It has the same reason as
+ * with OTP's supervisor, for example `not_found`, `running` or `{already_started, Pid}`.
  */
 export interface SupervisorMethods {
   /**
-   * Starts another child and returns its pid. With the strategy `simple_one_for_one`, pass an array instead of a spec. The array holds
-   * further arguments for the new child. They follow the arguments in the spec that all children share.
+   * Starts another child and returns its pid. With the strategy `simple_one_for_one`, pass an array instead
+   * of a spec. The array holds further arguments for the new child. They follow the arguments in the spec
+   * that all children share.
    */
   startChild(spec: ChildSpec | readonly unknown[]): Promise<Deferred<Pid>>;
   /**
-   * Stops a child. It can be started again with `restartChild`, unless it is temporary. With the strategy `simple_one_for_one`,
-   * pass the pid of the child.
+   * Stops a child. It can be started again with `restartChild`, unless it is temporary. With the strategy
+   * `simple_one_for_one`, pass the pid of the child.
    */
   terminateChild(id: string | Pid): Promise<Deferred<void>>;
   /** Starts a child that does not run, and returns its pid. */
@@ -55,16 +59,20 @@ export interface SupervisorMethods {
   deleteChild(id: string): Promise<Deferred<void>>;
   /** Returns all children, in the order of their first start. */
   whichChildren(): ChildInfo[];
-  /** Returns how many children there are, how many of them run (`active`), and how many are supervisors or workers. */
+  /**
+   * Returns how many children there are, how many of them run (`active`), and how many are supervisors or
+   * workers.
+   */
   countChildren(): { specs: number; active: number; supervisors: number; workers: number };
 }
 
 const SIMPLE = atom('simple_one_for_one');
-/** The actor that runs the tasks of Elixir: see `otp/task.ts`. */
+/** The actor that runs the tasks of Elixir: see `erlang/task.ts`. */
 export const TASK = atom('Elixir.Task.Supervised');
 
 /**
- * Defines a supervisor: a process that starts other processes, its children, and starts them again when they fail.
+ * Defines a supervisor: a process that starts other processes, its children, and starts them again when they
+ * fail.
  *
  * ```ts
  * import { actor, child, startNode, supervisor } from 'beamish';
@@ -88,16 +96,18 @@ export const TASK = atom('Elixir.Task.Supervised');
  * await node.stop();
  * ```
  *
- * Children start in order: each child starts when the `setup` of the previous child is done. They stop in reverse order, when the
- * supervisor ends. If a child cannot start, the supervisor stops the other children and ends with the reason
- * `{shutdown, {failed_to_start_child, Id, Reason}}`.
+ * Children start in order: each child starts when the `setup` of the previous child is done. They stop in
+ * reverse order, when the supervisor ends. If a child cannot start, the supervisor stops the other children
+ * and ends with the reason `{shutdown, {failed_to_start_child, Id, Reason}}`. With the option `maxBackoff`,
+ * it tries again after a pause.
  *
- * The rules are those of Erlang's supervisor. Erlang nodes can control it with the functions of their module `supervisor`, such as
- * `supervisor:which_children/1`.
+ * The rules are those of Erlang's supervisor. Erlang nodes can control it with the functions of their module
+ * `supervisor`, such as `supervisor:which_children/1`.
  *
  * @param name - appears in logs; Erlang nodes see it as a module name
  * @param options - which children to restart, and how often. You can leave them out
- * @param children - returns the children; called at each start of the supervisor with the arguments of `spawn`
+ * @param children - returns the children; called at each start of the supervisor with the arguments of
+ *   `spawn`
  * @throws OptionsError for an unknown option or a wrong value
  */
 export function supervisor<const Name extends string, Args extends readonly unknown[]>(
@@ -120,18 +130,20 @@ function define(
   children: (...args: readonly unknown[]) => readonly ChildSpec[],
 ): unknown {
   checkNamed('supervisor', name, children);
-  checkOptions('', options, ['strategy', 'intensity', 'period', 'onGiveUp']);
-  const { strategy = 'one_for_one', intensity = 1, period = 5_000, onGiveUp } = options;
+  checkOptions('', options, ['strategy', 'intensity', 'period', 'maxBackoff', 'onGiveUp']);
+  const { strategy = 'one_for_one', period = 5_000, maxBackoff = 0, onGiveUp } = options;
+  const { intensity = maxBackoff > 0 ? Number.POSITIVE_INFINITY : 1 } = options;
   checkOneOf('strategy', strategy, ['one_for_one', 'one_for_all', 'rest_for_one', 'simple_one_for_one']);
   checkNumber('intensity', intensity, 0, Number.POSITIVE_INFINITY);
   checkMs('period', period, Number.POSITIVE_INFINITY);
+  checkMs('maxBackoff', maxBackoff);
   if (onGiveUp !== undefined && typeof onGiveUp !== 'function')
     throw wrongOption('onGiveUp', 'a function', show(onGiveUp));
-  const settings = { strategy, intensity, period };
+  const settings = { strategy, intensity, period, maxBackoff };
   const behave: AnyActor['behave'] = (process: Process, args) =>
     new ActorBehaviour(
       process,
-      (self) => new Supervisor(process, self, settings, onGiveUp).init(children(...args)),
+      (self) => new Supervisor(process, self, settings, onGiveUp).init(() => children(...args)),
       [],
     );
   return Object.freeze({ name, behave, [SUPERVISES]: true });
@@ -158,19 +170,30 @@ class Supervisor {
     this.#onGiveUp = onGiveUp;
     process.extra.supervises = true;
     this.#self = self;
-    this.#supervision = new Supervision(process, settings);
+    this.#supervision = new Supervision(process, self, settings);
     this.#simple = settings.strategy === 'simple_one_for_one';
   }
 
-  async init(specs: readonly ChildSpec[]): Promise<object> {
+  async init(children: () => readonly ChildSpec[]): Promise<object> {
     const self = this.#self;
     self.trapExit = true;
     self.onStop(() => this.#supervision.stopAll());
-    self.onExit((exit) => this.#handleExit(exit));
-    const { system, extra } = this.#process;
+    self.onExit((exit) => this.#orGiveUp(() => this.#handle(exit)));
+    self.onMessage(isRestartDue, (due) => this.#orGiveUp(() => this.#handle(due)));
+    const { system, extra, label } = this.#process;
     extra.onTrapped = (from) => {
       if (from === extra.parent || from === system.outside.pid) this.#supervision.end();
     };
+    await this.#orGiveUp(() => this.#startAll(children()));
+    system.notReady.delete(label);
+    return { ...this.#methods(), ...this.#otpRequests() };
+  }
+
+  async #startAll(specs: readonly ChildSpec[]): Promise<void> {
+    if (!Array.isArray(specs)) throw wrongOption('children', 'an array of child(…)', show(specs));
+    for (const spec of specs)
+      if (typeof spec?.actor?.behave !== 'function')
+        throw wrongOption('children', 'an array of child(…)', `an array that contains ${show(spec)}`);
     if (this.#simple) {
       if (specs.length !== 1) {
         throw wrongOption('children', 'one child for simple_one_for_one', specs.length);
@@ -179,47 +202,85 @@ class Supervisor {
     } else {
       for (const spec of specs) await this.#startFirst(spec);
     }
-    return { ...this.#methods(), ...this.#otpRequests() };
   }
 
   async #startFirst(spec: ChildSpec): Promise<void> {
-    if (this.#supervision.byId(spec.id) !== undefined) {
+    const supervision = this.#supervision;
+    if (supervision.byId(spec.id) !== undefined) {
       throw wrongOption('id', 'a different id for each child', `two children with the id "${spec.id}"`);
     }
-    const child: Child = { spec, id: spec.id, process: undefined, restarts: 0 };
-    const failure = await this.#supervision.start(child);
-    if (failure === undefined) {
-      this.#supervision.children.push(child);
-      return;
+    const child = new Child(spec, spec.id);
+    const failure = await supervision.start(child);
+    const triesAgain = this.#settings.maxBackoff > 0 && !supervision.isEnding;
+    if (failure === undefined || triesAgain) supervision.add(child);
+    if (failure === undefined) return;
+    const why = `${spec.id} cannot start: ${describeReason(failure.reason)}`;
+    if (!triesAgain) {
+      throw this.#exitError(
+        tuple(SHUTDOWN, tuple(atom('failed_to_start_child'), spec.id, failure.reason)),
+        why,
+      );
     }
-    const reason = tuple(SHUTDOWN, tuple(atom('failed_to_start_child'), spec.id, failure.reason));
-    throw this.#exitError(reason);
+    this.#notReady(`${this.#process.label} waits, because ${why}`);
+    this.#check(await supervision.recover(child, failure.reason));
+    // This supervisor is not ready yet, so other messages stay in the mailbox.
+    while (supervision.isPaused && !supervision.isEnding)
+      await this.#handle((await this.#process.receive(isEvent)) as Exit | Tuple);
+    if (supervision.isEnding) throw this.#exitError(SHUTDOWN, 'it was stopped');
   }
 
-  async #handleExit(exit: Exit): Promise<void> {
-    const child = this.#supervision.byPid(exit.pid);
-    // As in OTP, the exits of other processes, and of children that failed to start, are ignored.
-    if (child === undefined) return;
-    if (await this.#supervision.ended(child, exit.reason)) return;
-    this.#process.system.logger.error('process', this.#whyItEnds(child));
-    if (this.#onGiveUp !== undefined) {
-      await this.#supervision.stopAll();
-      this.#onGiveUp();
-    }
-    throw this.#exitError(SHUTDOWN);
+  async #handle(event: Exit | Tuple): Promise<void> {
+    const supervision = this.#supervision;
+    this.#check(await (event instanceof Exit ? supervision.ended(event) : supervision.restartDue(event)));
   }
 
-  #whyItEnds({ spec }: Child): string {
+  /** @param failed - the child that has failed once too often, if any */
+  #check(failed: Child | undefined): void {
+    if (failed === undefined) return;
     const { intensity, period } = this.#settings;
-    const who = `${describePid(this.#self.pid)} (${this.#process.label})`;
-    const why = `${who} ends: too many restarts (more than ${intensity} within ${period} ms), the last one of ${spec.id}`;
-    if (this.#process.supervised || this.#onGiveUp !== undefined) return why;
-    return `${why}. No supervisor starts it again, so its children stay stopped. Give this supervisor the option onGiveUp, for example to end the program`;
+    throw this.#exitError(
+      SHUTDOWN,
+      `too many restarts (more than ${intensity} within ${period} ms), the last one of ${failed.spec.id}`,
+    );
   }
 
-  #exitError(reason: unknown): ExitError {
+  /** Runs a step that throws if the supervisor must end. */
+  async #orGiveUp(step: () => Promise<void>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      if (this.#supervision.isEnding) this.#process.system.notReady.delete(this.#process.label);
+      else await this.#giveUp(error);
+      throw error;
+    }
+  }
+
+  async #giveUp(error: unknown): Promise<void> {
+    const { supervised, system } = this.#process;
+    const text = messageOf(error);
+    this.#notReady(text);
+    // The supervisor above reports a child that cannot start. Other errors are logged as a crash.
+    if (error instanceof ExitError && (error.reason === SHUTDOWN || !supervised)) {
+      const hint =
+        supervised || this.#onGiveUp !== undefined
+          ? ''
+          : '. No supervisor starts it again, so its children stay stopped. Give this supervisor the option onGiveUp, for example to end the program';
+      system.logger.error('process', `${text}${hint}`);
+    }
+    if (this.#onGiveUp === undefined) return;
+    await this.#supervision.stopAll();
+    this.#onGiveUp();
+  }
+
+  /** Lets `/ready` fail until a supervisor of this name has started all its children. */
+  #notReady(why: string): void {
+    const { extras, label, supervised, system } = this.#process;
+    if (!supervised && extras?.parent === undefined) system.notReady.set(label, why);
+  }
+
+  #exitError(reason: unknown, why: string): ExitError {
     const pid = describePid(this.#self.pid);
-    return new ExitError(reason, pid, `supervisor ${pid} exits with ${describeReason(reason)}`);
+    return new ExitError(reason, pid, `${pid} (${this.#process.label}) ends: ${why}`);
   }
 
   async #startNew(spec: ChildSpec, id: string | undefined): Promise<Pid | StartFailure> {
@@ -231,10 +292,10 @@ class Supervisor {
           : tuple(atom('already_started'), known.process.pid);
       return { reason };
     }
-    const child: Child = { spec, id, process: undefined, restarts: 0 };
+    const child = new Child(spec, id);
     const failure = await this.#supervision.start(child);
     if (failure !== undefined) return failure;
-    this.#supervision.children.push(child);
+    this.#supervision.add(child);
     return child.process!.pid;
   }
 
@@ -253,6 +314,7 @@ class Supervisor {
     const child = this.#find(id);
     if (child === undefined) return { reason: atom('not_found') };
     if (child.process !== undefined) return { reason: atom('running') };
+    if (child.pause !== undefined) return { reason: RESTARTING };
     const failure = await this.#supervision.start(child);
     return failure ?? child.process!.pid;
   }
@@ -264,9 +326,12 @@ class Supervisor {
     if (child.spec.restart === 'temporary') return { reason: atom('temporary') };
     await this.#supervision.stop(child);
     const failure = await this.#supervision.start(child);
+    if (failure === undefined) return child.process!.pid;
+    if (this.#settings.maxBackoff > 0)
+      await this.#orGiveUp(async () => this.#check(await this.#supervision.recover(child, failure.reason)));
     // A child without an id could never be started again.
-    if (failure !== undefined && child.id === undefined) this.#supervision.remove(child);
-    return failure ?? child.process!.pid;
+    else if (child.id === undefined) this.#supervision.remove(child);
+    return child.process?.pid ?? failure;
   }
 
   #delete(id: unknown): StartFailure | undefined {
@@ -274,6 +339,7 @@ class Supervisor {
     const child = this.#find(id);
     if (child === undefined) return { reason: atom('not_found') };
     if (child.process !== undefined) return { reason: atom('running') };
+    if (child.pause !== undefined) return { reason: RESTARTING };
     this.#supervision.remove(child);
     return undefined;
   }
@@ -303,7 +369,7 @@ class Supervisor {
       restartChild: (id) => answer(this.#restart(id)),
       deleteChild: (id) => answer(this.#delete(id)),
       whichChildren: () =>
-        this.#supervision.children.map(({ spec, process }) => ({
+        Array.from(this.#supervision.children, ({ spec, process }) => ({
           id: spec.id,
           pid: process?.pid,
           type: spec.type,
@@ -334,8 +400,8 @@ class Supervisor {
       failure === undefined ? atom('ok') : tuple(atom('error'), failure.reason);
     return {
       start_child: async (request: unknown) => result(await this.#startTerm(request)),
-      // Elixir's Task.Supervisor sends this request. It wants a child that runs one task, so we make the spec for it, as Elixir's
-      // DynamicSupervisor does.
+      // Elixir's Task.Supervisor sends this request. It wants a child that runs one task, so we make the spec
+      // for it, as Elixir's DynamicSupervisor does.
       start_task: async (args: unknown, restart: unknown, shutdown: unknown) => {
         const start = tuple(TASK, atom('start_link'), args);
         const spec = tuple(start, restart ?? atom('temporary'), shutdown ?? 5_000, atom('worker'), [TASK]);
@@ -344,7 +410,8 @@ class Supervisor {
       terminate_child: async (id: unknown) => done(await this.#terminate(id)),
       restart_child: async (id: unknown) => result(await this.#restart(id)),
       delete_child: (id: unknown) => done(this.#delete(id)),
-      // Only the dashboard sends this request. Unlike `restart_child`, it also works for children without an id.
+      // Only the dashboard sends this request. Unlike `restart_child`, it also works for children without an
+      // id.
       replace_child: async (pid: Pid) => result(await this.#replace(pid)),
       get_childspec: (id: unknown) => {
         const child = id instanceof Pid ? supervision.byPid(id) : this.#find(id);
@@ -359,10 +426,10 @@ class Supervisor {
   }
 
   /**
-   * Handles `supervisor:start_child/2`, and the same function of Elixir's Supervisor and DynamicSupervisor. The spec is a map
-   * or a tuple. It contains `{Module, Function, Args}`. The module must be an actor of the option `actors`, or the actor of an
-   * existing child, so that other nodes cannot start anything else. A simple_one_for_one may get an array of further arguments
-   * instead of a spec.
+   * Handles `supervisor:start_child/2`, and the same function of Elixir's Supervisor and DynamicSupervisor.
+   * The spec is a map or a tuple. It contains `{Module, Function, Args}`. The module must be an actor of the
+   * option `actors`, or the actor of an existing child, so that other nodes cannot start anything else. A
+   * simple_one_for_one may get an array of further arguments instead of a spec.
    */
   async #startTerm(request: unknown): Promise<Pid | StartFailure> {
     if (this.#simple && Array.isArray(request)) return this.#startChild(request);
@@ -373,7 +440,7 @@ class Supervisor {
     }
     const module = textOf(mfa.elements[0]);
     const actor =
-      this.#supervision.children.find((child) => child.spec.actor.name === module)?.spec.actor ??
+      [...this.#supervision.children].find((child) => child.spec.actor.name === module)?.spec.actor ??
       this.#process.system.remoteSpawner?.listed(module ?? '');
     if (actor === undefined) return { reason: tuple(atom('undef'), mfa.elements[0]) };
     const restart = textOf(fields.restart);
@@ -394,6 +461,8 @@ class Supervisor {
     }
   }
 }
+
+const isEvent = (message: unknown): boolean => message instanceof Exit || isRestartDue(message);
 
 function isFailure(outcome: unknown): outcome is StartFailure {
   return typeof outcome === 'object' && outcome !== null && !(outcome instanceof Pid) && 'reason' in outcome;
@@ -425,7 +494,10 @@ function idOf(term: unknown): string {
   return textOf(term) ?? inspectTerm(term);
 }
 
-/** Reads the old form of a spec: `{Id, {M, F, A}, Restart, Shutdown, Type, Modules}`. DynamicSupervisor leaves out the id. */
+/**
+ * Reads the old form of a spec: `{Id, {M, F, A}, Restart, Shutdown, Type, Modules}`. DynamicSupervisor leaves
+ * out the id.
+ */
 function fieldsOfTuple({ length, elements }: Tuple): Record<string, unknown> | undefined {
   if (length !== 5 && length !== 6) return undefined;
   const [start, restart, shutdown] = elements.slice(length - 5);

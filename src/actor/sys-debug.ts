@@ -1,9 +1,14 @@
-import { GEN_CALL, GEN_CAST } from '../process/calls.ts';
+/**
+ * The debugging functions of Erlang's module `sys` for one process: `trace` prints each event, `log` keeps
+ * the last events, `statistics` counts messages, and `install` adds a function that sees all events. The
+ * events are those of gen_server, Erlang's module for processes that answer calls: `{in, Message}` before a
+ * message is handled, then `{out, Reply, From, State}` or `{noreply, State}`.
+ */
 import { At } from '../process/destination.ts';
-import { type Caller, Cast, PendingCall } from '../process/pending-calls.ts';
+import { Io } from '../process/io.ts';
+import { type Caller, Cast, GEN_CALL, GEN_CAST, PendingCall } from '../process/pending-calls.ts';
+import type { Process } from '../process/process.ts';
 import { reasonOf } from '../process/reasons.ts';
-import { Io } from '../process/self.ts';
-import type { Process } from '../process/system.ts';
 import { Down, Exit, NodeDown, NodeUp } from '../process/system-messages.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
@@ -38,12 +43,6 @@ interface Counts {
   out: number;
 }
 
-/**
- * The debugging functions of Erlang's module `sys` for one process: `trace` prints each event, `log` keeps the last events,
- * `statistics` counts messages, and `install` adds a function that sees all events. The events are those of gen_server, Erlang's
- * module for processes that answer calls: `{in, Message}` before a message is handled, then `{out, Reply, From, State}` or
- * `{noreply, State}`.
- */
 export class SysDebug {
   readonly #process: Process;
   readonly #readState: () => unknown;
@@ -74,7 +73,10 @@ export class SysDebug {
     return this.#log?.events ?? [];
   }
 
-  /** The debug options for `sys:get_status/1`. They do not contain `log`, because only OTP itself knows the form of `log`. */
+  /**
+   * The debug options for `sys:get_status/1`. They do not contain `log`, because only OTP itself knows the
+   * form of `log`.
+   */
   get options(): readonly Tuple[] {
     return this.#trace ? [tuple(atom('trace'), true)] : [];
   }
@@ -99,8 +101,8 @@ export class SysDebug {
   }
 
   /**
-   * Carries out `{debug, What}` and returns the reply: `unknown_debug` for an unknown option, as in OTP. Logging to a
-   * file is refused.
+   * Carries out `{debug, What}` and returns the reply: `unknown_debug` for an unknown option, as in OTP.
+   * Logging to a file is refused.
    * @param callerNode - where an installed function will run
    */
   command(request: unknown, callerNode: string): unknown {
@@ -194,8 +196,8 @@ export class SysDebug {
   }
 
   /**
-   * Runs a debug function on its node. Removes the function when it returns `done`, fails, cannot be reached or is too slow. As in OTP, a
-   * thrown value counts like a returned value.
+   * Runs a debug function on its node. Removes the function when it returns `done`, fails, cannot be reached
+   * or is too slow. As in OTP, a thrown value counts like a returned value.
    */
   #run(one: Installed, event: Tuple): void {
     const { remoteCaller } = this.#process.system;
@@ -283,8 +285,8 @@ export function termOf(message: unknown): unknown {
 }
 
 /**
- * Splits the exit reason of a function that failed on another node into the class of the exception (`throw`, `error` or
- * `exit`) and its value.
+ * Splits the exit reason of a function that failed on another node into the class of the exception (`throw`,
+ * `error` or `exit`) and its value.
  */
 export function exceptionOf(reason: unknown): readonly [kind: Atom, value: unknown] {
   if (reason instanceof Tuple && reason.length === 2) {

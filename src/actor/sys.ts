@@ -1,9 +1,19 @@
+/**
+ * Answers Erlang's module `sys` for one process: `terminate`, `get_state`, `get_status`, `replace_state`,
+ * `suspend`, `resume` and the debugging functions (`SysDebug`).
+ *
+ * A suspended process handles only system messages and the exit of its parent, which ends it. It handles the
+ * other messages after `resume`, in their order.
+ *
+ * @see OTP, sys.erl, suspend_loop/6
+ */
 import { isPromise } from '../platform/listeners.ts';
 import { At } from '../process/destination.ts';
 import { PendingCall } from '../process/pending-calls.ts';
+import type { Process } from '../process/process.ts';
 import { isUnsendable, reasonOf, UNDEF, unsendableReason } from '../process/reasons.ts';
 import type { Self } from '../process/self.ts';
-import type { Process, ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/system.ts';
 import { Down } from '../process/system-messages.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { atoms } from '../term/atom-map.ts';
@@ -17,13 +27,22 @@ const OK = atom('ok');
 const ERROR = atom('error');
 const RUNNING = atom('running');
 const SUSPENDED = atom('suspended');
-/** To Erlang's tools, every actor looks like a process of gen_server, Erlang's module for processes that answer calls. */
+/**
+ * To Erlang's tools, every actor looks like a process of gen_server, Erlang's module for processes that
+ * answer calls.
+ */
 const GEN_SERVER = atom('gen_server');
 const PROBE = atom('beamish_probe');
-/** How long `expectsOk` waits for an answer. This is less than the 5,000 ms that `sys:get_state/1` waits for our answer. */
+/**
+ * How long `expectsOk` waits for an answer. This is less than the 5,000 ms that `sys:get_state/1` waits for
+ * our answer.
+ */
 const PROBE_MS = 2_000;
 
-/** Whether a message is `{system, {Pid, Tag}, Request}`, as the functions of `sys` and `gen_server:stop/1` send it. */
+/**
+ * Whether a message is `{system, {Pid, Tag}, Request}`, as the functions of `sys` and `gen_server:stop/1`
+ * send it.
+ */
 export function isSystemRequest(message: Tuple): boolean {
   const { elements } = message;
   if (elements[0] !== SYSTEM || elements.length !== 3) return false;
@@ -36,15 +55,6 @@ export interface SysState {
   readonly replace?: ((state: unknown) => void) | undefined;
 }
 
-/**
- * Answers Erlang's module `sys` for one process: `terminate`, `get_state`, `get_status`, `replace_state`, `suspend`,
- * `resume` and the debugging functions (`SysDebug`).
- *
- * A suspended process handles only system messages and the exit of its parent, which ends it. It handles the other messages
- * after `resume`, in their order.
- *
- * @see OTP, sys.erl, suspend_loop/6
- */
 export class Sys {
   readonly #process: Process;
   readonly #state: SysState;
@@ -125,8 +135,9 @@ export class Sys {
   }
 
   /**
-   * Returns the answer to `sys:get_status/1`: `{status, Pid, {module, Mod}, [PDict, SysState, Parent, Debug, Misc]}`. `Misc` has the same
-   * content as for a gen_server.
+   * Returns the answer to `sys:get_status/1`:
+   * `{status, Pid, {module, Mod}, [PDict, SysState, Parent, Debug, Misc]}`. `Misc` has the same content as
+   * for a gen_server.
    */
   #status(): Tuple {
     const { pid, label, extras } = this.#process;
@@ -152,8 +163,8 @@ export class Sys {
   }
 
   /**
-   * The new state is the result of an Erlang function, which cannot run here. So the node that sent the function calls it. The
-   * process handles no other message meanwhile.
+   * The new state is the result of an Erlang function, which cannot run here. So the node that sent the
+   * function calls it. The process handles no other message meanwhile.
    */
   async #replaceState(from: Tuple, fun: unknown): Promise<void> {
     const { node } = from.elements[0] as Pid;
@@ -221,13 +232,13 @@ export class Sys {
 
   #answer(from: Tuple, value: unknown): void {
     const process = this.#process;
-    process.system.calls.sendAnswer(process, from.elements[0] as Pid, from.elements[1], value);
+    process.system.answers.sendAnswer(process, from.elements[0] as Pid, from.elements[1], value);
   }
 }
 
 /**
- * Returns the process dictionary, the variables of an Erlang process. Erlang's tools expect two of them from a gen_server:
- * `$initial_call`, and `$ancestors` with the parent's name, or its pid if it has none.
+ * Returns the process dictionary, the variables of an Erlang process. Erlang's tools expect two of them from
+ * a gen_server: `$initial_call`, and `$ancestors` with the parent's name, or its pid if it has none.
  */
 export function dictionaryOf({ system, label, extras }: Process): Tuple[] {
   const parent = extras?.parent;
@@ -252,9 +263,10 @@ export function replaceVisibleState(handlers: Record<string, unknown>, state: un
 }
 
 /**
- * Whether the module `sys` of a node expects a state as `{ok, State}`. OTP changed the form between 25 and 27, each release fails
- * with the other form, and the handshake does not contain the release. So we ask the process `rex`, which every Erlang node has,
- * for its own state and look at the form of the answer. Nodes without `rex` get the state alone, without `ok`.
+ * Whether the module `sys` of a node expects a state as `{ok, State}`. OTP changed the form between 25 and
+ * 27, each release fails with the other form, and the handshake does not contain the release. So we ask the
+ * process `rex`, which every Erlang node has, for its own state and look at the form of the answer. Nodes
+ * without `rex` get the state alone, without `ok`.
  */
 export function expectsOk(system: ProcessSystem, node: string): Promise<boolean> {
   return new Promise((resolve) => {
@@ -280,8 +292,8 @@ export function expectsOk(system: ProcessSystem, node: string): Promise<boolean>
 }
 
 /**
- * Whether a request comes from `expectsOk` of another Beamish node. That node gets the state alone, without `ok`. Otherwise the
- * two nodes would ask each other without end.
+ * Whether a request comes from `expectsOk` of another Beamish node. That node gets the state alone, without
+ * `ok`. Otherwise the two nodes would ask each other without end.
  */
 function isProbe(tag: unknown): boolean {
   return tag instanceof Tuple && tag.elements[0] === PROBE;

@@ -1,13 +1,28 @@
+/**
+ * Accepts connections from other nodes. Any program can connect, so little is allowed until the peer has proven that it knows the cookie:
+ *
+ * - Its connection counts towards `limits.unauthenticatedSockets`. If there are too many, the oldest one of the address with most of them is
+ *   closed.
+ * - After `limits.failedHandshakes` failures, its address is refused for a minute.
+ * - The node name that it has sent is only a claim, which may be false.
+ */
 import { type BeamishError, ConnectionError, HandshakeError } from '../errors.ts';
 import { reportOtherCookie } from '../platform/advice.ts';
+import { CallerLimits } from '../platform/caller-limits.ts';
 import type { Logger } from '../platform/logger.ts';
-import { type Listener, OTHER_KEY, type Stream, type Streams } from '../platform/streams.ts';
-import { CallerLimits } from '../wire/caller-limits.ts';
+import {
+  type Listener,
+  OTHER_KEY,
+  type Stream,
+  type Streams,
+  type TlsListenOptions,
+} from '../platform/streams.ts';
 import { COOKIES_DIFFER } from '../wire/handshake/handshake.ts';
 import type { AllowedNodes } from './allowed-nodes.ts';
-import { Connection, type ConnectionEvents } from './connection.ts';
+import { Connection, type ConnectionOwner } from './connection.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
-import type { TlsCallers } from './tls.ts';
+import type { HandshakeQuestions } from './handshake-driver.ts';
+import type { PeerMachine } from './peer-machine.ts';
 
 export interface IncomingOptions {
   readonly settings: ConnectionSettings;
@@ -20,24 +35,18 @@ export interface IncomingOptions {
   readonly hasDiscovery?: boolean;
 }
 
-export interface IncomingOwner extends ConnectionEvents {
-  decide(peerName: string): 'ok' | 'ok_simultaneous' | 'nok' | 'alive';
-  /** Called when an incoming connection has closed whose peer has called itself `peerName`. */
-  claimEnded(peerName: string): void;
+export interface IncomingOwner extends ConnectionOwner {
+  decide(peerName: string): PeerMachine<Connection>['answer'];
 }
 
 type Unauthenticated = Pick<Connection, 'remoteHost' | 'close'>;
 
-/**
- * Accepts connections from other nodes. Until a peer has proven that it knows the cookie, its connection counts towards
- * `limits.unauthenticatedSockets`, and the node name that the peer has sent may be false.
- */
 export class IncomingConnections {
   readonly #options: IncomingOptions;
   readonly #owner: IncomingOwner;
   readonly #limits: CallerLimits<Unauthenticated>;
-  /** Connections whose peer has not proven the cookie yet, by the node name that the peer has sent. */
-  readonly #claims = new Map<string, Set<Connection>>();
+  /** Connections whose peer has not proven the cookie yet, each with the node name that the peer has sent. */
+  readonly #claims = new Map<Connection, string>();
   #listener: Listener | undefined;
   #isAccepting = false;
 
@@ -77,19 +86,40 @@ export class IncomingConnections {
     for (const socket of [...this.#limits.open]) socket.close(error, reason);
   }
 
+  /** Whether a peer has connected that has not proven the cookie yet. */
+  get hasVisitors(): boolean {
+    return [...this.#limits.open].length > 0;
+  }
+
   /** Whether a peer has connected that calls itself `peerName`, and has not proven the cookie yet. */
   isConnecting(peerName: string): boolean {
-    return this.#claims.has(peerName);
+    return [...this.#claims.values()].includes(peerName);
   }
 
   /** Stops reading from connections whose peer calls itself `peerName`, until the promise resolves. */
   hold(peerName: string, until: Promise<void>): void {
-    for (const connection of this.#claims.get(peerName) ?? []) connection.holdUntil(until);
+    for (const [connection, claimed] of this.#claims) if (claimed === peerName) connection.holdUntil(until);
   }
 
-  #tlsCallers(): TlsCallers {
+  /** Must be called when the peer has proven the cookie. */
+  proven(connection: Connection): void {
+    this.#limits.trust(connection.remoteHost);
+    this.#limits.closed(connection);
+    this.#claims.delete(connection);
+  }
+
+  /** Must be called when an incoming connection has closed. Returns the node name that the peer has sent. */
+  closed(connection: Connection, error: BeamishError | undefined, reason: string): string {
+    const claimed = this.#claims.get(connection) ?? connection.peerName;
+    this.#claims.delete(connection);
+    this.#handshakeFailed(connection, error, reason);
+    return claimed;
+  }
+
+  #tlsCallers(): TlsListenOptions {
     const { settings, logger } = this.#options;
     return {
+      timeoutMs: settings.limits.setupMs,
       enter: (host, close) => {
         if (!this.#mayConnect(host)) return undefined;
         const socket = { remoteHost: host, close };
@@ -145,57 +175,26 @@ export class IncomingConnections {
 
   #accept(stream: Stream): void {
     const { settings, allowed } = this.#options;
-    const owner = this.#owner;
-    let claimed: string | undefined;
-    const connection: Connection = new Connection(settings, stream, {
+    const questions: HandshakeQuestions = {
       decide: (peerName) => {
         if (!allowed.includes(peerName) || !this.#hasCertificateFor(connection, peerName))
           return 'not_allowed';
-        const answer = owner.decide(peerName);
-        if (answer !== 'nok') {
-          claimed = peerName;
-          this.#claim(peerName, connection);
-        }
+        const answer = this.#owner.decide(peerName);
+        if (answer !== 'nok') this.#claims.set(connection, peerName);
         return answer;
       },
       giveName: (host) => {
         const given = allowed.makeName(host, settings.random);
         if (given === undefined || !this.#hasCertificateFor(connection, given.name)) return undefined;
-        claimed = given.name;
-        this.#claim(given.name, connection);
+        this.#claims.set(connection, given.name);
         return given;
       },
-      stillWanted: () => true,
-      up: () => {
-        this.#limits.trust(connection.remoteHost);
-        this.#limits.closed(connection);
-        this.#endClaim(claimed, connection);
-        owner.up(connection);
-      },
-      drained: () => owner.drained(connection),
-      closed: (error, reason) => {
-        this.#endClaim(claimed, connection);
-        owner.closed(connection, error, reason);
-        this.#handshakeFailed(connection, error, reason);
-        if (claimed !== undefined) owner.claimEnded(claimed);
-      },
-    });
+      stillWanted: (decide) => decide(true),
+    };
+    const connection: Connection = new Connection(settings, stream, questions, this.#owner);
     // A refused connection is counted until its socket is closed, because the peer may keep the socket open.
     this.#count(connection);
     void connection.closed.then(() => this.#limits.closed(connection));
-    owner.opened(connection);
-  }
-
-  #claim(peerName: string, connection: Connection): void {
-    const claims = this.#claims.get(peerName);
-    if (claims === undefined) this.#claims.set(peerName, new Set([connection]));
-    else claims.add(connection);
-  }
-
-  #endClaim(peerName: string | undefined, connection: Connection): void {
-    if (peerName === undefined) return;
-    const claims = this.#claims.get(peerName);
-    if (claims?.delete(connection) && claims.size === 0) this.#claims.delete(peerName);
   }
 
   #hasCertificateFor(connection: Connection, peerName: string): boolean {

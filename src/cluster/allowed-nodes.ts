@@ -1,6 +1,6 @@
+import { LOWEST_CREATION } from '../epmd/messages.ts';
+import { isLongName, isNodeName } from '../node-name.ts';
 import type { Random } from '../platform/index.ts';
-import { LOWEST_CREATION } from '../wire/epmd/messages.ts';
-import { isLongName, isNodeName } from '../wire/node-name.ts';
 
 export interface AllowedNodesOptions {
   /** The name of this node changes once if another node gives it a name. */

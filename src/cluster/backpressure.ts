@@ -1,7 +1,7 @@
 import { show, wrongOption } from '../checks.ts';
+import { isNodeName } from '../node-name.ts';
 import type { Clock } from '../platform/clock.ts';
 import { type Signals, waitFor } from '../platform/wait.ts';
-import { isNodeName } from '../wire/node-name.ts';
 
 export class Backpressure {
   readonly #isAboveHighWater: (nodeName: string) => boolean;

@@ -5,7 +5,14 @@
  * A connection does not depend on processes or on other connections. Its owner decides which peers may connect, and attaches the object
  * that handles the received messages (`ControlSink`).
  */
-import { type BeamishError, ConnectionError, DecodeError, LimitError, stackOf } from '../errors.ts';
+import {
+  type BeamishError,
+  ConnectionError,
+  DecodeError,
+  EncodeError,
+  LimitError,
+  stackOf,
+} from '../errors.ts';
 import type { Stream, TlsPeer } from '../platform/streams.ts';
 import type { Atom } from '../term/atom.ts';
 import { LengthFramer } from '../term/bytes/framer.ts';
@@ -29,18 +36,14 @@ const TLS_HANDSHAKE = 0x16;
 const TLS_ALERT = 0x15;
 const TLS_MAJOR = 3;
 
-export interface ConnectionOwner extends HandshakeQuestions {
-  /** Called when both sides have proven the cookie. The owner must call `attach`, `close` or `holdUntil` before it returns. */
-  up(): void;
-  drained(): void;
-  /** Called exactly once. `reason` is one word, such as `nok`, `retry` or `net_tick_timeout`. */
-  closed(error: BeamishError | undefined, reason: string): void;
-}
-
-export interface ConnectionEvents {
+/** One object owns all connections of a node. */
+export interface ConnectionOwner {
+  /** Called when the handshake has begun. */
   opened(connection: Connection): void;
+  /** Called when both sides have proven the cookie. The owner must call `attach`, `close` or `holdUntil` before it returns. */
   up(connection: Connection): void;
   drained(connection: Connection): void;
+  /** Called exactly once. `reason` is one word, such as `nok`, `retry` or `net_tick_timeout`. */
   closed(connection: Connection, error: BeamishError | undefined, reason: string): void;
 }
 
@@ -72,6 +75,7 @@ export class Connection {
   constructor(
     settings: ConnectionSettings,
     stream: Stream,
+    questions: HandshakeQuestions,
     owner: ConnectionOwner,
     dialled?: { readonly name: string; readonly version?: HandshakeVersion | undefined },
   ) {
@@ -104,10 +108,11 @@ export class Connection {
       stream,
       clock,
       {
-        ...owner,
-        up: (action) => this.#becomeUp(action),
+        ...questions,
+        up: (action) => this.#startSession(action),
         failed: (action) => this.#handshakeFailed(action),
       },
+      limits.setupMs,
       lengthBytes,
     );
     stream.start({
@@ -117,6 +122,12 @@ export class Connection {
       closed: (error) => this.#streamClosed(error),
     });
     this.#handshake.start();
+    owner.opened(this);
+  }
+
+  /** How many chunks have arrived. */
+  get reads(): number {
+    return this.#reads;
   }
 
   /** Empty for an incoming connection before the peer has proven the cookie. */
@@ -212,9 +223,11 @@ export class Connection {
   /**
    * Sends a request in one frame with its monitor. Sends nothing and returns false if the peer is an Erlang node, or while a long message
    * of the same sender is being sent.
+   * @throws EncodeError if too many bytes are unsent
    */
-  call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): boolean {
+  writeCall(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): boolean {
     const session = this.#session!;
+    this.#checkUnsent(session);
     if (!session.encoder.call(session.buffer.writer, from, target, ref, request)) return false;
     this.#wrote(session);
     return true;
@@ -227,9 +240,13 @@ export class Connection {
     this.#wrote(session);
   }
 
-  /** Sends a reply that also removes the monitor of the call. Sends nothing and returns false if the peer is an Erlang node. */
-  reply(from: Pid, ref: Ref, value: unknown): boolean {
+  /**
+   * Sends a reply that also removes the monitor of the call. Sends nothing and returns false if the peer is an Erlang node.
+   * @throws EncodeError if too many bytes are unsent
+   */
+  writeReply(from: Pid, ref: Ref, value: unknown): boolean {
     const session = this.#session!;
+    this.#checkUnsent(session);
     if (!session.encoder.reply(session.buffer.writer, from, ref, value)) return false;
     this.#wrote(session);
     return true;
@@ -244,7 +261,19 @@ export class Connection {
     return this.#session?.buffer.isAboveHighWater ?? false;
   }
 
-  /** Returns false if more than `limits.highWaterBytes` are unsent. Closes the connection if the peer reads too slowly. */
+  /** Calls and replies fail before the connection must be closed, because their senders handle errors. */
+  #checkUnsent({ buffer }: Session): void {
+    const { unsentBytes } = this.#settings.limits;
+    if (!buffer.isAboveHighWater || buffer.queuedBytes - this.#longFrameBytes <= unsentBytes) return;
+    throw new EncodeError(
+      `${this.peerName} reads too slowly: more than ${unsentBytes} bytes are unsent (limits.unsentBytes). Wait for drained() before you send more`,
+    );
+  }
+
+  /**
+   * Returns false if more than `limits.highWaterBytes` are unsent. Closes the connection if twice `limits.unsentBytes` are unsent: other
+   * messages and signals must not get lost while the connection lasts.
+   */
   #wrote(session: Session): boolean {
     if (session.buffer.wrote()) return true;
     const { unsentBytes } = this.#settings.limits;
@@ -253,12 +282,12 @@ export class Connection {
     this.#queuedBytes = queuedBytes;
     // A single frame may be longer than the limit. The connection then stays open, because other senders use it too.
     if (frameBytes > unsentBytes) this.#longFrameBytes = frameBytes;
-    if (queuedBytes - this.#longFrameBytes > unsentBytes) {
+    if (queuedBytes - this.#longFrameBytes > 2 * unsentBytes) {
       this.#settings.telemetry.count('connection.closed.unsent');
       this.close(
         new LimitError(
           'unsentBytes',
-          `${this.peerName} reads too slowly: more than ${unsentBytes} bytes are unsent (limits.unsentBytes)`,
+          `${this.peerName} reads too slowly: more than twice ${unsentBytes} bytes are unsent (limits.unsentBytes)`,
         ),
         'unsent_limit',
       );
@@ -280,7 +309,10 @@ export class Connection {
         if (this.#session === undefined)
           this.#handshake.frame(framer.buffer.subarray(framer.start, framer.end));
         else if (framer.isInTarget) this.#session.decoder.targetFilled();
-        else this.#session.decoder.frame(framer.buffer, framer.start, framer.end, framer.isOwn);
+        else {
+          const { buffer, start, end, isOwn, tooLong } = framer;
+          this.#session.decoder.frame(buffer, start, end, isOwn, tooLong);
+        }
         if (this.#ended) return;
         if (this.#isHeld) {
           // Copies the rest of the chunk, because the stream reuses its memory.
@@ -360,7 +392,7 @@ export class Connection {
 
   // ---- from the handshake to the end
 
-  #becomeUp(action: UpAction): void {
+  #startSession(action: UpAction): void {
     const { limits, netTickTimeMs, busyWaitMs } = this.#settings;
     // Busy waiting uses much of the processor. It starts only now, so that a peer without the cookie cannot cause it.
     this.#stream.waitBusily?.(busyWaitMs);
@@ -370,7 +402,7 @@ export class Connection {
       drained: () => {
         this.#queuedBytes = 0;
         this.#longFrameBytes = 0;
-        this.#owner.drained();
+        this.#owner.drained(this);
       },
       silent: () =>
         this.close(
@@ -383,7 +415,8 @@ export class Connection {
     this.#framer.prefixBytes = 4;
     this.#framer.limitBytes = limits.frameBytes;
     this.#framer.limitName = 'frameBytes';
-    this.#owner.up();
+    this.#framer.skipsLongFrames = true;
+    this.#owner.up(this);
     if (!this.#ended) session.startTicks();
   }
 
@@ -399,11 +432,6 @@ export class Connection {
     const reason = action.retry ? 'retry' : this.#peerClosed ? 'peer_closed' : 'handshake';
     this.#end(action.error, action.status ?? reason);
     if (action.status === undefined) this.#stream.destroy();
-  }
-
-  /** Call this when the time limit for the whole attempt to connect is over. */
-  timeout(): void {
-    if (this.#session === undefined) this.#handshake.timeout();
   }
 
   /** First sends everything that is queued. */
@@ -424,7 +452,7 @@ export class Connection {
     this.#ended = true;
     this.#handshake.abandon();
     this.#session?.close();
-    this.#owner.closed(error, reason);
+    this.#owner.closed(this, error, reason);
   }
 
   get #upSession(): Session {

@@ -1,34 +1,27 @@
 /**
- * All connections of a node to its peers. This folder opens and accepts connections, encrypts them with TLS, sends and receives on them,
- * and talks to the port mapper (EPMD).
+ * All connections of a node: at most one is in use for each peer. `peer-machine.ts` decides what happens to a peer. This file carries it out,
+ * and keeps what waits for a connection: signals of processes, and calls of `connect`.
  *
- * | Task | File |
- * |---|---|
- * | which connection is kept, connect, disconnect | `connections.ts` (this file) |
- * | open a connection: timeout, retry | `dial.ts`, and `peer-addresses.ts` for the address |
- * | accept a connection: limits, wrong cookies | `accept.ts`, and `allowed-nodes.ts` for the option `allow` |
- * | one connection | `connection.ts`, with `handshake-driver.ts` until both sides have proven the cookie, then `session.ts` |
- * | send signals of processes to other nodes | `outbound.ts` |
- * | receive signals from other nodes | `inbound.ts` |
- * | send to a node that is not connected yet | `waiting-signals.ts` |
- * | batches, buffers, high-water mark, backpressure | `send-buffer.ts`, `backpressure.ts` |
- * | TLS | `tls.ts` with certificates, `cookie-tls.ts` with the cookie |
- * | `nodeup` and `nodedown` | `node-events.ts` |
- * | register with the port mapper, replace it, retry | `epmd-keeper.ts`, with `epmd-client.ts` and `epmd-server.ts` |
- *
- * Reconnect: a lost connection stays closed until a process sends the next message to that node (`whenUp`), or until `connect` is called.
- * Discovery calls `connect` for the nodes that it finds, with a backoff.
+ * Every peer gets connected in `#becameUp`, whichever node has opened the connection. The action `nodedown` is the only way back.
  */
 import { BeamishError, ConnectionError, EncodeError, messageOf } from '../errors.ts';
-import type { Listener } from '../platform/streams.ts';
-import type { Signals } from '../platform/wait.ts';
+import { hostOf } from '../node-name.ts';
+import type { Rejections } from '../platform/index.ts';
+import type { Listener, Stream } from '../platform/streams.ts';
+import { type Signals, waitFor } from '../platform/wait.ts';
 import { DistFlag } from '../wire/handshake/flags.ts';
-import { hostOf } from '../wire/node-name.ts';
+import type { UpAction } from '../wire/handshake/handshake.ts';
+import type { HandshakeVersion } from '../wire/handshake/messages.ts';
 import { IncomingConnections, type IncomingOptions } from './accept.ts';
 import { Backpressure } from './backpressure.ts';
-import type { Connection, ConnectionEvents } from './connection.ts';
-import { type AttemptOptions, ConnectAttempt, type GivenName } from './dial.ts';
-import type { WriteSignal } from './waiting-signals.ts';
+import { Connection } from './connection.ts';
+import type { ConnectionSettings } from './connection-settings.ts';
+import { type DialOptions, dial } from './dial.ts';
+import { type PeerAction, type PeerEvent, PeerMachine } from './peer-machine.ts';
+import { WaitingSignals, type WriteSignal } from './waiting-signals.ts';
+
+/** How long an attempt to replace a silent connection waits for a sign that the old connection works again. */
+const WAIT_FOR_OLD_MS = 500;
 
 export interface ConnectionsOwner {
   /** Called when a node is connected. Before it returns, the owner must attach an object that handles received messages. */
@@ -39,45 +32,53 @@ export interface ConnectionsOwner {
   unreachable(nodeName: string, error: Error): void;
 }
 
-export interface ConnectionsOptions extends IncomingOptions, Omit<AttemptOptions, 'named'> {
+export interface ConnectionsOptions extends IncomingOptions, DialOptions {
   readonly owner: ConnectionsOwner;
+  readonly rejections: Rejections | undefined;
 }
 
-/**
- * Holds one connection for each peer.
- *
- * If two nodes connect to each other at the same time, both must keep the same connection. As in OTP, they keep the connection that the
- * node with the greater name ("the greater node") opens. The greater node answers `nok` to the connection of the smaller node. The smaller
- * node answers `ok_simultaneous`, and closes its own connection when the greater node has proven the cookie. (OTP closes it earlier, so an
- * attacker can end it by claiming the name of the greater node.) The greater node may already have accepted a connection of the smaller
- * node. It reads nothing from that connection until its own connection has succeeded or failed.
- */
+export type GivenName = NonNullable<UpAction['given']>;
+
+interface Peer {
+  readonly name: string;
+  readonly machine: PeerMachine<Connection>;
+  readonly signals: WaitingSignals;
+  /** Calls of `connect` that wait. */
+  readonly connects: Set<{ resolve(): void; reject(error: unknown): void }>;
+  /** Whether the machine of the peer has accepted a connection of the current attempt. */
+  hasAnswered: boolean;
+  /** Ends what the current state of the attempt has started. */
+  cancel(): void;
+}
+
 export class Connections {
   readonly #options: ConnectionsOptions;
+  /** The peers that are not `apart`. */
+  readonly #peers = new Map<string, Peer>();
+  /** The connections that are in use. Each message looks up its connection here. */
   readonly #up = new Map<string, Connection>();
-  readonly #attempts = new Map<string, ConnectAttempt>();
   readonly #incoming: IncomingConnections;
   readonly #backpressure: Backpressure;
   /** `stop` waits for these connections. */
   readonly #open = new Set<Connection>();
+  /** Set while this node has no name, and asks a peer for one. */
+  #nameless: { readonly settings: ConnectionSettings; named(given: GivenName): Promise<void> } | undefined;
   #stopped: string | undefined;
-  readonly #events: ConnectionEvents = {
-    opened: (connection) => {
+  readonly #events = {
+    opened: (connection: Connection) => {
       this.#open.add(connection);
       void connection.closed.then(() => this.#open.delete(connection));
     },
-    up: (connection) => this.#becameUp(connection),
-    drained: (connection) => this.#backpressure.wake(connection.peerName),
-    closed: (connection, error, reason) => this.#closed(connection, error, reason),
+    up: (connection: Connection) => this.#becameUp(connection),
+    drained: (connection: Connection) => this.#backpressure.wake(connection.peerName),
+    closed: (connection: Connection, error: BeamishError | undefined, reason: string) =>
+      this.#closed(connection, error, reason),
+    decide: (peerName: string) => this.#peers.get(peerName)?.machine.answer ?? 'ok',
   };
 
   constructor(options: ConnectionsOptions) {
     this.#options = options;
-    this.#incoming = new IncomingConnections(options, {
-      ...this.#events,
-      decide: (peerName) => this.#decide(peerName),
-      claimEnded: (peerName) => this.#attempts.get(peerName)?.incomingClosed(),
-    });
+    this.#incoming = new IncomingConnections(options, this.#events);
     this.#backpressure = new Backpressure(
       (nodeName) => this.#isAboveHighWater(nodeName),
       options.settings.clock,
@@ -102,34 +103,54 @@ export class Connections {
   }
 
   isConnecting(nodeName: string): boolean {
-    return this.#attempts.has(nodeName);
+    return this.#peers.has(nodeName) && !this.#up.has(nodeName);
+  }
+
+  /** Whether this node has accepted a connection whose handshake has not ended. */
+  get hasVisitors(): boolean {
+    return this.#incoming.hasVisitors;
   }
 
   /** Whether a connection to or from the node is accepted, and its handshake has not ended. */
   isAnswering(nodeName: string): boolean {
-    return this.#attempts.get(nodeName)?.isAccepted === true || this.#incoming.isConnecting(nodeName);
+    return this.#peers.get(nodeName)?.hasAnswered === true || this.#incoming.isConnecting(nodeName);
   }
 
   /** @throws ConnectionError, HandshakeError, or the reason of the abort signal */
   async connect(nodeName: string, signal?: AbortSignal): Promise<void> {
     if (this.#up.has(nodeName)) return;
     signal?.throwIfAborted();
-    await this.#attempt(nodeName).connected(signal);
+    const { connects } = this.#begin(nodeName);
+    await waitFor<void>([signal], (resolve, reject) => {
+      const waiting = { resolve, reject };
+      connects.add(waiting);
+      return () => void connects.delete(waiting);
+    });
   }
 
-  /** Connects to a node that chooses a name for this node. */
+  /**
+   * Opens a new connection to a connected node from which nothing arrives. After a network failure, TCP sends the lost packets of the old
+   * connection again at intervals of up to two minutes.
+   */
+  renew(nodeName: string): void {
+    const peer = this.#peers.get(nodeName);
+    if (peer?.machine.state.name !== 'connected' || this.#stopped !== undefined) return;
+    this.#step(peer, { type: 'connect' });
+  }
+
+  /** Connects to a node that chooses a name for this node. The connection is used when the promise of `named` has settled. */
   async connectNameless(nodeName: string, named: (given: GivenName) => Promise<void>): Promise<void> {
     const { settings } = this.#options;
     const flags = (settings.flags & ~DistFlag.PUBLISHED) | DistFlag.NAME_ME;
-    const nameless = { ...settings, name: hostOf(settings.name), flags };
-    await this.#attempt(nodeName, { ...this.#options, settings: nameless, named }).connected(undefined);
+    this.#nameless = { settings: { ...settings, name: hostOf(settings.name), flags }, named };
+    await this.connect(nodeName);
   }
 
   /** Closes all connections, and prevents new connections. */
   retire(why: string): void {
     this.#stopped ??= why;
     this.#incoming.setAccepting(false);
-    this.#failAll(why);
+    this.#giveUpAll(why);
     for (const connection of [...this.#up.values()]) connection.close(undefined, 'name_lost');
   }
 
@@ -139,14 +160,14 @@ export class Connections {
    * @returns false if the message was dropped, or if the sender should pause because too many signals wait for the node
    */
   whenUp(nodeName: string, write: WriteSignal, messageBytes?: number): boolean {
-    let attempt: ConnectAttempt;
+    let signals: WaitingSignals;
     try {
-      attempt = this.#attempt(nodeName);
+      signals = this.#begin(nodeName).signals;
     } catch (error) {
       this.#options.owner.unreachable(nodeName, error as ConnectionError);
       return false;
     }
-    if (attempt.signals.add(write, messageBytes)) return !attempt.signals.isAboveHighWater;
+    if (signals.add(write, messageBytes)) return !signals.isAboveHighWater;
     this.#options.settings.telemetry.count('connection.dropped.waiting');
     return false;
   }
@@ -156,9 +177,8 @@ export class Connections {
   }
 
   #isAboveHighWater(nodeName: string): boolean {
-    const attempt = this.#attempts.get(nodeName);
-    if (attempt !== undefined) return attempt.signals.isAboveHighWater;
-    return this.#up.get(nodeName)?.isAboveHighWater ?? false;
+    const { isAboveHighWater = false } = this.#up.get(nodeName) ?? this.#peers.get(nodeName)?.signals ?? {};
+    return isAboveHighWater;
   }
 
   disconnect(nodeName: string): boolean {
@@ -173,7 +193,7 @@ export class Connections {
     const why = 'this node is stopping';
     this.#stopped = why;
     this.#incoming.setAccepting(false);
-    this.#failAll(why);
+    this.#giveUpAll(why);
     this.#incoming.closeUnauthenticated(new ConnectionError(why), 'stopping');
     for (const connection of [...this.#up.values()]) connection.end('stopping');
     const closed = [...this.#open].map((connection) => connection.closed);
@@ -185,98 +205,176 @@ export class Connections {
     clock.clearTimeout(timer);
   }
 
-  #attempt(nodeName: string, options: AttemptOptions = this.#options): ConnectAttempt {
-    const running = this.#attempts.get(nodeName);
+  #giveUpAll(why: string): void {
+    for (const peer of [...this.#peers.values()])
+      this.#step(peer, { type: 'give up', error: new ConnectionError(why) });
+  }
+
+  // ---- from apart to connected
+
+  /** @throws ConnectionError if this node must not connect to the peer */
+  #begin(nodeName: string): Peer {
+    const running = this.#peers.get(nodeName);
     if (running !== undefined) return running;
     const refusal = this.#stopped ?? this.#options.allowed.refusal(nodeName);
     if (refusal !== undefined) throw new ConnectionError(refusal);
-    const attempt = new ConnectAttempt(nodeName, options, {
-      ...this.#events,
-      failed: (error) => this.#failed(attempt, error),
-      isPeerConnecting: () => this.#incoming.isConnecting(nodeName),
-      holdIncoming: (until) => this.#incoming.hold(nodeName, until),
+    const peer = this.#add(nodeName);
+    this.#step(peer, { type: 'connect' });
+    return peer;
+  }
+
+  #add(name: string): Peer {
+    const { settings } = this.#options;
+    const { limits } = settings;
+    const peer: Peer = {
+      name,
+      machine: new PeerMachine({ peer: name, self: settings, setupMs: limits.setupMs }),
+      signals: new WaitingSignals(limits),
+      connects: new Set(),
+      hasAnswered: false,
+      cancel: () => {},
+    };
+    this.#peers.set(name, peer);
+    return peer;
+  }
+
+  #step(peer: Peer, event: PeerEvent<Connection>): void {
+    const { name, machine } = peer;
+    const { attempt } = machine;
+    const actions = machine.step(event, {
+      nowMs: this.#options.settings.clock.nowMs(),
+      isPeerConnecting: this.#incoming.isConnecting(name),
     });
-    this.#attempts.set(nodeName, attempt);
-    attempt.start();
-    return attempt;
+    if (machine.attempt !== attempt) peer.cancel();
+    if (machine.state.name === 'apart') this.#peers.delete(name);
+    for (const action of actions) this.#perform(peer, action);
   }
 
-  #failAll(why: string): void {
-    for (const attempt of [...this.#attempts.values()]) this.#failed(attempt, new ConnectionError(why));
-  }
-
-  #failed(attempt: ConnectAttempt, error: unknown): void {
-    const { settings, logger, owner } = this.#options;
-    const { nodeName, signals } = attempt;
-    if (this.#attempts.get(nodeName) !== attempt) return;
-    const { telemetry } = settings;
-    const message = messageOf(error);
-    this.#attempts.delete(nodeName);
-    attempt.end(error);
-    telemetry.emit('connection.failed', () => ({ peer: nodeName, error }));
-    logger.debug('connection', () => `no connection to ${nodeName}: ${message}`);
-    if (signals.count > 0) telemetry.count('connection.dropped.unreachable', signals.count);
-    const failure =
-      error instanceof BeamishError
-        ? error
-        : new ConnectionError(`cannot connect to ${nodeName}: ${message}`, { cause: error });
-    owner.unreachable(nodeName, failure);
-    this.#backpressure.wake(nodeName);
-    attempt.reject(failure);
-  }
-
-  /** The same rules as `accept_pending` in OTP's net_kernel. */
-  #decide(peerName: string): 'ok' | 'ok_simultaneous' | 'nok' | 'alive' {
-    const attempt = this.#attempts.get(peerName);
-    if (attempt !== undefined && !attempt.isWaitingForPeer) {
-      if (peerName < this.#options.settings.name) return 'nok';
-      return 'ok_simultaneous';
-    }
-    return this.#up.has(peerName) ? 'alive' : 'ok';
-  }
-
-  #becameUp(connection: Connection): void {
-    const nodeName = connection.peerName;
-    const old = this.#up.get(nodeName);
-    if (old !== undefined) {
-      // If the same node has opened both connections, the later connection stays. Otherwise the connection of the node with the greater
-      // name stays, unless the peer says that the later connection replaces the earlier connection.
-      const isOursGreater = this.#options.settings.name > nodeName;
-      const isCrossed = old.outgoing !== connection.outgoing;
-      if (isCrossed && connection.outgoing !== isOursGreater && !connection.replacesOld) {
-        connection.close(undefined, 'duplicate');
-        return;
+  #perform(peer: Peer, action: PeerAction<Connection>): void {
+    const { settings, rejections, logger, owner } = this.#options;
+    const { clock, telemetry } = settings;
+    switch (action.type) {
+      case 'dial':
+        // An attempt starts while a process sends a message, for example. It must not run as a part of this process, because its unhandled
+        // rejections would then be blamed on the process.
+        if (rejections === undefined) this.#dial(peer);
+        else rejections.run(undefined, () => this.#dial(peer), undefined);
+        break;
+      case 'wait': {
+        const timer = clock.setTimeout(() => this.#step(peer, { type: 'waited' }), action.forMs);
+        peer.cancel = () => clock.clearTimeout(timer);
+        break;
       }
-      old.close(undefined, 'replaced');
+      case 'hold incoming': {
+        const released = new Promise<void>((resolve) => {
+          peer.cancel = resolve;
+        });
+        this.#incoming.hold(peer.name, released);
+        break;
+      }
+      case 'close':
+        action.connection.close(undefined, action.reason);
+        break;
+      case 'count':
+        telemetry.count(action.counter);
+        break;
+      case 'nodedown': {
+        const { connection, error, reason } = action;
+        this.#up.delete(peer.name);
+        if (error !== undefined && reason !== 'connection_closed')
+          logger.warn('connection', `lost ${peer.name} (${reason}): ${error.message}`);
+        owner.nodeDown(connection, reason);
+        this.#backpressure.wake(peer.name);
+        break;
+      }
+      case 'unreachable': {
+        const { error } = action;
+        const message = messageOf(error);
+        telemetry.emit('connection.failed', () => ({ peer: peer.name, error }));
+        logger.debug('connection', () => `no connection to ${peer.name}: ${message}`);
+        if (peer.signals.count > 0) telemetry.count('connection.dropped.unreachable', peer.signals.count);
+        const failure =
+          error instanceof BeamishError
+            ? error
+            : new ConnectionError(`cannot connect to ${peer.name}: ${message}`, { cause: error });
+        owner.unreachable(peer.name, failure);
+        this.#backpressure.wake(peer.name);
+        for (const { reject } of [...peer.connects]) reject(failure);
+        break;
+      }
+      default:
+        action satisfies never;
     }
-    const attempt = this.#attempts.get(nodeName);
-    if (attempt !== undefined && !this.#sendWaiting(attempt, connection)) return;
-    this.#up.set(nodeName, connection);
-    this.#options.owner.nodeUp(connection);
-    if (attempt === undefined) return;
-    if (!connection.isAboveHighWater) this.#backpressure.wake(nodeName);
-    attempt.resolve();
   }
 
-  /**
-   * Ends an attempt and sends the signals that waited for it. This happens before `nodeUp`, because the listeners of
-   * `nodeup` may send too, and earlier signals must arrive first.
-   * @returns false if the connection has been closed meanwhile
-   */
-  #sendWaiting(attempt: ConnectAttempt, connection: Connection): boolean {
-    const { nodeName, signals } = attempt;
-    attempt.end(new ConnectionError(`${nodeName} is connected`), connection);
-    // A message that cannot be encoded may cause further signals, so this repeats until no signals are left.
-    for (let writes = signals.takeAll(); writes.length > 0; writes = signals.takeAll())
+  #dial(peer: Peer): void {
+    const abort = new AbortController();
+    const { signal } = abort;
+    peer.cancel = () => abort.abort();
+    const step = (event: PeerEvent<Connection>): void => {
+      if (!signal.aborted) this.#step(peer, event);
+    };
+    dial(peer.name, this.#options, {
+      signal,
+      answered: () => {
+        peer.hasAnswered ||= !signal.aborted;
+      },
+      late: (error) => step({ type: 'give up', error }),
+      opened: (stream, version) =>
+        step({ type: 'opened', connection: this.#shakeHands(peer, stream, version) }),
+    }).catch((error: unknown) => step({ type: 'failed', error }));
+  }
+
+  #shakeHands(peer: Peer, stream: Stream, version: HandshakeVersion | undefined): Connection {
+    const { settings } = this.#options;
+    return new Connection(
+      this.#nameless?.settings ?? settings,
+      stream,
+      {
+        decide: () => 'nok',
+        giveName: () => undefined,
+        stillWanted: (decide) => {
+          const { state } = peer.machine;
+          if (state.name !== 'renewing') decide(true);
+          // A peer that was busy answers on both connections at the same time. Then the old connection stays.
+          else
+            settings.clock.setTimeout(() => decide(state.connection.reads === state.reads), WAIT_FOR_OLD_MS);
+        },
+      },
+      this.#events,
+      { name: peer.name, version },
+    );
+  }
+
+  /** Both sides of a connection have proven the cookie. */
+  #becameUp(connection: Connection): void {
+    if (!connection.outgoing) this.#incoming.proven(connection);
+    else if (this.#nameless !== undefined && connection.given !== undefined) {
+      const { named } = this.#nameless;
+      this.#nameless = undefined;
+      const use = () => {
+        if (connection.isUp) this.#becameUp(connection);
+      };
+      connection.holdUntil(named(connection.given).then(use, use));
+      return;
+    }
+    const { peerName } = connection;
+    const peer = this.#peers.get(peerName) ?? this.#add(peerName);
+    this.#step(peer, { type: 'up', connection });
+    // The other connection of the peer stays.
+    if (peer.machine.state.name !== 'flushing') return;
+    // This happens before `nodeUp`, because the listeners of `nodeup` may send too, and earlier signals must arrive first. A message that
+    // cannot be encoded may cause further signals, so this repeats until no signals are left.
+    for (let writes = peer.signals.takeAll(); writes.length > 0; writes = peer.signals.takeAll())
       for (const write of writes) this.#writeWaiting(write, connection);
-    this.#attempts.delete(nodeName);
-    if (connection.isUp) return true;
-    const why = `the connection to ${nodeName} was closed while waiting messages were sent`;
-    const error = new ConnectionError(why);
-    this.#options.owner.unreachable(nodeName, error);
-    this.#backpressure.wake(nodeName);
-    attempt.reject(error);
-    return false;
+    const { isUp } = connection;
+    this.#step(peer, { type: 'flushed', isUp });
+    if (!isUp) return;
+    peer.hasAnswered = false;
+    this.#up.set(peerName, connection);
+    this.#options.owner.nodeUp(connection);
+    if (!connection.isAboveHighWater) this.#backpressure.wake(peerName);
+    for (const { resolve } of [...peer.connects]) resolve();
   }
 
   #writeWaiting(write: WriteSignal, connection: Connection): void {
@@ -295,13 +393,17 @@ export class Connections {
     }
   }
 
+  // ---- back to apart
+
   #closed(connection: Connection, error: BeamishError | undefined, reason: string): void {
-    const nodeName = connection.peerName;
-    if (this.#up.get(nodeName) !== connection) return;
-    this.#up.delete(nodeName);
-    if (error !== undefined && reason !== 'connection_closed')
-      this.#options.logger.warn('connection', `lost ${nodeName} (${reason}): ${error.message}`);
-    this.#options.owner.nodeDown(connection, reason);
-    this.#backpressure.wake(nodeName);
+    const { outgoing, peerName } = connection;
+    const claimed = outgoing ? peerName : this.#incoming.closed(connection, error, reason);
+    this.#stepOf(claimed, { type: 'closed', connection, error, reason });
+    if (!outgoing) this.#stepOf(claimed, { type: 'claim ended' });
+  }
+
+  #stepOf(peerName: string, event: PeerEvent<Connection>): void {
+    const peer = this.#peers.get(peerName);
+    if (peer !== undefined) this.#step(peer, event);
   }
 }

@@ -9,10 +9,10 @@ import type {
   SharedKeyClientOptions,
   SharedKeyServerOptions,
   Streams,
+  TlsListenOptions,
   TlsPeer,
 } from '../platform/streams.ts';
-import { SETUP_TIMEOUT_MS } from '../wire/handshake/handshake.ts';
-import { NO_TLS, type Tls, type TlsCallers } from './tls.ts';
+import { NO_TLS, type Tls } from './tls.ts';
 
 /**
  * The key must be the same on all nodes, so the salt is fixed. Each guess at a cookie costs an attacker 32 MiB of
@@ -56,8 +56,8 @@ export class CookieTls implements Tls {
     return { sharedKey: this.#keyFor(nodeName) };
   }
 
-  server(callers: TlsCallers): SharedKeyServerOptions {
-    return { ...callers, sharedKeys: [...this.#keys.values()], timeoutMs: SETUP_TIMEOUT_MS };
+  server(callers: TlsListenOptions): SharedKeyServerOptions {
+    return { ...callers, sharedKeys: [...this.#keys.values()] };
   }
 
   mismatch(nodeName: string, peer: TlsPeer | undefined): string | undefined {

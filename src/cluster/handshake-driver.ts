@@ -14,8 +14,8 @@ export interface HandshakeQuestions {
   decide(peerName: string): 'ok' | 'ok_simultaneous' | 'nok' | 'not_allowed' | 'alive';
   /** Chooses the name of a node that has no name yet and asks this node for one. Returns undefined to refuse that node. */
   giveName(host: string): { readonly name: string; readonly creation: number } | undefined;
-  /** Whether a connection that this node opens should replace the connection that the peer still has. */
-  stillWanted(): boolean;
+  /** Calls `decide`, at once or later: whether the connection that this node opens replaces the one that the peer still has. */
+  stillWanted(decide: (isWanted: boolean) => void): void;
 }
 
 export interface HandshakeOwner extends HandshakeQuestions {
@@ -28,6 +28,7 @@ export class HandshakeDriver {
   readonly #stream: Stream;
   readonly #clock: Clock;
   readonly #owner: HandshakeOwner;
+  readonly #setupMs: number;
   readonly #lengthBytes: LengthBytes;
   #timer: TimerHandle;
   #isOver = false;
@@ -37,6 +38,7 @@ export class HandshakeDriver {
     stream: Stream,
     clock: Clock,
     owner: HandshakeOwner,
+    setupMs: number,
     lengthBytes: LengthBytes = 2,
   ) {
     this.#lengthBytes = lengthBytes;
@@ -44,6 +46,7 @@ export class HandshakeDriver {
     this.#stream = stream;
     this.#clock = clock;
     this.#owner = owner;
+    this.#setupMs = setupMs;
   }
 
   start(): void {
@@ -65,10 +68,6 @@ export class HandshakeDriver {
     this.#owner.failed({ type: 'close', error: new HandshakeError(stage, peer, cause.message, { cause }) });
   }
 
-  timeout(): void {
-    if (!this.#isOver) this.#perform(this.#machine.step({ type: 'timeout' }));
-  }
-
   abandon(): void {
     this.#isOver = true;
     this.#clock.clearTimeout(this.#timer);
@@ -82,7 +81,10 @@ export class HandshakeDriver {
           break;
         case 'arm':
           this.#clock.clearTimeout(this.#timer);
-          this.#timer = this.#clock.setTimeout(() => this.timeout(), action.afterMs);
+          this.#timer = this.#clock.setTimeout(
+            () => this.#perform(this.#machine.step({ type: 'timeout', afterMs: this.#setupMs })),
+            this.#setupMs,
+          );
           break;
         case 'ask':
           this.#answer(action);
@@ -105,7 +107,9 @@ export class HandshakeDriver {
     // Only an `Acceptor` asks with the field `dynamic`.
     if (!('dynamic' in action)) {
       const machine = this.#machine as Initiator;
-      this.#perform(machine.step({ type: 'decide', wanted: this.#owner.stillWanted() }));
+      this.#owner.stillWanted((wanted) => {
+        if (!this.#isOver) this.#perform(machine.step({ type: 'decide', wanted }));
+      });
       return;
     }
     const machine = this.#machine as Acceptor;

@@ -1,4 +1,11 @@
-import type { DecodeError } from '../errors.ts';
+/**
+ * Passes on what other nodes send to the processes of this node.
+ *
+ * `platform/node/streams.ts` reads a chunk, and `term/bytes/framer.ts` cuts it into frames. `wire/control/decode.ts` reads the control
+ * message and its payload, and calls an `Inbound`. `process/messages.ts` finds the process, and its mailbox stores the message. No
+ * promise or event object is created for a message. When handlers lag, the connection stops reading, and TCP slows the sender down.
+ */
+import type { BeamishError } from '../errors.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Logger } from '../platform/logger.ts';
 import type { ProcessSystem } from '../process/system.ts';
@@ -59,17 +66,17 @@ export class Inbound implements ControlSink {
   send(from: Pid | undefined, to: Pid, message: unknown): void {
     this.received++;
     if (message instanceof Unreadable) this.#refuse(message);
-    else this.#processes.deliver(to, message, from);
+    else this.#processes.messages.deliver(to, message, from);
   }
 
   regSend(from: Pid, toName: Atom, message: unknown): void {
     this.received++;
     if (message instanceof Unreadable) this.#refuse(message);
-    else this.#processes.deliverName(toName, message, from);
+    else this.#processes.messages.deliverName(toName, message, from);
   }
 
   sendTraced(from: Pid, to: Pid | Atom, message: unknown, trace: string): void {
-    this.#processes.calls.tracedFrom(message, trace);
+    this.#processes.answers.tracedFrom(message, trace);
     if (to instanceof Pid) this.send(from, to, message);
     else this.regSend(from, to, message);
   }
@@ -77,29 +84,33 @@ export class Inbound implements ControlSink {
   aliasSend(_from: Pid, alias: Ref, message: unknown): void {
     this.received++;
     if (message instanceof Unreadable) this.#refuse(message);
-    else this.#processes.deliverAlias(alias, message);
+    else this.#processes.messages.deliverAlias(alias, message);
   }
 
-  /** Drops a message that only a newer release of Beamish can read. If it is a call or a reply, the call fails with the error. */
-  #refuse({ error, partial }: Unreadable, message = partial): void {
+  /** Drops a message. If it is a call or a reply, the call fails with the error. */
+  #refuse({ error, start }: Unreadable, message = start): void {
     this.#report(error);
-    const { calls } = this.#processes;
-    if (!calls.failOf(message, error)) calls.refuseDropped(message, reasonFor(error));
+    const { answers, calls } = this.#processes;
+    if (!calls.failOf(message, error)) answers.refuseDropped(message, reasonFor(error));
   }
 
-  /** Replaces an exit reason that only a newer release of Beamish can read, because an exit signal must never be dropped. */
+  /** Replaces an exit reason that cannot be read, because an exit signal must never be dropped. */
   #reason(reason: unknown): unknown {
     if (!(reason instanceof Unreadable)) return reason;
     this.#report(reason.error);
     return reasonFor(reason.error);
   }
 
-  #report(error: DecodeError): void {
+  #report({ message }: BeamishError): void {
+    const { peerName } = this.#connection;
+    // The text up to the first value is the same for all errors of one kind.
+    const [kind] = message.split(/["'\d]/, 1);
     this.#telemetry.count('connection.unreadable');
-    this.#logger.oncePerMinute(
+    this.#logger.oncePerHour(
       'connection',
-      'unreadable message',
-      `a message from ${this.#connection.peerName} cannot be read: ${error.message}`,
+      `unreadable ${peerName} ${kind}`,
+      `a message from ${peerName} cannot be read: ${message}`,
+      'warn',
     );
   }
 
@@ -141,9 +152,9 @@ export class Inbound implements ControlSink {
 
   call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): void {
     this.received++;
-    const { calls, signals } = this.#processes;
+    const { answers, signals } = this.#processes;
     if (!(request instanceof Unreadable)) {
-      calls.callFrom(from, target, ref, request);
+      answers.callFrom(from, target, ref, request);
       return;
     }
     signals.monitorFrom(from, target, ref);
@@ -153,7 +164,7 @@ export class Inbound implements ControlSink {
   reply(ref: Ref, value: unknown): void {
     this.received++;
     const { calls } = this.#processes;
-    if (value instanceof Unreadable) this.#refuse(value, tuple(ref, value.partial));
+    if (value instanceof Unreadable) this.#refuse(value, tuple(ref));
     else calls.replyFrom(ref, value);
   }
 
@@ -182,6 +193,6 @@ export class Inbound implements ControlSink {
   tick(): void {}
 }
 
-function reasonFor(error: DecodeError): Tuple {
+function reasonFor(error: BeamishError): Tuple {
   return tuple(DECODE_ERROR, error.message);
 }

@@ -1,3 +1,18 @@
+/**
+ * Sends the signals of local processes to other nodes. If a node is not connected, it is connected first, and the
+ * signal waits (`waiting-signals.ts`). If that fails, messages are dropped, and links, monitors and calls end with the
+ * reason `noconnection`.
+ *
+ * `wire/control/encode.ts` appends a frame to the buffer of the connection. All frames of one turn of the event loop
+ * leave in one write. Long messages leave in fragments, so that short ones can overtake them.
+ *
+ * An Erlang node understands fewer values than a Beamish node: sending it a `Date`, for example, throws an `EncodeError`.
+ * While a node is being connected, it is not known which kind it is. If a waiting message cannot be encoded later, it
+ * is dropped and logged. If it is a call, the call fails.
+ *
+ * Encoding a message runs getters, iterators and proxies of the user, which may send messages too. Such messages wait
+ * until the current frame is complete (`#isWriting`).
+ */
 import { EncodeError } from '../errors.ts';
 import type { RemoteName, SignalSink } from '../process/services.ts';
 import { type Atom, atom } from '../term/atom.ts';
@@ -21,17 +36,6 @@ export interface OutboundOptions {
   unlinked(id: bigint, from: Pid, to: Pid): void;
 }
 
-/**
- * Sends the signals of local processes to other nodes. If a node is not connected, it is connected first, and the
- * signal waits (`waiting-signals.ts`).
- *
- * An Erlang node understands fewer values than a Beamish node: sending it a `Date`, for example, throws an `EncodeError`.
- * While a node is being connected, it is not known which kind it is. If a waiting message cannot be encoded later, it
- * is dropped and logged. If it is a call, the call fails.
- *
- * Encoding a message runs getters, iterators and proxies of the user, which may send messages too. Such messages wait
- * until the current frame is complete (`#isWriting`).
- */
 export class Outbound implements SignalSink {
   readonly #connections: Connections;
   readonly #snapshots: Snapshots;
@@ -223,13 +227,13 @@ export class Outbound implements SignalSink {
     this.#signal(to.node, ({ encoder, writer }) => encoder.groupLeader(writer, leader, to));
   }
 
-  call(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown): boolean {
+  sendCall(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown): boolean {
     const what = pidOrName(target);
-    return this.#writeNow(target.node, (connection) => connection.call(from, what, ref, request));
+    return this.#writeNow(target.node, (connection) => connection.writeCall(from, what, ref, request));
   }
 
-  reply(from: Pid, to: Pid, ref: Ref, value: unknown): boolean {
-    return this.#writeNow(to.node, (connection) => connection.reply(from, ref, value));
+  sendReply(from: Pid, to: Pid, ref: Ref, value: unknown): boolean {
+    return this.#writeNow(to.node, (connection) => connection.writeReply(from, ref, value));
   }
 
   /** Returns false if the frame cannot be written now. The caller then sends separate signals, which can wait. */

@@ -1,6 +1,6 @@
 import { ConnectionError } from '../errors.ts';
+import { aliveOf, hostOf } from '../node-name.ts';
 import type { HandshakeVersion } from '../wire/handshake/messages.ts';
-import { aliveOf, hostOf } from '../wire/node-name.ts';
 
 export interface PeerAddress {
   readonly host: string;
@@ -18,8 +18,16 @@ export interface PeerAddressesOptions {
   readonly lookup: (
     alive: string,
     host: string,
-    options: { readonly signal: AbortSignal; readonly accepted?: () => void },
+    wait: MapperWait,
   ) => Promise<{ readonly port: number; readonly highestVersion: number } | undefined>;
+}
+
+/** How long to wait for a port mapper. */
+export interface MapperWait {
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
+  /** Called when a port mapper has accepted a connection. */
+  readonly accepted?: () => void;
 }
 
 /**
@@ -82,25 +90,20 @@ export class PeerAddresses {
     }
   }
 
-  /** `accepted` is called when a port mapper has accepted a connection. */
-  async find(nodeName: string, signal: AbortSignal, accepted?: () => void): Promise<PeerAddress> {
+  async find(nodeName: string, wait: MapperWait): Promise<PeerAddress> {
     const given = this.#given(nodeName);
     if (given !== undefined) return given;
     const discovered = this.#discovered.get(nodeName);
     if (discovered !== undefined && !this.#options.usesMapper) return discovered;
     try {
-      return await this.#askPortMapper(nodeName, hostOf(nodeName), { signal, ...(accepted && { accepted }) });
+      return await this.#askPortMapper(nodeName, hostOf(nodeName), wait);
     } catch (error) {
-      if (discovered === undefined || signal.aborted) throw error;
+      if (discovered === undefined || wait.signal.aborted) throw error;
       return discovered;
     }
   }
 
-  async #askPortMapper(
-    nodeName: string,
-    host: string,
-    wait: Parameters<PeerAddressesOptions['lookup']>[2],
-  ): Promise<PeerAddress> {
+  async #askPortMapper(nodeName: string, host: string, wait: MapperWait): Promise<PeerAddress> {
     const alive = aliveOf(nodeName);
     const found = await this.#options.lookup(alive, host, wait).catch((error: unknown) => {
       if (!(error instanceof ConnectionError)) throw error;

@@ -1,3 +1,8 @@
+/**
+ * The unsent bytes of a connection. After each frame that an encoder appends to `writer`, the connection calls `wrote()`. All frames of
+ * one turn of the event loop are sent with one write. Long messages are sent in fragments, which come from the `BulkQueue`, some in
+ * each turn.
+ */
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { Stream } from '../platform/streams.ts';
 import { BufferPool } from '../term/bytes/buffer-pool.ts';
@@ -39,11 +44,6 @@ const SHARED_FOR_MS = 25;
 /** While more than `limits.highWaterBytes` are unsent, we check in this interval, because the stream may not report `drain`. */
 const CHECK_MS = 10;
 
-/**
- * The unsent bytes of a connection. After each frame that an encoder appends to `writer`, the connection calls `wrote()`. All frames of
- * one turn of the event loop are sent with one write. Long messages are sent in fragments, which come from the `BulkQueue`, some in
- * each turn.
- */
 export class SendBuffer {
   readonly writer: ByteWriter;
   writtenBytes = 0;
@@ -93,12 +93,9 @@ export class SendBuffer {
     return this.#isClosed ? 0 : this.#newBytes + this.#stream.bufferedBytes + this.#bulkBytes;
   }
 
-  /**
-   * `unsentBytes` without the longest message that is sent in fragments. This message may exceed all limits, because it
-   * does not delay the frames of other senders.
-   */
+  /** `unsentBytes` without the messages that are sent in fragments. They have a limit of their own, and do not delay other frames. */
   get queuedBytes(): number {
-    return this.unsentBytes - (this.#bulk?.longestBytes ?? 0);
+    return this.unsentBytes - (this.#bulk?.messageBytes ?? 0);
   }
 
   /** True from a `wrote()` that returned false until `drained` is called. */

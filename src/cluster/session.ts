@@ -44,7 +44,7 @@ export class Session {
     const has = (flag: DistFlags) => hasFlag(peer.flags, flag);
     const can = (capability: number) => ((peer.capabilities ?? 0) & capability) !== 0;
     const hasAtomCache = has(DistFlag.DIST_HDR_ATOM_CACHE);
-    const bulk = has(DistFlag.FRAGMENTS) ? new BulkQueue() : undefined;
+    const bulk = has(DistFlag.FRAGMENTS) ? new BulkQueue(limits.unsentBytes) : undefined;
     const headers = hasAtomCache || bulk !== undefined;
     const terms = new TermDecoder({ binaries, maxTermDepth: limits.termDepth });
     const packed =
@@ -76,6 +76,7 @@ export class Session {
         UNLINK_ID: has(DistFlag.UNLINK_ID),
         SPAWN: has(DistFlag.SPAWN),
         ALIAS: has(DistFlag.ALIAS),
+        V4_NC: has(DistFlag.V4_NC),
       },
     });
     this.decoder = new DistDecoder({

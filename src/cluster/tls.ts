@@ -5,6 +5,7 @@
  */
 import { checkBoolean, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
+import { hostOf } from '../node-name.ts';
 import { isPromise } from '../platform/listeners.ts';
 import type {
   PeerCertificate,
@@ -20,8 +21,6 @@ import type {
   TlsVersion,
 } from '../platform/streams.ts';
 import { describeReason } from '../process/reasons.ts';
-import { SETUP_TIMEOUT_MS } from '../wire/handshake/handshake.ts';
-import { hostOf } from '../wire/node-name.ts';
 
 /** A certificate, and which certificates of the other side are accepted. */
 export interface TlsSideOptions {
@@ -184,11 +183,9 @@ function checkSecret(option: string, value: unknown, expected = 'text'): string 
   throw wrongOption(option, expected, value === '' ? 'empty text' : `a value of type ${typeof value}`);
 }
 
-export type TlsCallers = Omit<TlsListenOptions, 'timeoutMs'>;
-
 export interface Tls {
   client(nodeName: string): NonNullable<StreamConnectOptions['tls']>;
-  server(callers: TlsCallers): NonNullable<StreamListenOptions['tls']>;
+  server(callers: TlsListenOptions): NonNullable<StreamListenOptions['tls']>;
   /**
    * Returns why a peer may not use this name, or undefined if it may.
    * @param peer - what the peer has proven with TLS
@@ -229,14 +226,13 @@ export class CertificateTls implements Tls {
     };
   }
 
-  server(callers: TlsCallers): TlsServerOptions {
+  server(callers: TlsListenOptions): TlsServerOptions {
     const { server, requireCertificate } = this.#settings;
     return {
       ...callers,
       identity: this.#server,
       verify: server.verify,
       requireCertificate,
-      timeoutMs: SETUP_TIMEOUT_MS,
     };
   }
 

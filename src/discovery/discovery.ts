@@ -1,11 +1,19 @@
+/**
+ * Starts the strategies, and connects to the nodes that they find. `connect-queue.ts` decides when to try each node.
+ *
+ * Strategies run side by side. If several strategies find the same node, discovery tries to connect once.
+ *
+ * Two nodes that find each other at the same moment both connect, and the handshake closes one of the two connections. On both nodes, the
+ * attempt counts as a success, because the nodes are connected.
+ */
 import { BeamishError, ConnectionError, HandshakeError, messageOf } from '../errors.ts';
+import { isNodeName } from '../node-name.ts';
 import { otherCookie, reportOtherCookie, unresolvableHost } from '../platform/advice.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
 import { OTHER_KEY } from '../platform/streams.ts';
-import { isNodeName } from '../wire/node-name.ts';
 import { ConnectQueue, type MissingNode } from './connect-queue.ts';
 import type { SelfNode, Strategy, StrategyContext, Topology, Whereabouts } from './strategy.ts';
 import { SupervisedStrategy } from './supervised-strategy.ts';
@@ -21,6 +29,8 @@ export interface DiscoveryOptions {
   /** Without `whereabouts`, it asks the port mapper for the port. */
   readonly connect: (nodeName: string, whereabouts?: Whereabouts) => Promise<void>;
   readonly connected: (nodeName: string) => boolean;
+  /** Whether the node is connected, and its connection is from before its last start. */
+  readonly hasRestarted?: (nodeName: string, creation: number | undefined) => boolean;
   /** Reports the port of a node, connected or not. */
   readonly heard: (nodeName: string, whereabouts: Whereabouts & { readonly port: number }) => void;
   readonly disconnect: (nodeName: string) => void;
@@ -37,12 +47,6 @@ const SETTLED_MS = 2_000;
  */
 const REPORTED_FAILURES = 5;
 
-/**
- * Strategies run side by side. If several strategies find the same node, discovery tries to connect once.
- *
- * Two nodes that find each other at the same moment both connect, and the handshake closes one of the two connections. On both nodes, the
- * attempt counts as a success, because the nodes are connected.
- */
 export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #queue: ConnectQueue;
@@ -72,31 +76,36 @@ export class Discovery {
         'strategy' in given ? given : { strategy: given },
       ]),
     );
-    this.#strategies = [...this.#topologies].map(
-      ([topology, own]) =>
-        new SupervisedStrategy(own.strategy, env, {
-          topology,
-          self,
-          telemetry,
-          logger,
-          connectedNodes,
-          names,
-          datagramBytes: limits.datagramBytes,
-          found: (nodeName, whereabouts) => {
-            this.#hasFound = true;
-            const port = whereabouts?.port;
-            if (port !== undefined) options.heard(nodeName, { ...whereabouts, port });
-            // Almost all names belong to connected nodes, so this check comes first.
-            if (!this.#connected(nodeName, topology, own)) this.#found(nodeName, topology, whereabouts);
-          },
-          gone: (nodeName) => void this.#gone(nodeName, topology),
-          ignored: (nodeName, reason) => {
-            this.#ignored.delete(nodeName);
-            this.#ignored.set(nodeName, { reason, atMs: env.clock.nowMs() });
-            if (this.#ignored.size > MAX_IGNORED) this.#ignored.delete(this.#ignored.keys().next().value!);
-          },
-        }),
-    );
+    this.#strategies = [...this.#topologies].map(([topology, own]) => {
+      const strategy: SupervisedStrategy = new SupervisedStrategy(own.strategy, env, {
+        topology,
+        self,
+        telemetry,
+        logger,
+        connectedNodes,
+        names,
+        datagramBytes: limits.datagramBytes,
+        found: (nodeName, whereabouts) => {
+          this.#hasFound = true;
+          const port = whereabouts?.port;
+          if (port !== undefined) options.heard(nodeName, { ...whereabouts, port });
+          // Almost all names belong to connected nodes, so this check comes first.
+          const isConnected = this.#connected(nodeName, topology, own);
+          const isNew = isConnected
+            ? options.hasRestarted?.(nodeName, whereabouts?.creation) === true
+            : this.#queue.originOf(nodeName) === undefined;
+          if (!isConnected) this.#found(nodeName, topology, whereabouts);
+          if (isNew) strategy.announce();
+        },
+        gone: (nodeName) => void this.#gone(nodeName, topology),
+        ignored: (nodeName, reason) => {
+          this.#ignored.delete(nodeName);
+          this.#ignored.set(nodeName, { reason, atMs: env.clock.nowMs() });
+          if (this.#ignored.size > MAX_IGNORED) this.#ignored.delete(this.#ignored.keys().next().value!);
+        },
+      });
+      return strategy;
+    });
   }
 
   /** @throws OptionsError if a strategy throws it. Then all strategies are stopped */

@@ -1,5 +1,5 @@
 import { checkBoolean, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
-import { isNodeName } from '../wire/node-name.ts';
+import { hostOf, isNodeName } from '../node-name.ts';
 import { checkInterval, poll } from './polling.ts';
 import type { Strategy } from './strategy.ts';
 
@@ -13,8 +13,9 @@ export interface DnsOptions {
   /** The part of the node names before the `@`. */
   readonly basename: string;
   /**
-   * Which DNS records lead to the nodes. `"addresses"`: A and AAAA records, for nodes called `basename@address`.
-   * `"services"`: SRV records, for nodes called `basename@target`. @default "addresses"
+   * Which DNS records lead to the nodes. `"addresses"`: A and AAAA records, for nodes called `basename@address`. If there are both, a node
+   * with an IPv4 address in its name uses only A records, and a node with an IPv6 address only AAAA records. `"services"`: SRV records,
+   * for nodes called `basename@target`. @default "addresses"
    */
   readonly records?: 'addresses' | 'services';
   /** Pause between two look-ups, in ms. @default 5000 */
@@ -55,13 +56,13 @@ export function dns(options: DnsOptions): Strategy {
   return {
     kind: 'dns',
     start(context) {
-      const { env, found, gone } = context;
+      const { env, found, gone, self } = context;
       let names: ReadonlySet<string> = new Set();
       return poll(context, 'dns', intervalMs, async () => {
         const hosts =
           records === 'services'
             ? (await env.resolver.services(query)).map(({ host }) => host.replace(/\.$/, ''))
-            : await env.resolver.addresses(query);
+            : await env.resolver.addresses(query, hostOf(self.name));
         const before = names;
         names = new Set(hosts.map((host) => `${basename}@${host}`));
         for (const name of names) found(name);

@@ -1,5 +1,5 @@
 import { checkOptions } from '../checks.ts';
-import { hostOf } from '../wire/node-name.ts';
+import { hostOf } from '../node-name.ts';
 import { checkInterval, poll } from './polling.ts';
 import type { Strategy } from './strategy.ts';
 

@@ -1,5 +1,10 @@
+/**
+ * The strategy `gossip()`. `gossip-machine.ts` decides when to open the sockets and when to send heartbeats, and `gossip-plan.ts` chooses
+ * the interfaces and addresses. The driver in this file carries that out, and reports the nodes whose heartbeats arrive.
+ */
 import { createActor } from 'xstate';
 import { messageOf, OptionsError } from '../errors.ts';
+import { hostOf } from '../node-name.ts';
 import { isLoopback, listInterfaces, zoneOf } from '../platform/address.ts';
 import {
   FOREIGN_CLUSTER,
@@ -14,8 +19,13 @@ import { type IgnoredCause, plainFormat } from '../wire/gossip/datagram.ts';
 import { encryptedFormat } from '../wire/gossip/encrypted.ts';
 import { sealedFormat } from '../wire/gossip/sealed.ts';
 import { GossipWire } from '../wire/gossip/wire.ts';
-import { hostOf } from '../wire/node-name.ts';
-import { echoLostMs, gossipMachine, reopenPauseMs, shortestPauseMs } from './gossip-machine.ts';
+import {
+  echoLostMs,
+  gossipMachine,
+  reopenPauseMs,
+  SLOWEST_AT_NODES,
+  shortestPauseMs,
+} from './gossip-machine.ts';
 import { checkGossipOptions, GOSSIP_DEFAULTS, type GossipOptions, secretsOf } from './gossip-options.ts';
 import {
   allowedSenders,
@@ -69,12 +79,22 @@ const OPTIONS = new WeakMap<object, GossipOptions>();
 /** Returns undefined for other strategies. The checks of the dashboard use the options. */
 export const gossipOptionsOf = (strategy: object): GossipOptions | undefined => OPTIONS.get(strategy);
 
+/** Whether the program has given a secret that is undefined or empty, often because an environment variable is not set. */
+function lacksSecret(options: GossipOptions): boolean {
+  const secrets = secretsOf(options);
+  return secrets.length === 0 ? 'secret' in options : secrets.some(({ length }) => length === 0);
+}
+
+const NO_SECRET =
+  'gossip is not encrypted, because the secret in gossip({ secret }) is undefined or empty. Set it, or check the environment variable that should contain it';
+
 const NOT_ENCRYPTED =
   'gossip is not encrypted, so any machine on this network can make this node connect to any address. Set the same ' +
   'gossip({ secret }) on all nodes, or keep gossip on this machine with gossip({ multicastIf: "127.0.0.1" })';
 
 /** If an interface exists but is not up yet, the node starts, and the driver waits for the interface. */
 function checkMachine(options: GossipOptions, { env: { host }, logger, self }: StrategyContext): void {
+  if (lacksSecret(options)) logger.warn('discovery', NO_SECRET);
   let interfaces: readonly NetworkInterface[];
   try {
     interfaces = host.interfaces();
@@ -85,7 +105,7 @@ function checkMachine(options: GossipOptions, { env: { host }, logger, self }: S
   try {
     planGossip(options, interfaces);
     // A node with a loopback address in its name ignores other machines, so it needs no encryption.
-    const isOpen = secretsOf(options).length === 0 && !isLoopback(hostOf(self.name));
+    const isOpen = !('secret' in options) && !isLoopback(hostOf(self.name));
     if (isOpen && leavesMachine(options, interfaces))
       logger.oncePerMinute('discovery', 'gossip.plain', NOT_ENCRYPTED);
   } catch (error) {
@@ -125,6 +145,9 @@ const EXPLANATIONS: Readonly<Record<Exclude<IgnoredCause, Foreign>, string>> = {
   early: 'it is from more than 5 minutes in the future. Check the clocks of both machines',
 };
 
+/** The nodes of a small cluster answer the first heartbeat of a new node within this time. The delay is random, so they do not answer together. */
+const ANNOUNCE_WITHIN_MS = 100;
+
 class GossipDriver {
   readonly #options: GossipOptions;
   readonly #wire: GossipWire;
@@ -147,6 +170,8 @@ class GossipDriver {
   /** Whether the latest heartbeat came back. Its further copies are not reported to the state machine. */
   #hasEcho = false;
   #noEchoReported = false;
+  /** Whether a heartbeat for a new node will be sent soon. */
+  #announces = false;
   #unlistedReported = false;
   readonly #received: EventPoint;
   readonly #clocks = () => ({
@@ -195,7 +220,22 @@ class GossipDriver {
         this.#actor.send({ type: 'stop' });
         this.#close();
       },
+      announce: () => this.#announce(),
     };
+  }
+
+  /** In a large cluster, the regular heartbeats are frequent enough. */
+  #announce(): void {
+    const { env, connectedNodes } = this.#context;
+    if (this.#announces || connectedNodes() >= SLOWEST_AT_NODES) return;
+    this.#announces = true;
+    env.clock.setTimeout(
+      () => {
+        this.#announces = false;
+        this.#sendHeartbeat();
+      },
+      env.random.between(0, ANNOUNCE_WITHIN_MS),
+    );
   }
 
   async #open(): Promise<void> {

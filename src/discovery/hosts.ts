@@ -1,6 +1,6 @@
 import { checkInteger, checkOptions, checkText, isPlain, show, wrongOption } from '../checks.ts';
+import { hostOf, isNodeName } from '../node-name.ts';
 import { familyOf, isLoopback } from '../platform/address.ts';
-import { hostOf, isNodeName } from '../wire/node-name.ts';
 import { checkInterval, poll } from './polling.ts';
 import type { Strategy } from './strategy.ts';
 

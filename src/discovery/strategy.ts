@@ -62,6 +62,11 @@ export interface Strategy {
 export interface StrategyHandle {
   /** Stops the strategy. This function need not clear the timers or close the datagram sockets of `env`: discovery does that. */
   stop(): void | Promise<void>;
+  /**
+   * Discovery calls this function when the strategy has found a node that has just started. A strategy that sends the name of this node to
+   * others sends it soon, because the new node may not have found any node yet.
+   */
+  announce?(): void;
 }
 
 /** What a strategy gets when it starts. After the strategy has ended, `found`, `gone` and `failed` do nothing. */

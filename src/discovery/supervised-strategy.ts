@@ -70,6 +70,10 @@ export class SupervisedStrategy {
     await this.#end();
   }
 
+  announce(): void {
+    this.#handle?.announce?.();
+  }
+
   #crashed(scope: StrategyScope, error: unknown): void {
     if (scope.ended || this.#stopped) return;
     const { clock } = this.#env;

@@ -1,6 +1,7 @@
 /**
- * What the process of a key must do later: the alarms of `self.alarm()`, and the delays of a statechart. Both follow the wall clock. The
- * timers of Node.js stand still while the machine sleeps, so `restart` must be called when the wall clock has jumped.
+ * What the process of a key must do later: the alarms of `self.alarm()`, and the delays of a statechart. Both
+ * follow the wall clock. The timers of Node.js stand still while the machine sleeps, so `restart` must be
+ * called when the wall clock has jumped.
  */
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 
@@ -8,8 +9,8 @@ export interface SavedAlarms {
   /** The time of each alarm, in milliseconds since 1970. */
   readonly alarms: Readonly<Record<string, number>>;
   /**
-   * The alarms that `alarms` cannot contain: those with the names `__proto__` or half of a surrogate pair, and a second time of the same
-   * name. Each name is written as JSON. The first release ignores this field.
+   * The alarms that `alarms` cannot contain: those with the names `__proto__` or half of a surrogate pair,
+   * and a second time of the same name. Each name is written as JSON. The first release ignores this field.
    */
   readonly moreAlarms?: readonly (readonly [name: string, atMs: number])[];
 }
@@ -26,8 +27,8 @@ export class Alarms {
   readonly #ring: (name: string) => void;
   readonly #next = new Map<string, number>();
   /**
-   * Alarms whose handler has begun, or whose time was missed. They stay here until the handler is done, so that a crash does not lose them,
-   * even if the handler has already set the next alarm of the same name.
+   * Alarms whose handler has begun, or whose time was missed. They stay here until the handler is done, so
+   * that a crash does not lose them, even if the handler has already set the next alarm of the same name.
    */
   readonly #due = new Map<string, number>();
   #timer: TimerHandle | undefined;

@@ -1,20 +1,26 @@
+/**
+ * The process of one key. It loads the state and runs the user's actor. When its host tells it to leave (to
+ * end), it finishes the running handler and saves the state. Then it gives the host the messages that it has
+ * not handled.
+ */
 import type { ActorSelf } from '../actor/actor-self.ts';
 import { ActorBehaviour, type Setup } from '../actor/behaviour.ts';
 import { EncodeError, FencedError, messageOf } from '../errors.ts';
 import { isPromise } from '../platform/listeners.ts';
 import { deadError } from '../process/exits.ts';
-import type { Behaviour } from '../process/process.ts';
+import type { Behaviour, Process } from '../process/process.ts';
 import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../process/reasons.ts';
-import type { Process } from '../process/system.ts';
 import type { Keeper, Kept } from '../process/types.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import { Alarms, Delays, firstAlarm } from './alarms.ts';
 import type { Definition } from './entity.ts';
-import { type Envelope, mergeStates, open, pack, upgraded } from './envelope.ts';
+import { type Envelope, mergeStates, upgraded } from './envelope.ts';
 import { EntitySelf } from './self.ts';
 import { fullKey } from './shards.ts';
-import { StateCodec } from './storage/state-codec.ts';
-import type { Storage } from './storage.ts';
+import type { Storage } from './storage/index.ts';
+import type { StateCodec } from './storage/state-codec.ts';
+import { StoredKey } from './stored-key.ts';
+import { whyUnsendable } from './unsendable.ts';
 
 /** `onStop` gets this word as its reason. */
 export type Leave = 'idle' | 'moved' | 'conflict' | 'partition' | 'merge' | 'removed' | 'shutdown' | 'fenced';
@@ -35,11 +41,14 @@ export interface EntityOwner {
   movesToStranger(key: string): boolean;
   /** Called for each use of `self.sendAfter()`. */
   usesTimer(): void;
-  /** Called when a state is saved. `atMs` is the time of the key's next alarm. At that time, the host starts a process if none runs. */
+  /**
+   * Called when a state is saved. `atMs` is the time of the key's next alarm. At that time, the host starts a
+   * process if none runs.
+   */
   alarmSet(key: string, atMs: number | undefined): void;
   /**
-   * Called when the process has handled its last message and saved its state. The host must then call `end`. `rest` contains the messages
-   * that the process has not handled.
+   * Called when the process has handled its last message and saved its state. The host must then call `end`.
+   * `rest` contains the messages that the process has not handled.
    */
   left(
     behaviour: EntityBehaviour,
@@ -49,16 +58,18 @@ export interface EntityOwner {
   ): void;
 }
 
-/** The host sends this message to a process that must end, because a process without messages would not notice it. */
+/**
+ * The host sends this message to a process that must end, because a process without messages would not notice
+ * it.
+ */
 const WAKE = Symbol('wake');
 
 /** The name of the alarm for the time when a statechart must run again. */
 const KEPT = 'wake';
 
-const CODEC = new StateCodec();
-
 /**
- * A message that a process sends to itself when a timer ends. It does not move to the next process of the key, which sets its own timers.
+ * A message that a process sends to itself when a timer ends. It does not move to the next process of the
+ * key, which sets its own timers.
  */
 class Due {
   readonly run: () => unknown;
@@ -81,34 +92,30 @@ class EntityActor extends ActorBehaviour {
   }
 }
 
-/**
- * The process of one key. It loads the state and runs the user's actor. When its host tells it to leave (to end), it finishes the
- * running handler and saves the state. Then it gives the host the messages that it has not handled.
- */
 export class EntityBehaviour implements Behaviour {
   readonly key: string;
   readonly process: Process;
   readonly #owner: EntityOwner;
   /**
-   * The state that the last process of this key sends from another node. After a split of the cluster, it may be merged from the states of
-   * two processes.
+   * The state that the last process of this key sends from another node. After a split of the cluster, it may
+   * be merged from the states of two processes.
    */
   #arriving: Promise<Envelope | undefined> | undefined;
+  /**
+   * The state that the last process has left. Until the program calls `onSave`, it is also the state of this
+   * process.
+   */
   #saved: Envelope | undefined;
   #inner: Behaviour | undefined;
   #read: (() => unknown) | undefined;
   #kept: Kept | undefined;
   #onAlarm: ((name: string) => unknown) | undefined;
-  #token: unknown;
-  /** Whether `#token` is valid. `remove` makes it invalid. */
-  #isOpen = false;
+  #stored: StoredKey | undefined;
   /** Whether the key was removed, and nothing was saved since. */
   #isRemoved = false;
   #alarms: Alarms | undefined;
   #delays: Delays | undefined;
   #lastProblem = '';
-  /** The last write. The next write waits for it, so that an older state never overwrites a newer state. */
-  #writing: Promise<void> = Promise.resolve();
   #order: Leave | undefined;
   #resume: (() => void) | undefined;
   usedMs: number;
@@ -170,14 +177,25 @@ export class EntityBehaviour implements Behaviour {
     if (this.#order !== undefined) return;
     if (storage !== undefined) {
       const arrived = this.#saved;
-      const { state, token } = await storage.open(this.fullKey);
-      this.#token = token;
-      this.#isOpen = true;
-      const stored = open(state);
-      this.#saved = arrived ?? stored;
-      if (arrived !== undefined) {
-        // `isFenced` means that a third process had already replaced the old process. The state that the third process has saved must not
-        // be lost.
+      this.#stored = new StoredKey({
+        storage,
+        fullKey: this.fullKey,
+        shard: this.#owner.shardOf(this.key),
+        saved: (alarmMs) => {
+          this.#keepKey();
+          this.#owner.alarmSet(this.key, alarmMs);
+        },
+      });
+      const stored = await this.#stored.open();
+      // With `copies()`, the received state was saved too. So `stored` contains it, and perhaps also what
+      // another part of the cluster has saved.
+      const isContained = copiesStates
+        ? stored !== undefined && arrived?.isFenced !== true
+        : arrived?.isStored === true;
+      this.#saved = isContained ? stored : (arrived ?? stored);
+      if (arrived !== undefined && !isContained) {
+        // `isFenced` means that a third process had already replaced the old process. The state that the
+        // third process has saved must not be lost.
         if (arrived.isFenced && stored !== undefined)
           this.#saved =
             options.merge === undefined
@@ -206,7 +224,8 @@ export class EntityBehaviour implements Behaviour {
 
   #begin(): unknown {
     const { program, isSingleton, options } = this.#owner.definition;
-    const saved = upgraded(this.#saved, options, this.fullKey)?.state;
+    this.#saved = upgraded(this.#saved, options, this.fullKey);
+    const saved = this.#saved?.state;
     const process = this.process;
     if (typeof program === 'function') {
       const args = isSingleton ? [saved] : [this.key, saved];
@@ -218,7 +237,6 @@ export class EntityBehaviour implements Behaviour {
       this.#inner =
         program.restore?.(process, input, this.#keeper(saved)) ?? program.behave(process, [input]);
     }
-    this.#saved = undefined;
     return this.#inner.init();
   }
 
@@ -248,19 +266,43 @@ export class EntityBehaviour implements Behaviour {
     this.usedMs = nowMs;
     if (this.#order !== undefined) return this.#leave(message, this.#order);
     if (message === WAKE) return undefined;
-    if (nowMs >= this.#owner.leaseMs) return this.#lease().then(() => this.handle(message));
+    if (nowMs >= this.#owner.leaseMs)
+      return this.#lease()
+        .then(() => this.#check())
+        .then(() => this.handle(message));
     if (message instanceof Due) return message.run();
     const result = this.#inner!.handle(message);
-    return this.#token !== undefined && isPromise(result)
+    return this.#stored !== undefined && isPromise(result)
       ? result.then(undefined, (error) => this.#fenced(error))
       : result;
   }
 
-  /** If another process has replaced this process, only the running call fails. The waiting calls go to the new process. */
+  /**
+   * If another process has replaced this process, only the running call fails. The waiting calls go to the
+   * new process.
+   */
   #fenced(error: unknown): void {
     if (!(error instanceof FencedError)) throw error;
     const { current, system } = this.process;
     if (current !== undefined) system.calls.fail(current, 'exited', reasonOf(error), error);
+  }
+
+  /**
+   * Other hosts may have run this key. So the process saves its state, or ends if another process has saved a
+   * newer one.
+   */
+  checkState(): void {
+    this.process.post(new Due(() => this.#check()));
+  }
+
+  async #check(): Promise<void> {
+    if (this.#owner.storage === undefined || !this.keepsState || this.#order !== undefined) return;
+    try {
+      await this.#write(this.#envelope());
+    } catch (error) {
+      // Any other error fails the next save, too.
+      if (error instanceof FencedError && this.#order === undefined) this.leave('merge');
+    }
   }
 
   /** Resolves when the host has a lease again, or has told this process to end. */
@@ -280,6 +322,8 @@ export class EntityBehaviour implements Behaviour {
   /** Ends the process after the running handler. If `leave` is called again, only the reason changes. */
   leave(why: Leave): void {
     if (why === 'idle' && (this.#order !== undefined || this.#kept?.isBusy())) return;
+    // If the key moves on meanwhile, its next host gets the merged state.
+    if (this.#order === 'merge' && (why === 'moved' || why === 'conflict')) return;
     this.#order = why;
     if (this.#resume !== undefined) this.resume();
     else this.process.post(WAKE);
@@ -298,7 +342,8 @@ export class EntityBehaviour implements Behaviour {
     const { logger } = process.system;
     const left = await this.#finalState(why);
     if (why === 'idle' && (left === undefined || (process.mailbox?.length ?? 0) > 0)) {
-      this.#order = undefined;
+      // Meanwhile, the host may have ordered the process to move.
+      if (this.#order === 'idle') this.#order = undefined;
       return;
     }
     try {
@@ -316,7 +361,8 @@ export class EntityBehaviour implements Behaviour {
   }
 
   /**
-   * Saves the state. Returns the state for the next process, or no `envelope` if the next process reads it from the storage.
+   * Saves the state. Returns the state for the next process, or no `envelope` if the next process reads it
+   * from the storage.
    * @returns undefined if the state of an idle process could not be saved. Then the process does not end.
    */
   async #finalState(why: Leave): Promise<{ readonly envelope: Envelope | undefined } | undefined> {
@@ -325,18 +371,20 @@ export class EntityBehaviour implements Behaviour {
     // If the user's code has not started, the received state is still the current state.
     const envelope = this.#inner === undefined ? this.#saved : this.#envelope();
     if (storage === undefined || this.#inner === undefined) return { envelope };
-    // If two nodes have run this key, their two states are merged. The storage keeps only one of these states, so this state is returned
-    // too.
+    // If two nodes have run this key, their two states are merged. The storage keeps only one of these
+    // states, so this state is returned too.
     const isMerge = why === 'conflict' || why === 'merge';
     try {
       if (this.keepsState) await this.#write(envelope!);
-      return { envelope: isMerge || this.#owner.movesToStranger(this.key) ? envelope : undefined };
+      if (this.#owner.movesToStranger(this.key)) return { envelope };
+      return { envelope: isMerge ? { ...envelope!, isStored: true } : undefined };
     } catch (error) {
       if (error instanceof FencedError)
         return { envelope: isMerge ? { ...envelope!, isFenced: true } : undefined };
       const problem = messageOf(error);
-      // An idle process tries it again and again.
-      if (problem !== this.#lastProblem)
+      // An idle process tries it again and again. If the node has stopped meanwhile, the log already names
+      // this key.
+      if (problem !== this.#lastProblem && this.process.alive)
         this.process.system.logger.warn('process', `the state of ${this.fullKey} was not saved: ${problem}`);
       this.#lastProblem = problem;
       if (why === 'idle') return undefined;
@@ -346,16 +394,10 @@ export class EntityBehaviour implements Behaviour {
   }
 
   /** Returns why the state cannot be sent to another node. Undefined if it can. */
-  whyUnsendable(): string | undefined {
+  whyUnsendable(codec: StateCodec): string | undefined {
     if (!this.key.isWellFormed()) return 'the key contains half of a surrogate pair';
     if (this.#read === undefined) return undefined;
-    try {
-      CODEC.encode(this.#read());
-    } catch (error) {
-      // Any other error ends the process when it moves.
-      if (isUnsendable(error)) return error.message;
-    }
-    return undefined;
+    return whyUnsendable(codec, this.#read);
   }
 
   /** The host calls this when the next process of the key can start. */
@@ -367,16 +409,31 @@ export class EntityBehaviour implements Behaviour {
 
   onSave(read: () => unknown): void {
     this.#read = read;
+    this.#saved = undefined;
   }
 
   async save(): Promise<void> {
+    const saved = await this.#save();
+    if (saved === undefined || (this.#read !== undefined && saved.state !== undefined)) return;
+    const { name } = this.#owner.definition;
+    const mistake =
+      this.#read === undefined
+        ? 'called self.save() without self.onSave(), so no change was saved. Call self.onSave() first'
+        : 'saved undefined, so the next process starts without a state. Check that the function of self.onSave() returns the state';
+    this.process.system.logger.oncePerHour('process', `nothing of ${name}`, `${name} has ${mistake}`, 'warn');
+  }
+
+  /** Returns what was saved. Undefined without a storage. */
+  async #save(): Promise<Envelope | undefined> {
     if (!this.process.alive) throw deadError(this.process);
     if (this.#owner.storage === undefined) {
       this.#keepKey();
-      return;
+      return undefined;
     }
     try {
-      await this.#write(this.#envelope());
+      const envelope = this.#envelope();
+      await this.#write(envelope);
+      return envelope;
     } catch (error) {
       if (error instanceof FencedError) this.leave('fenced');
       throw error;
@@ -385,16 +442,15 @@ export class EntityBehaviour implements Behaviour {
 
   async remove(): Promise<void> {
     if (!this.process.alive) throw deadError(this.process);
-    const { storage } = this.#owner;
-    const remove = async (): Promise<void> => {
-      if (this.#isOpen) await storage!.remove(this.fullKey, this.#token);
-      this.#isOpen = false;
+    const removed = (): void => {
       this.#alarms?.clear();
+      this.#saved = undefined;
       this.#isRemoved = true;
       if (this.#order === undefined) this.leave('removed');
     };
     try {
-      await (storage === undefined ? remove() : this.#afterWrites(remove));
+      if (this.#stored === undefined) removed();
+      else await this.#stored.remove(removed);
     } catch (error) {
       if (error instanceof FencedError) this.leave('fenced');
       throw error;
@@ -411,49 +467,27 @@ export class EntityBehaviour implements Behaviour {
     const { version = 1 } = this.#owner.definition.options;
     const wakeMs = this.#kept?.wakeMs();
     const alarms = this.#alarms?.saved() ?? { alarms: wakeMs === undefined ? {} : { [KEPT]: wakeMs } };
-    return { state: this.#read?.(), version, ...alarms };
+    const state = this.#read === undefined ? this.#saved?.state : this.#read();
+    return { state, version, ...alarms };
   }
 
-  #write(envelope: Envelope): Promise<void> {
-    const { storage, definition } = this.#owner;
-    const { name } = definition;
-    const alarm = firstAlarm(envelope);
-    const details = { shard: this.#owner.shardOf(this.key), alarm };
-    return this.#afterWrites(async () => {
-      if (!this.#isOpen) await this.#openAgain();
-      try {
-        await storage!.save(this.fullKey, pack(envelope), this.#token, details);
-      } catch (error) {
-        if (isUnsendable(error))
-          error.message = `the state of ${this.fullKey} cannot be saved: ${error.message}`;
-        if (error instanceof FencedError && error.file !== undefined)
-          this.process.system.logger.oncePerHour('process', `files of ${name}`, error.message, 'warn');
-        throw error;
+  async #write(envelope: Envelope): Promise<void> {
+    try {
+      await this.#stored!.save(envelope);
+      this.process.system.calls.pending.listener?.saved(this.process, envelope.state);
+    } catch (error) {
+      if (error instanceof FencedError && error.file !== undefined) {
+        const files = `files of ${this.#owner.definition.name}`;
+        this.process.system.logger.oncePerHour('process', files, error.message, 'warn');
       }
-      this.#keepKey();
-      this.#owner.alarmSet(this.key, alarm);
-    });
-  }
-
-  /** A failed write does not stop the next one. */
-  #afterWrites(write: () => Promise<void>): Promise<void> {
-    this.#writing = this.#writing.then(write, write);
-    return this.#writing;
-  }
-
-  /** Called when the key is saved after it was removed. */
-  async #openAgain(): Promise<void> {
-    const { state, token } = await this.#owner.storage!.open(this.fullKey);
-    // Another process has started with this key since.
-    if (state !== undefined && state !== null) throw new FencedError(this.fullKey);
-    this.#token = token;
-    this.#isOpen = true;
+      throw error;
+    }
   }
 
   async alarm(name: string, atMs: number | undefined): Promise<void> {
     if (!this.process.alive) throw deadError(this.process);
     this.#makeAlarms().set(name, atMs);
-    await this.save();
+    await this.#save();
   }
 
   #makeAlarms(): Alarms {
@@ -473,7 +507,7 @@ export class EntityBehaviour implements Behaviour {
 
   /** Whether the process has something that a storage can keep. */
   get keepsState(): boolean {
-    return this.#read !== undefined || this.hasAlarms;
+    return this.#read !== undefined || this.#saved !== undefined || this.hasAlarms;
   }
 
   get hasAlarms(): boolean {
@@ -499,6 +533,6 @@ export class EntityBehaviour implements Behaviour {
     await this.#onAlarm?.(name);
     if (this.#isRemoved) return;
     this.#alarms!.done(name);
-    await this.save();
+    await this.#save();
   }
 }

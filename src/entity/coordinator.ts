@@ -1,15 +1,12 @@
 /**
- * Decides which node owns which shard (a group of keys). Each host (a node that runs entities) reports once a second which shards it owns.
- * As an answer it gets a lease (the right to run its processes for some seconds), free shards, and orders to give shards to other hosts.
+ * Decides which node owns which shard (a group of keys). Each host (a node that runs entities) reports once a
+ * second which shards it owns. As an answer it gets a lease (the right to run its processes for some
+ * seconds), free shards, and orders to give shards to other hosts.
  *
  * The coordinator stores nothing. Another node that takes its place learns everything from the next reports.
  */
-import { BEAT_MS, HEARD_MS } from './hearing.ts';
+import { BEAT_MS, HEARD_MS, LEASE_MS, LOST_MS } from './hearing.ts';
 
-/** How long a host may run processes after it has asked for its lease. */
-export const LEASE_MS = 10_000;
-/** The clocks of two machines may differ by a tenth in speed. So a lost host's shards are free only after this time. */
-export const LOST_MS = LEASE_MS + 1_000;
 /** How long a new coordinator waits for heartbeats of hosts that it does not know yet. */
 export const SETTLE_MS = 500;
 /** How many shards of one entity may move at the same time. Few, so that only few callers wait. */
@@ -37,12 +34,14 @@ export interface Report {
   /** Whether the host's lease is over, because the host was paused or had no connection. */
   readonly isExpired: boolean;
   /**
-   * The number of hosts that this host's last coordinator knew. When two parts of a split cluster connect, the larger part keeps
-   * its processes.
+   * The number of hosts that this host's last coordinator knew. When two parts of a split cluster connect,
+   * the larger part keeps its processes.
    */
   readonly partSize: number;
   readonly coordinator: string;
-  /** When the coordinator sent the last heartbeat that this host knows of, on the clock of the coordinator. */
+  /**
+   * When the coordinator sent the last heartbeat that this host knows of, on the clock of the coordinator.
+   */
   readonly coordinatorMs: number;
   readonly neighbours: readonly string[];
   readonly entities: Readonly<Record<string, EntityReport>>;
@@ -52,8 +51,8 @@ export interface Report {
 }
 
 /**
- * The part of the cluster to which a host belongs. A new host is a part of its own until it joins others. After a split, both parts keep the
- * same `id`.
+ * The part of the cluster to which a host belongs. A new host is a part of its own until it joins others.
+ * After a split, both parts keep the same `id`.
  */
 export interface Part {
   readonly id: string;
@@ -70,11 +69,14 @@ export interface Give {
 
 export interface Reply {
   /**
-   * False if the host's lease was over, and it gets no new one yet. It must first give up shards that other hosts own now, or the
-   * coordinator does not know yet what other hosts own.
+   * False if the host's lease was over, and it gets no new one yet. It must first give up shards that other
+   * hosts own now, or the coordinator does not know yet what other hosts own.
    */
   readonly isAnswer: boolean;
-  /** For each entity: how long the host may run its processes, in milliseconds from the time of the host's report. */
+  /**
+   * For each entity: how long the host may run its processes, in milliseconds from the time of the host's
+   * report.
+   */
   readonly leases: Readonly<Record<string, number>>;
   readonly partSize: number;
   /** Undefined if the coordinator has an older release. */
@@ -100,7 +102,10 @@ export interface Surroundings {
   readonly heard: readonly string[];
   /** When a host last became silent. A host whose program has certainly ended does not count. */
   readonly lostAtMs: number;
-  /** Whether another node may run keys that this coordinator does not know: it has not answered yet, or is still connecting. */
+  /**
+   * Whether another node may run keys that this coordinator does not know: it has not answered yet, or is
+   * still connecting.
+   */
   readonly mayGrow: boolean;
 }
 
@@ -112,54 +117,56 @@ interface Member {
 
 interface Shards {
   readonly owners: (string | undefined)[];
-  /** The new owners of shards that move. A new owner may report its shard before the old owner reports the move. */
+  /**
+   * The new owners of shards that move. A new owner may report its shard before the old owner reports the
+   * move.
+   */
   readonly moving: Map<number, string>;
   /**
-   * Shards that have just got a new owner, each with a time. Until then, reports may arrive that the new owner sent before the move. They
-   * do not list the shard, but the host stays its owner.
+   * Shards that have just got a new owner, each with a time. Until then, reports may arrive that the new
+   * owner sent before the move. They do not list the shard, but the host stays its owner.
    */
   readonly expected: Map<number, number>;
-  /** Shards that more than one host has run, each with the hosts that must still stop running it. Such a shard must not move. */
+  /**
+   * Shards that more than one host has run, each with the hosts that must still stop running it. Such a shard
+   * must not move.
+   */
   readonly disputed: Map<number, Set<string>>;
 }
 
 export class Coordinator {
-  readonly #id: string;
-  readonly #sinceMs: number;
-  readonly #members = new Map<string, Member>();
-  readonly #entities = new Map<string, Shards>();
-  /** Hosts whose programs have ended, each with the time until which the reports of other hosts may still name it. */
-  readonly #gone = new Map<string, number>();
-  #isSettled = false;
-  #version = 0;
-  #table: TableData | undefined;
+  private readonly id: string;
+  private readonly sinceMs: number;
+  private readonly members = new Map<string, Member>();
+  private readonly entities = new Map<string, Shards>();
+  /**
+   * Hosts whose programs have ended, each with the time until which the reports of other hosts may still name
+   * it.
+   */
+  private readonly gone = new Map<string, number>();
+  /** Whether all hosts that may own shards have reported, so that free shards can get owners. */
+  isSettled = false;
+  private version = 0;
+  private table: TableData | undefined;
 
   /** `id` is a text that no other coordinator has or had. */
   constructor(id: string, nowMs: number) {
-    this.#id = id;
-    this.#sinceMs = nowMs;
-  }
-
-  get members(): string[] {
-    return [...this.#members.keys()];
-  }
-
-  get isSettled(): boolean {
-    return this.#isSettled;
+    this.id = id;
+    this.sinceMs = nowMs;
   }
 
   /** The program of this host has ended. */
   forget(name: string, nowMs: number): void {
-    this.#gone.set(name, nowMs + HEARD_MS);
-    this.#free(name);
+    this.gone.set(name, nowMs + HEARD_MS);
+    this.free(name);
   }
 
-  #free(name: string): void {
-    if (!this.#members.delete(name)) return;
-    for (const shards of this.#entities.values())
+  private free(name: string): void {
+    if (!this.members.delete(name)) return;
+    for (const shards of this.entities.values())
       for (const [shard, owner] of shards.owners.entries()) {
         settle(shards, shard, name);
-        if (owner === name) this.#own(shards, shard, undefined);
+        if (owner === name) this.own(shards, shard, undefined);
       }
   }
 
@@ -168,49 +175,52 @@ export class Coordinator {
     const { host, isLeaving, isExpired } = report;
     const { nowMs } = around;
     const names = Object.keys(report.entities);
-    if (names.length === 0) return this.#reply(report, nowMs, { leases: {}, take: {}, give: [], stay: [] });
-    const before = this.#members.get(host);
+    if (names.length === 0) return this.reply(report, nowMs, { leases: {}, take: {}, give: [], stay: [] });
+    const before = this.members.get(host);
     const known = before?.report;
     if (known?.creation === report.creation && known.number >= report.number) return undefined;
-    if (known !== undefined && known.creation !== report.creation) this.#free(host);
-    this.#gone.delete(host);
+    if (known !== undefined && known.creation !== report.creation) this.free(host);
+    this.gone.delete(host);
     // Reports take different times to arrive, so a part keeps the start that was computed first.
     const isSamePart = before !== undefined && known?.part?.id === report.part?.id;
     const partStartMs = isSamePart ? before.partStartMs : nowMs - (report.part?.ageMs ?? 0);
-    this.#members.set(host, { report, atMs: nowMs, partStartMs });
-    for (const [name, { atMs }] of this.#members) if (nowMs - atMs > LOST_MS) this.#free(name);
+    this.members.set(host, { report, atMs: nowMs, partStartMs });
+    for (const [name, { atMs }] of this.members) if (nowMs - atMs > LOST_MS) this.free(name);
 
     const give: Give[] = [];
-    for (const entity of names) this.#claim(report, entity, nowMs, give);
-    this.#settle(around);
-    // A host whose lease is over must first give up the shards that other hosts own now. Only then may it run processes again.
-    if (isExpired && (!this.#isSettled || give.length > 0))
-      return { ...this.#reply(report, nowMs, { leases: {}, take: {}, give, stay: [] }), isAnswer: false };
+    for (const entity of names) this.claim(report, entity, nowMs, give);
+    this.settle(around);
+    // A host whose lease is over must first give up the shards that other hosts own now. Only then may it run
+    // processes again.
+    if (isExpired && (!this.isSettled || give.length > 0))
+      return { ...this.reply(report, nowMs, { leases: {}, take: {}, give, stay: [] }), isAnswer: false };
 
     const leases: Record<string, number> = {};
     for (const entity of names) {
-      const leaseMs = this.#leaseOf(entity, report, nowMs);
+      const leaseMs = this.leaseOf(entity, report, nowMs);
       if (leaseMs > 0) leases[entity] = leaseMs;
     }
     const take: Record<string, number[]> = {};
     const stay: string[] = [];
-    if (this.#isSettled && this.#isComplete(around))
+    if (this.isSettled && this.isComplete(around))
       for (const entity of Object.keys(leases)) {
-        if (!isLeaving) take[entity] = this.#grant(host, entity);
-        if (!this.#balance(host, entity, nowMs, give)) stay.push(entity);
+        if (!isLeaving) take[entity] = this.grant(host, entity);
+        if (!this.balance(host, entity, nowMs, give) && !around.mayGrow) stay.push(entity);
       }
-    return this.#reply(report, nowMs, { leases, take, give, stay });
+    return this.reply(report, nowMs, { leases, take, give, stay });
   }
 
-  /** Records which shards the host owns. If another host owns the same shard, one of the two must give it up. */
-  #claim(report: Report, entity: string, nowMs: number, give: Give[]): void {
+  /**
+   * Records which shards the host owns. If another host owns the same shard, one of the two must give it up.
+   */
+  private claim(report: Report, entity: string, nowMs: number, give: Give[]): void {
     const { host } = report;
     const { shards: count, owned, giving, given } = report.entities[entity]!;
-    const shards = this.#shardsOf(entity, count);
+    const shards = this.shardsOf(entity, count);
     for (const [shard, to] of given) {
       shards.moving.delete(shard);
       if (shards.owners[shard] !== host) continue;
-      this.#own(shards, shard, to);
+      this.own(shards, shard, to);
       shards.expected.set(shard, nowMs + 3 * BEAT_MS);
     }
     const claimed = new Set(owned);
@@ -224,29 +234,32 @@ export class Coordinator {
       const owner = shards.owners[shard];
       if (!claimed.has(shard) || owner === host) settle(shards, shard, host);
       if (!claimed.has(shard)) {
-        if (owner === host && (shards.expected.get(shard) ?? 0) <= nowMs) this.#own(shards, shard, undefined);
+        if (owner === host && (shards.expected.get(shard) ?? 0) <= nowMs) this.own(shards, shard, undefined);
         continue;
       }
       if (owner === host) shards.expected.delete(shard);
-      else if (owner === undefined || shards.moving.get(shard) === host) this.#own(shards, shard, host);
+      else if (owner === undefined || shards.moving.get(shard) === host) this.own(shards, shard, host);
       else if (!giving.some(([moved]) => moved === shard)) {
-        const isKept = this.#keeps(host, owner);
+        const isKept = this.keeps(host, owner);
         dispute(shards, shard, isKept ? owner : host);
-        if (isKept) this.#own(shards, shard, host);
+        if (isKept) this.own(shards, shard, host);
         else give.push({ entity, shard, to: owner, isConflict: true });
       }
     }
   }
 
-  /** Whether `host` keeps a shard that `owner` has too. The result does not depend on which of the two reports first. */
-  #keeps(host: string, owner: string): boolean {
-    const ours = this.#members.get(host)!.report;
-    const theirs = this.#members.get(owner)?.report;
+  /**
+   * Whether `host` keeps a shard that `owner` has too. The result does not depend on which of the two reports
+   * first.
+   */
+  private keeps(host: string, owner: string): boolean {
+    const ours = this.members.get(host)!.report;
+    const theirs = this.members.get(owner)?.report;
     if (theirs === undefined) return true;
     if (ours.part !== undefined && theirs.part !== undefined) {
       if (ours.isExpired !== theirs.isExpired) return theirs.isExpired;
       // The younger part has started its processes without the states of the older part.
-      if (ours.part.id !== theirs.part.id) return this.#startOf(host) < this.#startOf(owner);
+      if (ours.part.id !== theirs.part.id) return this.startOf(host) < this.startOf(owner);
     }
     // A host of an older release that leaves cannot take the processes of the other host.
     if (ours.isLeaving !== theirs.isLeaving) return theirs.isLeaving;
@@ -256,13 +269,13 @@ export class Coordinator {
   }
 
   /** When the host's part of the cluster has started, on the clock of this coordinator. */
-  #startOf(host: string): number {
-    return this.#members.get(host)!.partStartMs;
+  private startOf(host: string): number {
+    return this.members.get(host)!.partStartMs;
   }
 
-  #oldestPart(nowMs: number): Part | undefined {
+  private oldestPart(nowMs: number): Part | undefined {
     let oldest: Member | undefined;
-    for (const member of this.#members.values())
+    for (const member of this.members.values())
       if (
         member.report.part !== undefined &&
         !(member.partStartMs >= (oldest?.partStartMs ?? Number.POSITIVE_INFINITY))
@@ -272,52 +285,53 @@ export class Coordinator {
   }
 
   /** No host gets a free shard before all hosts that may own it have reported. */
-  #settle(around: Surroundings): void {
-    if (this.#isSettled) return;
+  private settle(around: Surroundings): void {
+    if (this.isSettled) return;
     const { nowMs, heard, lostAtMs, mayGrow } = around;
-    this.#isSettled =
-      this.#isComplete(around) &&
+    this.isSettled =
+      this.isComplete(around) &&
       nowMs - lostAtMs > LOST_MS &&
       !mayGrow &&
-      (heard.length === 0 || nowMs - this.#sinceMs >= SETTLE_MS);
+      (heard.length === 0 || nowMs - this.sinceMs >= SETTLE_MS);
   }
 
   /**
-   * Whether all known hosts have reported. A host is known if its heartbeats reach this node, or another host whose heartbeats reach this
-   * node. A host that has not reported may run any shard.
+   * Whether all known hosts have reported. A host is known if its heartbeats reach this node, or another host
+   * whose heartbeats reach this node. A host that has not reported may run any shard.
    */
-  #isComplete({ heard, nowMs }: Surroundings): boolean {
-    const neighbours = [...this.#members.values()].flatMap(({ report }) => report.neighbours);
+  private isComplete({ heard, nowMs }: Surroundings): boolean {
+    const neighbours = [...this.members.values()].flatMap(({ report }) => report.neighbours);
     return [...heard, ...neighbours].every(
-      (name) => this.#members.has(name) || (this.#gone.get(name) ?? 0) > nowMs,
+      (name) => this.members.has(name) || (this.gone.get(name) ?? 0) > nowMs,
     );
   }
 
   /**
-   * With `onPartition: 'stop'`, a lease counts from the last time when more than half of the nodes heard this coordinator. If
-   * this coordinator has lost its connections since then, the other nodes take over its shards after `LOST_MS`.
+   * With `onPartition: 'stop'`, a lease counts from the last time when more than half of the nodes heard this
+   * coordinator. If this coordinator has lost its connections since then, the other nodes take over its
+   * shards after `LOST_MS`.
    */
-  #leaseOf(entity: string, report: Report, nowMs: number): number {
+  private leaseOf(entity: string, report: Report, nowMs: number): number {
     const { members } = report.entities[entity]!;
     if (members === undefined) return LEASE_MS;
-    const heardMs = this.#hosts(entity).map(({ coordinatorMs }) => Math.min(coordinatorMs, nowMs));
+    const heardMs = this.hosts(entity).map(({ coordinatorMs }) => Math.min(coordinatorMs, nowMs));
     const majorityMs = heardMs.sort((one, other) => other - one)[Math.floor(members / 2)];
     return majorityMs === undefined ? 0 : majorityMs + LEASE_MS - nowMs;
   }
 
-  #hosts(entity: string): Report[] {
-    return [...this.#members.values()].flatMap(({ report }) =>
+  private hosts(entity: string): Report[] {
+    return [...this.members.values()].flatMap(({ report }) =>
       Object.hasOwn(report.entities, entity) ? [report] : [],
     );
   }
 
-  #grant(host: string, entity: string): number[] {
-    const shards = this.#entities.get(entity)!;
+  private grant(host: string, entity: string): number[] {
+    const shards = this.entities.get(entity)!;
     const granted: number[] = [];
-    let missing = Math.ceil(this.#share(host, entity)) - this.#count(host, shards);
+    let missing = Math.ceil(this.share(host, entity)) - this.count(host, shards);
     for (let shard = 0; missing > 0 && shard < shards.owners.length; shard += 1) {
       if (shards.owners[shard] !== undefined) continue;
-      this.#own(shards, shard, host);
+      this.own(shards, shard, host);
       granted.push(shard);
       missing -= 1;
     }
@@ -325,25 +339,26 @@ export class Coordinator {
   }
 
   /**
-   * Orders a host to give its surplus of shards to other hosts, or all its shards if it leaves. Returns false if no other host can take
-   * shards.
+   * Orders a host to give its surplus of shards to other hosts, or all its shards if it leaves. Returns false
+   * if no other host can take shards.
    */
-  #balance(host: string, entity: string, nowMs: number, give: Give[]): boolean {
-    const shards = this.#entities.get(entity)!;
-    const { isLeaving, entities } = this.#members.get(host)!.report;
-    const able = this.#hosts(entity).filter(
+  private balance(host: string, entity: string, nowMs: number, give: Give[]): boolean {
+    const shards = this.entities.get(entity)!;
+    const { isLeaving, entities, neighbours } = this.members.get(host)!.report;
+    const able = this.hosts(entity).filter(
       (other) =>
-        !other.isLeaving && !other.isExpired && other.host !== host && this.#isFresh(other.host, nowMs),
+        !other.isLeaving && !other.isExpired && other.host !== host && this.isFresh(other.host, nowMs),
     );
-    // Hosts with older code cannot read the states. They get shards only from a host that leaves, and only if no other host can
-    // take them.
-    const newer = able.filter((other) => other.entities[entity]!.version >= entities[entity]!.version);
-    const others = (newer.length === 0 && isLeaving ? able : newer).map((other) => ({
+    const near = able.filter((other) => neighbours.includes(other.host));
+    // Hosts with older code cannot read the states. They get shards only from a host that leaves, and only if
+    // no other host can take them.
+    const newer = near.filter((other) => other.entities[entity]!.version >= entities[entity]!.version);
+    const others = (newer.length === 0 && isLeaving ? near : newer).map((other) => ({
       name: other.host,
-      share: this.#share(other.host, entity),
-      count: this.#count(other.host, shards),
+      share: this.share(other.host, entity),
+      count: this.count(other.host, shards),
     }));
-    let surplus = this.#count(host, shards) - (isLeaving ? 0 : Math.ceil(this.#share(host, entity)));
+    let surplus = this.count(host, shards) - (isLeaving ? 0 : Math.ceil(this.share(host, entity)));
     let moves = MOVES - shards.moving.size;
     const { length } = shards.owners;
     // Begins with another shard each time, so that not always the same keys move.
@@ -367,25 +382,25 @@ export class Coordinator {
   }
 
   /** A silent host could not take over any shard. */
-  #isFresh(host: string, nowMs: number): boolean {
-    return nowMs - this.#members.get(host)!.atMs < 3 * BEAT_MS;
+  private isFresh(host: string, nowMs: number): boolean {
+    return nowMs - this.members.get(host)!.atMs < 3 * BEAT_MS;
   }
 
-  #share(host: string, entity: string): number {
+  private share(host: string, entity: string): number {
     let total = 0;
-    for (const other of this.#hosts(entity)) if (!other.isLeaving) total += other.weight;
-    return (this.#entities.get(entity)!.owners.length * this.#members.get(host)!.report.weight) / total;
+    for (const other of this.hosts(entity)) if (!other.isLeaving) total += other.weight;
+    return (this.entities.get(entity)!.owners.length * this.members.get(host)!.report.weight) / total;
   }
 
   /** Includes shards that are on their way to the host. */
-  #count(host: string, { owners, moving }: Shards): number {
+  private count(host: string, { owners, moving }: Shards): number {
     let count = 0;
     for (const [shard, owner] of owners.entries()) if ((moving.get(shard) ?? owner) === host) count += 1;
     return count;
   }
 
-  #shardsOf(entity: string, count: number): Shards {
-    let shards = this.#entities.get(entity);
+  private shardsOf(entity: string, count: number): Shards {
+    let shards = this.entities.get(entity);
     if (shards === undefined) {
       shards = {
         owners: new Array<undefined>(count).fill(undefined),
@@ -393,44 +408,49 @@ export class Coordinator {
         expected: new Map(),
         disputed: new Map(),
       };
-      this.#entities.set(entity, shards);
-      this.#table = undefined;
+      this.entities.set(entity, shards);
+      this.table = undefined;
     }
     return shards;
   }
 
-  #own(shards: Shards, shard: number, owner: string | undefined): void {
+  private own(shards: Shards, shard: number, owner: string | undefined): void {
     shards.owners[shard] = owner;
     shards.expected.delete(shard);
     if (shards.moving.get(shard) === owner || owner === undefined) shards.moving.delete(shard);
-    this.#table = undefined;
+    this.table = undefined;
   }
 
-  #reply(report: Report, nowMs: number, rest: Pick<Reply, 'leases' | 'take' | 'give' | 'stay'>): Reply {
-    // Until all hosts have reported, we send no table. The hosts still have the table of the last coordinator, which is more complete.
-    const table = this.#isSettled ? this.#currentTable() : undefined;
+  private reply(
+    report: Report,
+    nowMs: number,
+    rest: Pick<Reply, 'leases' | 'take' | 'give' | 'stay'>,
+  ): Reply {
+    // Until all hosts have reported, we send no table. The hosts still have the table of the last
+    // coordinator, which is more complete.
+    const table = this.isSettled ? this.currentTable() : undefined;
     return {
       ...rest,
       isAnswer: true,
-      partSize: this.#members.size,
-      part: this.#oldestPart(nowMs),
+      partSize: this.members.size,
+      part: this.oldestPart(nowMs),
       table: table?.version === report.table ? undefined : table,
     };
   }
 
-  #currentTable(): TableData {
-    if (this.#table !== undefined) return this.#table;
-    this.#version += 1;
+  private currentTable(): TableData {
+    if (this.table !== undefined) return this.table;
+    this.version += 1;
     const entities: Record<string, TableData['entities'][string]> = {};
-    for (const [entity, { owners }] of this.#entities) {
+    for (const [entity, { owners }] of this.entities) {
       const hosts = [...new Set(owners)].filter((owner) => owner !== undefined).sort();
       entities[entity] = {
         hosts,
         owners: owners.map((owner) => (owner === undefined ? -1 : hosts.indexOf(owner))),
       };
     }
-    this.#table = { version: `${this.#id} ${this.#version}`, entities };
-    return this.#table;
+    this.table = { version: `${this.id} ${this.version}`, entities };
+    return this.table;
   }
 }
 

@@ -18,46 +18,65 @@ export interface DeadlocksOptions {
 }
 
 /**
- * Finds entities that call each other in a circle, so that each waits for the next. For each call that waits long, it follows the
- * calls of the process that should answer, from node to node. If it comes back to where it began, one call of the circle fails.
+ * Finds entities that call each other in a circle, so that each waits for the next. For each call that waits
+ * long, it follows the calls of the process that should answer, from node to node. If it comes back to where
+ * it began, one call of the circle fails.
  */
 export class Deadlocks {
   readonly #options: DeadlocksOptions;
-  #waiting: ReadonlySet<PendingCall> = new Set();
+  /** The calls that waited at the last search, by the full key of the entity whose code has made them. */
+  #waiting: ReadonlyMap<string, readonly PendingCall[]> = new Map();
 
   constructor(options: DeadlocksOptions) {
     this.#options = options;
   }
 
   search(): void {
-    const waiting = new Set<PendingCall>();
-    for (const { name, live } of this.#options.hosted.values())
+    // An entity may call itself with `node`, and not wait for the answer.
+    for (const from of this.#waiting.keys())
+      for (const to of this.#targetsOf(from)) if (to !== from) this.#follow([from], to);
+    this.#waiting = this.#findCalls();
+  }
+
+  #findCalls(): ReadonlyMap<string, readonly PendingCall[]> {
+    const found = new Map<string, PendingCall[]>();
+    const add = (from: string | undefined, call: PendingCall): void => {
+      if (from?.isWellFormed() !== true) return;
+      const calls = found.get(from);
+      if (calls === undefined) found.set(from, [call]);
+      else calls.push(call);
+    };
+    const { hosted, system } = this.#options;
+    for (const { name, live } of hosted.values())
       for (const [key, { pendingCalls }] of live)
-        for (let call = pendingCalls; call !== undefined; call = call.nextOfCaller) {
-          waiting.add(call);
-          const target = this.#waiting.has(call) ? targetOf(call) : undefined;
-          if (target !== undefined && key.isWellFormed()) this.#follow([fullKey(name, key)], target);
-        }
-    this.#waiting = waiting;
+        for (let call = pendingCalls; call !== undefined; call = call.nextOfCaller)
+          add(fullKey(name, key), call);
+    // The code of an entity may also use `node` for its calls.
+    for (let call = system.outside.pendingCalls; call !== undefined; call = call.nextOfCaller)
+      if (call.owner instanceof Process) add(keyOf(call.owner), call);
+    return found;
+  }
+
+  /** Returns the entities for which a key has waited since the last search. */
+  #targetsOf(key: string): readonly string[] {
+    const calls = this.#waiting.get(key) ?? [];
+    return calls.flatMap((call) => (call.settled ? [] : (targetOf(call) ?? [])));
   }
 
   /** @param path - each key waits for the next key, and the last key waits for `to` */
   #follow(path: readonly string[], to: string): void {
     const address = addressFrom(to);
     if (this.#options.find(address) === undefined) this.#options.tellOwner(address, 'waits', [path, to]);
-    else this.follow(path, to);
+    this.follow(path, to);
   }
 
   follow(path: readonly string[], to: string): void {
-    const process = this.#options.find(addressFrom(to));
-    for (let call = process?.pendingCalls; call !== undefined; call = call.nextOfCaller) {
-      const next = targetOf(call);
-      if (next === undefined) continue;
-      const circle = [...path, to];
+    const circle = [...path, to];
+    for (const next of this.#targetsOf(to)) {
       if (next !== path[0]) {
         if (!circle.includes(next) && circle.length < MAX_PATH) this.#follow(circle, next);
-        // The search finds the circle once for each of its keys. Only the call of the alphabetically first key ends with an error. Then the
-        // other calls continue.
+        // The search finds the circle once for each of its keys. Only the call of the alphabetically first
+        // key ends with an error. Then the other calls continue.
       } else if (circle.every((key) => key >= next)) this.#tellFirst(circle);
     }
   }
@@ -65,17 +84,14 @@ export class Deadlocks {
   #tellFirst(circle: readonly string[]): void {
     const first = addressFrom(circle[0]!);
     if (this.#options.find(first) === undefined) this.#options.tellOwner(first, 'deadlock', [circle]);
-    else this.found(circle);
+    this.found(circle);
   }
 
   /** Ends the call from the first key of a circle to the second with an error. */
   found(circle: readonly string[]): void {
-    const process = this.#options.find(addressFrom(circle[0]!));
-    for (let call = process?.pendingCalls; call !== undefined; call = call.nextOfCaller) {
-      if (targetOf(call) !== circle[1]) continue;
-      this.#options.system.calls.fail(call, 'refused', deadlockReason(circle));
-      return;
-    }
+    const [first, second] = circle;
+    const call = this.#waiting.get(first!)?.find((one) => !one.settled && targetOf(one) === second);
+    if (call !== undefined) this.#options.system.calls.fail(call, 'refused', deadlockReason(circle));
   }
 }
 
@@ -83,11 +99,14 @@ function keyOf(process: Process): string | undefined {
   return process.behaviour instanceof EntityBehaviour ? process.behaviour.fullKey : undefined;
 }
 
-/** Returns undefined if the call waits for a process that is no entity, or whose key cannot be sent to other nodes. */
-function targetOf({ entity, target }: PendingCall): string | undefined {
+/**
+ * Returns undefined if the call waits for a process that is no entity, or whose key cannot be sent to other
+ * nodes.
+ */
+function targetOf({ routed, target }: PendingCall): string | undefined {
   const key =
-    entity !== undefined
-      ? fullKey(entity.entity, entity.key)
+    routed !== undefined
+      ? fullKey(routed.entity, routed.key)
       : target instanceof Process
         ? keyOf(target)
         : undefined;

@@ -1,14 +1,12 @@
-import { argsOf, methodOf } from '../actor/behaviour.ts';
+import { argsOf } from '../actor/behaviour.ts';
 import { ExitError, messageOf, ReplyError } from '../errors.ts';
 import type { TraceContext } from '../platform/tracing.ts';
-import { GEN_CALL, GEN_CAST } from '../process/calls.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { messageToJson, requestToJson } from '../process/json-messages.ts';
-import { type Caller, Cast, PendingCall } from '../process/pending-calls.ts';
-import type { Behaviour } from '../process/process.ts';
+import { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
+import type { Behaviour, Process } from '../process/process.ts';
 import { isUnsendable, unsendableReason } from '../process/reasons.ts';
 import { isOfCall } from '../process/refs.ts';
-import type { Process } from '../process/system.ts';
 import type { AnyActor } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
@@ -20,9 +18,10 @@ const BADARG = atom('badarg');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is text';
 
 /**
- * On each node that hosts an entity, this process has the name of the entity. Other nodes call it with `{Key, Request}`, or with `Request`
- * if the entity is a singleton. Casts (calls that want no answer) and plain messages have the same form. This process passes each message
- * on to the process of the key, and returns the answer to the caller.
+ * On each node that hosts an entity, this process has the name of the entity. Other nodes call it with
+ * `{Key, Request}`, or with `Request` if the entity is a singleton. Casts (calls that want no answer) and
+ * plain messages have the same form. This process passes each message on to the process of the key, and
+ * returns the answer to the caller.
  */
 class Door implements Behaviour {
   readonly hasTerminate = false;
@@ -60,19 +59,19 @@ class Door implements Behaviour {
 
   #call(message: Tuple, caller: Pid, tag: unknown, content: unknown): void {
     const process = this.#process;
-    const { calls } = process.system;
-    // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir nodes cannot do this, so
-    // this node passes their calls on.
+    const { answers } = process.system;
+    // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
+    // nodes cannot do this, so this node passes their calls on.
     const isBeamish = tag instanceof Ref && isOfCall(tag);
     this.#relay(
       isBeamish ? this.#router.relayOf(caller.node) : process,
       content,
-      calls.traceOf(message),
+      answers.traceOf(message),
     ).then(
       (value) => this.#answer(caller, tag, value),
       (error) => {
-        if (error instanceof ReplyError) calls.answerTermError(process, caller, tag, error);
-        else calls.refuseTerm(process, caller, tag, error instanceof ExitError ? error.reason : error);
+        if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
+        else answers.refuseTerm(process, caller, tag, error instanceof ExitError ? error.reason : error);
       },
     );
   }
@@ -97,16 +96,16 @@ class Door implements Behaviour {
   }
 
   #answer(caller: Pid, tag: unknown, value: unknown): void {
-    const { calls, logger } = this.#process.system;
+    const { answers, logger } = this.#process.system;
     try {
-      calls.answerTerm(this.#process, caller, tag, value);
+      answers.answerTerm(this.#process, caller, tag, value);
     } catch (error) {
       if (!isUnsendable(error)) throw error;
       logger.error(
         'process',
         `${this.#definition.name} returned an answer that cannot be encoded: ${messageOf(error)}`,
       );
-      calls.refuseTerm(this.#process, caller, tag, unsendableReason(error));
+      answers.refuseTerm(this.#process, caller, tag, unsendableReason(error));
     }
   }
 

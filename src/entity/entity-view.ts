@@ -13,7 +13,10 @@ import { shardOf, shardsOf } from './shards.ts';
 export interface EntityNumbers {
   /** Whether it was made with `singleton()`. */
   readonly isSingleton: boolean;
-  /** How many shards this node owns. A shard is a group of keys. An entity has 1,024 shards, a singleton has one shard. */
+  /**
+   * How many shards this node owns. A shard is a group of keys. An entity has 1,024 shards, a singleton has
+   * one shard.
+   */
   readonly shards: number;
   /** How many shards this node is giving to other nodes at this moment. */
   readonly movingShards: number;
@@ -22,8 +25,9 @@ export interface EntityNumbers {
   /** How many of this node's keys have an alarm that the node knows of, whether their process runs or not. */
   readonly keysWithAlarms: number;
   /**
-   * Whether this node may run the processes now. This right is a lease, which the coordinator extends each second. Without a
-   * lease, messages wait. The coordinator refuses it, for example, with `onPartition: 'stop'` while too few nodes are connected.
+   * Whether this node may run the processes now. This right is a lease, which the coordinator extends each
+   * second. Without a lease, messages wait. The coordinator refuses it, for example, with
+   * `onPartition: 'stop'` while too few nodes are connected.
    */
   readonly hasLease: boolean;
 }
@@ -40,7 +44,10 @@ export interface EntitiesSnapshot {
 
 /** Where one key of an entity lives, from `node.locate()`. */
 export interface EntityPlace {
-  /** The node that owns the key: it runs the process, or starts it for the next message. Undefined if no owner is known. */
+  /**
+   * The node that owns the key: it runs the process, or starts it for the next message. Undefined if no owner
+   * is known.
+   */
   readonly node: string | undefined;
   /** Whether the key has a process now. If not, the next message starts one. */
   readonly isRunning: boolean;
@@ -219,7 +226,10 @@ export class EntityView {
   }
 }
 
-/** Returns the first `limit` keys in sorted order, without sorting all of them. A key that equals `search` comes first. */
+/**
+ * Returns the first `limit` keys in sorted order, without sorting all of them. A key that equals `search`
+ * comes first.
+ */
 function firstKeys(keys: Iterable<string>, limit: number, search: string): readonly string[] {
   let first: string[] = [];
   let last: string | undefined;
@@ -247,8 +257,8 @@ function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
     if (hosted.owns(key) && !behaviourOf(key)?.hasAlarms) keysWithAlarms += 1;
   return {
     isSingleton: hosted.definition.isSingleton,
-    shards: hosted.owned.size,
-    movingShards: hosted.giving.size,
+    shards: hosted.holdings.owned.size,
+    movingShards: hosted.holdings.giving.size,
     runningKeys,
     keysWithAlarms,
     hasLease: nowMs < hosted.leaseMs,

@@ -1,10 +1,11 @@
 /**
- * An entity is an actor that runs as one process per key in the whole cluster. `entity()` and `singleton()` define entities. `host.ts` runs
- * the processes of one node, and agrees with other nodes on the owner of each key. `router.ts` finds the process for a call. `behaviour.ts`
- * is one process. `runtime.ts` creates the parts, and calls them through `Entities`.
+ * An entity is an actor that runs as one process per key in the whole cluster. `entity()` and `singleton()`
+ * define entities. `host.ts` runs the processes of one node, and agrees with other nodes on the owner of each
+ * key. `router.ts` finds the process for a call. `behaviour.ts` is one process. `runtime.ts` creates the
+ * parts, and calls them through `Entities`.
  *
- * This folder does not use the cluster-wide names of Erlang's module `global`, because no name can be registered while a connected node
- * does not answer.
+ * This folder does not use the cluster-wide names of Erlang's module `global`, because no name can be
+ * registered while a connected node does not answer.
  */
 import { checkInteger, checkMs, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
@@ -12,38 +13,48 @@ import { EntityAddress } from '../process/destination.ts';
 import { checkNamed } from '../process/options.ts';
 import type { Actor, AnyActor, MethodsOf } from '../process/types.ts';
 import type { EntitySelf } from './self.ts';
-import { REAL, type RealStorage, type Storage } from './storage.ts';
+import { REAL, type RealStorage, type Storage } from './storage/index.ts';
 
 /** Options of `entity()` and `singleton()`. */
 // biome-ignore lint/suspicious/noExplicitAny: the state of any entity
 export interface EntityOptions<State = any> {
-  /** Where the state is saved. Without it, the state is kept only when the process moves because a node joins or stops. */
+  /**
+   * Where the state is saved. Without it, the state is kept only when the process moves because a node joins
+   * or stops.
+   */
   readonly storage?: Storage;
   /**
-   * The process stops after this many milliseconds without a message. The next message starts it again. Without `storage`, its
-   * state is lost when it stops. @default Infinity
+   * The process stops after this many milliseconds without a message. The next message starts it again.
+   * Without `storage`, its state is lost when it stops. @default Infinity
    */
   readonly idleTimeout?: number;
   /**
-   * Unites the two states of a key that ran in both parts of a split cluster. Without `merge`, only one state survives. With the storage
-   * `copies()`, it is the state of the process that started last, otherwise the state from the larger part of the cluster.
+   * Unites the two states of a key that ran in both parts of a split cluster. Without `merge`, only one state
+   * survives. With the storage `copies()`, it is the state of the process that started last, otherwise the
+   * state from the larger part of the cluster.
    */
   readonly merge?: (mine: State, theirs: State) => State;
   /**
-   * What happens while the cluster is split. `'run'`: each part runs all keys. `'stop'`: only a part that has more than half of
-   * `members` runs keys. @default 'run'
+   * What happens while the cluster is split. `'run'`: each part runs all keys. `'stop'`: only a part that has
+   * more than half of `members` runs keys. @default 'run'
    */
   readonly onPartition?: 'run' | 'stop';
-  /** The number of nodes that host this entity when all are connected. Needed for `onPartition: 'stop'`, and only allowed there. */
+  /**
+   * The number of nodes that host this entity when all are connected. Needed for `onPartition: 'stop'`, and
+   * only allowed there.
+   */
   readonly members?: number;
   /** The version of the state's form. Raise it when the form changes, and add `upgrade`. @default 1 */
   readonly version?: number;
-  /** Returns the current form of a state that older code has saved. `version` is the version of the saved form. */
+  /**
+   * Returns the current form of a state that older code has saved. `version` is the version of the saved
+   * form.
+   */
   // biome-ignore lint/suspicious/noExplicitAny: only the older version knows the type
   readonly upgrade?: (saved: any, version: number) => State;
   /**
-   * How the values of Elixir and Erlang nodes are converted: as Erlang terms, or as JSON. See the same option of `actor()`.
-   * @default 'terms'
+   * How the values of Elixir and Erlang nodes are converted: as Erlang terms, or as JSON. See the same option
+   * of `actor()`. @default 'terms'
    */
   readonly values?: 'terms' | 'json';
 }
@@ -62,8 +73,9 @@ const DEFINITION: unique symbol = Symbol.for('beamish.entity') as never;
 export interface Entity<Name extends string, Handlers> {
   (key: string): EntityAddress<Actor<Name, readonly [], Handlers>>;
   /**
-   * Returns the same entity with other options, for tests: `startNode({ entities: [Stock.with({ storage: memory() })] })`. Options that are
-   * not given stay. `Stock('tea')` reaches it too, because both have the same name.
+   * Returns the same entity with other options, for tests:
+   * `startNode({ entities: [Stock.with({ storage: memory() })] })`. Options that are not given stay.
+   * `Stock('tea')` reaches it too, because both have the same name.
    */
   with(options: EntityOptions): Entity<Name, Handlers>;
   readonly [DEFINITION]: Definition;
@@ -93,8 +105,8 @@ type Address<T> = T extends (...args: any[]) => EntityAddress<infer A> ? EntityA
 type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
 
 /**
- * Defines an entity: an actor of which one process per key runs in the whole cluster. The nodes that list it in their option
- * `entities` share the keys. The first message to a key starts its process.
+ * Defines an entity: an actor of which one process per key runs in the whole cluster. The nodes that list it
+ * in their option `entities` share the keys. The first message to a key starts its process.
  *
  * ```ts
  * import { entity, type EntitySelf, startNode } from 'beamish';
@@ -110,13 +122,14 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * await node.stop();
  * ```
  *
- * When a node joins or stops, processes move with their state. A move ends the process and starts a new one elsewhere: its pid,
- * links, monitors and groups do not move.
+ * When a node joins or stops, processes move with their state. A move ends the process and starts a new one
+ * elsewhere: its pid, links, monitors and groups do not move.
  *
- * @param name - the same on all nodes. Each node that hosts the entity also registers a process of this name, so that Erlang and
- *   Elixir nodes can call `GenServer.call({:account, node}, {"ada", {:deposit, 20}})`
- * @param setup - gets `self`, the key, and the state that the last process of this key has left. It returns the methods, as the
- *   `setup` of `actor()` does. Instead of this function you can give an actor, such as a `statechart()`
+ * @param name - the same on all nodes. Each node that hosts the entity also registers a process of this name,
+ *   so that Erlang and Elixir nodes can call `GenServer.call({:account, node}, {"ada", {:deposit, 20}})`
+ * @param setup - gets `self`, the key, and the state that the last process of this key has left. It returns
+ *   the methods, as the `setup` of `actor()` does. Instead of this function you can give an actor, such as a
+ *   `statechart()`
  * @throws OptionsError if the name is empty, or an option is wrong
  */
 export function entity<const Name extends string, State, Made>(
@@ -134,8 +147,8 @@ export function entity(name: string, program: unknown, options?: EntityOptions):
 }
 
 /**
- * Defines an entity that exists once in the cluster. It starts by itself on one of the nodes that list it in their option `entities`. When
- * that node is gone, it starts on another node.
+ * Defines an entity that exists once in the cluster. It starts by itself on one of the nodes that list it in
+ * their option `entities`. When that node is gone, it starts on another node.
  *
  * ```ts
  * import { singleton, startNode } from 'beamish';

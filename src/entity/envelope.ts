@@ -6,11 +6,22 @@ import type { EntityOptions } from './entity.ts';
 export interface Envelope extends SavedAlarms {
   readonly state: unknown;
   readonly version: number;
-  /** Whether another process had already replaced the process of this state. The other process may have saved a newer state. */
+  /**
+   * Whether another process had already replaced the process of this state. The other process may have saved
+   * a newer state.
+   */
   readonly isFenced?: boolean;
+  /**
+   * Whether the storage has accepted this state. Then it still has this state, or a newer one that another
+   * process made from it.
+   */
+  readonly isStored?: boolean;
 }
 
-/** Marks a stored value that contains a version and alarms besides the state. A value without this mark is the state itself. */
+/**
+ * Marks a stored value that contains a version and alarms besides the state. A value without this mark is the
+ * state itself.
+ */
 const MARK = 'beamish.envelope';
 
 /** `null` gets a mark too, because storages may return `null` for a key without a state. */
@@ -31,12 +42,24 @@ export function upgraded(
   key: string,
 ): Envelope | undefined {
   if (saved === undefined || saved.version === version) return saved;
-  if (saved.version < version && upgrade !== undefined)
-    return { ...saved, version, state: upgrade(saved.state, saved.version) };
+  if (saved.version < version && upgrade !== undefined) {
+    const state: unknown = upgrade(saved.state, saved.version);
+    const problem = saved.state === undefined ? undefined : noState(state);
+    if (problem === undefined) return { ...saved, version, state };
+    throw new Error(
+      `the option upgrade ${problem} for ${key}, so the saved state stays as it is. Return the new state`,
+    );
+  }
   const advice = saved.version > version ? 'update this node' : 'add the option `upgrade`';
   throw new Error(
     `the state of ${key} has version ${saved.version}, and the code here has version ${version}: ${advice}`,
   );
+}
+
+/** Returns what is wrong with the result of the user's function if it is no state. */
+function noState(result: unknown): string | undefined {
+  if (isPromise(result)) return 'returned a promise, and not a state';
+  return result === undefined ? 'returned nothing' : undefined;
 }
 
 /** Calls the option `merge`. If it fails, only one state is lost. */
@@ -48,11 +71,11 @@ export function mergeStates(
   report: (text: string) => void,
 ): unknown {
   if (merge === undefined) return mine;
-  let why: string;
+  let why: string | undefined;
   try {
     const state: unknown = merge(mine, theirs);
-    if (state !== undefined && !isPromise(state)) return state;
-    why = state === undefined ? 'returned nothing' : 'returned a promise, and not a state';
+    why = noState(state);
+    if (why === undefined) return state;
   } catch (error) {
     why = `failed: ${messageOf(error)}`;
   }
@@ -79,5 +102,6 @@ export function merged(
     alarms: { ...others.alarms, ...ours.alarms },
     ...(moreAlarms.length > 0 && { moreAlarms }),
     isFenced: ours.isFenced === true && others.isFenced === true,
+    isStored: ours.isStored === true && others.isStored === true,
   };
 }

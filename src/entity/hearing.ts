@@ -1,10 +1,12 @@
 /**
- * Computes which nodes hear each other, and which of them is the coordinator, the node that assigns the keys of entities to nodes. Node A
- * hears node B while A gets the heartbeats of B. Every node that hosts entities sends a heartbeat each second to the nodes that it is
- * connected to. The node with the smallest name is the coordinator.
+ * Computes which nodes hear each other, and which of them is the coordinator, the node that assigns the keys
+ * of entities to nodes. Node A hears node B while A gets the heartbeats of B. Every node that hosts entities
+ * sends a heartbeat each second to the nodes that it is connected to. The node with the smallest name is the
+ * coordinator.
  *
- * When a broken network works again, messages can arrive that were sent long ago. So each heartbeat from A to B also contains the time at
- * which B sent the last heartbeat that A has got. B compares this time with its own clock, and sees how old the message can be.
+ * When a broken network works again, messages can arrive that were sent long ago. So each heartbeat from A to
+ * B also contains the time at which B sent the last heartbeat that A has got. B compares this time with its
+ * own clock, and sees how old the message can be.
  */
 
 export const BEAT_MS = 1_000;
@@ -12,6 +14,18 @@ export const BEAT_MS = 1_000;
 const SILENT_MS = 3_000;
 /** A node that was silent for this time counts as lost. */
 export const HEARD_MS = 5_000;
+/** How long a host may run processes after it has asked for its lease. */
+export const LEASE_MS = 10_000;
+/**
+ * After this time without a sign of life, a host has no lease any more, so its shards are free. The clocks of
+ * two machines may differ by a tenth in speed.
+ */
+export const LOST_MS = LEASE_MS + 1_000;
+
+/** A node that was silent for this time does not return. */
+const GIVE_UP_MS = 3_600_000;
+/** After this time, no heartbeat contains the name of a lost coordinator any more. */
+const FORGET_MS = 60_000;
 
 export interface Beat {
   readonly from: string;
@@ -20,8 +34,8 @@ export interface Beat {
   /** On the clock of the sender. */
   readonly sentMs: number;
   /**
-   * The nodes that the sender has heard, each with the `sentMs` of its last heartbeat. The sender and the receiver hear each other only if
-   * the receiver finds its own name there with a recent time.
+   * The nodes that the sender has heard, each with the `sentMs` of its last heartbeat. The sender and the
+   * receiver hear each other only if the receiver finds its own name there with a recent time.
    */
   readonly hears: readonly (readonly [name: string, sentMs: number])[];
   readonly coordinator: string;
@@ -29,31 +43,36 @@ export interface Beat {
   readonly ageMs: number;
   /** On the clock of the coordinator. */
   readonly coordinatorMs: number;
-  /** How long ago a node last became silent, or -1 if none has. A node whose program has certainly ended does not count. */
+  /**
+   * How long ago a node last became silent, or -1 if none has. A node whose program has certainly ended does
+   * not count.
+   */
   readonly lostAgeMs: number;
 }
 
 /**
- * What a connected Beamish node has said since it connected. Until it has answered, it may run any key. A node that has answered and then
- * falls silent counts as lost after `HEARD_MS`.
+ * What a connected Beamish node has said since it connected. Until it has answered, it may run any key. A
+ * node that has answered and then falls silent counts as lost after `HEARD_MS`.
  */
 type Answer = 'none' | 'hosts nothing' | 'hears us';
 
 /** How long a new host waits for addresses without any sign of life. */
 const CONNECT_MS = 2_000;
-/** After this time, a node that has not answered cannot have a lease any more. */
-const UNANSWERED_MS = 11_000;
 
-/** A node that discovery has found, and that is not connected. */
+/** A node that discovery has found, or that is connecting to this node, and whose handshake has not ended. */
 export interface MissingHost {
+  /** Empty if the node has not said its name yet. */
   readonly name: string;
-  /** Whether the node has sent a datagram, accepted a connection or begun a handshake, and has not failed since. */
+  /**
+   * Whether the node has sent a datagram, accepted a connection or begun a handshake, and has not failed
+   * since.
+   */
   readonly isAlive: boolean;
 }
 
 /** Whether a missing node that has never answered may still connect, `ageMs` after this host has started. */
 export function mayJoin(isAlive: boolean, ageMs: number): boolean {
-  return ageMs < (isAlive ? UNANSWERED_MS : CONNECT_MS);
+  return ageMs < (isAlive ? LOST_MS : CONNECT_MS);
 }
 
 interface Heard {
@@ -77,130 +96,188 @@ function isBetter(one: View, other: View): boolean {
 }
 
 export class Hearing {
-  readonly #self: string;
-  readonly #creation: number;
-  readonly #port: () => number | undefined;
-  readonly #heard = new Map<string, Heard>();
-  /** Nodes that were heard before, and are silent now. Their programs may still run. */
-  readonly #silent = new Set<string>();
-  /** Nodes whose program has ended, each with the time until which the heartbeats of other nodes may still mention it. */
-  readonly #gone = new Map<string, number>();
+  private readonly self: string;
+  private readonly creation: number;
+  private readonly port: () => number | undefined;
+  private readonly heard = new Map<string, Heard>();
+  /** Nodes that are silent now, each with its last heartbeat. Their programs may still run. */
+  private readonly silent = new Map<string, Pick<Heard, 'atMs' | 'beat'>>();
+  /**
+   * When the last silence has ended that was so long that both nodes may have run the same keys: this node
+   * has heard the other one again, or has learned that its program has ended.
+   */
+  reunitedMs = Number.NEGATIVE_INFINITY;
+  /**
+   * Nodes whose program has ended, each with the time until which the heartbeats of other nodes may still
+   * mention it.
+   */
+  private readonly gone = new Map<string, number>();
   /** All connected Beamish nodes. */
-  readonly #connected = new Map<string, { readonly answer: Answer; readonly sinceMs: number }>();
+  private readonly answers = new Map<string, { readonly answer: Answer; readonly sinceMs: number }>();
+  /**
+   * For each coordinator: its latest heartbeat that any node has mentioned, and when this node learned of it.
+   * Two nodes that hear of a coordinator only from each other would otherwise believe for long that it runs.
+   */
+  private readonly coordinators = new Map<string, { readonly sentMs: number; readonly atMs: number }>();
+  /** When a node last became silent, as far as this node knows. */
   lostAtMs = Number.NEGATIVE_INFINITY;
+  /**
+   * When this node last noticed itself that another one has become silent. It tells the others only this
+   * time. If they also passed on each other's times, these would become later with each heartbeat, because a
+   * heartbeat takes time.
+   */
+  private noticedMs = Number.NEGATIVE_INFINITY;
 
   constructor(self: string, creation: number, port: () => number | undefined) {
-    this.#self = self;
-    this.#creation = creation;
-    this.#port = port;
+    this.self = self;
+    this.creation = creation;
+    this.port = port;
   }
 
   connected(name: string, nowMs: number): void {
-    this.#connected.set(name, { answer: 'none', sinceMs: nowMs });
+    this.answers.set(name, { answer: 'none', sinceMs: nowMs });
   }
 
   hostsNothing(name: string): void {
-    this.#answered(name, 'hosts nothing');
+    this.answered(name, 'hosts nothing');
   }
 
-  #answered(name: string, answer: Answer): boolean {
-    const known = this.#connected.get(name);
+  private answered(name: string, answer: Answer): boolean {
+    const known = this.answers.get(name);
     if (known === undefined) return false;
-    this.#connected.set(name, { ...known, answer });
+    this.answers.set(name, { ...known, answer });
     return known.answer !== answer;
   }
 
   /** The connected nodes that may run any key, because they have not answered since they connected. */
   unanswered(nowMs: number): string[] {
-    return [...this.#connected].flatMap(([name, { answer, sinceMs }]) =>
-      answer === 'none' && nowMs - sinceMs < UNANSWERED_MS ? [name] : [],
+    return [...this.answers].flatMap(([name, { answer, sinceMs }]) =>
+      answer === 'none' && nowMs - sinceMs < LOST_MS ? [name] : [],
+    );
+  }
+
+  /** The connected nodes whose heartbeats have stopped. */
+  quiet(nowMs: number): string[] {
+    return [...this.answers].flatMap(([name, { answer }]) =>
+      answer === 'hears us' && this.isSilent(name, nowMs) ? [name] : [],
     );
   }
 
   /** Returns whether this heartbeat is the first answer since the nodes have connected. */
   receive(beat: Beat, nowMs: number): boolean {
-    this.#gone.delete(beat.from);
-    this.#silent.delete(beat.from);
-    const isMutual = beat.hears.some(([name, sentMs]) => name === this.#self && nowMs - sentMs <= HEARD_MS);
-    this.#heard.set(beat.from, { atMs: nowMs, isMutual, beat });
-    const hasAnswered = isMutual && this.#answered(beat.from, 'hears us');
+    this.gone.delete(beat.from);
+    this.endSilence(beat.from, nowMs);
+    const isMutual = beat.hears.some(([name, sentMs]) => name === this.self && nowMs - sentMs <= HEARD_MS);
+    this.heard.set(beat.from, { atMs: nowMs, isMutual, beat });
+    const hasAnswered = isMutual && this.answered(beat.from, 'hears us');
+    this.noteCoordinator(beat, nowMs);
     if (beat.lostAgeMs >= 0) this.lostAtMs = Math.max(this.lostAtMs, nowMs - beat.lostAgeMs);
     return hasAnswered;
   }
 
+  private noteCoordinator({ coordinator, coordinatorMs: sentMs, ageMs }: Beat, nowMs: number): void {
+    const known = this.coordinators.get(coordinator);
+    // After a restart of the coordinator, its clock may begin anew.
+    const isOver = known !== undefined && nowMs - known.atMs > HEARD_MS && sentMs !== known.sentMs;
+    if (known === undefined || sentMs > known.sentMs || isOver)
+      this.coordinators.set(coordinator, { sentMs, atMs: nowMs - ageMs });
+  }
+
   /** Removes nodes that have become silent. They may still run. */
   expire(nowMs: number): void {
-    for (const [name, { atMs }] of this.#heard) {
-      if (nowMs - atMs <= HEARD_MS) continue;
-      this.#heard.delete(name);
-      this.#silent.add(name);
-      this.lostAtMs = Math.max(this.lostAtMs, atMs);
+    for (const [name, heard] of this.heard) {
+      if (nowMs - heard.atMs <= HEARD_MS) continue;
+      this.heard.delete(name);
+      this.silent.set(name, heard);
+      this.noticeLoss(heard.atMs);
     }
-    for (const [name, untilMs] of this.#gone) if (nowMs > untilMs) this.#gone.delete(name);
+    for (const [name, { atMs }] of this.silent) if (nowMs - atMs > GIVE_UP_MS) this.silent.delete(name);
+    for (const [name, { atMs }] of this.coordinators)
+      if (nowMs - atMs > FORGET_MS) this.coordinators.delete(name);
+    for (const [name, untilMs] of this.gone) if (nowMs > untilMs) this.gone.delete(name);
+  }
+
+  private noticeLoss(atMs: number): void {
+    this.noticedMs = Math.max(this.noticedMs, atMs);
+    this.lostAtMs = Math.max(this.lostAtMs, atMs);
   }
 
   /** The program of the node has certainly ended. */
   forget(name: string, nowMs: number): void {
-    this.#heard.delete(name);
-    this.#silent.delete(name);
-    this.#gone.set(name, nowMs + HEARD_MS);
+    this.heard.delete(name);
+    this.endSilence(name, nowMs);
+    this.gone.set(name, nowMs + HEARD_MS);
   }
 
   /** This program was paused. What it heard before the pause does not tell which nodes run now. */
   clear(nowMs: number): void {
-    this.#heard.clear();
-    for (const name of this.#connected.keys()) this.connected(name, nowMs);
-    this.lostAtMs = nowMs;
+    const isAlone = this.heard.size + this.silent.size === 0;
+    this.heard.clear();
+    for (const name of this.answers.keys()) this.connected(name, nowMs);
+    if (!isAlone) this.noticeLoss(nowMs);
   }
 
   /** Whether the node has sent heartbeats before. If it is silent now, the rules for lost nodes apply. */
   knows(name: string): boolean {
-    return this.#heard.has(name) || this.#silent.has(name) || this.#gone.has(name);
+    return this.heard.has(name) || this.silent.has(name) || this.gone.has(name);
   }
 
   hears(name: string): boolean {
-    return this.#heard.has(name);
+    return this.heard.has(name);
   }
 
   /** The connection to a node is lost. The node counts as silent until its next heartbeat. */
   disconnected(name: string): void {
-    this.#connected.delete(name);
-    if (this.#heard.has(name)) this.#silent.add(name);
+    this.answers.delete(name);
+    const heard = this.heard.get(name);
+    if (heard !== undefined) this.silent.set(name, heard);
+  }
+
+  /** The last heartbeats of the nodes that are lost, and whose programs may still run. */
+  lostBeats(): Beat[] {
+    return [...this.silent].flatMap(([name, { beat }]) => (this.heard.has(name) ? [] : [beat]));
+  }
+
+  private endSilence(name: string, nowMs: number): void {
+    const silent = this.silent.get(name);
+    this.silent.delete(name);
+    if (silent !== undefined && nowMs - silent.atMs > HEARD_MS) this.reunitedMs = nowMs;
   }
 
   isSilent(name: string, nowMs: number): boolean {
-    const heard = this.#heard.get(name);
-    return this.#silent.has(name) || (heard !== undefined && nowMs - heard.atMs > SILENT_MS);
+    const heard = this.heard.get(name);
+    return this.silent.has(name) || (heard !== undefined && nowMs - heard.atMs > SILENT_MS);
   }
 
   heardByOthers(): string[] {
-    const names = new Set([...this.#heard.values()].flatMap(({ beat }) => beat.hears.map(([name]) => name)));
-    return [...names].filter((name) => name !== this.#self && !this.#gone.has(name));
+    const names = new Set([...this.heard.values()].flatMap(({ beat }) => beat.hears.map(([name]) => name)));
+    return [...names].filter((name) => name !== this.self && !this.gone.has(name));
   }
 
   lastBeat(name: string): Beat | undefined {
-    return this.#heard.get(name)?.beat;
+    return this.heard.get(name)?.beat;
   }
 
   mutual(): string[] {
-    return [...this.#heard].flatMap(([name, { isMutual }]) => (isMutual ? [name] : []));
+    return [...this.heard].flatMap(([name, { isMutual }]) => (isMutual ? [name] : []));
   }
 
   /**
-   * Finds the coordinator. A node that is not connected to it reaches it through a neighbour. So two connected nodes never have different
-   * coordinators for long.
+   * Finds the coordinator. A node that is not connected to it reaches it through a neighbour. So two
+   * connected nodes never have different coordinators for long.
    *
    * @param isHost - false for a node that only calls entities. It sends no heartbeats, so no node hears it.
    * @returns undefined if this node is no host and gets no heartbeats
    */
   view(nowMs: number, isHost: boolean): View | undefined {
     let best: View | undefined = isHost
-      ? { coordinator: this.#self, via: this.#self, ageMs: 0, coordinatorMs: nowMs }
+      ? { coordinator: this.self, via: this.self, ageMs: 0, coordinatorMs: nowMs }
       : undefined;
-    for (const [via, { atMs, isMutual, beat }] of this.#heard) {
+    for (const [via, { atMs, isMutual, beat }] of this.heard) {
       const { coordinator, coordinatorMs } = beat;
-      const ageMs = beat.ageMs + nowMs - atMs;
-      if (ageMs > HEARD_MS || coordinator === this.#self || this.#gone.has(coordinator)) continue;
+      const learnedMs = this.coordinators.get(coordinator)?.atMs ?? nowMs;
+      const ageMs = Math.max(beat.ageMs + nowMs - atMs, nowMs - learnedMs);
+      if (ageMs > HEARD_MS || coordinator === this.self || this.gone.has(coordinator)) continue;
       if (isHost && !isMutual) continue;
       const view = { coordinator, via, ageMs, coordinatorMs };
       if (best === undefined || isBetter(view, best)) best = view;
@@ -211,15 +288,15 @@ export class Hearing {
   beat(nowMs: number): Beat {
     const { coordinator, ageMs, coordinatorMs } = this.view(nowMs, true)!;
     return {
-      from: this.#self,
-      creation: this.#creation,
-      port: this.#port(),
+      from: this.self,
+      creation: this.creation,
+      port: this.port(),
       sentMs: nowMs,
-      hears: [...this.#heard].map(([name, { beat }]) => [name, beat.sentMs] as const),
+      hears: [...this.heard].map(([name, { beat }]) => [name, beat.sentMs] as const),
       coordinator,
       ageMs,
       coordinatorMs,
-      lostAgeMs: Number.isFinite(this.lostAtMs) ? nowMs - this.lostAtMs : -1,
+      lostAgeMs: Number.isFinite(this.noticedMs) ? nowMs - this.noticedMs : -1,
     };
   }
 }

@@ -1,22 +1,32 @@
+/**
+ * One entity on one host: the shards that the host owns, and the processes that it runs. It starts the
+ * process of a key when a call or an alarm needs it, and starts a process again that has failed.
+ */
 import { messageOf } from '../errors.ts';
 import { backoffMs } from '../platform/wait.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { isBusy } from '../process/drain.ts';
 import { messageToJson } from '../process/json-messages.ts';
+import type { Process } from '../process/process.ts';
 import { isUnsendable } from '../process/reasons.ts';
-import type { Process, ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/system.ts';
+import { Arrivals, type Sending } from './arrivals.ts';
 import { EntityBehaviour, type EntityOwner, type Leave } from './behaviour.ts';
-import type { EntityReport, Move } from './coordinator.ts';
 import type { Definition } from './entity.ts';
 import { type Envelope, merged, open, pack } from './envelope.ts';
+import { Holdings } from './holdings.ts';
+import type { Outbox } from './outbox.ts';
 import { fullKey, shardOf, shardsOf } from './shards.ts';
 import { storageOn } from './storage/copies.ts';
 import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
+import type { RealStorage, Storage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
-import type { RealStorage, Storage } from './storage.ts';
-import { Unsendable } from './unsendable.ts';
+import type { StateCodec } from './storage/state-codec.ts';
+import { Unsendable, whyUnsendable } from './unsendable.ts';
 
-/** How often the storage is asked for alarms. A process with an alarm may start this long before the alarm. */
+/**
+ * How often the storage is asked for alarms. A process with an alarm may start this long before the alarm.
+ */
 const ASK_MS = 60_000;
 /** How long it waits until it asks again if the storage has failed. */
 const ASK_AGAIN_MS = 5_000;
@@ -25,20 +35,22 @@ const ASK_AGAIN_MS = 5_000;
 const JUMP_MS = 500;
 
 const RESTART_MS = 500;
-/** The longest pause before a restart. A singleton that ran for longer than this starts again with the shortest pause. */
+/**
+ * The longest pause before a restart. A singleton that ran for longer than this starts again with the
+ * shortest pause.
+ */
 const STABLE_MS = 30_000;
 
 export interface EntityLinks {
   readonly system: ProcessSystem;
   readonly copies: CopyKeeper;
-  sendState(to: string, entity: string, key: string, envelope: Envelope | undefined): void;
+  readonly codec: StateCodec;
+  readonly outbox: Outbox;
+  /** Returns false if the next state should wait. */
+  sendState(to: string, entity: string, key: string, envelope: Envelope | undefined): boolean;
   redeliver(to: EntityAddress, messages: readonly unknown[]): void;
-}
-
-interface Arrival {
-  readonly from: string;
-  readonly resolve: (envelope: Envelope | undefined) => void;
-  readonly promise: Promise<Envelope | undefined>;
+  /** Asks another host whether it will send the states of these keys. */
+  willSend(from: string, entity: string, keys: readonly string[]): Promise<readonly Sending[]>;
 }
 
 /** One entity on one host: the shards that the host owns, and the processes that it runs. */
@@ -50,16 +62,13 @@ export class HostedEntity implements EntityOwner {
   /** Hosts that keep their states elsewhere. They need the state of each process that moves to them. */
   readonly strangers = new Set<string>();
   readonly copiesStates: boolean;
-  readonly shards: number;
-  readonly owned = new Set<number>();
-  /** Shards on their way to another host. Calls to their keys wait, except to keys whose process still runs here. */
-  readonly giving = new Map<number, string>();
-  /** Moves that have ended, and that the coordinator does not know yet. */
-  given: Move[] = [];
+  readonly holdings: Holdings;
   readonly live = new Map<string, Process>();
   readonly paused = new Set<EntityBehaviour>();
-  leaseMs = Number.NEGATIVE_INFINITY;
-  /** The next alarm of each key, in milliseconds since 1970. If the key has no process then, `tick` starts one. */
+  /**
+   * The next alarm of each key, in milliseconds since 1970. If the key has no process then, `tick` starts
+   * one.
+   */
   readonly alarms = new Map<string, number>();
   #askedMs = Number.NEGATIVE_INFINITY;
   /** The difference between the two clocks when the timers were started. */
@@ -71,15 +80,34 @@ export class HostedEntity implements EntityOwner {
   /** When a singleton may start again after a crash. */
   #restartMs = Number.NEGATIVE_INFINITY;
   #crashes = 0;
-  readonly #arrivals = new Map<string, Arrival>();
+  /**
+   * Keys whose process has ended, and whose state is merged or waits to be sent, each with the node that gets
+   * it.
+   */
+  readonly #sending = new Map<string, string>();
+  readonly #arrivals: Arrivals;
+  /**
+   * For keys that have run on another host too: the state of the other process. It may arrive before our
+   * process has ended.
+   */
+  readonly #theirs = new Map<string, Promise<Envelope | undefined>>();
   readonly #links: EntityLinks;
 
   constructor(definition: Definition, links: EntityLinks) {
     this.definition = definition;
-    this.shards = shardsOf(definition.isSingleton);
     this.#links = links;
     this.#unsendable = new Unsendable(this.live, links);
+    this.#arrivals = new Arrivals(links.system.clock, (from, keys) => links.willSend(from, this.name, keys));
     const { options } = definition;
+    const { version = 1, members, onPartition } = options;
+    const { format = 1 } = (options.storage ?? {}) as Partial<RealStorage>;
+    this.holdings = new Holdings({
+      shards: shardsOf(definition.isSingleton),
+      // Earlier releases cannot read a newer format. The coordinator moves keys only to hosts with the same
+      // or a greater number.
+      version: version + (format - 1) / 10,
+      members: onPartition === 'stop' ? members : undefined,
+    });
     const merge: Merge = (mine, theirs, key) =>
       pack(merged(open(mine), open(theirs), options, key, this.logError)!);
     const storage = storageOn(options.storage, links.copies, options.merge && merge);
@@ -91,6 +119,14 @@ export class HostedEntity implements EntityOwner {
 
   get name(): string {
     return this.definition.name;
+  }
+
+  get shards(): number {
+    return this.holdings.shards;
+  }
+
+  get leaseMs(): number {
+    return this.holdings.leaseMs;
   }
 
   get place(): string {
@@ -109,22 +145,7 @@ export class HostedEntity implements EntityOwner {
   }
 
   owns(key: string): boolean {
-    return this.owned.has(this.shardOf(key));
-  }
-
-  report(): EntityReport {
-    const { members, onPartition, version = 1, storage } = this.definition.options;
-    const { format = 1 } = (storage ?? {}) as Partial<RealStorage>;
-    return {
-      shards: this.shards,
-      // Earlier releases cannot read a newer format. The coordinator moves keys only to hosts with the same or a greater number.
-      version: version + (format - 1) / 10,
-      members: onPartition === 'stop' ? members : undefined,
-      owned: [...this.owned],
-      giving: [...this.giving],
-      // A copy, because moves that end while the report is sent belong to the next report.
-      given: [...this.given],
-    };
+    return this.holdings.owned.has(this.shardOf(key));
   }
 
   /** @throws ExitError while the node stops */
@@ -147,13 +168,14 @@ export class HostedEntity implements EntityOwner {
     return process;
   }
 
-  extendLease(untilMs: number): void {
-    this.leaseMs = untilMs;
+  /** @param wasOver - whether other hosts may have run our keys since the last lease */
+  leaseExtended(wasOver: boolean): void {
+    if (wasOver) this.checkStates(this.holdings.owned);
     for (const behaviour of [...this.paused]) behaviour.resume();
   }
 
-  take(shards: readonly number[]): void {
-    for (const shard of shards) this.owned.add(shard);
+  /** Called when this host has got these shards. */
+  took(shards: readonly number[]): void {
     if (shards.length > 0) void this.#findAlarms(shards);
     this.startSingleton();
   }
@@ -164,7 +186,7 @@ export class HostedEntity implements EntityOwner {
     for (const [key, atMs] of this.alarms) if (atMs <= wallMs && this.owns(key)) this.startIfNone(key);
     if (nowMs - this.#askedMs < ASK_MS) return;
     this.#askedMs = nowMs;
-    void this.#findAlarms([...this.owned]);
+    void this.#findAlarms([...this.holdings.owned]);
   }
 
   async #findAlarms(shards: readonly number[]): Promise<void> {
@@ -179,7 +201,7 @@ export class HostedEntity implements EntityOwner {
         for (const key of await storage.due(shard, clock.wallMs() + ASK_MS))
           if (key === this.name) this.startSingleton();
           // The process sets its own timer, so it may start a little before the alarm.
-          else if (key.startsWith(prefix) && this.owned.has(shard))
+          else if (key.startsWith(prefix) && this.holdings.owned.has(shard))
             this.startIfNone(key.slice(prefix.length));
       }
     } catch (error) {
@@ -199,7 +221,7 @@ export class HostedEntity implements EntityOwner {
   startSingleton(): void {
     if (
       this.definition.isSingleton &&
-      this.owned.has(0) &&
+      this.holdings.owned.has(0) &&
       !this.live.has('') &&
       !this.#links.system.stopping &&
       this.#links.system.clock.nowMs() >= this.#restartMs
@@ -219,6 +241,7 @@ export class HostedEntity implements EntityOwner {
     this.#startDue();
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
+    void this.#arrivals.checkLate((key) => this.#heirs.has(key) || this.#theirs.has(key));
     const { idleTimeout = Number.POSITIVE_INFINITY } = this.definition.options;
     if (idleTimeout === Number.POSITIVE_INFINITY) return;
     for (const process of this.live.values()) {
@@ -265,46 +288,56 @@ export class HostedEntity implements EntityOwner {
   handOver(key: string, to: string, why: Leave): void {
     if (why === 'moved') this.#links.system.telemetry.count(`entity.moved.${this.name}`);
     const behaviour = this.#behaviourOf(key);
-    this.#heirs.set(key, to);
+    // If our process waits for the state of the other host, which has not got our answer in time, both would
+    // wait for each other.
+    this.arrived(to, key, undefined);
     // The process has crashed since the move began, so there is no state to send.
-    if (behaviour === undefined) this.#sendState(key, undefined);
-    else behaviour.leave(why);
+    if (behaviour === undefined) {
+      this.#sendState(to, key, undefined);
+      return;
+    }
+    this.#heirs.set(key, to);
+    behaviour.leave(why);
   }
 
   /**
-   * Takes over keys from another node, which will send their states. Calls to these keys wait until then. If a key runs here too,
-   * both nodes have run it because they were not connected. Then the process here ends, and the next one gets both states. Without a
-   * storage and without the option `merge`, the process here goes on.
+   * Takes over keys from another node, which will send their states. Calls to these keys wait until then. If
+   * a key runs here too, both nodes have run it because they were not connected. Then the process here ends,
+   * and the next one gets both states. Without a storage and without the option `merge`, the process here
+   * goes on.
    */
   expect(from: string, keys: readonly string[]): void {
     this.#reportConflicts(from, keys);
     for (const key of keys) {
       const running = this.#behaviourOf(key);
+      // The key comes back while our process still runs its last method.
+      this.#heirs.delete(key);
       if (running !== undefined && !this.#usesBoth) continue;
-      let resolve!: Arrival['resolve'];
-      const promise = new Promise<Envelope | undefined>((settle) => {
-        resolve = settle;
-      });
-      this.#arrivals.get(key)?.resolve(undefined);
-      this.#arrivals.set(key, { from, resolve, promise });
+      const promise = this.#arrivals.expect(from, key);
       if (running === undefined) this.start(key, promise);
-      else running.leave('merge');
+      else {
+        this.#theirs.set(key, promise);
+        running.leave('merge');
+      }
     }
   }
 
-  /** Whether the state of another process of the same key can be newer than ours, or can be merged with ours. */
+  /**
+   * Whether the state of another process of the same key can be newer than ours, or can be merged with ours.
+   */
   get #usesBoth(): boolean {
     return this.storage !== undefined || this.definition.options.merge !== undefined;
   }
 
-  /**
-   * Another host has run these shards too, and may have saved newer states. So each process here saves its state, or loads the newer one if
-   * another process has replaced it.
-   */
-  reload(shards: ReadonlySet<number>): void {
+  /** Called when other hosts may have run these shards, too, and saved newer states. */
+  checkStates(shards: ReadonlySet<number>): void {
     if (this.storage === undefined) return;
-    for (const key of this.liveIn(shards))
-      if (!this.#arrivals.has(key)) this.#behaviourOf(key)?.leave('merge');
+    for (const key of this.liveIn(shards)) {
+      if (this.#arrivals.get(key) !== undefined) continue;
+      // Each part of a split cluster has its own copies. Only a process that starts finds and merges them.
+      if (this.copiesStates) this.#behaviourOf(key)?.leave('merge');
+      else this.#behaviourOf(key)?.checkState();
+    }
   }
 
   #reportConflicts(from: string, keys: readonly string[]): void {
@@ -318,33 +351,33 @@ export class HostedEntity implements EntityOwner {
   }
 
   arrived(from: string, key: string, envelope: Envelope | undefined): void {
-    const arrival = this.#arrivals.get(key);
-    // This state comes too late: the key has moved again, and another node will send its state.
-    if (arrival !== undefined && arrival.from !== from) return;
-    if (arrival === undefined && envelope?.state !== undefined && this.storage === undefined)
+    const isExpected = this.#arrivals.arrived(from, key, envelope);
+    if (!isExpected && envelope?.state !== undefined && this.storage === undefined)
       this.#links.system.logger.oncePerMinute(
         'process',
         `dropped state of ${this.name}`,
         `${fullKey(this.name, key)} ran on two nodes while they were not connected, and one state is dropped. To keep both, give ${this.name} the option merge`,
       );
-    arrival?.resolve(envelope);
-    this.#arrivals.delete(key);
   }
 
-  /**
-   * The connection to a node is lost before it has sent all states. The processes that wait for these states start with the saved states.
-   */
+  /** The connection to a node is lost. The processes that wait for its states start with the saved states. */
   lost(node: string): void {
-    for (const [key, { from }] of this.#arrivals) if (from === node) this.arrived(node, key, undefined);
+    this.#arrivals.lost(node);
+  }
+
+  /** Answers another host that waits for the state of a key. */
+  sends(key: string, to: string): Sending {
+    if (this.#heirs.get(key) === to || this.#sending.get(key) === to) return 'sends';
+    return this.live.has(key) ? 'runs' : 'none';
   }
 
   /**
-   * Ends the processes because the node stops. Without a drain, processes that have nothing to save end later, like all other processes of
-   * the program.
+   * Ends the processes because the node stops. Without a drain, processes that have nothing to save end
+   * later, like all other processes of the program.
    * @returns the processes that end now
    */
   shutDown(isDrained: boolean): Process[] {
-    this.owned.clear();
+    this.holdings.owned.clear();
     this.alarms.clear();
     const ending = [...this.live.values()].filter(
       ({ behaviour }) =>
@@ -355,7 +388,7 @@ export class HostedEntity implements EntityOwner {
   }
 
   stopAll(why: Leave): void {
-    this.owned.clear();
+    this.holdings.owned.clear();
     this.alarms.clear();
     for (const key of this.live.keys()) this.#behaviourOf(key)?.leave(why);
   }
@@ -374,30 +407,50 @@ export class HostedEntity implements EntityOwner {
     const { key } = behaviour;
     this.live.delete(key);
     behaviour.end(why);
-    if (why === 'merge') {
-      const theirs = this.#arrivals.get(key)?.promise ?? Promise.resolve(undefined);
-      const { options } = this.definition;
-      this.start(
-        key,
-        theirs.then((other) => merged(envelope, other, options, behaviour.fullKey, this.logError)),
-      );
-    } else if (this.#heirs.has(key)) this.#sendState(key, envelope);
+    const theirs = this.#theirs.get(key);
+    this.#theirs.delete(key);
+    const { options } = this.definition;
+    const both = theirs?.then((other) => merged(envelope, other, options, behaviour.fullKey, this.logError));
+    const heir = this.#takeHeir(key);
+    if (heir === undefined) {
+      // A key that was moving has come back.
+      if (why === 'merge' || why === 'moved' || why === 'conflict')
+        this.start(key, both ?? Promise.resolve(envelope));
+    } else if (both === undefined) this.#sendState(heir, key, envelope);
+    else {
+      this.#sending.set(key, heir);
+      void both.then((state) => this.#sendState(heir, key, state));
+    }
     this.#links.redeliver(new EntityAddress(this.name, key), rest);
   }
 
-  #sendState(key: string, envelope: Envelope | undefined): void {
-    const to = this.#heirs.get(key)!;
+  #takeHeir(key: string): string | undefined {
+    const heir = this.#heirs.get(key);
     this.#heirs.delete(key);
+    return heir;
+  }
+
+  #sendState(to: string, key: string, envelope: Envelope | undefined): void {
+    this.#sending.set(key, to);
+    this.#links.outbox.add(to, () => {
+      if (this.#sending.get(key) === to) this.#sending.delete(key);
+      return this.#send(to, key, envelope);
+    });
+  }
+
+  #send(to: string, key: string, envelope: Envelope | undefined): boolean {
     try {
-      this.#links.sendState(to, this.name, key, envelope);
+      return this.#links.sendState(to, this.name, key, envelope);
     } catch (error) {
       if (!isUnsendable(error)) throw error;
-      if (envelope !== undefined)
+      if (envelope !== undefined) {
+        const why = whyUnsendable(this.#links.codec, () => envelope.state) ?? error.message;
         this.logError(
-          `the state of ${fullKey(this.name, key)} is lost, because it cannot be sent to ${to}: ${error.message}`,
+          `the state of ${fullKey(this.name, key)} is lost, because it cannot be sent to ${to}: ${why}`,
         );
+      }
       // The other node waits for a state.
-      if (key.isWellFormed()) this.#links.sendState(to, this.name, key, undefined);
+      return !key.isWellFormed() || this.#links.sendState(to, this.name, key, undefined);
     }
   }
 
@@ -405,15 +458,21 @@ export class HostedEntity implements EntityOwner {
     return this.live.get(key)?.behaviour as EntityBehaviour | undefined;
   }
 
-  /** Called for each process that has ended. A process that is still in `live` has crashed, because `left` removes the others. */
+  /**
+   * Called for each process that has ended. A process that is still in `live` has crashed, because `left`
+   * removes the others.
+   */
   #ended(key: string, process: Process): void {
     if (this.live.get(key) !== process) return;
     this.live.delete(key);
-    // The alarm may have caused the crash. So it is not tried again each second, but only when the storage is asked for alarms.
+    // The alarm may have caused the crash. So it is not tried again each second, but only when the storage is
+    // asked for alarms.
     if (this.alarms.get(key)! <= this.#links.system.clock.wallMs()) this.alarms.delete(key);
     if (this.definition.isSingleton) this.#crashed();
-    if (this.#heirs.has(key)) this.#sendState(key, undefined);
-    const arrival = this.#arrivals.get(key);
-    if (arrival !== undefined && !this.#links.system.stopping) this.start(key, arrival.promise);
+    const heir = this.#takeHeir(key);
+    if (heir !== undefined) this.#sendState(heir, key, undefined);
+    const theirs = this.#theirs.get(key) ?? this.#arrivals.get(key);
+    this.#theirs.delete(key);
+    if (theirs !== undefined && !this.#links.system.stopping) this.start(key, theirs);
   }
 }

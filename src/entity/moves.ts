@@ -3,8 +3,8 @@ import type { ProcessSystem } from '../process/system.ts';
 const KEPT_MOVES = 50;
 const NAMED_KEYS = 10;
 /**
- * Shards of one entity that arrive with shorter pauses count as one move. The coordinator moves few shards at a time, and each host gets
- * its orders once a second.
+ * Shards of one entity that arrive with shorter pauses count as one move. The coordinator moves few shards at
+ * a time, and each host gets its orders once a second.
  */
 const PAUSE_MS = 2_000;
 

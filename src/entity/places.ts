@@ -1,6 +1,7 @@
 /**
- * Finds out whether two hosts keep the states of an entity in different places, such as `files('stock')` in two working folders. The host
- * that is about to give keys to another host writes a mark into its storage, and the other host looks for it.
+ * Finds out whether two hosts keep the states of an entity in different places, such as `files('stock')` in
+ * two working folders. The host that is about to give keys to another host writes a mark into its storage,
+ * and the other host looks for it.
  */
 import { delay } from '../platform/wait.ts';
 import type { ProcessSystem } from '../process/system.ts';
@@ -44,7 +45,8 @@ export class Places {
     let known = this.#compared.get(id);
     if (known?.creation !== creation || known === undefined) {
       hosted.get(entity)!.strangers.delete(node);
-      // Fails if the other node has an older release, or a storage does not answer. Then the keys move as if the storages were the same.
+      // Fails if the other node has an older release, or a storage does not answer. Then the keys move as if
+      // the storages were the same.
       known = { creation, done: this.#compare(entity, node).catch(() => {}) };
       this.#compared.set(id, known);
     }

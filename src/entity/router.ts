@@ -1,10 +1,29 @@
+/**
+ * Finds the process for each message to an entity, on any node.
+ *
+ * If another node owns the key, the message goes to the `Door` of that node, the process that has the name of
+ * the entity. If the key has moved on, that node refuses the call and names the new owner, and this node
+ * sends the call again. No handler has begun, and the caller does not notice.
+ *
+ * The calls of one node to one key must arrive in order. So after a refusal, the calling node keeps later
+ * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
+ * calls that are still on their way to it, even if it becomes the owner again meanwhile.
+ */
 import { ExitError } from '../errors.ts';
-import { GEN_CAST } from '../process/calls.ts';
-import { At, type EntityAddress } from '../process/destination.ts';
-import { type Caller, Cast, PendingCall } from '../process/pending-calls.ts';
-import { isUnsendable, MAILBOX_FULL, movedReason, SHUTDOWN } from '../process/reasons.ts';
-import type { EntityRouter } from '../process/services.ts';
-import type { Process, ProcessSystem } from '../process/system.ts';
+import { At, type EntityAddress, entranceOf } from '../process/destination.ts';
+import { type Caller, type CallFailure, Cast, GEN_CAST, PendingCall } from '../process/pending-calls.ts';
+import type { Process } from '../process/process.ts';
+import {
+  DRAINING,
+  isMoved,
+  isUnsendable,
+  MAILBOX_FULL,
+  movedReason,
+  NOPROC,
+  SHUTDOWN,
+} from '../process/reasons.ts';
+import type { AddressRouter } from '../process/services.ts';
+import type { ProcessSystem } from '../process/system.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { tuple } from '../term/tuple.ts';
@@ -18,9 +37,15 @@ import { fullKey } from './shards.ts';
  * `{beamish_entity, Key, Message, Hops}`.
  */
 export const ENTITY_MESSAGE = atom('beamish_entity');
-/** The first element of the message that announces that a node sends its refused calls again: `{beamish_entity_again, Node, Key}`. */
+/**
+ * The first element of the message that announces that a node sends its refused calls again:
+ * `{beamish_entity_again, Node, Key}`.
+ */
 export const SENDS_AGAIN = atom('beamish_entity_again');
-/** A message that was passed on this often is not passed on again, because the nodes do not agree on its owner. */
+/**
+ * A message that was passed on this often is not passed on again, because the nodes do not agree on its
+ * owner.
+ */
 export const MAX_HOPS = 8;
 
 /** How long a message waits for an owner. A call waits until its own timeout. */
@@ -28,9 +53,15 @@ const HOLD_MS = 30_000;
 
 interface Queue {
   readonly to: EntityAddress;
-  /** Earlier calls that the previous owner has not answered yet. If there are none, the messages wait because the owner is not known. */
+  /**
+   * Earlier calls that the previous owner has not answered yet. If there are none, the messages wait because
+   * the owner is not known.
+   */
   readonly inFlight: Set<PendingCall>;
-  /** The nodes that have refused calls to this key. Such a node refuses all calls from here until it gets the message `SENDS_AGAIN`. */
+  /**
+   * The nodes that have refused calls to this key. Such a node refuses all calls from here until it gets the
+   * message `SENDS_AGAIN`.
+   */
   readonly refusedBy: Set<string>;
   /** Messages in the order in which they were sent. */
   readonly waiting: { readonly order: number; readonly send: () => void }[];
@@ -62,23 +93,19 @@ class Relay implements Caller {
   }
 }
 
-/**
- * Finds the process for each message to an entity, on any node.
- *
- * If another node owns the key, the message goes to the `Door` of that node, the process that has the name of the entity. If the key has
- * moved on, that node refuses the call and names the new owner, and this node sends the call again. No handler has begun, and the caller
- * does not notice.
- *
- * The calls of one node to one key must arrive in order. So after a refusal, the calling node keeps later calls until all earlier calls are
- * answered or refused. The node that has refused a call also refuses the calls that are still on their way to it, even if it becomes the
- * owner again meanwhile.
- */
-export class Router implements EntityRouter {
+export class Router implements AddressRouter {
   readonly #options: RouterOptions;
   readonly #system: ProcessSystem;
   readonly #queues = new Map<string, Queue>();
   #made = 0;
   readonly #relays = new Map<string, Relay>();
+  /**
+   * Two programs with the same cookie and discovery are one cluster, so each of them runs some keys of an
+   * entity that both have.
+   */
+  readonly noMethodAdvice: string =
+    '. If its node belongs to another program, both have the same cookie and share the keys of their entities: ' +
+    'set another BEAMISH_COOKIE for each program';
 
   constructor(options: RouterOptions) {
     this.#options = options;
@@ -89,13 +116,20 @@ export class Router implements EntityRouter {
     return this.#options.hosted.get(entity)?.live.get(key);
   }
 
+  receiver(to: EntityAddress): Process | undefined {
+    return this.#queues.size > 0 && this.#queues.has(fullKey(to.entity, to.key)) ? undefined : this.find(to);
+  }
+
   dispatch(call: PendingCall, to: EntityAddress): void {
     if (call.order === 0) call.order = ++this.#made;
     if (this.#queues.size === 0) this.#route(call, to);
     else this.#inOrder(to, call.order, () => this.#route(call, to));
   }
 
-  /** `hops` counts the nodes that have passed the message on. `order` is its place among all messages to entities. */
+  /**
+   * `hops` counts the nodes that have passed the message on. `order` is its place among all messages to
+   * entities.
+   */
   send(
     to: EntityAddress,
     message: unknown,
@@ -115,7 +149,7 @@ export class Router implements EntityRouter {
   #route(call: PendingCall, to: EntityAddress): void {
     if (call.settled) return;
     const { calls } = this.#system;
-    call.entity = to;
+    call.routed = to;
     call.target = to;
     const relay = call.caller instanceof Relay ? call.caller : undefined;
     if (relay !== undefined && relay.refused.size > 0 && relay.refused.has(fullKey(to.entity, to.key))) {
@@ -126,17 +160,18 @@ export class Router implements EntityRouter {
     if (process === 'failed') return;
     if (process !== undefined) {
       call.target = process;
-      if (!this.#system.post(process, call, call.caller.pid)) calls.fail(call, 'refused', MAILBOX_FULL);
+      if (!this.#system.messages.post(process, call, call.caller.pid))
+        calls.fail(call, 'refused', MAILBOX_FULL);
       return;
     }
     const owner = this.#options.routes.ownerOf(to.entity, to.key);
     const isAway = this.#isAway(owner);
-    // Beamish nodes send a refused call again. But if this node knows no owner, it may itself be the new owner, and may not have been told
-    // yet. Then the call waits.
+    // Beamish nodes send a refused call again. But if this node knows no owner, it may itself be the new
+    // owner, and may not have been told yet. Then the call waits.
     if (relay !== undefined && (!isAway || this.#options.isLeaving())) this.#refuse(call, relay, to);
     else if (isAway && this.#system.stopping) calls.fail(call, 'refused', SHUTDOWN);
     else if (isAway) this.#hold(to, call.order, () => this.#route(call, to));
-    else calls.sendRemote(call, new At(owner, atom(to.entity)));
+    else calls.transmit(call, entranceOf(to, owner));
   }
 
   #refuse(call: PendingCall, relay: Relay, to: EntityAddress): void {
@@ -170,8 +205,9 @@ export class Router implements EntityRouter {
   }
 
   /**
-   * Whether a message must wait, because the owner is not known or is silent. A silent owner has ended, or it is paused. After a pause, it
-   * must ask the coordinator which keys it still owns before it handles messages.
+   * Whether a message must wait, because the owner is not known or is silent. A silent owner has ended, or it
+   * is paused. After a pause, it must ask the coordinator which keys it still owns before it handles
+   * messages.
    */
   #isAway(owner: string | undefined): owner is undefined {
     return owner === undefined || owner === this.#system.node || this.#options.isSilent(owner);
@@ -196,7 +232,7 @@ export class Router implements EntityRouter {
     const process = this.#ours(to);
     if (process === 'failed') return;
     if (process !== undefined) {
-      system.post(process, message, undefined);
+      system.messages.post(process, message, undefined);
       return;
     }
     const owner = this.#options.routes.ownerOf(to.entity, to.key);
@@ -280,12 +316,20 @@ export class Router implements EntityRouter {
 
   // ---- Calls that come back ----
 
-  /**
-   * Called when another node has refused a call, because it does not own the key any more.
-   * @param to - the new owner, if the refusing node knows it
-   */
-  moved(call: PendingCall, to: string | undefined): void {
-    const address = call.entity!;
+  takesBack(call: PendingCall, how: CallFailure, reason: unknown): boolean {
+    // When a node stops, its `Door` ends before the connections close. A call that arrives in between has not
+    // begun.
+    const hasStopped = how === 'exited' && (reason === DRAINING || reason === NOPROC);
+    if (!hasStopped && !isMoved(reason)) return false;
+    this.#system.calls.withdraw(call);
+    const to = isMoved(reason) ? reason.elements[1] : undefined;
+    this.#moved(call, typeof to === 'string' && to !== '' ? to : undefined);
+    return true;
+  }
+
+  /** @param to - the new owner of the key, if the node that has refused the call knows it */
+  #moved(call: PendingCall, to: string | undefined): void {
+    const address = call.routed!;
     const refusedBy = (call.target as At).node;
     this.#system.telemetry.count(`entity.resent.${address.entity}`);
     this.#options.routes.setKey(address.entity, address.key, to);
@@ -295,28 +339,34 @@ export class Router implements EntityRouter {
     this.settled(call);
   }
 
-  /** Called when the owner of these calls' keys could not be reached. So no handler has begun, and the calls can be sent again. */
+  /**
+   * Called when the owner of these calls' keys could not be reached. So no handler has begun, and the calls
+   * can be sent again.
+   */
   unreachable(node: string, calls: readonly PendingCall[]): void {
     this.#options.routes.drop(node);
     for (const call of calls) {
-      this.#system.telemetry.count(`entity.resent.${call.entity!.entity}`);
-      this.dispatch(call, call.entity!);
+      this.#system.telemetry.count(`entity.resent.${call.routed!.entity}`);
+      this.dispatch(call, call.routed!);
     }
     for (const call of calls) this.settled(call);
   }
 
   /** Called when a call to another node is answered or has failed, or when its caller no longer waits. */
   settled(call: PendingCall): void {
-    if (this.#queues.size === 0 || call.entity === undefined) return;
-    const queue = this.#queues.get(fullKey(call.entity.entity, call.entity.key));
+    if (this.#queues.size === 0 || call.routed === undefined) return;
+    const queue = this.#queues.get(fullKey(call.routed.entity, call.routed.key));
     queue?.inFlight.delete(call);
     if (queue !== undefined) this.#flush(queue);
   }
 
-  /** Called when keys have new owners. Later calls to such a key wait until the previous owner has answered the earlier calls. */
+  /**
+   * Called when keys have new owners. Later calls to such a key wait until the previous owner has answered
+   * the earlier calls.
+   */
   rerouted(): void {
     for (const call of this.#system.signals.callsToOthers()) {
-      const { entity: to, target } = call;
+      const { routed: to, target } = call;
       if (to === undefined || !(target instanceof At) || this.#isStuck(call)) continue;
       const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
       if (isRefused || this.#ownerOf(to) !== target.node) this.#queueOf(to).inFlight.add(call);

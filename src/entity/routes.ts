@@ -1,7 +1,10 @@
 import type { TableData } from './coordinator.ts';
 import { shardOf } from './shards.ts';
 
-/** The owner of each shard, as this node knows it. If an entry is out of date, the former owner passes messages on, and refuses calls. */
+/**
+ * The owner of each shard, as this node knows it. If an entry is out of date, the former owner passes
+ * messages on, and refuses calls.
+ */
 export class Routes {
   #entities = new Map<string, { readonly hosts: string[]; readonly owners: number[] }>();
   /** Empty if this node needs the whole table. */
@@ -26,7 +29,10 @@ export class Routes {
     );
   }
 
-  /** Changes the owner of a key's shard. If `owner` is undefined, the next table from the coordinator names it. */
+  /**
+   * Changes the owner of a key's shard. If `owner` is undefined, the next table from the coordinator names
+   * it.
+   */
   setKey(entity: string, key: string, owner: string | undefined): void {
     const routes = this.#entities.get(entity);
     if (routes !== undefined) this.#set(routes, shardOf(key, routes.owners.length), owner);
@@ -51,7 +57,10 @@ export class Routes {
     owners[shard] = index === -1 ? hosts.push(owner) - 1 : index;
   }
 
-  /** Called when a node has ended or cannot be reached. The next table from the coordinator names the new owners of its shards. */
+  /**
+   * Called when a node has ended or cannot be reached. The next table from the coordinator names the new
+   * owners of its shards.
+   */
   drop(owner: string): void {
     for (const { hosts, owners } of this.#entities.values()) {
       const index = hosts.indexOf(owner);
@@ -65,7 +74,9 @@ export class Routes {
     return { version: this.version, entities: Object.fromEntries(this.#entities) };
   }
 
-  /** Called when `owner` has given all its shards away. It has sent this table, which names the new owners. */
+  /**
+   * Called when `owner` has given all its shards away. It has sent this table, which names the new owners.
+   */
   replace(owner: string, { entities }: TableData): void {
     for (const [name, routes] of this.#entities) {
       const newer = entities[name];

@@ -1,7 +1,7 @@
 import { ActorSelf } from '../actor/actor-self.ts';
 import type { ActorBehaviour } from '../actor/behaviour.ts';
 import { checkMs, checkOptions, show, wrongOption } from '../checks.ts';
-import type { Process } from '../process/system.ts';
+import type { Process } from '../process/process.ts';
 
 interface EntityProcess {
   readonly key: string;
@@ -13,7 +13,10 @@ interface EntityProcess {
   onAlarm(handler: (name: string) => unknown): void;
 }
 
-/** The `self` of an entity. It has all that the `self` of an actor has, and also the key, the saved state and the alarms. */
+/**
+ * The `self` of an entity. It has all that the `self` of an actor has, and also the key, the saved state and
+ * the alarms.
+ */
 export class EntitySelf<State = unknown> extends ActorSelf {
   readonly #entity: EntityProcess;
   readonly #behaviour: ActorBehaviour;
@@ -33,9 +36,10 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Sets the function that returns the state to keep. It is called by `save()`, before the process moves to another node, and
-   * before it stops because it is idle or because its node stops. The next process of this key gets the state as `saved`. Debugging tools, such as
-   * `beamish ps`, show it too, unless `onGetState` is set.
+   * Sets the function that returns the state to keep. It is called by `save()`, before the process moves to
+   * another node, and before it stops because it is idle or because its node stops. The next process of this
+   * key gets the state as `saved`. Debugging tools, such as `beamish ps`, show it too, unless `onGetState` is
+   * set.
    */
   onSave(read: () => State): void {
     if (typeof read !== 'function')
@@ -45,7 +49,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Writes the state to the `storage`. Resolves when the state is written. Without `storage`, it does nothing.
+   * Writes the state to the `storage`. Resolves when the state is written. Without `storage`, it does
+   * nothing.
    *
    * @throws FencedError if another process of this key has replaced this one. This process then ends.
    */
@@ -54,21 +59,22 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Deletes the saved state and the alarms, and ends the process after the running handler. If the handler then calls `save()` or `alarm()`,
-   * the key exists again, and the process goes on.
+   * Deletes the saved state and the alarms, and ends the process after the running handler. If the handler
+   * then calls `save()` or `alarm()`, the key exists again, and the process goes on.
    */
   remove(): Promise<void> {
     return this.#entity.remove();
   }
 
   /**
-   * Calls the `onAlarm` handler at the given time. If the process does not run then, it is started. An alarm that was missed is
-   * handled as soon as a node can run the key. Resolves when the alarm is saved.
+   * Calls the `onAlarm` handler at the given time. If the process does not run then, it is started. An alarm
+   * that was missed is handled as soon as a node can run the key. Resolves when the alarm is saved.
    *
-   * Without `storage`, an alarm is kept only when the process moves because a node joins or stops. So without `storage`, a process that
-   * has an alarm does not stop when it is idle.
+   * Without `storage`, an alarm is kept only when the process moves because a node joins or stops. So without
+   * `storage`, a process that has an alarm does not stop when it is idle.
    *
-   * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now. Undefined removes the alarm.
+   * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now. Undefined
+   *   removes the alarm.
    * @param name - any text. One key can have several alarms, each with its own name
    * @throws OptionsError if `at` is no valid time
    */
@@ -91,8 +97,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Sends a message to this process after `ms` milliseconds, unless the process ends or moves to another node before. For anything that must
-   * happen, use `alarm({ in: ms })`.
+   * Sends a message to this process after `ms` milliseconds, unless the process ends or moves to another node
+   * before. For anything that must happen, use `alarm({ in: ms })`.
    * @returns a function that cancels the message. It returns false if the message was sent already
    */
   override sendAfter(ms: number, message: unknown): () => boolean {
@@ -101,8 +107,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Sets the handler of alarms. If the process ends before the handler is done, the next process calls its handler again, after up to
-   * a minute.
+   * Sets the handler of alarms. If the process ends before the handler is done, the next process calls its
+   * handler again, after up to a minute.
    */
   onAlarm(handler: (name: string) => unknown): void {
     this.#entity.onAlarm(handler);

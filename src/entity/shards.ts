@@ -1,8 +1,8 @@
 /** Keys are owned in groups, called shards, so that nodes need not agree on every single key. */
 
 /**
- * The number of shards of an entity. It can never change: nodes with different numbers would both start the process of the
- * same key.
+ * The number of shards of an entity. It can never change: nodes with different numbers would both start the
+ * process of the same key.
  */
 const SHARDS = 1_024;
 
@@ -16,8 +16,8 @@ export function fullKey(entity: string, key: string): string {
 }
 
 /**
- * Returns the shard of a key. The hash is FNV-1a of the UTF-16 units. The last units change only its low bits, so a final step
- * mixes all bits.
+ * Returns the shard of a key. The hash is FNV-1a of the UTF-16 units. The last units change only its low
+ * bits, so a final step mixes all bits.
  */
 export function shardOf(key: string, shards: number): number {
   let hash = 0x811c9dc5;

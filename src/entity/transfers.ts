@@ -1,4 +1,5 @@
 import type { Give } from './coordinator.ts';
+import type { Group, HostAction, HostEvent } from './host-events.ts';
 import type { HostedEntity } from './hosted-entity.ts';
 import type { Moves } from './moves.ts';
 import type { Routes } from './routes.ts';
@@ -29,7 +30,7 @@ export interface TransfersOptions {
   isLeaving(): boolean;
   /** Has the same meaning as `heardMs` in `Transfer`. */
   heardMs(node: string): number;
-  accepts(heardMs: number, isConflict: boolean): boolean;
+  step(event: HostEvent): readonly HostAction[];
   call(to: string, transfer: Transfer): Promise<unknown>;
   /** Finds out whether the other host can read the states that this host has saved. */
   compareStorages(entity: string, to: string): Promise<void>;
@@ -44,29 +45,19 @@ export class Transfers {
   }
 
   /**
-   * Gives shards to other hosts. Calls to the keys of these shards wait until those hosts have answered. Returns false if all shards stay
-   * here.
+   * Gives shards to other hosts. Calls to the keys of these shards wait until those hosts have answered.
+   * Returns false if all shards stay here.
    */
   async give(all: readonly Give[]): Promise<boolean> {
     const orders = await this.#withoutLoss(all);
-    const groups = new Map<string, { readonly order: Give; readonly shards: number[] }>();
-    for (const order of orders) {
-      const { entity, shard, to, isConflict } = order;
-      const hosted = this.#options.hosted.get(entity);
-      if (hosted?.owned.delete(shard) !== true) continue;
-      hosted.giving.set(shard, to);
-      const id = `${entity} ${to} ${isConflict}`;
-      const group = groups.get(id) ?? { order, shards: [] };
-      groups.set(id, group);
-      group.shards.push(shard);
-    }
-    await Promise.all([...groups.values()].map(({ order, shards }) => this.#transfer(order, shards)));
-    return orders.length > 0;
+    const actions = this.#options.step({ type: 'move', orders });
+    const moves = actions.map((action) => (action.type === 'give' ? this.#transfer(action.group) : false));
+    return (await Promise.all(moves)).includes(true);
   }
 
   /**
-   * Leaves out the shards whose move would lose a state. If this node will stop and has no other shards, they move too, because their other
-   * keys must not be lost.
+   * Leaves out the shards whose move would lose a state. If this node will stop and has no other shards, they
+   * move too, because their other keys must not be lost.
    */
   async #withoutLoss(orders: readonly Give[]): Promise<readonly Give[]> {
     const stuck = new Set<string>();
@@ -82,8 +73,10 @@ export class Transfers {
     return moving.length === 0 && this.#options.isLeaving() ? orders : moving;
   }
 
-  async #transfer({ entity, to, isConflict }: Give, shards: readonly number[]): Promise<void> {
-    const { node, hosted: all, routes, heardMs, call, compareStorages, changed } = this.#options;
+  /** Returns whether the other host has taken any shard. */
+  async #transfer(group: Group): Promise<boolean> {
+    const { entity, shards, to, isConflict } = group;
+    const { node, hosted: all, routes, heardMs, step, call, compareStorages, changed } = this.#options;
     const hosted = all.get(entity)!;
     await compareStorages(entity, to);
     const keys = hosted.liveIn(new Set(shards));
@@ -91,35 +84,33 @@ export class Transfers {
     const sent = keys.filter((key) => key.isWellFormed());
     const transfer = { entity, from: node, shards, keys: sent, isConflict, heardMs: heardMs(to) };
     const answer = (await call(to, transfer).catch(() => undefined)) as Taken | undefined;
-    const taken = new Set(answer?.shards);
+    const taken = answer?.shards ?? [];
     const running = new Set(answer?.running);
-    for (const shard of shards) {
-      hosted.giving.delete(shard);
-      if (taken.has(shard)) hosted.given.push([shard, to]);
-      else hosted.owned.add(shard);
-    }
-    routes.set(entity, [...taken], to);
+    step({ type: 'moved', group, taken });
+    routes.set(entity, taken, to);
+    const moved = new Set(taken);
     for (const key of keys)
-      if (taken.has(hosted.shardOf(key)))
+      if (moved.has(hosted.shardOf(key)))
         hosted.handOver(key, to, isConflict || running.has(key) ? 'conflict' : 'moved');
     changed();
+    return taken.length > 0;
   }
 
   take({ entity, from, shards, keys, isConflict, heardMs }: Transfer): Taken {
-    const { node, hosted: all, routes, moves, accepts, changed } = this.#options;
+    const { node, hosted: all, routes, moves, step, changed } = this.#options;
+    const [answer] = step({ type: 'take', group: { entity, shards, isConflict }, heardMs });
     const hosted = all.get(entity);
-    if (hosted === undefined || !accepts(heardMs, isConflict)) return { shards: [], running: [] };
-    // After the coordinator noticed the conflict, this node may have given the shard to a third host. Then that host must take
-    // it.
-    const taken = new Set(isConflict ? shards.filter((shard) => hosted.owned.has(shard)) : shards);
+    if (answer?.type !== 'taken' || answer.shards.length === 0 || hosted === undefined)
+      return { shards: [], running: [] };
+    const taken = new Set(answer.shards);
     const arriving = keys.filter((key) => taken.has(hosted.shardOf(key)));
     const running = arriving.filter((key) => hosted.live.has(key));
     moves.took(entity, from, taken.size, arriving, running.length);
-    hosted.take([...taken]);
+    hosted.took(answer.shards);
     hosted.expect(from, arriving);
-    if (isConflict) hosted.reload(taken);
-    routes.set(entity, [...taken], node);
+    if (isConflict) hosted.checkStates(taken);
+    routes.set(entity, answer.shards, node);
     changed();
-    return { shards: [...taken], running };
+    return { shards: answer.shards, running };
   }
 }

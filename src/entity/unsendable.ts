@@ -1,14 +1,28 @@
 /**
- * Finds processes whose state cannot be sent to another node, for example because it contains an instance of a class. Such a process can
- * run, but must not move, because its state would be lost.
+ * Finds processes whose state cannot be sent to another node, for example because it contains an instance of
+ * a class. Such a process can run, but must not move, because its state would be lost.
  */
 import { isBusy } from '../process/drain.ts';
-import type { Process, ProcessSystem } from '../process/system.ts';
+import type { Process } from '../process/process.ts';
+import { isUnsendable } from '../process/reasons.ts';
+import type { ProcessSystem } from '../process/system.ts';
 import type { EntityBehaviour } from './behaviour.ts';
+import type { StateCodec } from './storage/state-codec.ts';
 
 /** How many keys one log line names. */
 const MAX_NAMED = 20;
 const MAX_CHECKS = 100;
+
+/** Returns why a state cannot be sent to another node. Undefined if it can. */
+export function whyUnsendable(codec: StateCodec, read: () => unknown): string | undefined {
+  try {
+    codec.encode(read());
+  } catch (error) {
+    // Any other error ends the process when it moves.
+    if (isUnsendable(error)) return error.message;
+  }
+  return undefined;
+}
 
 /** Returns a text such as `room/1, room/2 and 5 more`. */
 export function listed(names: readonly string[]): string {
@@ -16,14 +30,19 @@ export function listed(names: readonly string[]): string {
   return names.slice(0, MAX_NAMED).join(', ') + more;
 }
 
+interface Links {
+  readonly system: ProcessSystem;
+  readonly codec: StateCodec;
+}
+
 export class Unsendable {
   readonly #live: ReadonlyMap<string, Process>;
-  readonly #links: { readonly system: ProcessSystem };
+  readonly #links: Links;
   /** Keys whose processes have started since the last check. */
   readonly #started = new Set<string>();
   readonly #named = new WeakSet<EntityBehaviour>();
 
-  constructor(live: ReadonlyMap<string, Process>, links: { readonly system: ProcessSystem }) {
+  constructor(live: ReadonlyMap<string, Process>, links: Links) {
     this.#live = live;
     this.#links = links;
   }
@@ -33,8 +52,8 @@ export class Unsendable {
   }
 
   /**
-   * Checks some of the processes that have started, once each. Without this, a program that runs on one node for months would learn of the
-   * mistake only when the second node joins.
+   * Checks some of the processes that have started, once each. Without this, a program that runs on one node
+   * for months would learn of the mistake only when the second node joins.
    */
   checkStarted(): void {
     const idle = [...this.#started].filter((key) => {
@@ -55,7 +74,7 @@ export class Unsendable {
     let why = '';
     for (const key of keys) {
       const behaviour = this.#live.get(key)?.behaviour as EntityBehaviour | undefined;
-      const problem = behaviour?.whyUnsendable();
+      const problem = behaviour?.whyUnsendable(this.#links.codec);
       if (behaviour === undefined || problem === undefined) continue;
       const isSaved =
         isStored &&

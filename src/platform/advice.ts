@@ -1,6 +1,6 @@
 /**
- * Explains common reasons why nodes do not connect: the cause first, then what to do. Log lines, errors and `beamish doctor`
- * use the same sentences.
+ * Explains common reasons why nodes do not connect: the cause first, then what to do. Log lines, errors and
+ * `beamish doctor` use the same sentences.
  */
 
 import type { LogArea, Logger } from './logger.ts';
@@ -36,10 +36,10 @@ export const otherCookie = (name: string, isNew = false): string =>
 export const FOREIGN_CLUSTER = 'foreign cluster';
 
 /**
- * The line is a warning if this node created its own cookie, or if `isProblem` is true. Otherwise it is `info`, because the peer probably
- * belongs to another cluster.
- * @param isProblem - whether both nodes are probably meant for one cluster: this node is connected to no other node, or it uses no
- *   discovery, so that other clusters do not find it by accident
+ * The line is a warning if this node created its own cookie, or if `isProblem` is true. Otherwise it is
+ * `info`, because the peer probably belongs to another cluster.
+ * @param isProblem - whether both nodes are probably meant for one cluster: this node is connected to no
+ *   other node, or it uses no discovery, so that other clusters do not find it by accident
  * @returns whether the line was written
  */
 export function reportOtherCookie(

@@ -1,7 +1,8 @@
 /** UDP, including multicast. */
 export interface Datagrams {
   /**
-   * Opens a socket. Other sockets on this machine can use the same port (SO_REUSEADDR), and broadcast is allowed.
+   * Opens a socket. Other sockets on this machine can use the same port (SO_REUSEADDR), and broadcast is
+   * allowed.
    * @throws ConnectionError whose `cause` is the platform's error
    */
   open(options: DatagramOptions, handlers: DatagramHandlers): Promise<DatagramSocket>;
@@ -39,11 +40,15 @@ export interface DatagramSocket {
   readonly host: string;
   /** The port that is bound. */
   readonly port: number;
-  /** Resolves when the system has accepted the datagram, which may still get lost. Rejects with the platform's error. */
+  /**
+   * Resolves when the system has accepted the datagram, which may still get lost. Rejects with the platform's
+   * error.
+   */
   send(bytes: Uint8Array, to: RemoteInfo): Promise<void>;
   /**
    * Joins a multicast group.
-   * @param interfaceAddress - the address of the network interface that joins. @default the system chooses one
+   * @param interfaceAddress - the address of the network interface that joins. @default the system chooses
+   *   one
    * @throws the platform's error
    */
   addMembership(group: string, interfaceAddress?: string): void;

@@ -1,13 +1,15 @@
 /**
- * Everything that a node uses outside of its own code: time, randomness, sockets, name look-ups, the machine, the log.
+ * Everything that a node uses outside of its own code: time, randomness, sockets, name look-ups, the machine,
+ * the log.
  *
- * This folder describes these parts as interfaces, and `Env` holds one of each. `platform/node/` implements them for Node.js.
- * `testing/` implements them in memory, with a virtual clock and a network that loses messages. Nearly all other code uses only the
- * interfaces, so a whole node also runs in a simulation. `spec/layers.spec.ts` lists the exceptions, such as the HTTP server.
+ * This folder describes these parts as interfaces, and `Env` holds one of each. `platform/node/` implements
+ * them for Node.js. `testing/` implements them in memory, with a virtual clock and a network that loses
+ * messages. Nearly all other code uses only the interfaces, so a whole node also runs in a simulation.
+ * `spec/layers.spec.ts` lists the exceptions, such as the HTTP server.
  *
- * The folder also has what every part of a node needs: `logger.ts`, counters and events (`events.ts`), `limits.ts`, functions
- * that wait with timeout and backoff (`wait.ts`), facts about IP addresses (`address.ts`), and advice for common mistakes
- * (`advice.ts`).
+ * The folder also has what every part of a node needs: `logger.ts`, counters and events (`events.ts`),
+ * `limits.ts`, functions that wait with timeout and backoff (`wait.ts`), facts about IP addresses
+ * (`address.ts`), and advice for common mistakes (`advice.ts`).
  */
 import type { Clock } from './clock.ts';
 import type { Datagrams } from './datagrams.ts';
@@ -70,15 +72,16 @@ export interface Env {
   /** If it is undefined, the option `stopOnSignals` is refused. @internal */
   readonly stopSignals?: StopSignals | undefined;
   /**
-   * Loads the object that continues the traces of callers. If it is undefined, or resolves with undefined, calls are
-   * not traced.
+   * Loads the object that continues the traces of callers. If it is undefined, or resolves with undefined,
+   * calls are not traced.
    * @internal
    */
   readonly tracing?: (() => Promise<Tracing | undefined>) | undefined;
+  /** Called when a node that uses this environment has started. @internal */
+  readonly started?: ((node: unknown) => void) | undefined;
   /**
-   * Whether clock and network are simulated. Then the option `admin` is refused, because it needs a real clock and
-   * network.
-   * @default false
+   * Whether clock and network are simulated. Then the option `admin` is refused, because it needs a real
+   * clock and network. @default false
    */
   readonly isSimulated?: boolean;
 }
@@ -97,8 +100,11 @@ export interface Random {
 export interface Resolver {
   /** Returns the addresses of a host, at least one, the preferred one first. */
   lookup(host: string): Promise<readonly string[]>;
-  /** Returns the addresses in A and AAAA records. */
-  addresses(name: string): Promise<readonly string[]>;
+  /**
+   * Returns the addresses in A and AAAA records. If `like` is an address, the result has addresses of the
+   * same kind (IPv4 or IPv6), and others only if there are none.
+   */
+  addresses(name: string, like?: string): Promise<readonly string[]>;
   /** Returns SRV records. */
   services(name: string): Promise<readonly ServiceRecord[]>;
 }
@@ -122,37 +128,51 @@ export interface Host {
   /** Returns an environment variable. */
   variable(name: string): string | undefined;
   /**
-   * Returns the cookie for nodes that set none: the account's Erlang cookie (`~/.erlang.cookie`), or one that follows from it if the project
-   * has a cluster of its own. Creates the file with mode 0400 if it does not exist.
+   * Returns the cookie for nodes that set none: the account's Erlang cookie (`~/.erlang.cookie`), or one that
+   * follows from it if the project has a cluster of its own. Creates the file with mode 0400 if it does not
+   * exist.
    * @param created - called if the file was created
    * @throws OptionsError if the file cannot be read or created
    */
   cookie(created?: () => void): string;
   /**
    * Returns the addresses of the network interfaces that are up, loopback included.
-   * @throws ConnectionError if the system cannot list them, because no file descriptor is free, or in some sandboxes
+   * @throws ConnectionError if the system cannot list them, because no file descriptor is free, or in some
+   *   sandboxes
    */
   interfaces(): readonly NetworkInterface[];
-  /** Returns the address from which this machine sends to a destination, or undefined without a route. Sends nothing. */
+  /**
+   * Returns the address from which this machine sends to a destination, or undefined without a route. Sends
+   * nothing.
+   */
   sourceAddress?(destination: string): Promise<string | undefined>;
-  /** Whether the machine has a network interface of this name, up or down. Absent if the platform cannot find that out. */
+  /**
+   * Whether the machine has a network interface of this name, up or down. Absent if the platform cannot find
+   * that out.
+   */
   hasInterface?(name: string): boolean;
+  /** Whether Erlang is installed, so that Erlang nodes may start on this machine. @default false */
+  readonly hasErlang?: boolean;
   /** Returns how much memory the program uses. */
   memory(): HostMemory;
   /** What runs the program, with its version: `Node.js 24.11.0`. Absent in a simulation. */
   readonly software?: string;
-  /** Returns how long the event loop has worked and waited, in milliseconds. Absent if the platform does not measure it. */
+  /**
+   * Returns how long the event loop has worked and waited, in milliseconds. Absent if the platform does not
+   * measure it.
+   */
   loopTime?(): { readonly busyMs: number; readonly idleMs: number };
   /**
-   * Calls `measured` again and again, after each period, with the longest time for which code has blocked the event loop in that period.
-   * This does not keep the program running. Absent if the platform does not measure it.
+   * Calls `measured` again and again, after each period, with the longest time for which code has blocked the
+   * event loop in that period. This does not keep the program running. Absent if the platform does not
+   * measure it.
    * @returns a function that ends the measurement
    */
   watchLoop?(periodMs: number, measured: (delayMs: number) => void): () => void;
   /**
-   * Writes to the program's standard output. The text comes from processes that print through the group leader of this node,
-   * the process that does their input and output. Never throws. May return a promise that resolves when the text is written or
-   * lost.
+   * Writes to the program's standard output. The text comes from processes that print through the group
+   * leader of this node, the process that does their input and output. Never throws. May return a promise
+   * that resolves when the text is written or lost.
    */
   output(text: string): unknown;
 }
@@ -183,15 +203,18 @@ export interface NetworkInterface {
   readonly internal: boolean;
 }
 
-/** Reports each unhandled rejection to the process whose code made the promise. Used if the option `asyncContext` is on. */
+/**
+ * Reports each unhandled rejection to the process whose code made the promise. Used if the option
+ * `asyncContext` is on.
+ */
 export interface Rejections {
   /** The default of the option `asyncContext`. */
   readonly onByDefault: boolean;
   /** Starts the reports. They continue until the program ends. Several nodes of a program may call it. */
   listen(): void;
   /**
-   * Calls `fn(arg)`. All promises that `fn` makes belong to `owner`, and so do those that its async functions and callbacks make
-   * later. If `owner` is undefined, they belong to no process.
+   * Calls `fn(arg)`. All promises that `fn` makes belong to `owner`, and so do those that its async functions
+   * and callbacks make later. If `owner` is undefined, they belong to no process.
    */
   run<T>(owner: RejectionOwner | undefined, fn: (arg: T) => void, arg: T): void;
   /** Returns the owner of the code that calls it. */
@@ -207,8 +230,8 @@ export interface RejectionOwner {
 /** The signals that ask the program to end. */
 export interface StopSignals {
   /**
-   * Calls `stop` at the first signal. When the promises of all functions that were given to `listen` have settled, the program
-   * ends by the same signal, unless it has its own listeners for the signal.
+   * Calls `stop` at the first signal. When the promises of all functions that were given to `listen` have
+   * settled, the program ends by the same signal, unless it has its own listeners for the signal.
    * @returns a function that removes `stop`
    */
   listen(stop: () => Promise<unknown>): () => void;
@@ -230,7 +253,10 @@ export interface WorkerOptions {
   readonly memoryMb: number | undefined;
   /** Called for each message of the worker, in order. */
   readonly received: (message: unknown) => void;
-  /** Called once, after the last message. @param why - as part of a sentence: `its thread ended with exit code 1` */
+  /**
+   * Called once, after the last message. @param why - as part of a sentence:
+   * `its thread ended with exit code 1`
+   */
   readonly ended: (why: string, error: Error | undefined) => void;
 }
 

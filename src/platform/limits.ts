@@ -1,59 +1,86 @@
+import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
+
 /**
- * The limits of a node. The end of each name says what is counted, such as bytes or messages. Whatever a peer sends, the node keeps
- * running. At most, it closes the connection with this peer.
+ * The limits of a node. The end of each name says what is counted, such as bytes or messages. Whatever a peer
+ * sends, the node keeps running. At most, it closes the connection with this peer.
  */
 export interface Limits {
-  /** Longest frame on a connection, and longest term after decompression. @default 134_217_728 (128 MiB) */
+  /**
+   * Longest message on a connection. A longer one is not sent, and a longer one from another node is dropped.
+   * If it is a call, the call fails. @default 134_217_728 (128 MiB)
+   */
   readonly frameBytes: number;
-  /** Deepest nesting of a received term. For terms that are sent, the limit is always 1,024. @default 1024 */
+  /**
+   * Deepest nesting of a received message. A deeper one is dropped, or its call fails. For sent messages, the
+   * limit is always 1,024. @default 1024
+   */
   readonly termDepth: number;
   /** Longest handshake message. @default 65_536 */
   readonly handshakeBytes: number;
   /**
-   * Accepted connections on which the other side has not yet proven that it knows the cookie. If there are more, the node takes
-   * the address with the most such connections, and closes the oldest of them. The embedded port mapper has the same limit for
-   * connections without a registered name.
-   * @default 128
+   * Accepted connections on which the other side has not yet proven that it knows the cookie. If there are
+   * more, the node takes the address with the most such connections, and closes the oldest of them. The
+   * embedded port mapper has the same limit for connections without a registered name. @default 128
    */
   readonly unauthenticatedSockets: number;
   /**
-   * Failed handshakes from one address (IPv6: one /64 network) within a minute. After this number, the node refuses connections from
-   * this address until the minute is over. Addresses from which a node with the right cookie has connected are never refused. @default 100
+   * Failed handshakes from one address (IPv6: one /64 network) within a minute. After this number, the node
+   * refuses connections from this address until the minute is over. Addresses from which a node with the
+   * right cookie has connected are never refused. @default 100
    */
   readonly failedHandshakes: number;
   /** Nodes that discovery has found and that are not connected yet. @default 1024 */
   readonly connectQueueNames: number;
   /**
-   * Nodes that discovery tries to connect to at the same time. If none of these attempts ends within half a second, further
-   * attempts may begin. @default 16
+   * Nodes that discovery tries to connect to at the same time. If none of these attempts ends within half a
+   * second, further attempts may begin. @default 16
    */
   readonly connectAttempts: number;
+  /**
+   * Milliseconds that another node may take for each step of a new connection: to tell its port, to accept
+   * the connection, and to answer each message of the handshake. The same as `net_setuptime` of Erlang, which
+   * counts seconds. @default 7_000
+   */
+  readonly setupMs: number;
   /** Longest gossip datagram that is read. @default 1500 */
   readonly datagramBytes: number;
   /** How many nodes discovery tries to connect to for the first time, per second. @default 200 */
   readonly newNamesPerSecond: number;
-  /** `send` returns false if more bytes than this wait to be sent on the connection. @default 1_048_576 (1 MiB) */
+  /**
+   * `send` returns false if more bytes than this wait to be sent on the connection. @default 1_048_576 (1
+   * MiB)
+   */
   readonly highWaterBytes: number;
-  /** A connection with more unsent bytes is closed, to protect the node's memory. @default 67_108_864 (64 MiB) */
+  /**
+   * While more bytes than this are unsent on a connection, calls and long messages fail with an
+   * `EncodeError`. The longest message does not count. At twice as many bytes the connection is closed, to
+   * protect the node's memory. @default 67_108_864 (64 MiB)
+   */
   readonly unsentBytes: number;
   /**
-   * Incomplete messages of one connection that arrive in fragments. If there are more, the node drops those that have got no fragment for
-   * a long time. If this is not enough, it closes the connection. @default 16_384
+   * Incomplete messages of one connection that arrive in fragments. If there are more, the node drops those
+   * that have got no fragment for a long time. If this is not enough, it closes the connection.
+   * @default 16_384
    */
   readonly fragmentedMessages: number;
-  /** Bytes of all incomplete messages of one connection. @default 536_870_912 (512 MiB) */
+  /**
+   * Bytes of all incomplete messages of one connection. Above this limit, the next one is dropped.
+   * @default 536_870_912 (512 MiB)
+   */
   readonly fragmentedBytes: number;
-  /** Messages and other signals that wait until a connection is made. Further messages are dropped. @default 100_000 */
+  /**
+   * Messages and other signals that wait until a connection is made. Further messages are dropped.
+   * @default 100_000
+   */
   readonly waitingSignals: number;
   /**
-   * Messages in the mailbox of one process after which a warning names the process and its main sender. No message is dropped.
-   * Does not apply to bounded mailboxes. At least 128. @default 100_000
+   * Messages in the mailbox of one process after which a warning names the process and its main sender. No
+   * message is dropped. Does not apply to bounded mailboxes. At least 128. @default 100_000
    */
   readonly mailboxMessages: number;
   /**
-   * Estimated size of the messages in the mailbox of one process, in bytes, after which the same warning is logged as for
-   * `mailboxMessages`. Applies to bounded mailboxes too.
-   * @default 134_217_728 (128 MiB)
+   * Estimated size of the messages in the mailbox of one process, in bytes, after which the same warning is
+   * logged as for `mailboxMessages`. Applies to bounded mailboxes too. @default 134_217_728 (128 MiB)
    */
   readonly mailboxBytes: number;
 }
@@ -65,9 +92,10 @@ export const DEFAULT_LIMITS: Limits = {
   unauthenticatedSockets: 128,
   failedHandshakes: 100,
   connectQueueNames: 1024,
-  // Enough for dozens of nodes that start together. An attempt without an answer ends after 7 seconds, and 16 more may begin each half
-  // second. So a flood of forged names uses only about 200 sockets.
+  // Enough for dozens of nodes that start together. An attempt without an answer ends after `setupMs`, and 16
+  // more may begin each half second. So a flood of forged names uses only about 200 sockets.
   connectAttempts: 16,
+  setupMs: 7_000,
   datagramBytes: 1500,
   newNamesPerSecond: 200,
   highWaterBytes: 1024 * 1024,
@@ -78,3 +106,28 @@ export const DEFAULT_LIMITS: Limits = {
   mailboxMessages: 100_000,
   mailboxBytes: 128 * 1024 * 1024,
 };
+
+/**
+ * The lowest values with which a node works. A handshake message must have space for a name, and a frame for
+ * the longest control message. From half of `mailboxMessages` on, a node counts who sends the messages. It
+ * begins with that at 64 messages at the earliest.
+ */
+const LEAST: Partial<Limits> = { handshakeBytes: 2048, frameBytes: 8192, mailboxMessages: 128 };
+
+export function checkLimits(option: string, given: Partial<Limits>): Limits {
+  const known = Object.keys(DEFAULT_LIMITS) as (keyof Limits)[];
+  const options = checkOptions(option, given, known);
+  const limits: { -readonly [K in keyof Limits]: number } = { ...DEFAULT_LIMITS };
+  for (const name of known) {
+    const value = options[name];
+    if (value !== undefined)
+      limits[name] = checkInteger(`${option}.${name}`, value, LEAST[name] ?? 1, 2 ** 31 - 1);
+  }
+  if (limits.unsentBytes < limits.highWaterBytes)
+    throw wrongOption(
+      `${option}.unsentBytes`,
+      `at least ${option}.highWaterBytes (${limits.highWaterBytes})`,
+      limits.unsentBytes,
+    );
+  return limits;
+}

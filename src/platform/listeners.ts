@@ -8,7 +8,8 @@ export function isPromise(value: unknown): value is PromiseLike<unknown> {
 }
 
 /**
- * If a listener throws or returns a promise that rejects, this logs the error and calls the other listeners anyway.
+ * If a listener throws or returns a promise that rejects, this logs the error and calls the other listeners
+ * anyway.
  * @param name - how the log line names the listeners
  */
 export function tellEach<Args extends readonly unknown[]>(

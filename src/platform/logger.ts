@@ -1,3 +1,5 @@
+/** Writes log lines, and drops those below the level and those that repeat too soon. */
+import { plainText } from '../plain-text.ts';
 import type { Clock } from './clock.ts';
 import type { Telemetry } from './events.ts';
 
@@ -8,12 +10,17 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
 export interface RecentLine {
-  /** When the line was written, in milliseconds since 1970. Each line has a later time than the one before. */
+  /**
+   * When the line was written, in milliseconds since 1970. Each line has a later time than the one before.
+   */
   readonly atMs: number;
   readonly level: LogLevel;
   readonly area: string;
   readonly message: string;
-  /** For how many lines this one stands: a warning or error replaces earlier ones that differ from it only in their numbers. */
+  /**
+   * For how many lines this one stands: a warning or error replaces earlier ones that differ from it only in
+   * their numbers.
+   */
   readonly count: number;
   /** When the first of these lines was written. */
   readonly sinceMs: number;
@@ -23,7 +30,9 @@ const RECENT_LINES = 50;
 /** Longer lines are cut, because they stay in memory. */
 const RECENT_CHARACTERS = 2_000;
 
-/** The parts of a node that write log lines. `node.debug(area, on)` switches their `debug` lines on and off. */
+/**
+ * The parts of a node that write log lines. `node.debug(area, on)` switches their `debug` lines on and off.
+ */
 export const LOG_AREAS = [
   'node',
   'epmd',
@@ -51,8 +60,8 @@ export interface LogRecord {
 }
 
 /**
- * Where log lines go. Records contain no cookie and no secret. If `write` throws or returns a promise that is rejected, only
- * that record is lost.
+ * Where log lines go. Records contain no cookie and no secret. If `write` throws or returns a promise that is
+ * rejected, only that record is lost.
  */
 export interface Log {
   /** Writes one line. It may return a promise. */
@@ -60,8 +69,9 @@ export interface Log {
 }
 
 /**
- * A logger of your program: pino, winston, `console`, or any other object with these methods. They get the text of the line and
- * the fields `{ node, area }`. If the logger has a method `bindings`, as pino does, the fields come first.
+ * A logger of your program: pino, winston, `console`, or any other object with these methods. They get the
+ * text of the line and the fields `{ node, area }`. If the logger has a method `bindings`, as pino does, the
+ * fields come first.
  */
 export interface AppLogger {
   /** Gets the lines at the level `debug`. */
@@ -72,7 +82,10 @@ export interface AppLogger {
   warn(...args: unknown[]): unknown;
   /** Gets the lines at the level `error`. */
   error(...args: unknown[]): unknown;
-  /** If the logger has this method, its other methods get the fields first, and then the text. It is never called. */
+  /**
+   * If the logger has this method, its other methods get the fields first, and then the text. It is never
+   * called.
+   */
   bindings?(): unknown;
   /** If it returns true for `"debug"` when the node starts, the logger gets the debug lines of all areas. */
   isLevelEnabled?(level: string): boolean;
@@ -81,12 +94,18 @@ export interface AppLogger {
 export function logTo(logger: AppLogger): Log {
   const takesFieldsFirst = typeof logger.bindings === 'function';
   return {
-    write: ({ level, area, node, message }) =>
-      takesFieldsFirst ? logger[level]({ node, area }, message) : logger[level](message, { node, area }),
+    write: ({ level, area, node, message }) => {
+      // Many loggers write to a terminal, and `console` changes nothing.
+      const text = plainText(message);
+      return takesFieldsFirst ? logger[level]({ node, area }, text) : logger[level](text, { node, area });
+    },
   };
 }
 
-/** The latest log lines, in which one line stands for all warnings or errors that differ only in their numbers. */
+/**
+ * The latest log lines, in which one line stands for all warnings or errors that differ only in their
+ * numbers.
+ */
 export class RecentLines {
   readonly #lines = new Map<string | number, RecentLine>();
   #lastMs = 0;
@@ -111,8 +130,8 @@ export class RecentLines {
 }
 
 /**
- * Drops lines below the level, and lines that repeat too soon. `debug` lines are written for the areas that are switched on,
- * whatever the level is. If the log throws, the line is lost and counted as `log.failed`.
+ * Drops lines below the level, and lines that repeat too soon. `debug` lines are written for the areas that
+ * are switched on, whatever the level is. If the log throws, the line is lost and counted as `log.failed`.
  *
  * A line at `warn` or `error` asks somebody to act. What happens in normal operation is `info` or `debug`.
  */
@@ -172,7 +191,8 @@ export class Logger {
   }
 
   /**
-   * @param cause - lines with the same cause count as repeated. Must not contain data from a peer, because all causes are kept in memory
+   * @param cause - lines with the same cause count as repeated. Must not contain data from a peer, because
+   *   all causes are kept in memory
    * @returns false if the line was dropped because it repeats too soon
    */
   oncePerMinute(area: LogArea, cause: string, message: string): boolean {

@@ -1,39 +1,70 @@
 /**
  * TCP connections, with or without TLS.
  *
- * A new stream reads nothing until its owner calls `start(handlers)`, once and in the same turn of the event loop in which it
- * received the stream. From then on `data` may be called. `closed` is called exactly once, and no handler is called
- * after it.
+ * A new stream reads nothing until its owner calls `start(handlers)`, once and in the same turn of the event
+ * loop in which it received the stream. From then on `data` may be called. `closed` is called exactly once,
+ * and no handler is called after it.
  */
 export interface Streams {
   /**
    * Listens for connections. With `port: 0` the system chooses the port.
-   * @throws ConnectionError whose `cause` is the platform's error. Its `code` is `EADDRINUSE` if the port is taken.
+   * @throws ConnectionError whose `cause` is the platform's error. Its `code` is `EADDRINUSE` if the port is
+   *   taken.
    */
   listen(options: StreamListenOptions, onStream: (stream: Stream) => void): Promise<Listener>;
-  /** @throws ConnectionError if the connection is refused, or fails, or takes too long; `signal.reason` if it was aborted */
+  /**
+   * @throws ConnectionError if the connection is refused, or fails, or takes too long; `signal.reason` if it
+   *   was aborted
+   */
   connect(options: StreamConnectOptions): Promise<Stream>;
   /**
    * Reads and checks certificates and keys. Files that change later are read again.
-   * @param unusable - called once for each change that makes the files unusable; the previous content then stays in use
+   * @param unusable - called once for each change that makes the files unusable; the previous content then
+   *   stays in use
    * @throws OptionsError if a file cannot be read or used now
    */
   secure?(material: TlsMaterial, unusable: (error: Error) => void): TlsIdentity;
   /** Whether TLS with a shared key instead of certificates works. @default true */
   readonly sharesKeys?: boolean;
+  /**
+   * Starts the program that gets the sockets of the port mapper. Undefined if this program outlives all
+   * others, or is simulated.
+   * @throws if this program cannot start it
+   * @internal
+   */
+  readonly startSuccessor?: (() => Promise<Successor>) | undefined;
+}
+
+/**
+ * A program that continues to use sockets of this program, and that still runs when this program has ended.
+ */
+export interface Successor {
+  /**
+   * Gives it a socket, which this program can then no longer use. Wait for the promise before you give it the
+   * next one.
+   * @param state - what it needs to know about the socket
+   */
+  give(socket: Stream | Listener, state?: unknown): Promise<void>;
+  /** Call it after the last socket. Without a listener, the other program ends. */
+  release(): void;
 }
 
 /** Certificates, keys and settings for one side of TLS. */
 export interface TlsMaterial {
   /** The option that these values come from, for error messages: `tls` or `tls.client`, for example. */
   readonly option: string;
-  /** PEM text or the path of a PEM file: the certificate, followed by the intermediate certificates in order. */
+  /**
+   * PEM text or the path of a PEM file: the certificate, followed by the intermediate certificates in order.
+   */
   readonly cert: string | undefined;
   /** The key of the certificate, as PEM text or the path of a PEM file. */
   readonly key: string | undefined;
   /** Decrypts `key`. Undefined if the key is not encrypted. */
   readonly passphrase: string | undefined;
-  /** Trusted certificate authorities, each as PEM text or a path. Undefined: the authorities that the platform trusts. */
+  /**
+   * Trusted certificate authorities, each as PEM text or a path. Undefined: the authorities that the platform
+   * trusts.
+   */
   readonly ca: readonly string[] | undefined;
   /** The oldest version of TLS that is accepted. */
   readonly minVersion: TlsVersion;
@@ -69,12 +100,16 @@ export interface TlsListenOptions {
   /** Limit for the TLS handshake. */
   readonly timeoutMs: number;
   /**
-   * Called for each caller before its TLS handshake, which is expensive. Returns undefined to refuse the caller. Otherwise
-   * returns a function that the listener calls when the handshake is over or the caller has gone.
+   * Called for each caller before its TLS handshake, which is expensive. Returns undefined to refuse the
+   * caller. Otherwise returns a function that the listener calls when the handshake is over or the caller has
+   * gone.
    * @param close - ends the connection during the handshake
    */
   enter(host: string, close: () => void): (() => void) | undefined;
-  /** Called if the TLS handshake of an accepted caller failed. `caller` is undefined if its address is no longer known. */
+  /**
+   * Called if the TLS handshake of an accepted caller failed. `caller` is undefined if its address is no
+   * longer known.
+   */
   failed(caller: Caller | undefined, error: Error): void;
 }
 
@@ -122,8 +157,8 @@ export interface SharedKeyServerOptions extends TlsListenOptions {
 /** What the other side of a TLS connection has proven. */
 export interface TlsPeer {
   /**
-   * `certificate`: the other side has a certificate that is signed by a trusted authority. `key`: it has the shared key
-   * `keyId`. Undefined: it has proven nothing, because the options did not ask for a proof.
+   * `certificate`: the other side has a certificate that is signed by a trusted authority. `key`: it has the
+   * shared key `keyId`. Undefined: it has proven nothing, because the options did not ask for a proof.
    */
   readonly verifiedBy: 'certificate' | 'key' | undefined;
   /** The names in its certificate, verified or not. Undefined without a certificate. */
@@ -182,7 +217,10 @@ export interface Listener {
 
 /** The functions that a stream calls when something happens. */
 export interface StreamHandlers {
-  /** @param isOwn - whether the receiver may keep the chunk; otherwise the next read may overwrite it (see `borrows`) */
+  /**
+   * @param isOwn - whether the receiver may keep the chunk; otherwise the next read may overwrite it (see
+   *   `borrows`)
+   */
   data(chunk: Uint8Array, isOwn: boolean): void;
   /** Whether `data` accepts chunks that it may not keep. This saves a copy. @default false */
   readonly borrows?: boolean;
@@ -206,11 +244,14 @@ export interface Stream {
   readonly tlsPeer?: TlsPeer | undefined;
   /** Starts to read. Call it once, in the turn of the event loop in which the stream was received. */
   start(handlers: StreamHandlers): void;
-  /** Allows busy waiting: while reads follow each other closely, the event loop does not sleep for up to `ms` after a read. */
+  /**
+   * Allows busy waiting: while reads follow each other closely, the event loop does not sleep for up to `ms`
+   * after a read.
+   */
   waitBusily?(ms: number): void;
   /**
-   * Queues bytes. Do not change them before `bufferedBytes` is 0 again. Returns false if the queue is too long; then `drain`
-   * follows. After the end of the stream it does nothing and returns false.
+   * Queues bytes. Do not change them before `bufferedBytes` is 0 again. Returns false if the queue is too
+   * long; then `drain` follows. After the end of the stream it does nothing and returns false.
    */
   write(bytes: Uint8Array): boolean;
   /** Does the same as `write` for several pieces, with one system call if possible. */

@@ -1,6 +1,6 @@
 /**
- * A trace shows the steps (spans) of one request, also on several nodes. A context is the current span, with the data
- * that the program has attached to it. Only `Tracing` can read it.
+ * A trace shows the steps (spans) of one request, also on several nodes. A context is the current span, with
+ * the data that the program has attached to it. Only `Tracing` can read it.
  */
 export type TraceContext = object;
 
@@ -10,11 +10,17 @@ export interface TracedHandler {
   readonly method: string;
 }
 
-/** Continues the caller's trace in the handler of a call. `platform/node/tracing.ts` does it with OpenTelemetry. */
+/**
+ * Continues the caller's trace in the handler of a call. `platform/node/tracing.ts` does it with
+ * OpenTelemetry.
+ */
 export interface Tracing {
   /** Returns the context of the calling code, or undefined if no span is active. */
   active(): TraceContext | undefined;
-  /** Calls `run` in a new span below `parent`, and returns its result. The span ends when the result is settled. */
+  /**
+   * Calls `run` in a new span below `parent`, and returns its result. The span ends when the result is
+   * settled.
+   */
   handle(parent: TraceContext, handler: TracedHandler, run: () => unknown): unknown;
   /** Calls `run` in the span of a context. */
   within<T>(context: TraceContext, run: () => T): T;

@@ -17,8 +17,8 @@ export interface TimeLimit {
 }
 
 /**
- * Calls `giveUp` once, with the reason, when a signal is aborted or the time is up. If a signal is aborted already, this happens
- * before `limitWait` returns.
+ * Calls `giveUp` once, with the reason, when a signal is aborted or the time is up. If a signal is aborted
+ * already, this happens before `limitWait` returns.
  * @returns a function that ends the wait without `giveUp`. It may be called again, and after `giveUp`.
  */
 export function limitWait(
@@ -55,18 +55,19 @@ export function limitWait(
 }
 
 /**
- * Returns a promise that rejects with `error`. Use it to resolve the promise that the caller awaits: `resolve(rejection(error))`.
- * The stack of the error then shows the functions that wait.
+ * Returns a promise that rejects with `error`. Use it to resolve the promise that the caller awaits:
+ * `resolve(rejection(error))`. The stack of the error then shows the functions that wait.
  *
- * V8 adds these functions to a stack that is captured in a callback of `then`. Only errors need such a callback, so other
- * results do not become slower.
+ * V8 adds these functions to a stack that is captured in a callback of `then`. Only errors need such a
+ * callback, so other results do not become slower.
  */
 export function rejection(error: Error): Promise<never> {
   const captured = (): never => {
     Error.captureStackTrace(error, captured);
     throw error;
   };
-  // The caller's promise begins to wait for this one only after the first `then`, so the stack is captured in the second `then`.
+  // The caller's promise begins to wait for this one only after the first `then`, so the stack is captured in
+  // the second `then`.
   return Promise.resolve()
     .then(() => {})
     .then(captured);
@@ -74,8 +75,8 @@ export function rejection(error: Error): Promise<never> {
 
 /**
  * Waits for one result, until a signal is aborted or the time is up.
- * @param begin - starts the work and returns a function that cleans up. That function is called once, as soon as the wait
- *   ends, with the error if there is one. If a signal is aborted already, `begin` is not called.
+ * @param begin - starts the work and returns a function that cleans up. That function is called once, as soon
+ *   as the wait ends, with the error if there is one. If a signal is aborted already, `begin` is not called.
  * @throws the signal's reason, or the error that `limit` makes
  */
 export function waitFor<T>(

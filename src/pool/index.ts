@@ -1,18 +1,21 @@
 /**
  * A pool runs one actor on many cores, and gives tasks to the copies that are free: `node.pool()`.
  *
- * Each copy runs in a worker: a thread or an operating system process. `Pool` decides how many workers run and which task is next. A
- * `PoolWorker` is one worker as the node sees it. `worker.ts` is the code inside of the worker.
+ * Each copy runs in a worker: a thread or an operating system process. `Pool` decides how many workers run
+ * and which task is next. A `PoolWorker` is one worker as the node sees it. `worker.ts` is the code inside of
+ * the worker.
  *
- * Tasks and their results take the direct way between `Pool` and worker. All other messages go through a stand-in: an ordinary
- * process of the node, which has the pid that everybody knows (`stand-in.ts`).
+ * Tasks and their results take the direct way between `Pool` and worker. All other messages go through a
+ * stand-in: an ordinary process of the node, which has the pid that everybody knows (`stand-in.ts`). So a
+ * worker need not be a node. Links, monitors, names and groups need no code of their own for workers, and do
+ * not make other processes slower.
  */
 import { checkOptions } from '../checks.ts';
 import { CallTimeoutError, ExitError, LimitError, messageOf } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Workers } from '../platform/index.ts';
 import { backoffMs, waitFor } from '../platform/wait.ts';
-import { makeClient } from '../process/calls.ts';
+import { makeClient } from '../process/client.ts';
 import { Mailbox } from '../process/mailbox.ts';
 import type { CallOptions } from '../process/options.ts';
 import { reasonOf, SHUTDOWN } from '../process/reasons.ts';
@@ -25,10 +28,16 @@ import { checkUrl, type PoolOptions, type ResolvedPoolOptions, resolvePoolOption
 import { PoolWorker, type WorkerOwner } from './pool-worker.ts';
 import { SharedSignals, Task, type TaskCounts } from './task.ts';
 
-/** If a task is stopped, and its worker has others too, the task must end within this time. Otherwise the worker is replaced. */
+/**
+ * If a task is stopped, and its worker has others too, the task must end within this time. Otherwise the
+ * worker is replaced.
+ */
 const ANSWER_MS = 100;
 
-/** The pause after the second failure in a row. It doubles with each further one. The first restart has no pause. */
+/**
+ * The pause after the second failure in a row. It doubles with each further one. The first restart has no
+ * pause.
+ */
 const RESTART_MS = 200;
 /** The longest pause. A worker that has run longer than this without a failure counts as stable. */
 const STABLE_MS = 30_000;
@@ -38,7 +47,10 @@ const MAX_FAILURES = 5;
 const RECENT_MS = 120_000;
 const MAX_RECENT = 100;
 
-/** The queue drops tasks that have failed while they waited, as soon as there are this many more of them than others. */
+/**
+ * The queue drops tasks that have failed while they waited, as soon as there are this many more of them than
+ * others.
+ */
 const MAX_FAILED = 1_000;
 
 /** The state of a pool, for the dashboard. */
@@ -155,7 +167,9 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     }
   }
 
-  /** The pids of the actors, one for each worker. You can name, monitor and link them, and add them to groups. */
+  /**
+   * The pids of the actors, one for each worker. You can name, monitor and link them, and add them to groups.
+   */
   pids(): Pid<A>[] {
     return [...this.#workers.keys()].flatMap(({ actor }) =>
       actor === undefined ? [] : [actor.pid as Pid<A>],
@@ -201,20 +215,22 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   }
 
   /**
-   * Returns an object with the methods of the actor. Each call is a task for one worker. There is no time limit unless `timeout` is
-   * given.
+   * Returns an object with the methods of the actor. Each call is a task for one worker. There is no time
+   * limit unless `timeout` is given.
    *
-   * If `signal` is aborted or the time is up, the task is stopped, even if its code is in an endless loop: its worker ends, and another
-   * one takes its place. A spare worker gets ready for that when a task with a limit begins. If the worker has other tasks too
-   * (`tasksPerWorker`), it ends only if the stopped task does not end within 100 ms. The others then run on another worker. They fail
-   * if their arguments were moved with `transfer()`, or if the actor uses `deferReply()`, because then they may have begun.
+   * If `signal` is aborted or the time is up, the task is stopped, even if its code is in an endless loop:
+   * its worker ends, and another one takes its place. A spare worker gets ready for that when a task with a
+   * limit begins. If the worker has other tasks too (`tasksPerWorker`), it ends only if the stopped task does
+   * not end within 100 ms. The others then run on another worker. They fail if their arguments were moved
+   * with `transfer()`, or if the actor uses `deferReply()`, because then they may have begun.
    *
    * The time of `timeout` starts when the actor begins the task. `queue.timeout` limits the time before that.
    *
-   * Only a native function that blocks its thread cannot be stopped. Its thread ends when the function returns. With
-   * `isolation: 'process'`, it can be stopped too.
+   * Only a native function that blocks its thread cannot be stopped. Its thread ends when the function
+   * returns. With `isolation: 'process'`, it can be stopped too.
    *
-   * An error in a method ends the actor of that worker, as it does for any actor, and a new one takes the next task.
+   * An error in a method ends the actor of that worker, as it does for any actor, and a new one takes the
+   * next task.
    *
    * The promises reject with:
    * - `ReplyError`, if the method throws one
@@ -230,13 +246,13 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   }
 
   /**
-   * Calls a method for each item, on all workers, and iterates over the results in the order of the items. Takes new items only as fast
-   * as the results are read, so there can be any number of them.
+   * Calls a method for each item, on all workers, and iterates over the results in the order of the items.
+   * Takes new items only as fast as the results are read, so there can be any number of them.
    *
    * The object that it returns also counts: `done` of `total` tasks are finished.
    *
-   * If a task fails, the iteration throws its error and ends. With `settled: true` it goes on: it returns an object for each item, as
-   * `Promise.allSettled()` does.
+   * If a task fails, the iteration throws its error and ends. With `settled: true` it goes on: it returns an
+   * object for each item, as `Promise.allSettled()` does.
    */
   map<M extends MethodName<A>>(
     items: Iterable<MethodArgs<A, M>[0]> | AsyncIterable<MethodArgs<A, M>[0]>,
@@ -256,8 +272,9 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   }
 
   /**
-   * Stops the workers. Tasks that run or wait fail. Before a worker ends, the `onStop` handlers of its actor have up to 2 seconds. Later
-   * calls return the same promise. `node.stop()` also stops the pools of the node.
+   * Stops the workers. Tasks that run or wait fail. Before a worker ends, the `onStop` handlers of its actor
+   * have up to 2 seconds. Later calls return the same promise. `node.stop()` also stops the pools of the
+   * node.
    * @param options.drain - milliseconds for the tasks to finish before that. @default 0
    */
   stop(options: { readonly drain?: number } = {}): Promise<void> {
@@ -309,11 +326,22 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       this.#counts.failed += 1;
       return Promise.reject(this.#fullError(task));
     } else {
-      if (!isMapped) task.limitWaiting(this.#o.queueTimeoutMs, clock, () => this.#gaveUp(task));
+      if (!isMapped) {
+        const running = () => this.#longestTask();
+        task.limitWaiting(this.#o.queueTimeoutMs, clock, () => this.#gaveUp(task), running);
+      }
       this.#wait(task);
     }
     if (signal !== undefined && !task.settled) this.#signals.add(signal, task);
     return task.promise;
+  }
+
+  #longestTask(): string {
+    const tasks = [...this.#workers.keys()].flatMap((worker) => worker.work(worker.actor?.number) ?? []);
+    const [longest] = tasks.sort((a, b) => a.sinceMs - b.sinceMs);
+    if (longest === undefined) return '';
+    const ms = this.#system.clock.nowMs() - longest.sinceMs;
+    return `, while ${longest.method} has been running for ${(ms / 1_000).toFixed(1)} s`;
   }
 
   #fullError(task: Task): LimitError {
@@ -386,7 +414,9 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     else if (next !== undefined) this.#limitTime(next);
   }
 
-  /** Called when the pool notices that the actor uses `deferReply()`. Such an actor begins each task at once. */
+  /**
+   * Called when the pool notices that the actor uses `deferReply()`. Such an actor begins each task at once.
+   */
   #hasDeferred(state: State): void {
     if (state.hasDeferred) return;
     state.hasDeferred = true;

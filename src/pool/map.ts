@@ -2,17 +2,23 @@ import { checkBoolean, checkInteger, checkOptions, show, wrongOption } from '../
 import { Mailbox } from '../process/mailbox.ts';
 import { type CallOptions, checkWaiting } from '../process/options.ts';
 
-/** Options of `pool.map()`. `timeout` and `signal` apply to each task. The time of `timeout` starts when the task begins. */
+/**
+ * Options of `pool.map()`. `timeout` and `signal` apply to each task. The time of `timeout` starts when the
+ * task begins.
+ */
 export interface MapOptions extends CallOptions {
   /** How many tasks run or wait at the same time. @default twice as many as the pool can run */
   readonly concurrency?: number;
-  /** Whether a failed task returns `{ status: 'rejected', reason }`, instead of ending the iteration. @default false */
+  /**
+   * Whether a failed task returns `{ status: 'rejected', reason }`, instead of ending the iteration.
+   * @default false
+   */
   readonly settled?: boolean;
 }
 
 /**
- * If the results are read slowly, or one task takes long, at most this many times `concurrency` results are kept. Then no new task
- * starts.
+ * If the results are read slowly, or one task takes long, at most this many times `concurrency` results are
+ * kept. Then no new task starts.
  */
 const KEPT_RESULTS = 16;
 

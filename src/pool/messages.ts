@@ -1,7 +1,7 @@
 /**
- * The messages between a pool and its workers. `postMessage` copies them by the algorithm of `structuredClone`. That algorithm does
- * not know Erlang terms, such as pids, and loses properties of errors. Values that contain either are encoded as between two
- * nodes.
+ * The messages between a pool and its workers. `postMessage` copies them by the algorithm of
+ * `structuredClone`. That algorithm does not know Erlang terms, such as pids, and loses properties of errors.
+ * Values that contain either are encoded as between two nodes.
  */
 import { isPlain } from '../checks.ts';
 import { EncodeError, isError, messageOf } from '../errors.ts';
@@ -9,8 +9,8 @@ import type { LogRecord } from '../platform/logger.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { type AnyDestination, At, EntityAddress, Global, type GlobalName } from '../process/destination.ts';
 import { atom } from '../term/atom.ts';
-import { ByteWriter } from '../term/bytes/writer.ts';
 import type { Pid } from '../term/identifiers.ts';
+import { ByteWriter } from '../term/index.ts';
 import { PRINT } from '../term/print.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
@@ -21,8 +21,8 @@ export const NUMBERS = 0x8000;
 /** A value in the form in which it is sent. */
 export type Packed =
   /**
-   * `buffers`: the objects in `value` that must become a `Buffer` again. Both are copied together, so `buffers` still has the same
-   * objects as `value` after that.
+   * `buffers`: the objects in `value` that must become a `Buffer` again. Both are copied together, so
+   * `buffers` still has the same objects as `value` after that.
    */
   { readonly value: unknown; readonly buffers?: readonly Uint8Array[] } | { readonly bytes: Uint8Array };
 
@@ -66,7 +66,10 @@ export type ToWorker =
       readonly method: string;
       readonly args: Packed;
     }
-  /** An exit signal. With `order`, it counts as a signal of the parent: it ends an actor even if the actor has set `trapExit`. */
+  /**
+   * An exit signal. With `order`, it counts as a signal of the parent: it ends an actor even if the actor has
+   * set `trapExit`.
+   */
   | {
       readonly kind: 'exit';
       readonly process: Number;
@@ -140,7 +143,10 @@ export function inTrace<T>(tracing: Tracing | undefined, trace: string | undefin
 
 const codec = new MsgpackPayload();
 
-/** `postMessage` copies the whole buffer of a view. We accept a buffer that is at most twice as long as the view, plus this number. */
+/**
+ * `postMessage` copies the whole buffer of a view. We accept a buffer that is at most twice as long as the
+ * view, plus this number.
+ */
 const SMALL_BYTES = 16_384;
 
 /** @throws EncodeError if the value cannot be encoded */
@@ -170,7 +176,10 @@ export function packAnyway(value: unknown): Packed {
   }
 }
 
-/** Calls `send`. @throws EncodeError instead of the error of `postMessage`, if a value cannot be copied, such as a function */
+/**
+ * Calls `send`. @throws EncodeError instead of the error of `postMessage`, if a value cannot be copied, such
+ * as a function
+ */
 export function sendable<T>(send: () => T): T {
   try {
     return send();
@@ -209,7 +218,10 @@ function isCloneable(value: unknown, buffers: Uint8Array[], seen: Set<object>): 
   return true;
 }
 
-/** Whether `postMessage` copies an object of this class. Objects of other classes would lose their data or methods. */
+/**
+ * Whether `postMessage` copies an object of this class. Objects of other classes would lose their data or
+ * methods.
+ */
 function isBuiltIn(value: object): boolean {
   return [Date, RegExp, ArrayBuffer, SharedArrayBuffer].some((type) => value.constructor === type);
 }

@@ -1,6 +1,7 @@
 import { mfa } from '../process/destination.ts';
 import type { Caller } from '../process/pending-calls.ts';
-import type { Process, ProcessSystem } from '../process/system.ts';
+import type { Process } from '../process/process.ts';
+import type { ProcessSystem } from '../process/system.ts';
 import type { NodeType } from '../process/system-messages.ts';
 import type { AnyActor } from '../process/types.ts';
 import type { Atom } from '../term/atom.ts';
@@ -27,16 +28,19 @@ const waiting = ({ signal }: Operation, timeout: number | undefined) => ({
   ...(signal !== undefined && { signal }),
 });
 
-/** What the node does for the processes of its workers. The names and the arguments are those in `worker-system.ts`. */
+/**
+ * What the node does for the processes of its workers. The names and the arguments are those in
+ * `worker-system.ts`.
+ */
 const OPERATIONS = {
   send: ({ system, caller }: Operation, to: unknown, message: unknown) =>
     system.send(termToAddress(to), message, caller),
   call: (o: Operation, to: unknown, method: string, args: readonly unknown[], timeout?: number) =>
-    o.system.callMethod(o.caller, termToAddress(to), method, args, waiting(o, timeout)),
+    o.system.ask(o.caller, termToAddress(to), method, args, waiting(o, timeout)),
   request: (o: Operation, to: unknown, request: unknown, timeout?: number) =>
-    o.system.call(termToAddress(to), request, waiting(o, timeout), o.caller),
+    o.system.askTerm(termToAddress(to), request, waiting(o, timeout), o.caller),
   cast: ({ system, caller }: Operation, to: unknown, method: string, args: readonly unknown[]) =>
-    system.castMethod(caller, termToAddress(to), method, args),
+    system.tell(caller, termToAddress(to), method, args),
   link: (o: Operation, to: Pid) => o.system.signals.link(process(o), to),
   unlink: (o: Operation, to: Pid) => o.system.signals.unlink(process(o), to),
   exit: ({ system, caller }: Operation, to: Pid, reason: unknown) => system.signals.exit(caller, to, reason),

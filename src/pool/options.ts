@@ -11,31 +11,45 @@ export interface PoolOptions<A = AnyActor> {
   readonly minimum?: number;
   /** The largest number of workers, if it changes with the work. @default size */
   readonly maximum?: number;
-  /** Milliseconds without a task after which a worker ends, if there are more than `minimum`. @default 30000 */
+  /**
+   * Milliseconds without a task after which a worker ends, if there are more than `minimum`. @default 30000
+   */
   readonly idleTime?: number;
-  /** Milliseconds in which a worker must load the module and finish the actor's `setup`. Otherwise it is replaced. @default 30000 */
+  /**
+   * Milliseconds in which a worker must load the module and finish the actor's `setup`. Otherwise it is
+   * replaced. @default 30000
+   */
   readonly startTimeout?: number;
   /** The arguments of the actor's `setup`. */
   readonly args?: ArgsOf<A>;
   /**
-   * How many tasks a worker gets at once. The actor still handles them one by one, unless it uses `deferReply()`. With more than one,
-   * small tasks need no pause between them, but a crash loses all tasks of its worker. @default 1
+   * How many tasks a worker gets at once. The actor still handles them one by one, unless it uses
+   * `deferReply()`. With more than one, small tasks need no pause between them, but a crash loses all tasks
+   * of its worker. @default 1
    */
   readonly tasksPerWorker?: number;
-  /** The largest heap of each worker, in MB. A worker that needs more ends, and is replaced. @default that of Node.js */
+  /**
+   * The largest heap of each worker, in MB. A worker that needs more ends, and is replaced. @default that of
+   * Node.js
+   */
   readonly memory?: number;
-  /** Limits for tasks that wait for a free worker. They do not apply to `pool.map()`, which lets only a few tasks wait at a time. */
+  /**
+   * Limits for tasks that wait for a free worker. They do not apply to `pool.map()`, which lets only a few
+   * tasks wait at a time.
+   */
   readonly queue?: {
     /** How many may wait. One more fails with a `LimitError`. @default 100000 */
     readonly max?: number;
-    /** Milliseconds that a task may wait. Then it fails with a `CallTimeoutError`, and never runs. @default Infinity */
+    /**
+     * Milliseconds that a task may wait. Then it fails with a `CallTimeoutError`, and never runs.
+     * @default Infinity
+     */
     readonly timeout?: number;
   };
   /**
    * - `'thread'`: each worker is a thread of this program.
-   * - `'process'`: each worker is an operating system process. If native code crashes one, this program goes on. Messages take longer,
-   *   and `transfer()` copies.
-   * @default 'thread'
+   * - `'process'`: each worker is an operating system process. If native code crashes one, this program goes
+   *   on. Messages take longer, and `transfer()` copies. @default 'thread'
    */
   readonly isolation?: 'thread' | 'process';
 }
@@ -118,8 +132,9 @@ export function checkUrl(url: unknown): string {
       "an address such as new URL('./resize.js', import.meta.url), or pathToFileURL(require.resolve('./resize.js')) in CommonJS",
       show(url),
     );
-  // Each worker loads the actor's module. If this module also starts the pool, each worker would start more workers, without end. The
-  // condition `if (isMainThread)` prevents this only in threads: in a worker with `isolation: 'process'`, it is true.
+  // Each worker loads the actor's module. If this module also starts the pool, each worker would start more
+  // workers, without end. The condition `if (isMainThread)` prevents this only in threads: in a worker with
+  // `isolation: 'process'`, it is true.
   if ((globalThis as { readonly [key: symbol]: unknown })[Symbol.for('beamish.isWorker')] === true)
     throw new OptionsError(
       'url',

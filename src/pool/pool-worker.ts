@@ -1,10 +1,15 @@
+/**
+ * One worker of a pool: a thread or an operating system process that runs the actor. This class starts it,
+ * sends it tasks, and has a stand-in for each of its processes.
+ */
 import { ExitError } from '../errors.ts';
 import type { Worker, Workers } from '../platform/index.ts';
 import { waitFor } from '../platform/wait.ts';
 import type { Caller } from '../process/pending-calls.ts';
+import type { Process } from '../process/process.ts';
 import { describeReason, exitError, KILLED, reasonOf, SHUTDOWN } from '../process/reasons.ts';
 import { STOP_MS } from '../process/shutdown.ts';
-import type { Process, ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/system.ts';
 import type { AnyActor } from '../process/types.ts';
 import {
   type FromWorker,
@@ -33,11 +38,19 @@ export interface WorkerOwner {
    */
   actorEnded(worker: PoolWorker, error: unknown, wasReady: boolean): void;
   /**
-   * The thread or the operating system process has ended or could not load the module, or another process has killed the actor. Not called
-   * if the pool itself has ended the worker.
+   * The thread or the operating system process has ended or could not load the module, or another process has
+   * killed the actor. Not called if the pool itself has ended the worker.
    * @param wasReady - whether the actor has ever been ready there
    */
   lost(worker: PoolWorker, error: unknown, wasReady: boolean): void;
+}
+
+/** A request to a process of the worker, without an answer yet. */
+interface Sent {
+  readonly answered: Answered;
+  readonly process: number;
+  readonly method: string;
+  readonly sinceMs: number;
 }
 
 export interface PoolWorkerOptions {
@@ -46,14 +59,13 @@ export interface PoolWorkerOptions {
   readonly url: string;
   readonly options: ResolvedPoolOptions;
   readonly owner: WorkerOwner;
-  /** Numbers for processes that earlier workers have got, but not used. Each entry is the first of `NUMBERS` numbers. */
+  /**
+   * Numbers for processes that earlier workers have got, but not used. Each entry is the first of `NUMBERS`
+   * numbers.
+   */
   readonly freeNumbers: number[];
 }
 
-/**
- * One worker of a pool: a thread or an operating system process that runs the actor. This class starts it, sends it tasks, and has a
- * stand-in for each of its processes.
- */
 export class PoolWorker implements StandInWorker {
   /** The stand-in of the actor. Undefined before it starts, and after it has ended. */
   actor: Process | undefined = undefined;
@@ -65,7 +77,7 @@ export class PoolWorker implements StandInWorker {
   idleSinceMs = 0;
   readonly #o: PoolWorkerOptions;
   readonly #worker: Worker;
-  readonly #answers = new Map<number, Answered>();
+  readonly #answers = new Map<number, Sent>();
   #lastCall = 0;
   readonly #processes = new Map<number, Process>();
   /** Aborts the operations that the worker waits for. */
@@ -96,7 +108,8 @@ export class PoolWorker implements StandInWorker {
     this.#shouldStart = true;
     const { system, options, freeNumbers } = this.#o;
     if (this.#program === undefined || this.#hasEnded || system.stopping) return;
-    // If the actor starts again in this worker, the worker ignores these numbers, because it still has numbers.
+    // If the actor starts again in this worker, the worker ignores these numbers, because it still has
+    // numbers.
     this.#numbers ??= freeNumbers.pop() ?? system.reserveNumbers(NUMBERS);
     const process = system.start(this.#program, []);
     this.actor = process;
@@ -121,7 +134,7 @@ export class PoolWorker implements StandInWorker {
     const data = pack(args);
     this.send({ kind: 'call', id, process: process.number, method, data, trace }, takeTransfers(args));
     this.#lastCall = id;
-    this.#answers.set(id, task);
+    this.#remember(id, task, process.number, method);
     this.running += 1;
     task.begin(this);
   }
@@ -135,8 +148,17 @@ export class PoolWorker implements StandInWorker {
     trace?: string,
   ): void {
     const id = ++this.#lastCall;
-    this.#answers.set(id, answered);
+    this.#remember(id, answered, process, method);
     this.send({ kind: 'call', id, process, method, data, from, trace });
+  }
+
+  #remember(id: number, answered: Answered, process: number, method = 'a request'): void {
+    this.#answers.set(id, { answered, process, method, sinceMs: this.#o.system.clock.nowMs() });
+  }
+
+  work(process: number | undefined) {
+    const sent = [...this.#answers.values()].filter((one) => one.process === process);
+    return sent[0] && { method: sent[0].method, sinceMs: sent[0].sinceMs, waiting: sent.length - 1 };
   }
 
   send(message: ToWorker, transfer?: readonly ArrayBuffer[]): void {
@@ -187,11 +209,12 @@ export class PoolWorker implements StandInWorker {
   }
 
   #receive(message: FromWorker | undefined): void {
-    // The user's code in the worker may also call `parentPort.postMessage()` or `process.send()`, with any value.
+    // The user's code in the worker may also call `parentPort.postMessage()` or `process.send()`, with any
+    // value.
     if (this.#hasEnded || message?.kind === undefined) return;
     switch (message.kind) {
       case 'answer': {
-        const answered = this.#answers.get(message.id);
+        const answered = this.#answers.get(message.id)?.answered;
         this.#answers.delete(message.id);
         if (message.error !== undefined) answered?.reject(unpack(message.error));
         else if (message.result !== undefined) answered?.resolve(unpack(message.result));
@@ -261,7 +284,8 @@ export class PoolWorker implements StandInWorker {
     if (process === undefined) return;
     const { system } = this.#o;
     system.reportCrash(process, error);
-    // Without its stand-in, a process of the worker is killed. The actor must not be, because that would end the whole worker.
+    // Without its stand-in, a process of the worker is killed. The actor must not be, because that would end
+    // the whole worker.
     if (process !== this.actor) {
       system.end(process, reasonOf(error), error);
       return;
@@ -367,6 +391,7 @@ export class PoolWorker implements StandInWorker {
     const answers = [...this.#answers.values()];
     this.#answers.clear();
     const options = error === undefined ? {} : { cause: error };
-    for (const answered of answers) answered.reject(new ExitError(reason, this.#o.url, why, options), why);
+    for (const { answered } of answers)
+      answered.reject(new ExitError(reason, this.#o.url, why, options), why);
   }
 }

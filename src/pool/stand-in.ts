@@ -1,12 +1,10 @@
-import { argsOf, methodOf } from '../actor/behaviour.ts';
+import { argsOf } from '../actor/behaviour.ts';
 import { ReplyError } from '../errors.ts';
 import type { TraceContext } from '../platform/tracing.ts';
-import { GEN_CALL } from '../process/calls.ts';
 import { messageToJson } from '../process/json-messages.ts';
-import { Cast, PendingCall } from '../process/pending-calls.ts';
-import type { Behaviour } from '../process/process.ts';
+import { Cast, GEN_CALL, methodOf, PendingCall } from '../process/pending-calls.ts';
+import type { Behaviour, Process } from '../process/process.ts';
 import { isUnsendable, unsendableReason } from '../process/reasons.ts';
-import type { Process } from '../process/system.ts';
 import { Down, Exit, NodeDown, NodeUp } from '../process/system-messages.ts';
 import type { AnyActor } from '../process/types.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
@@ -16,7 +14,10 @@ import { type Packed, pack, packAnyway, type ToWorker } from './messages.ts';
 /** Gets the answer to a call. */
 export interface Answered {
   resolve(value: unknown): void;
-  /** Called instead if the process had ended before the call arrived. If this is undefined, the call fails when the stand-in ends. */
+  /**
+   * Called instead if the process had ended before the call arrived. If this is undefined, the call fails
+   * when the stand-in ends.
+   */
   missed?(): void;
   /** @param why - text for an error message. Given if the whole worker has ended */
   reject(error: unknown, why?: string): void;
@@ -24,6 +25,10 @@ export interface Answered {
 
 /** The worker whose process a stand-in represents. */
 export interface StandInWorker {
+  /** What a process of the worker does: the oldest request without an answer. `waiting` counts the others. */
+  work(
+    process: number,
+  ): { readonly method: string; readonly sinceMs: number; readonly waiting: number } | undefined;
   send(message: ToWorker): void;
   /** Sends a call. */
   ask(
@@ -37,9 +42,9 @@ export interface StandInWorker {
 }
 
 /**
- * Represents a process of a worker on the node. The stand-in has the pid that everybody knows. So links, monitors, names, groups and
- * calls work as for any process, and this class passes on what reaches the mailbox. When the process in the worker ends, the
- * stand-in ends with the same reason.
+ * Represents a process of a worker on the node. The stand-in has the pid that everybody knows. So links,
+ * monitors, names, groups and calls work as for any process, and this class passes on what reaches the
+ * mailbox. When the process in the worker ends, the stand-in ends with the same reason.
  */
 export class StandIn implements Behaviour {
   readonly hasTerminate = false;
@@ -58,6 +63,10 @@ export class StandIn implements Behaviour {
   init(): void {}
 
   terminate(): void {}
+
+  workInWorker() {
+    return this.#worker.work(this.#process.number);
+  }
 
   handle(message: unknown): void {
     const { number } = this.#process;
@@ -91,7 +100,7 @@ export class StandIn implements Behaviour {
   /** Passes on a call of this node. */
   #call(call: PendingCall): void {
     const process = this.#process;
-    const { calls } = process.system;
+    const { answers, calls } = process.system;
     const { extra } = process;
     // The call fails if this process ends before it answers.
     extra.unanswered ??= new Set();
@@ -101,11 +110,11 @@ export class StandIn implements Behaviour {
       if (!call.settled) settle();
     };
     const answered: Answered = {
-      resolve: (value) => once(() => calls.answer(call, value)),
+      resolve: (value) => once(() => answers.answer(call, value)),
       reject: (error) =>
         once(() =>
           error instanceof ReplyError
-            ? calls.answerError(call, error)
+            ? answers.answerError(call, error)
             : calls.fail(call, 'refused', reasonIn(error), error),
         ),
     };
@@ -121,10 +130,10 @@ export class StandIn implements Behaviour {
   /** Passes on a call of another node, `{'$gen_call', {Pid, Tag}, Request}`. */
   #callOfTerm(message: Tuple): void {
     const process = this.#process;
-    const { calls } = process.system;
+    const { answers } = process.system;
     const [, from, request] = message.elements;
     const [caller, tag] = (from as Tuple).elements as [Pid, unknown];
-    const trace = this.#textOf(calls.traceOf(message));
+    const trace = this.#textOf(answers.traceOf(message));
     // Only the call of a method can be a part of a trace.
     const method = trace === undefined ? undefined : methodOf(request);
     process.extra.deferredReplies += 1;
@@ -136,7 +145,7 @@ export class StandIn implements Behaviour {
       } catch (error) {
         // An Erlang node understands fewer values than a worker.
         if (!isUnsendable(error)) throw error;
-        calls.refuseTerm(process, caller, tag, unsendableReason(error));
+        answers.refuseTerm(process, caller, tag, unsendableReason(error));
       }
     };
     this.#worker.ask(
@@ -144,12 +153,12 @@ export class StandIn implements Behaviour {
       method,
       pack(method === undefined ? request : argsOf(request)),
       {
-        resolve: (value) => once(() => calls.answerTerm(process, caller, tag, value)),
+        resolve: (value) => once(() => answers.answerTerm(process, caller, tag, value)),
         reject: (error) =>
           once(() =>
             error instanceof ReplyError
-              ? calls.answerTermError(process, caller, tag, error)
-              : calls.refuseTerm(process, caller, tag, reasonIn(error)),
+              ? answers.answerTermError(process, caller, tag, error)
+              : answers.refuseTerm(process, caller, tag, reasonIn(error)),
           ),
       },
       pack(caller),
@@ -172,7 +181,10 @@ function reasonIn(error: unknown): unknown {
   return (error as { readonly reason?: unknown } | undefined)?.reason ?? error;
 }
 
-/** Makes the actor that the node starts as a stand-in. @param name - the name of the actor or function that runs in the worker */
+/**
+ * Makes the actor that the node starts as a stand-in. @param name - the name of the actor or function that
+ * runs in the worker
+ */
 export function standInFor(worker: StandInWorker, name: string, isJson: boolean): AnyActor {
   return {
     name,

@@ -1,3 +1,7 @@
+/**
+ * One call of a pool: it waits in the queue, runs on a worker, and is settled once, by its result, its time
+ * limit or its caller.
+ */
 import { show } from '../checks.ts';
 import { BeamishError, CallTimeoutError, ExitError } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -42,7 +46,10 @@ export class Task implements Answered {
   readonly #counts: TaskCounts;
   readonly #done: (task: Task, hasBegun: boolean) => void;
 
-  /** @param done - called when the worker has answered. If `hasBegun` is false, another worker can run the task */
+  /**
+   * @param done - called when the worker has answered. If `hasBegun` is false, another worker can run the
+   *   task
+   */
   constructor(
     method: string,
     args: readonly unknown[],
@@ -77,10 +84,11 @@ export class Task implements Answered {
     this.#limit({ clock, timeoutMs, late }, gaveUp);
   }
 
-  limitWaiting(timeoutMs: number, clock: Clock, gaveUp: () => void): void {
+  /** @param running - returns what the workers do meanwhile, for the error */
+  limitWaiting(timeoutMs: number, clock: Clock, gaveUp: () => void, running: () => string): void {
     const late = () =>
       new CallTimeoutError(
-        `${this.describe()} has waited ${timeoutMs} ms for a free worker (queue.timeout). Use more workers, or give the pool less work`,
+        `${this.describe()} has waited ${timeoutMs} ms for a free worker (queue.timeout)${running()}. Use more workers, or give the pool less work`,
         timeoutMs,
       );
     this.#limit({ clock, timeoutMs, late }, gaveUp);
@@ -143,9 +151,11 @@ export class Task implements Answered {
     if (this.settled) return;
     this.#settle();
     this.#counts.failed += 1;
-    // Maybe the program does not wait for its tasks any more when it stops the pool. That must not cause an unhandled rejection.
+    // Maybe the program does not wait for its tasks any more when it stops the pool. That must not cause an
+    // unhandled rejection.
     if (error instanceof ExitError && error.reason === SHUTDOWN) this.promise.catch(() => {});
-    // An error of ours is new, so its stack can show the code that waits. The reason of a signal belongs to the program.
+    // An error of ours is new, so its stack can show the code that waits. The reason of a signal belongs to
+    // the program.
     if (error instanceof BeamishError) this.#resolve(rejection(error));
     else this.#reject(error);
   }
@@ -168,7 +178,10 @@ interface Shared {
   readonly unlisten: () => void;
 }
 
-/** Stops tasks when their signal is aborted. All tasks of a signal share one listener, because a signal is slow with many. */
+/**
+ * Stops tasks when their signal is aborted. All tasks of a signal share one listener, because a signal is
+ * slow with many.
+ */
 export class SharedSignals {
   readonly #shared = new Map<AbortSignal, Shared>();
   readonly #gaveUp: (task: Task) => void;

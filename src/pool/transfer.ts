@@ -5,8 +5,8 @@ import { EncodeError } from '../errors.ts';
 const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer[]>());
 
 /**
- * Lets a large value move between a pool and its workers without being copied. The sender cannot use its buffers any more. Works
- * for arguments of a task, and for its result.
+ * Lets a large value move between a pool and its workers without being copied. The sender cannot use its
+ * buffers any more. Works for arguments of a task, and for its result.
  *
  * ```ts
  * import { actor, transfer } from 'beamish';
@@ -18,7 +18,8 @@ const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer
  *
  * A value that also contains Erlang terms, such as pids, is copied. So is a message between nodes.
  *
- * @param buffers - the buffers to move. @default the buffer of `value`, unless `value` shows only a part of it
+ * @param buffers - the buffers to move. @default the buffer of `value`, unless `value` shows only a part of
+ *   it
  * @returns `value` itself
  */
 export function transfer<T extends object>(value: T, buffers: readonly ArrayBuffer[] = ownBuffers(value)): T {

@@ -1,13 +1,17 @@
+/**
+ * The processes of a worker. Their pids look like those of the node's own processes. When one of them calls,
+ * links or monitors a process outside of the worker, the node does this for it.
+ */
 import { OptionsError } from '../errors.ts';
 import { type AnyDestination, At, Mfa } from '../process/destination.ts';
 import type { GlobalRegistry } from '../process/global-registry.ts';
 import type { Groups } from '../process/groups.ts';
 import type { CallOptions, PlainCallOptions, SpawnOptions } from '../process/options.ts';
 import type { Caller } from '../process/pending-calls.ts';
-import { DEAD, type Process as ProcessOfHost } from '../process/process.ts';
-import type { Body } from '../process/self.ts';
+import { DEAD, type Process } from '../process/process.ts';
+import type { Body } from '../process/program.ts';
 import { Signals } from '../process/signals.ts';
-import { type Process, ProcessSystem, type ProcessSystemOptions } from '../process/system.ts';
+import { ProcessSystem, type ProcessSystemOptions } from '../process/system.ts';
 import { Down, NodeMonitors, type NodeType } from '../process/system-messages.ts';
 import type { AnyActor } from '../process/types.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
@@ -31,10 +35,6 @@ export interface Parent {
   ): Promise<unknown>;
 }
 
-/**
- * The processes of a worker. Their pids look like those of the node's own processes. When one of them calls, links or monitors a process
- * outside of the worker, the node does this for it.
- */
 export class WorkerSystem extends ProcessSystem {
   override readonly signals: WorkerSignals;
   override readonly nodeMonitors: WorkerNodeMonitors;
@@ -66,8 +66,7 @@ export class WorkerSystem extends ProcessSystem {
           name,
           ties?.link === true,
         );
-        if (ties?.monitor === true)
-          ties.monitored?.(this.signals.monitor(ties.parent as Process, pid as Pid));
+        if (ties?.monitor === true) ties.monitored?.(this.signals.monitor(ties.parent, pid as Pid));
         return pid as Pid;
       },
       listed: () => undefined,
@@ -91,12 +90,12 @@ export class WorkerSystem extends ProcessSystem {
     return process;
   }
 
-  override forget(process: ProcessOfHost): void {
+  override forget(process: Process): void {
     super.forget(process);
-    this.#parent.ended(process as Process);
+    this.#parent.ended(process);
   }
 
-  override groupLeaderOf(process: ProcessOfHost): Pid {
+  override groupLeaderOf(process: Process): Pid {
     return process.extras?.groupLeader ?? this.#user;
   }
 
@@ -135,37 +134,40 @@ export class WorkerSystem extends ProcessSystem {
     return true;
   }
 
-  override callMethod(
+  override ask(
     caller: Caller,
     to: AnyDestination,
     method: string,
     args: readonly unknown[],
     options: CallOptions = {},
   ): Promise<unknown> {
-    if (this.isHere(to)) return super.callMethod(caller, to, method, args, options);
+    if (this.isHere(to)) return super.ask(caller, to, method, args, options);
     const { signal, timeout } = options;
     return this.#parent.ask(caller, signal, 'call', addressToTerm(to), method, args, timeout);
   }
 
-  override call(
+  override askTerm(
     to: AnyDestination,
     request: unknown,
     options: PlainCallOptions = {},
     caller: Caller = this.outside,
   ): Promise<unknown> {
-    if (this.isHere(to)) return super.call(to, request, options, caller);
+    if (this.isHere(to)) return super.askTerm(to, request, options, caller);
     const { signal, timeout } = options;
     return this.#parent.ask(caller, signal, 'request', addressToTerm(to), request, timeout);
   }
 
-  override castMethod(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
-    if (this.isHere(to)) return super.castMethod(from, to, method, args);
+  override tell(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
+    if (this.isHere(to)) return super.tell(from, to, method, args);
     this.#parent.tell(from, 'cast', addressToTerm(to), method, args);
     return true;
   }
 }
 
-/** Asks the node to send `NodeUp` and `NodeDown` to a process of the worker when other nodes connect and disconnect. */
+/**
+ * Asks the node to send `NodeUp` and `NodeDown` to a process of the worker when other nodes connect and
+ * disconnect.
+ */
 class WorkerNodeMonitors extends NodeMonitors {
   readonly #parent: Parent;
 
@@ -218,7 +220,10 @@ class WorkerSignals extends Signals {
     this.#parent.ask(process, undefined, 'unlink', to).then(done, done);
   }
 
-  /** An exit signal from outside of the worker. It is ignored if the link was removed while the signal was on its way. */
+  /**
+   * An exit signal from outside of the worker. It is ignored if the link was removed while the signal was on
+   * its way.
+   */
   exitOutside(process: Process, from: Pid, reason: unknown): void {
     for (const link of this.#unlinking) if (link.process === process && link.to === from) return;
     this.receiveExit(process, from, reason, 'link');
@@ -264,7 +269,10 @@ function unknownHere(what: string, why: string): OptionsError {
   return new OptionsError(what, `${what}: ${why}`);
 }
 
-/** The methods of names and groups that a worker can use. Most others read the node's own tables, which a worker does not have. */
+/**
+ * The methods of names and groups that a worker can use. Most others read the node's own tables, which a
+ * worker does not have.
+ */
 const GLOBAL_METHODS = ['register', 'reRegister', 'unregister', 'whenRegistered', 'sync'];
 const GROUP_METHODS = ['join', 'leave'];
 

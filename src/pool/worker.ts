@@ -1,6 +1,7 @@
 /**
- * The code that runs inside a worker of a pool. It starts the actor, passes tasks and messages to it, and sends the answers back. The
- * module of the actor loads this code, because it imports this package: see `platform/node/workers.ts`.
+ * The code that runs inside a worker of a pool. It starts the actor, passes tasks and messages to it, and
+ * sends the answers back. The module of the actor loads this code, because it imports this package: see
+ * `platform/node/workers.ts`.
  */
 import { ExitError, OptionsError } from '../errors.ts';
 import { Telemetry } from '../platform/events.ts';
@@ -10,10 +11,10 @@ import { platformEnv } from '../platform/node/index.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { waitFor } from '../platform/wait.ts';
 import { type Caller, Cast } from '../process/pending-calls.ts';
+import type { Process } from '../process/process.ts';
 import { KILLED } from '../process/reasons.ts';
 import { RefSource } from '../process/refs.ts';
 import type { SignalSink } from '../process/services.ts';
-import type { Process } from '../process/system.ts';
 import { NodeDown, NodeUp } from '../process/system-messages.ts';
 import type { AnyActor } from '../process/types.ts';
 import { internPid, type Pid } from '../term/identifiers.ts';
@@ -134,9 +135,13 @@ class Worker implements Parent {
     }
     const process = this.#processOf(message.process);
     if (process === undefined) return;
-    if (message.kind === 'message') this.#system.post(process, unpack(message.message), undefined);
+    if (message.kind === 'message') this.#system.messages.post(process, unpack(message.message), undefined);
     else if (message.kind === 'cast')
-      this.#system.post(process, new Cast(message.method, unpack(message.args) as unknown[]), undefined);
+      this.#system.messages.post(
+        process,
+        new Cast(message.method, unpack(message.args) as unknown[]),
+        undefined,
+      );
     else if (message.kind === 'node') {
       const { node, info, reason } = message;
       process.post(
@@ -169,7 +174,7 @@ class Worker implements Parent {
     }
     const [args, request] = method === undefined ? [[], value] : [value as unknown[], undefined];
     try {
-      const call = () => system.calls.call(caller, to, method, args, request, ENDLESS);
+      const call = () => system.calls.begin(caller, to, method, args, request, ENDLESS);
       const result = await inTrace(system.tracing, trace, call);
       this.#send({ kind: 'answer', id, result: pack(result) }, takeTransfers([result]));
     } catch (error) {

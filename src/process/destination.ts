@@ -1,8 +1,9 @@
 /** Addresses of processes and functions: `at`, `global`, `mfa`, and how error texts name them. */
+import { show, wrongOption } from '../checks.ts';
 import { recognise } from '../copies.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
-import type { Tuple } from '../term/tuple.ts';
+import { type Tuple, tuple } from '../term/tuple.ts';
 import { describePid, describeReason } from './reasons.ts';
 
 /** The process registered as `name` on `node`. Made by `at`. `T` is the type of that process. */
@@ -21,11 +22,14 @@ export class At<T = unknown> {
 recognise(At, 'At');
 
 /**
- * A name that is unique in the whole cluster: usually text. Erlang and Elixir code may also register atoms and tuples.
+ * A name that is unique in the whole cluster: usually text. Erlang and Elixir code may also register atoms
+ * and tuples.
  */
 export type GlobalName = string | Atom | Tuple;
 
-/** The process registered under a global name, on any node. Made by `global`. `T` is the type of that process. */
+/**
+ * The process registered under a global name, on any node. Made by `global`. `T` is the type of that process.
+ */
 export class Global<T = unknown> {
   readonly name: GlobalName;
   /** Never set. Holds the type, so that `Global<A>` is not assignable to `Global<B>`. */
@@ -38,7 +42,10 @@ export class Global<T = unknown> {
 
 recognise(Global, 'Global');
 
-/** The process of one key of an entity, on whichever node that process runs. Made by `Room('42')` and `entityAt`. */
+/**
+ * The process of one key of an entity, on whichever node that process runs. Made by `Room('42')` and
+ * `entityAt`.
+ */
 export class EntityAddress<T = unknown> {
   /** The name of the entity. */
   readonly entity: string;
@@ -55,13 +62,40 @@ export class EntityAddress<T = unknown> {
 
 recognise(EntityAddress, 'EntityAddress');
 
-/** Reads the text `room/42`, or for a singleton only its name. A key may contain further slashes. */
-export function addressOf(text: string): EntityAddress {
+/**
+ * An address that does not say where its process runs. The `AddressRouter` in `services.ts` finds the
+ * process, and finds it again after it has moved. The rest of this folder knows these addresses only by the
+ * functions below.
+ */
+export type RoutedAddress = EntityAddress;
+
+export function isRouted(to: unknown): to is RoutedAddress {
+  return to instanceof EntityAddress;
+}
+
+/**
+ * Reads the text that `describeDestination` returns: `room/42`, or `queue` if there is no key. A key may
+ * contain further slashes.
+ */
+export function addressOf(text: string): RoutedAddress {
   const [entity = '', ...key] = text.split('/');
   return new EntityAddress(entity, key.join('/'));
 }
 
-/** Where a message or a call can go: a pid, a local name, `at(node, name)`, `global(name)`, or a key of an entity. */
+/** The process through which `node` takes messages from other nodes for such an address. */
+export function entranceOf({ entity }: RoutedAddress, node: string): At {
+  return new At(node, atom(entity));
+}
+
+/** Many addresses have the same entrance, so a request also contains the key. */
+export function withKey({ key }: RoutedAddress, request: unknown): unknown {
+  return key === '' ? request : tuple(key, request);
+}
+
+/**
+ * Where a message or a call can go: a pid, a local name, `at(node, name)`, `global(name)`, or a key of an
+ * entity.
+ */
 export type Destination<T = unknown> = Pid<T> | At<T> | Global<T> | EntityAddress<T> | string;
 
 // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
@@ -82,7 +116,8 @@ export function at<T = unknown>(node: string, name: string): At<T> {
 }
 
 /**
- * The types of the processes that have global names. If you add your names here, `global(name)` knows the type:
+ * The types of the processes that have global names. If you add your names here, `global(name)` knows the
+ * type:
  *
  * ```ts
  * import { actor, global, startNode } from 'beamish';
@@ -110,7 +145,10 @@ export function global(name: GlobalName): Global {
   return new Global(name);
 }
 
-/** Does the same as `global`. Import this function if the name `global` would hide the object `global` of Node.js. */
+/**
+ * Does the same as `global`. Import this function if the name `global` would hide the object `global` of
+ * Node.js.
+ */
 export function globalName<N extends keyof GlobalNames>(name: N): Global<GlobalNames[N]>;
 export function globalName<T = unknown>(name: GlobalName): Global<T>;
 export function globalName(name: GlobalName): Global {
@@ -144,6 +182,23 @@ recognise(Mfa, 'Mfa');
  */
 export function mfa(module: string, fn: string, args: readonly unknown[] = []): Mfa {
   return new Mfa(atom(module), atom(fn), args);
+}
+
+/**
+ * Handle all other kinds of destinations before you call this.
+ * @throws OptionsError if `to` is not a destination
+ */
+export function checkGlobal(to: unknown): Global {
+  if (to instanceof Global) return to;
+  const expected = 'a pid, a local name as text, at(node, name), global(name) or an entity with its key';
+  // An entity without a key is a function: `Room` instead of `Room('42')`.
+  const got =
+    typeof to === 'function' ? `a function. For an entity, add the key: ${to.name}('42')` : show(to);
+  throw wrongOption('to', expected, got);
+}
+
+export function isDestination(value: unknown): value is AnyDestination {
+  return typeof value === 'string' || [Pid, At, Global, EntityAddress].some((kind) => value instanceof kind);
 }
 
 export function describeDestination(to: unknown): string {

@@ -1,44 +1,35 @@
 /**
- * `stop({ drain })` runs this code before it stops the node: the node refuses new calls, and its processes finish their work. Calls
- * between processes of this node go on, because running handlers may need them.
+ * `stop({ drain })` runs this code before it stops the node: the node refuses new calls, and its processes
+ * finish their work. Calls between processes of this node go on, because running handlers may need them.
  */
-import type { Clock } from '../platform/clock.ts';
-import type { Logger } from '../platform/logger.ts';
 import type { Pid } from '../term/identifiers.ts';
-import type { Caller } from './pending-calls.ts';
 import { type Process, READY } from './process.ts';
+import type { ProcessSystem } from './system.ts';
 
 const CHECK_MS = 10;
 const MAX_NAMED = 5;
 
-interface DrainHost {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly outside: Caller;
-  all(): Process[];
-  lookup(pid: Pid): Process | undefined;
-}
-
 /**
- * Whether a process belongs to the user's program. This depends on the top process above it. The top processes of the program are not
- * marked as `supervised`. Those of the node itself are, although they have no parent.
+ * Whether a process belongs to the user's program. This depends on the top process above it. The top
+ * processes of the program are not marked as `supervised`. Those of the node itself are, although they have
+ * no parent.
  */
-export function isOfProgram(system: Pick<DrainHost, 'lookup'>, process: Process): boolean {
+export function isOfProgram(process: Process): boolean {
   let current: Process | undefined = process;
   while (current?.supervised) {
     const parent: Pid | undefined = current.extras?.parent;
     if (parent === undefined) return false;
-    current = system.lookup(parent);
+    current = process.system.lookup(parent);
   }
   return true;
 }
 
 /** Also waits for the pending calls of code outside of all processes. */
-export async function finishWork(system: DrainHost, limitMs: number): Promise<void> {
+export async function finishWork(system: ProcessSystem, limitMs: number): Promise<void> {
   const { clock, logger, outside } = system;
   const deadlineMs = clock.nowMs() + limitMs;
   for (;;) {
-    const busy = system.all().filter((process) => isBusy(process) && isOfProgram(system, process));
+    const busy = system.all().filter((process) => isBusy(process) && isOfProgram(process));
     if (busy.length === 0 && outside.pendingCalls === undefined) return;
     const leftMs = deadlineMs - clock.nowMs();
     if (leftMs <= 0) {

@@ -1,33 +1,25 @@
 import { ExitError } from '../errors.ts';
-import type { EventPoint, Telemetry } from '../platform/events.ts';
-import type { Logger } from '../platform/logger.ts';
-import type { Calls } from './calls.ts';
+import type { EventPoint } from '../platform/events.ts';
 import { PendingCall } from './pending-calls.ts';
-import { DEAD, ENDING, type Process, type ProcessHost, STARTING } from './process.ts';
+import { DEAD, ENDING, type Process, STARTING } from './process.ts';
 import { describePid, describeReason, describeThrown, isCleanExit, reasonOf, SHUTDOWN } from './reasons.ts';
-import type { Signals } from './signals.ts';
+import type { ProcessSystem } from './system.ts';
 
-interface ExitsHost extends ProcessHost {
-  readonly telemetry: Telemetry;
-  readonly logger: Logger;
-  readonly calls: Calls;
-  readonly signals: Signals;
-  forget(process: Process): void;
-  forgetNames(process: Process): void;
-}
-
-/** Ends processes. First removes a process from the table of processes, and then tells its callers, links and monitors. */
+/**
+ * Ends processes. First removes a process from the table of processes, and then tells its callers, links and
+ * monitors.
+ */
 export class Exits {
-  readonly #system: ExitsHost;
+  readonly #system: ProcessSystem;
   /**
-   * Processes that are DEAD, but whose end is not announced yet. A list instead of recursion, because the end of one process can
-   * end many others.
+   * Processes that are DEAD, but whose end is not announced yet. A list instead of recursion, because the end
+   * of one process can end many others.
    */
   readonly #ended: Process[] = [];
   #announcing = false;
   readonly #event: EventPoint;
 
-  constructor(system: ExitsHost) {
+  constructor(system: ProcessSystem) {
     this.#system = system;
     this.#event = system.telemetry.event('process.exit');
   }
@@ -40,8 +32,8 @@ export class Exits {
   }
 
   /**
-   * Ends a process because of an unhandled rejection in its code. If the process has ended already, the rejection is only logged, or
-   * ignored if the end itself has caused it.
+   * Ends a process because of an unhandled rejection in its code. If the process has ended already, the
+   * rejection is only logged, or ignored if the end itself has caused it.
    */
   failUnhandled(process: Process, error: unknown): void {
     if (process.state !== DEAD && process.state !== ENDING) {
@@ -114,7 +106,10 @@ export class Exits {
     process.current = undefined;
   }
 
-  /** Aborts `Self.signal`. Its listeners are code of the process, so their unhandled rejections belong to the process. */
+  /**
+   * Aborts `Self.signal`. Its listeners are code of the process, so their unhandled rejections belong to the
+   * process.
+   */
   #abort(process: Process, controller: AbortController): void {
     const { rejections } = this.#system;
     const error = deadError(process);

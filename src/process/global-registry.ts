@@ -1,6 +1,6 @@
 /**
- * The interface of global names for programs. `registry/global/` implements it. This folder declares it, because a process
- * has it as `self.global`.
+ * The interface of global names for programs. `names/global/` implements it. This folder declares it, because
+ * a process has it as `self.global`.
  */
 import type { Pid } from '../term/identifiers.ts';
 import type { AnyPid, GlobalName, GlobalNames } from './destination.ts';
@@ -10,9 +10,9 @@ export interface GlobalRegistry {
   // ---- names
 
   /**
-   * Gives a process a name that is unique in the cluster. When the promise resolves, `whereis` finds the name on every
-   * connected node. The name is free again after `unregister`, when the process ends, and when its node is
-   * disconnected.
+   * Gives a process a name that is unique in the cluster. When the promise resolves, `whereis` finds the name
+   * on every connected node. The name is free again after `unregister`, when the process ends, and when its
+   * node is disconnected.
    *
    * ```ts
    * import { startNode } from 'beamish';
@@ -34,7 +34,10 @@ export interface GlobalRegistry {
    */
   register(name: GlobalName | unknown, pid: AnyPid, options?: RegisterOptions): Promise<boolean>;
 
-  /** Gives a process a global name, even if another process has the name. The other process then loses the name. */
+  /**
+   * Gives a process a global name, even if another process has the name. The other process then loses the
+   * name.
+   */
   reRegister(
     name: GlobalName | unknown,
     pid: AnyPid,
@@ -49,8 +52,8 @@ export interface GlobalRegistry {
   unregister(name: GlobalName | unknown, options?: ChangeOptions): Promise<boolean>;
 
   /**
-   * Returns the process with this name, or undefined. Reads this node's copy of the table, so it needs no message. The
-   * type of the process is declared in `GlobalNames`, or given by the caller.
+   * Returns the process with this name, or undefined. Reads this node's copy of the table, so it needs no
+   * message. The type of the process is declared in `GlobalNames`, or given by the caller.
    */
   whereis<N extends keyof GlobalNames>(name: N): Pid<GlobalNames[N]> | undefined;
   whereis<T = unknown>(name: GlobalName | unknown): Pid<T> | undefined;
@@ -58,8 +61,8 @@ export interface GlobalRegistry {
   /**
    * Sends a message to the process with this name, and returns its pid.
    *
-   * @throws ExitError with the reason `noproc` if no process has the name. (Erlang's `global:send/2` exits with
-   * `badarg`.)
+   * @throws ExitError with the reason `noproc` if no process has the name. (Erlang's `global:send/2` exits
+   * with `badarg`.)
    */
   send(name: GlobalName | unknown, message: unknown): Pid;
 
@@ -93,11 +96,11 @@ export interface GlobalRegistry {
   // ---- locks
 
   /**
-   * Sets a lock on several nodes, as Erlang's `global:set_lock/3` does. While it is set, no other requester can lock
-   * the same resource.
+   * Sets a lock on several nodes, as Erlang's `global:set_lock/3` does. While it is set, no other requester
+   * can lock the same resource.
    *
-   * @param id - `tuple(resource, requester)`, two values of your choice. Any other value is the resource. Then the process that holds
-   * the lock is the requester.
+   * @param id - `tuple(resource, requester)`, two values of your choice. Any other value is the resource.
+   * Then the process that holds the lock is the requester.
    * @returns false if a node refused the lock after the last retry
    * @throws EncodeError if the id cannot be sent to other nodes
    */
@@ -107,8 +110,8 @@ export interface GlobalRegistry {
   delLock(id: unknown, options?: LockOptions): Promise<void>;
 
   /**
-   * Runs a function while a lock is set, as Erlang's `global:trans/4` does, and resolves to the function's result. The lock is
-   * freed when the function returns or throws, and when this node goes down.
+   * Runs a function while a lock is set, as Erlang's `global:trans/4` does, and resolves to the function's
+   * result. The lock is freed when the function returns or throws, and when this node goes down.
    *
    * ```ts
    * import { startNode } from 'beamish';
@@ -119,8 +122,8 @@ export interface GlobalRegistry {
    * ```
    *
    * @param id - as for `setLock`
-   * @param fn - the function. It gets a signal, which is aborted if the process that holds the lock ends, because that frees the
-   * lock
+   * @param fn - the function. It gets a signal, which is aborted if the process that holds the lock ends,
+   * because that frees the lock
    * @throws NameTakenError if a node refused the lock after the last retry
    * @throws EncodeError if the id cannot be sent to other nodes
    */
@@ -137,9 +140,13 @@ export interface ChangeOptions {
 
 /** Options of `global.register()`. */
 export interface RegisterOptions extends ChangeOptions {
-  /** Which process keeps the name when two parts of a cluster connect and both have it. @default 'random_exit' */
+  /**
+   * Which process keeps the name when two parts of a cluster connect and both have it. @default 'random_exit'
+   */
   readonly resolve?: Resolve;
-  /** If the name is taken: `throw` rejects with NameTakenError, `false` resolves to false. @default 'throw' */
+  /**
+   * If the name is taken: `throw` rejects with NameTakenError, `false` resolves to false. @default 'throw'
+   */
   readonly ifTaken?: 'throw' | 'false';
 }
 
@@ -164,8 +171,8 @@ export interface GlobalEvents {
 /**
  * Decides which of two processes keeps a global name. It runs once, on the node of one of the two processes.
  *
- * @returns the process that keeps the name, or undefined if neither does. The function itself may end or notify the
- * other process.
+ * @returns the process that keeps the name, or undefined if neither does. The function itself may end or
+ * notify the other process.
  */
 export type ResolverFunction = (
   name: unknown,
@@ -176,13 +183,14 @@ export type ResolverFunction = (
 /**
  * What happens when two parts of a cluster connect and both have the same global name:
  *
- * - `random_exit`: the process on the node with the smaller name keeps the global name. The other process is killed.
+ * - `random_exit`: the process on the node with the smaller name keeps the global name. The other process is
+ *   killed.
  * - `random_notify`: the same, but the other process gets the message `{global_name_conflict, Name}` instead.
  * - `notify_all`: neither process keeps the name. Both get `{global_name_conflict, Name, OtherPid}`.
  * - a function: it decides.
  *
- * These are the functions `random_exit_name/3`, `random_notify_name/3` and `notify_all_name/3` of Erlang's module
- * `global`.
+ * These are the functions `random_exit_name/3`, `random_notify_name/3` and `notify_all_name/3` of Erlang's
+ * module `global`.
  */
 export type Resolve = 'random_exit' | 'random_notify' | 'notify_all' | ResolverFunction;
 

@@ -1,11 +1,12 @@
 /**
- * Converts messages from Erlang and Elixir nodes for actors with the option `values: 'json'`. The arguments of calls and casts become
- * JSON values, and so do all other messages. Only the requests of Erlang's debugging module `sys` do not change.
+ * Converts messages from Erlang and Elixir nodes for actors with the option `values: 'json'`. The arguments
+ * of calls and casts become JSON values, and so do all other messages. Only the requests of Erlang's
+ * debugging module `sys` do not change.
  */
 import { atom } from '../term/atom.ts';
 import { fromTerm } from '../term/json.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
-import { GEN_CALL, GEN_CAST } from './calls.ts';
+import { GEN_CALL, GEN_CAST } from './pending-calls.ts';
 import type { AnyActor } from './types.ts';
 
 const SYSTEM = atom('system');

@@ -1,20 +1,25 @@
 import { types } from 'node:util';
-import type { Clock } from '../platform/clock.ts';
-import type { Telemetry } from '../platform/events.ts';
 import type { Limits } from '../platform/limits.ts';
-import type { Logger } from '../platform/logger.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import type { Mailbox } from './mailbox.ts';
 import { Cast, PendingCall } from './pending-calls.ts';
+import type { Process } from './process.ts';
 import { describePid } from './reasons.ts';
+import type { ProcessSystem } from './system.ts';
 
-/** A mailbox is checked when it has this many messages, and each time its length has doubled. Must be a power of two. */
+/**
+ * A mailbox is checked when it has this many messages, and each time its length has doubled. Must be a power
+ * of two.
+ */
 export const FIRST_CHECK = 64;
 /** The next warning comes when the mailbox is this many times as long as at the last warning. */
 const GROWTH = 4;
 const LOG_PAUSE_MS = 60_000;
-/** Shortest time between two estimates of the size of a short mailbox. In less time, a mailbox cannot fill the memory. */
+/**
+ * Shortest time between two estimates of the size of a short mailbox. In less time, a mailbox cannot fill the
+ * memory.
+ */
 const ESTIMATE_PAUSE_MS = 10;
 /** To estimate the size of a message, we read this many levels, and this many values on each level. */
 const DEPTH = 4;
@@ -29,40 +34,25 @@ export class Backlog {
   warnedAt = 0;
 }
 
-interface Receiver {
-  readonly pid: Pid;
-  readonly mailbox: Mailbox | undefined;
-  readonly extra: { backlog: Backlog | undefined; estimatedMs: number; readonly limit: object | undefined };
-  describe(): string;
-}
-
-interface LongMailboxesHost {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly logger: Logger;
-  readonly outside: { readonly pid: Pid };
-  lookup(pid: Pid): Receiver | undefined;
-}
-
 /**
- * Warns about processes that handle messages more slowly than they arrive, before their mailboxes fill the memory. For
- * a short mailbox this costs one comparison per message.
+ * Warns about processes that handle messages more slowly than they arrive, before their mailboxes fill the
+ * memory. For a short mailbox this costs one comparison per message.
  */
 export class LongMailboxes {
-  readonly #system: LongMailboxesHost;
+  readonly #system: ProcessSystem;
   readonly #limits: Pick<Limits, 'mailboxMessages' | 'mailboxBytes'>;
-  readonly #loggedMs = new WeakMap<Receiver, number>();
+  readonly #loggedMs = new WeakMap<Process, number>();
 
-  constructor(system: LongMailboxesHost, limits: Pick<Limits, 'mailboxMessages' | 'mailboxBytes'>) {
+  constructor(system: ProcessSystem, limits: Pick<Limits, 'mailboxMessages' | 'mailboxBytes'>) {
     this.#system = system;
     this.#limits = limits;
   }
 
   /**
-   * Call this after a message was added to a mailbox that had `length` messages: from `FIRST_CHECK` on when `length` is
-   * a power of two, and for every message while the process has a `Backlog`.
+   * Call this after a message was added to a mailbox that had `length` messages: from `FIRST_CHECK` on when
+   * `length` is a power of two, and for every message while the process has a `Backlog`.
    */
-  grew(process: Receiver, length: number, message: unknown, from: Pid | undefined): void {
+  grew(process: Process, length: number, message: unknown, from: Pid | undefined): void {
     if ((length & (length - 1)) === 0) this.#check(process, length, message);
     const { backlog } = process.extra;
     if (backlog === undefined) return;
@@ -70,7 +60,7 @@ export class LongMailboxes {
     if (length + 1 >= backlog.warnAt) this.#warn(process, length + 1, backlog);
   }
 
-  #check(process: Receiver, length: number, message: unknown): void {
+  #check(process: Process, length: number, message: unknown): void {
     const { extra } = process;
     if (extra.backlog === undefined && length * 2 < this.#limits.mailboxMessages) {
       const nowMs = this.#system.clock.nowMs();
@@ -91,7 +81,7 @@ export class LongMailboxes {
     extra.backlog.warnAt = Math.max(limit, extra.backlog.warnedAt * GROWTH);
   }
 
-  #warn(process: Receiver, length: number, backlog: Backlog): void {
+  #warn(process: Process, length: number, backlog: Backlog): void {
     const { clock, telemetry, logger } = this.#system;
     const { senders, messageBytes } = backlog;
     const [sender, count] = [...senders].reduce((most, next) => (next[1] > most[1] ? next : most));
@@ -123,7 +113,7 @@ export class LongMailboxes {
 const IDLE_BYTES = 1_024;
 
 /** Estimates the memory of a process in bytes, without values that only the code of the actor can reach. */
-export function processBytes({ mailbox }: { readonly mailbox: Mailbox | undefined }): number {
+export function processBytes({ mailbox }: Process): number {
   return IDLE_BYTES + mailboxBytes(mailbox);
 }
 

@@ -1,7 +1,7 @@
-import type { Clock } from '../platform/clock.ts';
 import { isPromise } from '../platform/listeners.ts';
 import { isOfProgram } from './drain.ts';
 import type { Process } from './process.ts';
+import type { ProcessSystem } from './system.ts';
 
 /** An answer covers the last 30 to 60 seconds, or the time since the first question. */
 const PERIOD_MS = 30_000;
@@ -9,7 +9,7 @@ const PERIOD_MS = 30_000;
 const UNREAD_MS = 10_000;
 
 export interface MethodNumbers {
-  /** For entities, without the key. */
+  /** Without the key that some processes have: `room` for `room/42`. */
   readonly actor: string;
   readonly method: string;
   calls: number;
@@ -32,21 +32,17 @@ interface Period {
   readonly numbers: Map<string, MethodNumbers | undefined>;
 }
 
-interface MeterHost {
-  readonly clock: Clock;
-  /** Actors use the meter while it is set. */
-  meter: MethodMeter | undefined;
-  lookup: Parameters<typeof isOfProgram>[0]['lookup'];
-}
-
-/** Measures the methods of all actors of a node, but only while somebody asks for the numbers, because this makes calls slower. */
+/**
+ * Measures the methods of all actors of a node, but only while somebody asks for the numbers, because this
+ * makes calls slower.
+ */
 export class MethodMeter {
-  readonly #host: MeterHost;
+  readonly #host: ProcessSystem;
   #before: Period | undefined;
   #now: Period;
   #readMs: number;
 
-  constructor(host: MeterHost) {
+  constructor(host: ProcessSystem) {
     this.#host = host;
     this.#readMs = host.clock.nowMs();
     this.#now = { startMs: this.#readMs, numbers: new Map() };
@@ -93,8 +89,7 @@ export class MethodMeter {
     let found = numbers.get(key);
     if (found === undefined) {
       if (numbers.has(key)) return;
-      if (isOfProgram(this.#host, process))
-        found = { actor, method, calls: 0, failed: 0, totalMs: 0, longestMs: 0 };
+      if (isOfProgram(process)) found = { actor, method, calls: 0, failed: 0, totalMs: 0, longestMs: 0 };
       numbers.set(key, found);
       if (found === undefined) return;
     }

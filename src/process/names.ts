@@ -1,19 +1,13 @@
 import { NameTakenError } from '../errors.ts';
-import type { Pid } from '../term/identifiers.ts';
 import { checkLocalName } from './options.ts';
+import type { Process } from './process.ts';
 import { describePid } from './reasons.ts';
 
-interface Named {
-  readonly pid: Pid;
-  readonly extra: { names: string[] | undefined };
-  readonly extras: { readonly names: string[] | undefined } | undefined;
-}
-
 /** The local names of a node. A process may have several. */
-export class Names<P extends Named> {
-  readonly #names = new Map<string, P>();
+export class Names {
+  readonly #names = new Map<string, Process>();
 
-  get(name: string): P | undefined {
+  get(name: string): Process | undefined {
     return this.#names.get(name);
   }
 
@@ -28,7 +22,7 @@ export class Names<P extends Named> {
     throw new NameTakenError(name, `the name ${name} is taken by ${describePid(holder.pid)}`);
   }
 
-  add(name: string, process: P): void {
+  add(name: string, process: Process): void {
     const { extra } = process;
     extra.names ??= [];
     extra.names.push(name);
@@ -43,7 +37,7 @@ export class Names<P extends Named> {
     return true;
   }
 
-  removeAllOf(process: Named): void {
+  removeAllOf(process: Process): void {
     const names = process.extras?.names;
     if (names !== undefined) for (const name of names) this.#names.delete(name);
   }

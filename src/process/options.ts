@@ -1,4 +1,7 @@
-/** Options for new processes, calls and waits, and checks of the arguments that users pass to methods of `Node` and `Self`. */
+/**
+ * Options for new processes, calls and waits, and checks of the arguments that users pass to methods of
+ * `Node` and `Self`.
+ */
 import {
   checkBoolean,
   checkInteger,
@@ -11,12 +14,13 @@ import {
 } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { atom } from '../term/atom.ts';
-import { Global, Mfa } from './destination.ts';
+import { Mfa } from './destination.ts';
 
 /** Options of all methods that wait for an answer. */
 export interface CallOptions {
   /**
-   * How many milliseconds to wait for the answer. Then the promise rejects with `CallTimeoutError`. `Infinity` sets no limit.
+   * How many milliseconds to wait for the answer. Then the promise rejects with `CallTimeoutError`.
+   * `Infinity` sets no limit.
    * @default 5000
    */
   readonly timeout?: number;
@@ -26,8 +30,9 @@ export interface CallOptions {
 
 export interface PlainCallOptions extends CallOptions {
   /**
-   * Whether the call fails at once when its target ends. False saves two of the four control messages of a call to an Erlang node
-   * (MONITOR_P and DEMONITOR_P). A lost connection and the timeout still end the call. @default true
+   * Whether the call fails at once when its target ends. False saves two of the four control messages of a
+   * call to an Erlang node (MONITOR_P and DEMONITOR_P). A lost connection and the timeout still end the call.
+   * @default true
    */
   readonly monitor?: boolean;
 }
@@ -35,8 +40,8 @@ export interface PlainCallOptions extends CallOptions {
 /** Options of `self.receive()`. */
 export interface ReceiveOptions {
   /**
-   * How many milliseconds to wait. Then the promise rejects with `CallTimeoutError`. 0 takes only a message that is there
-   * already. @default Infinity
+   * How many milliseconds to wait. Then the promise rejects with `CallTimeoutError`. 0 takes only a message
+   * that is there already. @default Infinity
    */
   readonly timeout?: number;
   /** Ends the wait when it is aborted: the promise rejects with the signal's reason. */
@@ -48,9 +53,9 @@ export interface MailboxOptions {
   /** The largest number of messages that may wait. */
   readonly max: number;
   /**
-   * What happens to a message when the mailbox is full. `drop`: the message is lost. A call fails at once with the
-   * reason `mailbox_full`, and `send` returns false. `exit`: the process ends with the reason `mailbox_full`. Both
-   * publish the event `process.mailbox_full`.
+   * What happens to a message when the mailbox is full. `drop`: the message is lost. A call fails at once
+   * with the reason `mailbox_full`, and `send` returns false. `exit`: the process ends with the reason
+   * `mailbox_full`. Both publish the event `process.mailbox_full`.
    * @default 'drop'
    */
   readonly onFull?: 'drop' | 'exit';
@@ -66,15 +71,18 @@ export interface SpawnOptions {
 
 /** Options of `self.spawnMonitor()`. */
 export interface SpawnMonitorOptions extends SpawnOptions {
-  /** Links the new process to the process that spawns it, before the new one runs: if one of them fails, the other ends too. */
+  /**
+   * Links the new process to the process that spawns it, before the new one runs: if one of them fails, the
+   * other ends too.
+   */
   readonly link?: boolean;
 }
 
 /** Options of `self.spawn()`. */
 export interface SpawnFromSelfOptions extends SpawnMonitorOptions {
   /**
-   * Monitors the new process, before it runs: the process that spawns it gets a `Down` message when it ends. Use `spawnMonitor` if you
-   * need the monitor's reference.
+   * Monitors the new process, before it runs: the process that spawns it gets a `Down` message when it ends.
+   * Use `spawnMonitor` if you need the monitor's reference.
    */
   readonly monitor?: boolean;
 }
@@ -82,25 +90,31 @@ export interface SpawnFromSelfOptions extends SpawnMonitorOptions {
 /** Options of `node.spawnOn()`. */
 export interface SpawnOnOptions {
   /**
-   * Local name on the other node, which is registered before the process runs. A function of an Erlang or Elixir node (`mfa`) cannot
-   * have a name.
+   * Local name on the other node, which is registered before the process runs. A function of an Erlang or
+   * Elixir node (`mfa`) cannot have a name.
    */
   readonly name?: string;
-  /** Ends the wait when it is aborted: the promise rejects with the signal's reason. The process may start anyway. */
+  /**
+   * Ends the wait when it is aborted: the promise rejects with the signal's reason. The process may start
+   * anyway.
+   */
   readonly signal?: AbortSignal;
 }
 
 /** Options of `self.spawnMonitorOn()`. */
 export interface SpawnMonitorOnOptions extends SpawnOnOptions {
-  /** Links the new process to the process that spawns it, before the new one runs: if one of them fails, the other ends too. */
+  /**
+   * Links the new process to the process that spawns it, before the new one runs: if one of them fails, the
+   * other ends too.
+   */
   readonly link?: boolean;
 }
 
 /** Options of `self.spawnOn()`. */
 export interface SpawnOnFromSelfOptions extends SpawnMonitorOnOptions {
   /**
-   * Monitors the new process, before it runs: the process that spawns it gets a `Down` message when it ends. Use `spawnMonitorOn` if you
-   * need the monitor's reference.
+   * Monitors the new process, before it runs: the process that spawns it gets a `Down` message when it ends.
+   * Use `spawnMonitorOn` if you need the monitor's reference.
    */
   readonly monitor?: boolean;
 }
@@ -108,16 +122,6 @@ export interface SpawnOnFromSelfOptions extends SpawnMonitorOnOptions {
 /** If `spawnOn` is called with the name of its own node, it calls `spawn` with these options. */
 export function nameIn({ name }: SpawnOnOptions): SpawnOptions {
   return name === undefined ? {} : { name };
-}
-
-/** Handle all other kinds of destinations before you call this. */
-export function checkGlobal(to: unknown): Global {
-  if (to instanceof Global) return to;
-  const expected = 'a pid, a local name as text, at(node, name), global(name) or an entity with its key';
-  // An entity without a key is a function: `Room` instead of `Room('42')`.
-  const got =
-    typeof to === 'function' ? `a function. For an entity, add the key: ${to.name}('42')` : show(to);
-  throw wrongOption('to', expected, got);
 }
 
 export function checkProgram(what: unknown, args: unknown): void {

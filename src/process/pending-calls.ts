@@ -1,14 +1,17 @@
-/** Calls that wait for their answer, their timeout, or the end of their caller. `calls.ts` sends the calls. */
+/**
+ * Calls that wait for their answer, their timeout, or the end of their caller. `calls.ts` sends the calls.
+ */
 import { recognise } from '../copies.ts';
 import { type BeamishError, CallTimeoutError } from '../errors.ts';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { RejectionOwner, Rejections } from '../platform/index.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { limitWait, rejection } from '../platform/wait.ts';
-import { type Atom, atom } from '../term/atom.ts';
+import { Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
-import { Tuple, tuple } from '../term/tuple.ts';
-import type { At, EntityAddress } from './destination.ts';
+import { Tuple } from '../term/tuple.ts';
+import { type At, type RoutedAddress, withKey } from './destination.ts';
+import type { Process } from './process.ts';
 
 /** A process, or the code outside of all processes. */
 export interface Caller {
@@ -19,38 +22,49 @@ export interface Caller {
 
 export type CallFailure = 'exited' | 'refused' | 'unreachable';
 
-export interface LocalTarget {
-  readonly pid: Pid;
-  readonly label: string;
-  readonly extras: { readonly unanswered: Set<PendingCall> | undefined } | undefined;
-}
-
-/** A call without an answer yet. In the mailbox of a process on this node, this object is also the message. */
+/**
+ * A call without an answer yet. In the mailbox of a process on this node, this object is also the message.
+ */
 export class PendingCall {
   readonly promise: Promise<unknown>;
   resolve!: (value: unknown) => void;
   reject!: (error: unknown) => void;
   readonly caller: Caller;
-  /** For an entity: an `EntityAddress` until the call is sent. It changes when the process of the entity moves. */
-  target: LocalTarget | Pid | At | EntityAddress;
+  /**
+   * The process, or its address on another node. If a router finds the process, this changes each time that
+   * the process moves.
+   */
+  target: Process | Pid | At | RoutedAddress;
   readonly method: string | undefined;
   readonly args: readonly unknown[];
   /** The request, if `method` is undefined. */
   readonly request: unknown;
-  /** An unhandled rejection of this call belongs to the caller, not to the code that makes the call fail. */
-  readonly rejectionOwner: RejectionOwner | undefined;
+  /**
+   * The process whose code has made this call, even if that code has called `node` and not `self`. It gets an
+   * unhandled rejection of the call. Without `asyncContext`, it is unknown if the code has called `node`
+   * after an `await`.
+   */
+  readonly owner: RejectionOwner | undefined;
   /** The number in the call's reference, and so in the answer. 0 while the call has no reference. */
   number = 0;
   settled = false;
-  /** The called entity with its key. Undefined if the call goes to an ordinary process. */
-  entity: EntityAddress | undefined = undefined;
-  /** The place of this call among all messages to entities. It stays the same when the call is sent again. */
+  /**
+   * The address for which a router has found the target. Undefined if the caller has named the process
+   * itself.
+   */
+  routed: RoutedAddress | undefined = undefined;
+  /**
+   * The place of this call among all messages of the router. It stays the same when the call is sent again.
+   */
   order = 0;
   trace: TraceContext | undefined = undefined;
   /** Whether we monitor the target. Only used for targets on other nodes. */
   monitors = true;
   timeoutMs = -1;
-  /** When the timeout ends the call. Without a timeout: when the call began, or 0 if durations are not measured. */
+  /**
+   * When the timeout ends the call. Without a timeout: when the call began, or 0 if durations are not
+   * measured.
+   */
   deadlineMs = 0;
   unlisten: (() => void) | undefined = undefined;
   previousDue: PendingCall | undefined = undefined;
@@ -60,11 +74,11 @@ export class PendingCall {
 
   constructor(
     caller: Caller,
-    target: LocalTarget | Pid | At | EntityAddress,
+    target: Process | Pid | At | RoutedAddress,
     method: string | undefined,
     args: readonly unknown[],
     request: unknown,
-    rejectionOwner: RejectionOwner | undefined,
+    owner: RejectionOwner | undefined,
   ) {
     this.promise = new Promise((resolve, reject) => {
       this.resolve = resolve;
@@ -75,13 +89,12 @@ export class PendingCall {
     this.method = method;
     this.args = args;
     this.request = request;
-    this.rejectionOwner = rejectionOwner;
+    this.owner = owner;
   }
 
   toTerm(): unknown {
     const request = this.method === undefined ? this.request : requestTerm(this.method, this.args);
-    // The call is sent to the name of the entity, which is the same for all keys. So the request contains the key.
-    return this.entity === undefined || this.entity.key === '' ? request : tuple(this.entity.key, request);
+    return this.routed === undefined ? request : withKey(this.routed, request);
   }
 }
 
@@ -103,13 +116,49 @@ export class Cast {
 
 recognise(Cast, 'Cast');
 
+export const GEN_CALL = atom('$gen_call');
+export const GEN_CAST = atom('$gen_cast');
+
+export function methodOf(request: unknown): string | undefined {
+  const head = request instanceof Tuple ? request.elements[0] : request;
+  return head instanceof Atom ? head.name : typeof head === 'string' ? head : undefined;
+}
+
 export function requestTerm(method: string, args: readonly unknown[]): Atom | Tuple {
   return args.length === 0 ? atom(method) : new Tuple([atom(method), ...args]);
 }
 
+/** Hears of all calls and casts of a node, and of the states that its entities save. */
+export interface CallListener {
+  began(call: PendingCall): void;
+  /** @param result - the answer or the error */
+  ended(call: PendingCall, hasFailed: boolean, result: unknown): void;
+  cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void;
+  saved(process: Process, state: unknown): void;
+}
+
+/** Explains why a call has no answer. */
+interface LateTexts {
+  /** Called once or more, shortly before the time of the call is up. */
+  ask(call: PendingCall): void;
+  /** Returns the text of the error. */
+  describe(call: PendingCall): string;
+}
+
+/**
+ * `LateTexts.ask` is called for this part of a timeout before its end, or earlier, but at most `MAX_ASK_MS`
+ * before.
+ */
+const ASK_PART = 0.2;
+const MAX_ASK_MS = 1_000;
+/** A call with a shorter timeout ends before another node could answer a question. */
+const MIN_ASKED_MS = 500;
+
 /** Pending calls with the same timeout, in the order of their deadlines. */
 interface TimeoutQueue {
   readonly timeoutMs: number;
+  /** How long before its deadline a call is late. */
+  readonly askMs: number;
   first: PendingCall | undefined;
   last: PendingCall | undefined;
   timer: TimerHandle | undefined;
@@ -120,13 +169,16 @@ export class PendingCalls {
   readonly #clock: Clock;
   readonly #rejections: Rejections | undefined;
   readonly #settled: (call: PendingCall) => void;
-  readonly #describe: (call: PendingCall) => string;
-  readonly #advise: (call: PendingCall) => string;
+  readonly #late: LateTexts;
   readonly #queues = new Map<number, TimeoutQueue>();
   readonly #byNumber = new Map<number, PendingCall>();
   /** Set by `admin/`. */
   measure: ((durationMs: number, failed: boolean) => void) | undefined = undefined;
-  /** The next call usually needs the queue of the last call, because nearly all calls have the same timeout. */
+  /** Set by `simulation/`. */
+  listener: CallListener | undefined = undefined;
+  /**
+   * The next call usually needs the queue of the last call, because nearly all calls have the same timeout.
+   */
   #lastQueue: TimeoutQueue | undefined;
 
   /** @param settled - called just before the promise of a call is settled, if the call has a number */
@@ -134,17 +186,16 @@ export class PendingCalls {
     clock: Clock,
     rejections: Rejections | undefined,
     settled: (call: PendingCall) => void,
-    describe: (call: PendingCall) => string,
-    advise: (call: PendingCall) => string,
+    late: LateTexts,
   ) {
     this.#clock = clock;
     this.#rejections = rejections;
     this.#settled = settled;
-    this.#describe = describe;
-    this.#advise = advise;
+    this.#late = late;
   }
 
   add(call: PendingCall, timeoutMs: number, signal: AbortSignal | undefined): void {
+    this.listener?.began(call);
     const { caller } = call;
     call.nextOfCaller = caller.pendingCalls;
     if (caller.pendingCalls !== undefined) caller.pendingCalls.previousOfCaller = call;
@@ -173,6 +224,7 @@ export class PendingCalls {
     if (call.settled) return;
     this.#remove(call);
     if (this.measure !== undefined) this.#report(call, this.measure, false);
+    this.listener?.ended(call, false, value);
     call.resolve(value);
   }
 
@@ -180,8 +232,9 @@ export class PendingCalls {
     if (call.settled) return;
     this.#remove(call);
     if (this.measure !== undefined) this.#report(call, this.measure, true);
+    this.listener?.ended(call, true, error);
     if (this.#rejections === undefined) call.reject(error);
-    else this.#rejections.run(call.rejectionOwner, call.reject, error);
+    else this.#rejections.run(call.owner, call.reject, error);
   }
 
   /** Rejects a call with a new error, whose stack then shows the code that awaits the call. */
@@ -189,9 +242,10 @@ export class PendingCalls {
     if (call.settled) return;
     this.#remove(call);
     if (this.measure !== undefined) this.#report(call, this.measure, true);
+    this.listener?.ended(call, true, error);
     const reject = (): void => call.resolve(rejection(error));
     if (this.#rejections === undefined) reject();
-    else this.#rejections.run(call.rejectionOwner, reject, undefined);
+    else this.#rejections.run(call.owner, reject, undefined);
   }
 
   /** These rejections never count as unhandled. */
@@ -241,7 +295,8 @@ export class PendingCalls {
     if (queue === undefined || queue.timeoutMs !== timeoutMs) {
       queue = this.#queues.get(timeoutMs);
       if (queue === undefined) {
-        queue = { timeoutMs, first: undefined, last: undefined, timer: undefined };
+        const askMs = timeoutMs < MIN_ASKED_MS ? 0 : Math.min(ASK_PART * timeoutMs, MAX_ASK_MS);
+        queue = { timeoutMs, askMs, first: undefined, last: undefined, timer: undefined };
         this.#queues.set(timeoutMs, queue);
       }
       this.#lastQueue = queue;
@@ -252,7 +307,7 @@ export class PendingCalls {
     if (queue.last !== undefined) queue.last.nextDue = call;
     else queue.first = call;
     queue.last = call;
-    if (queue.timer === undefined) this.#startTimer(queue, timeoutMs);
+    if (queue.timer === undefined) this.#startTimer(queue, timeoutMs - queue.askMs);
   }
 
   #stopTimeout(call: PendingCall): void {
@@ -274,17 +329,28 @@ export class PendingCalls {
   #rejectLate(queue: TimeoutQueue): void {
     const nowMs = this.#clock.nowMs();
     for (let call = queue.first; call !== undefined && call.deadlineMs <= nowMs; call = queue.first) {
-      const late = `no answer from ${this.#describe(call)} within ${call.timeoutMs} ms`;
-      const message =
-        call.method === undefined ? late : `call of ${call.method} failed: ${late}; ${this.#advise(call)}`;
-      this.fail(call, new CallTimeoutError(message, call.timeoutMs));
+      this.fail(call, new CallTimeoutError(this.#late.describe(call), call.timeoutMs));
     }
     if (queue.first !== undefined) {
-      this.#startTimer(queue, queue.first.deadlineMs - nowMs);
+      this.#startTimer(queue, this.#askLate(queue, queue.first, nowMs));
       return;
     }
     this.#queues.delete(queue.timeoutMs);
     if (this.#lastQueue === queue) this.#lastQueue = undefined;
+  }
+
+  /** Returns how long the queue can wait until a call is late or its time is up. */
+  #askLate({ askMs }: TimeoutQueue, first: PendingCall, nowMs: number): number {
+    const leftMs = first.deadlineMs - nowMs;
+    if (leftMs > askMs) return leftMs - askMs;
+    if (askMs === 0) return leftMs;
+    for (
+      let call: PendingCall | undefined = first;
+      call !== undefined && call.deadlineMs <= nowMs + askMs;
+      call = call.nextDue
+    )
+      this.#late.ask(call);
+    return Math.min(leftMs, askMs / 2);
   }
 }
 

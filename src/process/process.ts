@@ -1,5 +1,13 @@
-import type { Clock, TimerHandle } from '../platform/clock.ts';
-import type { RejectionOwner, Rejections, Watch } from '../platform/index.ts';
+/**
+ * One process: its state, its mailbox, and what it has to do with other processes.
+ *
+ * The scheduler calls `run` when the process has something to do. First the process starts its `Behaviour`.
+ * Then it takes messages out of its mailbox and gives them to `Behaviour.handle`, one after the other. If a
+ * handler returns a promise, the next message waits until that settles. `exits.ts` ends the process, after
+ * `Behaviour.terminate` if there is one. The constants `STARTING` to `DEAD` are its states.
+ */
+import type { TimerHandle } from '../platform/clock.ts';
+import type { RejectionOwner } from '../platform/index.ts';
 import { isPromise } from '../platform/listeners.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
@@ -7,18 +15,19 @@ import type { At } from './destination.ts';
 import type { Backlog } from './long-mailboxes.ts';
 import { Mailbox } from './mailbox.ts';
 import type { MailboxOptions, ReceiveOptions } from './options.ts';
-import type { Caller, Cast, LocalTarget, PendingCall } from './pending-calls.ts';
+import type { Caller, PendingCall } from './pending-calls.ts';
 import { describePid } from './reasons.ts';
 import { Receives } from './receive.ts';
-import type { Runnable, Scheduler } from './scheduler.ts';
+import type { Runnable } from './scheduler.ts';
+import type { ProcessSystem } from './system.ts';
 import type { AnyActor } from './types.ts';
 
 /** The code that runs in a process, such as an actor or a function (`BodyBehaviour`). */
 export interface Behaviour {
   init(): unknown;
   /**
-   * Handles one message: any term, a system message, a `PendingCall`, or a `Cast`. If it returns a promise, the next
-   * message waits until that settles. If it throws or rejects, the process ends with that reason.
+   * Handles one message: any term, a system message, a `PendingCall`, or a `Cast`. If it returns a promise,
+   * the next message waits until that settles. If it throws or rejects, the process ends with that reason.
    */
   handle(message: unknown): unknown;
   readonly hasTerminate: boolean;
@@ -29,29 +38,26 @@ export interface Behaviour {
   /** The names of the methods that other processes can call. Absent if there are none. */
   readonly methods?: readonly string[] | undefined;
   /**
-   * Calls `listener` with each event that the debug functions of Erlang's `sys` see: `{in, Message}` and `{out, Reply, To, State}`.
+   * What the process of a pool's worker does, if this process represents it here. `waiting` counts the
+   * requests that it has not begun.
+   */
+  workInWorker?():
+    | { readonly method: string; readonly sinceMs: number; readonly waiting: number }
+    | undefined;
+  /**
+   * Calls `listener` with each event that the debug functions of Erlang's `sys` see: `{in, Message}` and
+   * `{out, Reply, To, State}`.
    * @returns a function that removes the listener
    */
   observe?(listener: (event: Tuple) => void): () => void;
 }
 
-export interface ProcessHost {
-  readonly node: string;
-  readonly creation: number;
-  readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  readonly rejections: Rejections | undefined;
-  readonly watch: Watch | undefined;
-  fail(process: Process, error: unknown): void;
-  failUnhandled(process: Process, error: unknown): void;
-  reportCrash(process: Process, error: unknown): void;
-  end(process: Process, reason: unknown, error: unknown): void;
-  toMessage(process: Process, message: PendingCall | Cast): Tuple;
-}
-
 export const STARTING = 0;
 export const READY = 1;
-/** A handler runs, or its promise is pending. A process that runs a function is in this state until the function ends. */
+/**
+ * A handler runs, or its promise is pending. A process that runs a function is in this state until the
+ * function ends.
+ */
 export const BUSY = 2;
 /** `terminate` runs, or will run. */
 export const ENDING = 3;
@@ -61,8 +67,8 @@ export const DEAD = 4;
 const BATCH = 64;
 
 /**
- * One monitor. The process that watches and the watched process both hold this object. All monitors on one process form a ring,
- * because with a `Set` the benchmark "spawn and exit" takes a fifth longer.
+ * One monitor. The process that watches and the watched process both hold this object. All monitors on one
+ * process form a ring, because with a `Set` the benchmark "spawn and exit" takes a fifth longer.
  */
 export class Monitor {
   readonly ref: Ref;
@@ -112,17 +118,23 @@ export interface ProcessInfo {
   readonly trapExit: boolean;
 }
 
-/** Properties that few processes need. Other processes do not have this object, which keeps idle processes small. */
+/**
+ * Properties that few processes need. Other processes do not have this object, which keeps idle processes
+ * small.
+ */
 class Extras {
   /**
-   * Links to processes on other nodes. The value is 0. After `unlink`, the value is the id of our UNLINK_ID, until the other node has
-   * acknowledged it.
+   * Links to processes on other nodes. The value is 0. After `unlink`, the value is the id of our UNLINK_ID,
+   * until the other node has acknowledged it.
    */
   remoteLinks: Map<Pid, bigint> | undefined = undefined;
   receives: Receives | undefined = undefined;
   timers: Set<TimerHandle> | undefined = undefined;
   names: string[] | undefined = undefined;
-  /** The process that started this one with a link. Its exit signal ends an actor even if the actor has set `trapExit`. */
+  /**
+   * The process that started this one with a link. Its exit signal ends an actor even if the actor has set
+   * `trapExit`.
+   */
   parent: Pid | undefined = undefined;
   /** Calls that were taken out of the mailbox and still need an answer, except `current`. */
   unanswered: Set<PendingCall> | undefined = undefined;
@@ -133,7 +145,10 @@ class Extras {
   /** Aborts `Self.signal`. */
   controller: AbortController | undefined = undefined;
   keepsFloats = false;
-  /** The process that writes the output of this process. If it is not set, the process `user` of this node does. */
+  /**
+   * The process that writes the output of this process. If it is not set, the process `user` of this node
+   * does.
+   */
   groupLeader: Pid | undefined = undefined;
   limit: MailboxOptions | undefined = undefined;
   restarts = 0;
@@ -150,13 +165,21 @@ class Extras {
   onTrapped: ((from: Pid) => void) | undefined = undefined;
 }
 
-/** Code outside of this folder imports the type `Process` of `system.ts`, whose `system` is the complete `ProcessSystem`. */
-export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
-  readonly system: ProcessHost;
+/**
+ * The process whose code runs now. After an `await`, code continues without the scheduler, so its process is
+ * unknown.
+ */
+export let runningProcess: Process | undefined;
+
+export class Process implements Runnable, Caller, RejectionOwner {
+  readonly system: ProcessSystem;
   readonly number: number;
   readonly pid: Pid;
   readonly #program: { readonly name: string };
-  /** Copied from `#program`, because each message from another node needs it, and reading it from there takes longer. */
+  /**
+   * Copied from `#program`, because each message from another node needs it, and reading it from there takes
+   * longer.
+   */
   readonly fromBeam: AnyActor['fromBeam'];
   state: typeof STARTING | typeof READY | typeof BUSY | typeof ENDING | typeof DEAD = STARTING;
   queued = false;
@@ -171,13 +194,21 @@ export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
   links: Set<Process> | undefined = undefined;
   /** The monitors with which this process watches other processes, by number. */
   monitors: Map<number, Monitor> | undefined = undefined;
-  /** The oldest of the monitors with which other processes watch this one. Its `next` leads to the newer ones, and back to it. */
+  /**
+   * The oldest of the monitors with which other processes watch this one. Its `next` leads to the newer ones,
+   * and back to it.
+   */
   watchers: Monitor | undefined = undefined;
   extras: Extras | undefined = undefined;
+  /**
+   * When the running handler has returned a promise, in whole milliseconds. Up to a few milliseconds too
+   * early.
+   */
+  busySinceMs = 0;
   /** Set as soon as the process begins to end. */
   exit: ExitCause | undefined = undefined;
 
-  constructor(system: ProcessHost, number: number, program: Pick<AnyActor, 'name' | 'fromBeam'>) {
+  constructor(system: ProcessSystem, number: number, program: Pick<AnyActor, 'name' | 'fromBeam'>) {
     this.system = system;
     this.number = number;
     this.pid = new Pid(system.node, number & 0x7fff, Math.floor(number / 0x8000), system.creation);
@@ -205,8 +236,8 @@ export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
   }
 
   /**
-   * Whether the float 1.0 from an Erlang node arrives as `float(1)`, and not as the number 1. The processes that keep names and groups
-   * need this, because 1.0 and 1 are two different names.
+   * Whether the float 1.0 from an Erlang node arrives as `float(1)`, and not as the number 1. The processes
+   * that keep names and groups need this, because 1.0 and 1 are two different names.
    */
   get keepsFloats(): boolean {
     return this.extras?.keepsFloats ?? false;
@@ -281,8 +312,10 @@ export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
 
   run(): void {
     const { watch } = this.system;
+    runningProcess = this;
     if (watch === undefined) runOwned(this);
     else watch.run(this, runOwned);
+    runningProcess = undefined;
   }
 
   unhandledRejection(error: unknown): void {
@@ -315,6 +348,7 @@ export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
     try {
       const result = this.behaviour!.init();
       if (isPromise(result)) {
+        this.busySinceMs = Math.trunc(this.system.scheduler.roughMs);
         result.then(
           () => this.#started(),
           (error) => this.system.fail(this, error),
@@ -356,6 +390,7 @@ export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
         const result = behaviour.handle(message);
         if (isPromise(result)) {
           mailbox.handling = message;
+          this.busySinceMs = Math.trunc(scheduler.roughMs);
           result.then(
             () => this.#ready(),
             (error) => this.system.fail(this, error),
@@ -396,7 +431,10 @@ export class Process implements Runnable, Caller, LocalTarget, RejectionOwner {
   }
 }
 
-/** With the option `asyncContext`, unhandled rejections of the code that runs here are reported to the process. */
+/**
+ * With the option `asyncContext`, unhandled rejections of the code that runs here are reported to the
+ * process.
+ */
 function runOwned(process: Process): void {
   const { rejections } = process.system;
   if (rejections === undefined) process.step();

@@ -1,4 +1,7 @@
-/** Makes exit reasons from thrown errors, makes errors for callers from exit reasons, and describes both for the log. */
+/**
+ * Makes exit reasons from thrown errors, makes errors for callers from exit reasons, and describes both for
+ * the log.
+ */
 import {
   EncodeError,
   ExitError,
@@ -25,13 +28,17 @@ export const UNDEF = atom('undef');
 export const NOCATCH = atom('nocatch');
 export const CALLING_SELF = atom('calling_self');
 export const MAILBOX_FULL = atom('mailbox_full');
-/** The node stops soon, and has not begun with the call. So the caller can safely repeat it on another node. */
+/**
+ * The node stops soon, and has not begun with the call. So the caller can safely repeat it on another node.
+ */
 export const DRAINING = atom('draining');
 
-/** `{moved, Node}`: the process of an entity is on another node now. The call has not begun. */
+/** `{moved, Node}`: the process is on another node now. The call has not begun. */
 const MOVED = atom('moved');
 const ENCODE_ERROR = atom('encode_error');
-/** In a stack trace of Erlang, `{file, Path}` names the source file. The path is a list of character codes. */
+/**
+ * In a stack trace of Erlang, `{file, Path}` names the source file. The path is a list of character codes.
+ */
 const FILE = atom('file');
 const REPLY = atom('reply');
 
@@ -42,7 +49,7 @@ export function toReason(reason: unknown): unknown {
   return typeof reason === 'string' && Object.hasOwn(WORDS, reason) ? WORDS[reason] : readable(reason);
 }
 
-/** `{deadlock, Keys}`: each of these entities waits for the next, and the last one for the first. */
+/** `{deadlock, Names}`: each of these processes waits for the next, and the last one for the first. */
 const DEADLOCK = atom('deadlock');
 
 export function deadlockReason(circle: readonly string[]): Tuple {
@@ -65,7 +72,10 @@ export function isMoved(reason: unknown): reason is Tuple {
   return reason instanceof Tuple && reason.length === 2 && reason.elements[0] === MOVED;
 }
 
-/** Returns the reason, or a text in its place if reading it throws. For example, `instanceof` throws for a revoked proxy. */
+/**
+ * Returns the reason, or a text in its place if reading it throws. For example, `instanceof` throws for a
+ * revoked proxy.
+ */
 function readable(reason: unknown): unknown {
   try {
     reason instanceof Tuple;
@@ -143,11 +153,11 @@ function thrownOf(reason: unknown): unknown {
 }
 
 /**
- * Returns the reason `{{js_error, Name, Message}, {reply, Data}}`, with which one Beamish node tells another that a
- * handler has answered a call with a `ReplyError`.
+ * Returns the reason `{{js_error, Name, Message}, {reply, Data}}`, with which one Beamish node tells another
+ * that a handler has answered a call with a `ReplyError`.
  *
- * The node sends this reason as a refusal of the call, so the caller never takes it for a result. A caller's node that does
- * not know this form rejects the call with an `ExitError`, whose `cause` is the error.
+ * The node sends this reason as a refusal of the call, so the caller never takes it for a result. A caller's
+ * node that does not know this form rejects the call with an `ExitError`, whose `cause` is the error.
  */
 export function replyReason(error: ReplyError): Tuple {
   return tuple(new ErrorReason(error), tuple(REPLY, error.data));
@@ -182,7 +192,10 @@ export function isUnsendable(error: unknown): error is EncodeError | LimitError 
   return error instanceof EncodeError || error instanceof LimitError;
 }
 
-/** Makes `{encode_error, Text}` for a message that could not be sent. The text has the path to the wrong value. */
+/**
+ * Makes `{encode_error, Text}` for a message that could not be sent. The text has the path to the wrong
+ * value.
+ */
 export function unsendableReason(error: EncodeError | LimitError): Tuple {
   return tuple(ENCODE_ERROR, error.message);
 }
@@ -211,7 +224,10 @@ export function describeReason(reason: unknown): string {
   }
 }
 
-/** Characters that may still be written. Each level of nesting uses some of them, so that a deeply nested value is cut too. */
+/**
+ * Characters that may still be written. Each level of nesting uses some of them, so that a deeply nested
+ * value is cut too.
+ */
 interface Budget {
   left: number;
 }

@@ -1,23 +1,12 @@
 import { CallTimeoutError, type ExitError } from '../errors.ts';
-import type { Clock } from '../platform/clock.ts';
 import { limitWait } from '../platform/wait.ts';
-import type { Tuple } from '../term/tuple.ts';
 import type { Mailbox } from './mailbox.ts';
 import { checkWaiting, type ReceiveOptions } from './options.ts';
 import { Cast, PendingCall } from './pending-calls.ts';
-import type { Runnable, Scheduler } from './scheduler.ts';
+import type { Process } from './process.ts';
 
 type Guard = (message: unknown) => boolean;
 type Listener = (message: unknown) => void;
-
-interface Receiver extends Runnable {
-  readonly mailbox: Mailbox | undefined;
-  readonly system: {
-    readonly clock: Clock;
-    readonly scheduler: Scheduler;
-    toMessage(process: Receiver, message: PendingCall | Cast): Tuple;
-  };
-}
 
 class PendingReceive {
   readonly promise: Promise<unknown>;
@@ -40,13 +29,13 @@ class PendingReceive {
 
 /** The `receive` calls of one process. Each takes the oldest message that its guard accepts. */
 export class Receives {
-  readonly #process: Receiver;
+  readonly #process: Process;
   /** The oldest first. */
   readonly #pending: PendingReceive[] = [];
   /** Undefined until the first call of `observe`, which keeps this object small. */
   #listeners: readonly Listener[] | undefined = undefined;
 
-  constructor(process: Receiver) {
+  constructor(process: Process) {
     this.#process = process;
   }
 
@@ -159,13 +148,16 @@ export class Receives {
     }
   }
 
-  /** Returns the position of the first message from `start` on that the guard accepts, or else the mailbox's length. */
+  /**
+   * Returns the position of the first message from `start` on that the guard accepts, or else the mailbox's
+   * length.
+   */
   #find(mailbox: Mailbox, guard: Guard | undefined, start: number): number {
     let i = start;
     for (; i < mailbox.length; i += 1) {
       let message = mailbox.at(i);
       if (message instanceof PendingCall || message instanceof Cast) {
-        message = this.#process.system.toMessage(this.#process, message);
+        message = this.#process.system.answers.toMessage(this.#process, message);
         mailbox.replace(i, message);
       }
       if (guard === undefined || guard(message)) break;

@@ -11,8 +11,9 @@ export function isOfCall(ref: Ref): boolean {
 }
 
 /**
- * A reference is a unique id, as in Erlang: a counter in two words, and a third word for the purpose. The third word shows that an
- * answer belongs to a call, even if the call has ended. So a late answer never reaches a mailbox.
+ * A reference is a unique id, as in Erlang: a counter in two words, and a third word for the purpose. The
+ * third word shows that an answer belongs to a call, even if the call has ended. So a late answer never
+ * reaches a mailbox.
  */
 export class RefSource {
   readonly #node: string;

@@ -11,8 +11,8 @@ export interface Runnable {
 /** After this much work, mostly messages, the processes pause, even if little time has passed. */
 const MAX_WORK_PER_TURN = 10_000;
 /**
- * After this time, the processes pause so that the event loop can continue. Even I/O that needs several turns of the event loop
- * should be delayed by less than 20 ms.
+ * After this time, the processes pause so that the event loop can continue. Even I/O that needs several turns
+ * of the event loop should be delayed by less than 20 ms.
  */
 const MAX_TURN_MS = 4;
 /** We read the clock only once for this much work, because reading it takes as long as handling a message. */
@@ -29,9 +29,10 @@ const NOW = Promise.resolve();
 /**
  * The run queue of a node: the processes that have something to do.
  *
- * When a callback of Node.js brings work, such as data from a socket, the processes run in a microtask of the same turn
- * of the event loop. So a request is answered before the loop goes on to the next socket. When the work of a turn reaches its limit,
- * the rest waits for `clock.setImmediate`, so that I/O and timers run first.
+ * When a callback of Node.js brings work, such as data from a socket, the processes run in a microtask of the
+ * same turn of the event loop. So a request is answered before the loop goes on to the next socket. When the
+ * work of a turn reaches its limit, the rest waits for `clock.setImmediate`, so that I/O and timers run
+ * first.
  */
 export class Scheduler {
   readonly #clock: Clock;
@@ -51,7 +52,8 @@ export class Scheduler {
 
   constructor(clock: Clock, tracing?: Tracing) {
     this.#clock = clock;
-    // Without `detached`, all processes would run in the OpenTelemetry span of the code that has enqueued the first of them.
+    // Without `detached`, all processes would run in the OpenTelemetry span of the code that has enqueued the
+    // first of them.
     this.#run = tracing === undefined ? this.#drain : () => tracing.detached(this.#drain);
   }
 
@@ -74,7 +76,14 @@ export class Scheduler {
     return this.#pastWork + this.#work;
   }
 
-  /** Whether work is left for the next turn. Then code that reads from sockets should pause until that turn. */
+  /** The time, up to a few milliseconds ago. In a turn with much work, this does not read the clock. */
+  get roughMs(): number {
+    return this.#turnTimed ? this.#lastLookMs : this.#clock.nowMs();
+  }
+
+  /**
+   * Whether work is left for the next turn. Then code that reads from sockets should pause until that turn.
+   */
   get isBehind(): boolean {
     return this.#over && this.#scheduled;
   }
@@ -131,8 +140,8 @@ export class Scheduler {
       try {
         runnable.run();
       } catch (error) {
-        // Processes handle their own errors, so this is a bug of Beamish. Thrown here, it would reject a promise of
-        // `NOW`, and would look like an unhandled rejection of a process.
+        // Processes handle their own errors, so this is a bug of Beamish. Thrown here, it would reject a
+        // promise of `NOW`, and would look like an unhandled rejection of a process.
         queueMicrotask(() => {
           throw error;
         });

@@ -1,22 +1,27 @@
+/**
+ * `self`: what the code inside a process can do. Each method checks that the process still lives, and passes
+ * the request on to the `ProcessSystem`, with the process as the sender or caller. `actor/actor-self.ts` adds
+ * the methods that only actors have.
+ */
 import { checkMs, checkOneOf, checkOptions } from '../checks.ts';
 import { ExitError, NotSpawnableError } from '../errors.ts';
-import { isPromise } from '../platform/listeners.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
-import { inspectTerm } from '../term/print.ts';
-import { makeClient } from './calls.ts';
+import { makeClient } from './client.ts';
 import {
   type AnyDestination,
   type AnyPid,
   At,
   type Destination,
-  EntityAddress,
+  entranceOf,
   Global,
+  isRouted,
   Mfa,
 } from './destination.ts';
 import { deadError } from './exits.ts';
 import type { GlobalRegistry } from './global-registry.ts';
 import type { Groups } from './groups.ts';
+import { Io } from './io.ts';
 import {
   type CallOptions,
   checkEndless,
@@ -29,44 +34,19 @@ import {
   type SpawnOnFromSelfOptions,
   type SpawnOnOptions,
 } from './options.ts';
-import { type Behaviour, DEAD } from './process.ts';
-import { describePid, describeReason, NOPROC, NORMAL, toReason } from './reasons.ts';
+import { DEAD, type Process } from './process.ts';
+import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './program.ts';
+import { describePid, describeReason, NOPROC, toReason } from './reasons.ts';
 import type { SpawnTies } from './services.ts';
-import type { Process } from './system.ts';
 import { Down, type NodeType } from './system-messages.ts';
-import type { AnyActor, ArgsOf, Client, MethodArgs, MethodName, MethodResult } from './types.ts';
+import type { AnyActor, Client, MethodArgs, MethodName, MethodResult } from './types.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
 
-/** A function that runs as a process. The process ends when the function returns, or when its promise settles. */
-export type Body<Args extends readonly unknown[]> = (self: Self, ...args: Args) => unknown;
-
 /**
- * What `spawn` can run. One signature for all kinds, instead of overloads, lets the compiler say which argument of the actor is
- * wrong.
- */
-// biome-ignore lint/suspicious/noExplicitAny: a function with any arguments
-export type Program = AnyActor | Body<any>;
-
-export type ProgramArgs<P> = P extends AnyActor
-  ? ArgsOf<P>
-  : P extends (self: Self, ...args: infer Args) => unknown
-    ? Args
-    : readonly [];
-
-export type ProgramPid<P> = Pid<P extends AnyActor ? P : unknown>;
-
-/** The parameters of `spawn` after the actor. The arguments can be left out if the actor needs none. */
-export type SpawnRest<Args extends readonly unknown[], Options> = Args extends readonly []
-  ? [args?: readonly [], options?: Options]
-  : [] extends Args
-    ? [args?: Args, options?: Options]
-    : [args: Args, options?: Options];
-
-/**
- * What the code inside a process uses to send, call, spawn, link and monitor. After the end of the process, every method except `whereis`
- * throws an `ExitError`, or returns a promise that rejects with it.
+ * What the code inside a process uses to send, call, spawn, link and monitor. After the end of the process,
+ * every method except `whereis` throws an `ExitError`, or returns a promise that rejects with it.
  */
 export class Self {
   readonly #process: Process;
@@ -82,16 +62,16 @@ export class Self {
   }
 
   /**
-   * Writes text to the standard output of this program or, if another node has started this process, to the console of that node. The
-   * process that writes it there is called the group leader, as in Erlang.
+   * Writes text to the standard output of this program or, if another node has started this process, to the
+   * console of that node. The process that writes it there is called the group leader, as in Erlang.
    */
   get io(): Io {
     return new Io(this.#process);
   }
 
   /**
-   * The process that writes the output of this process, and of the processes that this process spawns from now on. Erlang code can
-   * also set the group leader, with `group_leader/2`.
+   * The process that writes the output of this process, and of the processes that this process spawns from
+   * now on. Erlang code can also set the group leader, with `group_leader/2`.
    */
   get groupLeader(): Pid {
     return this.#process.system.groupLeaderOf(this.#process);
@@ -112,9 +92,10 @@ export class Self {
   }
 
   /**
-   * A signal that is aborted when the process has ended, for any reason. The signal's `reason` is the `ExitError`. A listener
-   * must not throw, because Node.js would then end the program with an uncaught exception. So do not call `self.send` in a listener:
-   * after the end of the process, it throws. An actor can call it in `onStop`.
+   * A signal that is aborted when the process has ended, for any reason. The signal's `reason` is the
+   * `ExitError`. A listener must not throw, because Node.js would then end the program with an uncaught
+   * exception. So do not call `self.send` in a listener: after the end of the process, it throws. An actor
+   * can call it in `onStop`.
    */
   get signal(): AbortSignal {
     const process = this.#process;
@@ -127,7 +108,8 @@ export class Self {
   }
 
   /**
-   * Whether exit signals arrive as `Exit` messages instead of ending the process. But `exit(pid, 'kill')` always ends it.
+   * Whether exit signals arrive as `Exit` messages instead of ending the process. But `exit(pid, 'kill')`
+   * always ends it.
    * @default false
    */
   get trapExit(): boolean {
@@ -139,8 +121,8 @@ export class Self {
   }
 
   /**
-   * Takes the oldest message out of the mailbox, or waits for one. With a guard, it takes the oldest message for which
-   * the guard returns true. All other messages stay in the mailbox.
+   * Takes the oldest message out of the mailbox, or waits for one. With a guard, it takes the oldest message
+   * for which the guard returns true. All other messages stay in the mailbox.
    * @throws CallTimeoutError after `timeout` ms
    */
   receive<M = unknown>(options?: ReceiveOptions): Promise<M>;
@@ -165,16 +147,17 @@ export class Self {
   }
 
   /**
-   * Sends a message. Returns false if a full mailbox drops it, or if the connection has too much unsent data: then wait
-   * for `drained`. `to` can also be an alias: a reference that an Erlang process uses as its address.
+   * Sends a message. Returns false if a full mailbox drops it, or if the connection has too much unsent data:
+   * then wait for `drained`. `to` can also be an alias: a reference that an Erlang process uses as its
+   * address.
    */
   send(to: AnyDestination | Ref, message: unknown): boolean {
     return this.#live().system.send(to, message, this.#process);
   }
 
   /**
-   * Resolves when fewer than `limits.highWaterBytes` bytes wait to be sent to a node, so that `send` returns true again, or when
-   * the node cannot be reached any more. This takes at least one turn of the event loop.
+   * Resolves when fewer than `limits.highWaterBytes` bytes wait to be sent to a node, so that `send` returns
+   * true again, or when the node cannot be reached any more. This takes at least one turn of the event loop.
    * @throws ExitError if this process ends first; the signal's reason if it is aborted first
    */
   async drained(node: string, options: { readonly signal?: AbortSignal } = {}): Promise<void> {
@@ -192,12 +175,12 @@ export class Self {
   ): Promise<MethodResult<T, M>>;
   call(to: AnyDestination, method: string, ...args: unknown[]): Promise<never> {
     if (this.#process.state === DEAD) return Promise.reject(deadError(this.#process));
-    return this.#process.system.callMethod(this.#process, to, method, args) as Promise<never>;
+    return this.#process.system.ask(this.#process, to, method, args) as Promise<never>;
   }
 
   /**
-   * Calls a method without an answer. Returns false if a full mailbox drops the call, or if the connection has too much unsent
-   * data.
+   * Calls a method without an answer. Returns false if a full mailbox drops the call, or if the connection
+   * has too much unsent data.
    */
   cast<T, M extends MethodName<NoInfer<T>>>(
     to: Destination<T>,
@@ -205,7 +188,7 @@ export class Self {
     ...args: MethodArgs<NoInfer<T>, M>
   ): boolean;
   cast(to: AnyDestination, method: string, ...args: unknown[]): boolean {
-    return this.#live().system.castMethod(this.#process, to, method, args);
+    return this.#live().system.tell(this.#process, to, method, args);
   }
 
   /** Sends any value as a request, and waits for the answer, as Erlang's `gen_server:call/2` does. */
@@ -221,13 +204,13 @@ export class Self {
     const process = this.#process;
     return makeClient(args, (to, method, callArgs, options) => {
       if (process.state === DEAD) return Promise.reject(deadError(process));
-      return process.system.callMethod(process, to, method, callArgs, options);
+      return process.system.ask(process, to, method, callArgs, options);
     });
   }
 
   /**
-   * Iterates over the snapshots of a statechart: the current one, then the latest after each change. `watch()` of a node describes the
-   * details.
+   * Iterates over the snapshots of a statechart: the current one, then the latest after each change.
+   * `watch()` of a node describes the details.
    */
   watch<T>(to: Destination<T>, options?: WatchOptions): AsyncIterableIterator<MethodResult<T, 'snapshot'>> {
     const watch = new Watch(this.#live().system, to, options, this.signal);
@@ -238,8 +221,8 @@ export class Self {
    * Starts a process on this node. Returns its pid at once. The arguments of the actor are an array:
    * `self.spawn(Counter, [10], { link: true })`.
    *
-   * @param actor - an actor, or a function. The function gets a `self` of its own. The process ends when the function returns, or when its
-   *   promise settles
+   * @param actor - an actor, or a function. The function gets a `self` of its own. The process ends when the
+   * function returns, or when its promise settles
    */
   spawn<P extends Program>(actor: P, ...rest: SpawnRest<ProgramArgs<P>, SpawnFromSelfOptions>): ProgramPid<P>;
   spawn(what: unknown, args?: readonly unknown[], options?: SpawnFromSelfOptions): AnyPid {
@@ -277,9 +260,10 @@ export class Self {
   }
 
   /**
-   * Starts an actor on a node that has it in its option `actors`, or a function (`mfa(...)`) on an Erlang or Elixir node.
-   * @throws NotSpawnableError if that node refuses; NameTakenError if a process there has the `name`; ExitError
-   * (`noconnection`) if the node cannot be reached, or is lost before it answers
+   * Starts an actor on a node that has it in its option `actors`, or a function (`mfa(...)`) on an Erlang or
+   * Elixir node.
+   * @throws NotSpawnableError if that node refuses; NameTakenError if a process there has the `name`;
+   * ExitError (`noconnection`) if the node cannot be reached, or is lost before it answers
    */
   spawnOn<P extends AnyActor | Mfa>(
     node: string,
@@ -302,8 +286,8 @@ export class Self {
   }
 
   /**
-   * Starts a process on another node, as `spawnOn` does, and monitors it before it runs. Resolves with its pid and the monitor's
-   * reference.
+   * Starts a process on another node, as `spawnOn` does, and monitors it before it runs. Resolves with its
+   * pid and the monitor's reference.
    */
   spawnMonitorOn<P extends AnyActor | Mfa>(
     node: string,
@@ -345,8 +329,9 @@ export class Self {
   }
 
   /**
-   * Links two processes: when one ends, the other gets an exit signal. The signal ends the other process too, unless its reason is
-   * `normal` or the process has set `trapExit`. If `pid` has ended already, this process gets an exit signal with the reason `noproc`.
+   * Links two processes: when one ends, the other gets an exit signal. The signal ends the other process too,
+   * unless its reason is `normal` or the process has set `trapExit`. If `pid` has ended already, this process
+   * gets an exit signal with the reason `noproc`.
    */
   link(pid: AnyPid): void {
     this.#live().system.signals.link(this.#process, pid);
@@ -358,20 +343,18 @@ export class Self {
   }
 
   /**
-   * Monitors a process: this process gets one `Down` message when the monitored process ends, cannot be reached, or does not exist.
-   * Each call makes a new monitor with its own `Down`. If `to` is a name or a key of an entity, only the process that runs now is
-   * monitored, and no process that replaces it later.
+   * Monitors a process: this process gets one `Down` message when the monitored process ends, cannot be
+   * reached, or does not exist. Each call makes a new monitor with its own `Down`. If `to` is a name or a key
+   * of an entity, only the process that runs now is monitored, and no process that replaces it later.
    */
   monitor(to: AnyDestination): Ref {
     const process = this.#live();
     const system = process.system;
     if (typeof to === 'string') return system.signals.monitor(process, new At(system.node, atom(to)));
-    if (to instanceof EntityAddress)
-      return system.signals.monitorLater(
-        process,
-        to,
-        system.entities?.whereis(to) ?? Promise.resolve(undefined),
-      );
+    if (isRouted(to)) {
+      const found = system.router?.whereis(to) ?? Promise.resolve(undefined);
+      return system.signals.monitorLater(process, entranceOf(to, system.node), found);
+    }
     if (!(to instanceof Global)) return system.signals.monitor(process, to as Pid | At);
     const pid = system.globals?.whereis(to.name);
     if (pid !== undefined) return system.signals.monitor(process, pid);
@@ -381,8 +364,8 @@ export class Self {
   }
 
   /**
-   * Removes a monitor. Returns false if the monitor has ended already. Then its `Down` may still be in the mailbox; `flush` removes
-   * that message too.
+   * Removes a monitor. Returns false if the monitor has ended already. Then its `Down` may still be in the
+   * mailbox; `flush` removes that message too.
    */
   demonitor(ref: Ref, options: { readonly flush?: boolean } = {}): boolean {
     checkOptions('', options, ['flush']);
@@ -396,8 +379,8 @@ export class Self {
   /** Ends this process with a reason, by throwing. */
   exit(reason: unknown): never;
   /**
-   * Ends another process, on any node. A process that has set `trapExit` gets an `Exit` message instead, unless the reason is `kill`.
-   * The reason `normal` ends no other process.
+   * Ends another process, on any node. A process that has set `trapExit` gets an `Exit` message instead,
+   * unless the reason is `kill`. The reason `normal` ends no other process.
    */
   exit(pid: AnyPid, reason: unknown): void;
   exit(...args: [unknown] | [AnyPid, unknown]): void {
@@ -479,10 +462,10 @@ export class Self {
   }
 
   /**
-   * From now on, this process gets a message `NodeUp` or `NodeDown` for each node that connects or disconnects. `monitorNodes(false)`
-   * ends this. With the `nodeType` `visible`, there are no messages about hidden nodes, as with Erlang's
-   * `net_kernel:monitor_nodes/1`. On a hidden node, all other nodes count as hidden. Each call replaces the settings of the previous
-   * call.
+   * From now on, this process gets a message `NodeUp` or `NodeDown` for each node that connects or
+   * disconnects. `monitorNodes(false)` ends this. With the `nodeType` `visible`, there are no messages about
+   * hidden nodes, as with Erlang's `net_kernel:monitor_nodes/1`. On a hidden node, all other nodes count as
+   * hidden. Each call replaces the settings of the previous call.
    * @throws OptionsError
    */
   monitorNodes(on = true, options: { readonly nodeType?: NodeType } = {}): void {
@@ -498,64 +481,5 @@ export class Self {
     const process = this.#process;
     if (process.state === DEAD) throw deadError(process);
     return process;
-  }
-}
-
-/** The output of one process. Its group leader writes it: see `Self.io`. */
-export class Io {
-  readonly #process: Process;
-
-  /** @internal */
-  constructor(process: Process) {
-    this.#process = process;
-  }
-
-  /**
-   * Writes text without changes; end a line with `\n`. The texts of one process keep their order. If the text must be
-   * written before this process ends, wait for the promise.
-   * @throws ExitError if the group leader refuses, has ended (`noproc`) or cannot be reached (`noconnection`), or if
-   * this process has ended; EncodeError if the text is too long for one message
-   */
-  write(text: string): Promise<void> {
-    const { system, state } = this.#process;
-    if (state === DEAD) return Promise.reject(deadError(this.#process));
-    if (system.output === undefined) return Promise.resolve();
-    return system.output.write(system.groupLeaderOf(this.#process), String(text));
-  }
-
-  /** Writes a value as a term in Erlang syntax, and a line break, as `io:format("~p~n", [Value])` does. */
-  print(value: unknown): Promise<void> {
-    return this.write(`${inspectTerm(value)}\n`);
-  }
-}
-
-/** Runs a function as a process. The function reads its mailbox with `receive`. */
-export class BodyBehaviour implements Behaviour {
-  readonly hasTerminate = false;
-  readonly #process: Process;
-  readonly #body: Body<readonly unknown[]>;
-  readonly #args: readonly unknown[];
-
-  constructor(process: Process, body: Body<readonly unknown[]>, args: readonly unknown[]) {
-    this.#process = process;
-    this.#body = body;
-    this.#args = args;
-  }
-
-  init(): unknown {
-    const body = this.#body;
-    const result = body(new Self(this.#process), ...this.#args);
-    if (isPromise(result)) return result.then(() => this.#end());
-    this.#end();
-    return undefined;
-  }
-
-  /** Never called, because the process ends before `init` finishes. */
-  handle(): void {}
-
-  terminate(): void {}
-
-  #end(): void {
-    this.#process.system.end(this.#process, NORMAL, undefined);
   }
 }

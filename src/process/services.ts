@@ -1,40 +1,49 @@
 /**
- * What processes need from higher layers, as interfaces: the network, the registry, output, and the start of processes on other
- * nodes. The runtime supplies the implementations. Without them, processes still run, but know only their own node.
+ * What processes need from higher layers, as interfaces: the network, the registry, output, and the start of
+ * processes on other nodes. The runtime supplies the implementations. Without them, processes still run, but
+ * know only their own node.
  */
 import type { Atom } from '../term/atom.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
-import type { EntityAddress, GlobalName, Mfa } from './destination.ts';
+import type { GlobalName, Mfa, RoutedAddress } from './destination.ts';
 import type { GlobalRegistry } from './global-registry.ts';
 import type { Groups } from './groups.ts';
-import type { PendingCall } from './pending-calls.ts';
+import type { CallOptions } from './options.ts';
+import type { CallFailure, PendingCall } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import type { AnyActor } from './types.ts';
 
 /**
- * Sends messages and signals to other nodes. Every method returns at once. If the node is not connected, the implementation connects
- * first, and the message or signal waits. If that fails, the implementation answers `link` and `monitor` with `noconnection`, and drops
- * the rest. But it does not connect for signals that end or answer a link or a monitor, such as `unlink` and `monitorExit`: links and
- * monitors have ended with the connection.
+ * Sends messages and signals to other nodes. Every method returns at once. If the node is not connected, the
+ * implementation connects first, and the message or signal waits. If that fails, the implementation answers
+ * `link` and `monitor` with `noconnection`, and drops the rest. But it does not connect for signals that end
+ * or answer a link or a monitor, such as `unlink` and `monitorExit`: links and monitors have ended with the
+ * connection.
  */
 export interface SignalSink {
   /**
-   * Returns false if the message was dropped, or if more than `limits.highWaterBytes` bytes are unsent on that connection.
+   * Returns false if the message was dropped, or if more than `limits.highWaterBytes` bytes are unsent on
+   * that connection.
    * @throws EncodeError
    */
   send(from: Pid, to: Pid, message: unknown): boolean;
   sendName(from: Pid, node: string, name: Atom, message: unknown): boolean;
   /**
-   * Sends a call with the trace of its caller. Erlang nodes get it without the trace. Absent if no node understands traces.
+   * Sends a call with the trace of its caller. Erlang nodes get it without the trace. Absent if no node
+   * understands traces.
    * @throws EncodeError
    */
   sendTraced?(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): void;
   /**
-   * Resolves when fewer than `limits.highWaterBytes` bytes are unsent, or the connection is gone. Rejects with the reason of the
-   * signal that is aborted first. Absent if `send` never returns false because of unsent bytes.
+   * Resolves when fewer than `limits.highWaterBytes` bytes are unsent, or the connection is gone. Rejects
+   * with the reason of the signal that is aborted first. Absent if `send` never returns false because of
+   * unsent bytes.
    */
   drained?(node: string, signal: AbortSignal, other: AbortSignal | undefined): Promise<void>;
-  /** Whether that node is connected and accepts messages to aliases (references used as addresses). Absent if no node does. */
+  /**
+   * Whether that node is connected and accepts messages to aliases (references used as addresses). Absent if
+   * no node does.
+   */
   hasAlias?(node: string): boolean;
   /** Whether signals to that node wait for a connection. Absent if signals never wait. */
   isConnecting?(node: string): boolean;
@@ -50,26 +59,27 @@ export interface SignalSink {
   exit2(from: Pid, to: Pid, reason: unknown): void;
   monitor(from: Pid, target: Pid | RemoteName, ref: Ref): void;
   /**
-   * Sends a monitor and a request as one signal. Returns false, and sends nothing, if that node does not understand this signal.
-   * Absent if no node does.
+   * Sends a monitor and a request as one signal. Returns false, and sends nothing, if that node does not
+   * understand this signal. Absent if no node does.
    * @throws EncodeError
    */
-  call?(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown): boolean;
+  sendCall?(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown): boolean;
   /**
-   * Sends the answer to a signal of `call`. The answer also removes the monitor on both nodes. Returns false, and sends nothing,
-   * if that node does not understand such an answer.
+   * Sends the answer to a signal of `sendCall`. The answer also removes the monitor on both nodes. Returns
+   * false, and sends nothing, if that node does not understand such an answer.
    * @throws EncodeError
    */
-  reply?(from: Pid, to: Pid, ref: Ref, value: unknown): boolean;
+  sendReply?(from: Pid, to: Pid, ref: Ref, value: unknown): boolean;
   demonitor(from: Pid, target: Pid | RemoteName, ref: Ref): void;
   groupLeader(leader: Pid, to: Pid): void;
   /**
-   * Tells a process on another node that the process that it monitors has ended. `from` is the pid or the name that was
-   * monitored.
+   * Tells a process on another node that the process that it monitors has ended. `from` is the pid or the
+   * name that was monitored.
    */
   monitorExit(from: Pid | Atom, to: Pid, ref: Ref, reason: unknown): void;
   /**
-   * Refuses a call that `from` got from a third node, not from the caller's node. Sends the same control message as `monitorExit`.
+   * Refuses a call that `from` got from a third node, not from the caller's node. Sends the same control
+   * message as `monitorExit`.
    * @throws EncodeError
    */
   refuse(from: Pid, to: Pid, ref: Ref, reason: unknown): void;
@@ -80,23 +90,37 @@ export interface RemoteName {
   readonly name: Atom;
 }
 
-export interface EntityRouter {
-  /** Returns undefined if the key's process does not run on this node. */
-  find(to: EntityAddress): Process | undefined;
-  /** Sends a call to the process of a key. The call may wait until the owner of the key is known. */
-  dispatch(call: PendingCall, to: EntityAddress): void;
+/**
+ * Finds the processes of routed addresses, on any node. Messages of this node to one address arrive in the
+ * order of sending.
+ */
+export interface AddressRouter {
+  /** Returns undefined if the process does not run on this node. */
+  find(to: RoutedAddress): Process | undefined;
+  /**
+   * As `find`, but undefined while earlier messages to the address wait. A new message must not overtake
+   * them.
+   */
+  receiver(to: RoutedAddress): Process | undefined;
+  /** Sends a call to the process, on any node. The call may wait until its node is known. */
+  dispatch(call: PendingCall, to: RoutedAddress): void;
   /** Sends a `Cast`, or a message that is no call. */
-  send(to: EntityAddress, message: unknown): void;
-  /** Another node has refused a call, because the process has moved. @param to - the new node, if the other node knows it */
-  moved(call: PendingCall, to: string | undefined): void;
+  send(to: RoutedAddress, message: unknown): void;
+  /**
+   * Called when a call to another node fails. Returns true if the router sends it again, because its method
+   * has not begun.
+   */
+  takesBack(call: PendingCall, how: CallFailure, reason: unknown): boolean;
   /** A call to another node has an answer or has failed. */
   settled(call: PendingCall): void;
-  /** A node cannot be reached, so these calls have not begun. */
+  /** A node cannot be reached, so the methods of these calls have not begun. */
   unreachable(node: string, calls: readonly PendingCall[]): void;
-  /** Says in a sentence why a call to this key waits for an owner of the key. */
-  whyWaiting(to: EntityAddress): string;
-  /** Resolves with the pid of a key's process, or with undefined if it does not run. */
-  whereis(to: EntityAddress): Promise<Pid | undefined>;
+  /** Says in a sentence why a call waits for a process. */
+  whyWaiting(to: RoutedAddress): string;
+  /** What to add to the error of a call whose target has no such method. */
+  readonly noMethodAdvice: string;
+  /** Resolves with the pid of the process, or with undefined if it does not run. */
+  whereis(to: RoutedAddress): Promise<Pid | undefined>;
 }
 
 export interface GlobalResolver {
@@ -113,8 +137,8 @@ export interface Registry {
 export interface Output {
   /**
    * Resolves when the leader has written the text.
-   * @throws ExitError if the leader refuses, has ended or cannot be reached; EncodeError if the text is too long for one
-   * message
+   * @throws ExitError if the leader refuses, has ended or cannot be reached; EncodeError if the text is too
+   * long for one message
    */
   write(leader: Pid, text: string): Promise<void>;
 }
@@ -124,9 +148,12 @@ export type RemoteCaller = (
   module: string,
   fn: string,
   args: readonly unknown[],
+  options?: CallOptions,
 ) => Promise<unknown>;
 
-/** The process that starts a new one on another node, and whether it links to the new process or monitors it. */
+/**
+ * The process that starts a new one on another node, and whether it links to the new process or monitors it.
+ */
 export interface SpawnTies {
   readonly parent: Process;
   readonly link: boolean;
@@ -145,7 +172,8 @@ export interface RemoteSpawnOptions {
 export interface RemoteSpawner {
   /**
    * Resolves with the pid of the new process. By then the link and the monitor exist.
-   * @throws NotSpawnableError, NameTakenError, EncodeError, ExitError (`noconnection`), or the reason of the signal
+   * @throws NotSpawnableError, NameTakenError, EncodeError, ExitError (`noconnection`), or the reason of the
+   * signal
    */
   spawnOn(
     node: string,

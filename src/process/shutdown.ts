@@ -1,15 +1,13 @@
 import type { Clock } from '../platform/clock.ts';
-import type { Logger } from '../platform/logger.ts';
 import { waitFor } from '../platform/wait.ts';
-import type { Pid } from '../term/identifiers.ts';
 import type { Process } from './process.ts';
 import { KILLED, SHUTDOWN } from './reasons.ts';
-import type { Signals } from './signals.ts';
+import type { ProcessSystem } from './system.ts';
 
 /**
- * The time limits for the steps of `stop()`, in milliseconds from its start. A step that ends early leaves its time to the later
- * steps. Entities save their states first, and may use all of the time. Docker kills a program ten seconds after it has asked it to
- * stop, so we need much less.
+ * The time limits for the steps of `stop()`, in milliseconds from its start. A step that ends early leaves
+ * its time to the later steps. Before these steps, the node saves the states of its processes, which may use
+ * all of the time. Docker kills a program ten seconds after it has asked it to stop, so we need much less.
  */
 export const STOP_MS = {
   /** Until this time, we stop one process after the other. After this time, we stop all others at once. */
@@ -25,8 +23,8 @@ export const STOP_MS = {
 const MAX_NAMED = 5;
 
 /**
- * Measures how long a node that stops has waited for its parts. The time that supervisors take for their children does
- * not count.
+ * Measures how long a node that stops has waited for its parts. The time that supervisors take for their
+ * children does not count.
  */
 export class StopTime {
   readonly #clock: Clock;
@@ -40,7 +38,10 @@ export class StopTime {
     return Math.max(0, limitMs - this.#spentMs);
   }
 
-  /** Resolves when `ended` settles, or when `limitMs`, one of the times in `STOP_MS`, is reached. Only one wait may run at a time. */
+  /**
+   * Resolves when `ended` settles, or when `limitMs`, one of the times in `STOP_MS`, is reached. Only one
+   * wait may run at a time.
+   */
   async wait(ended: Promise<unknown>, limitMs: number): Promise<void> {
     const leftMs = this.until(limitMs);
     if (leftMs === 0) return;
@@ -54,23 +55,12 @@ export class StopTime {
   }
 }
 
-interface ShutdownHost {
-  readonly outside: { readonly pid: Pid };
-  readonly signals: Signals;
-  readonly stopTime: StopTime;
-  readonly logger: Logger;
-  roots(): Process[];
-  all(): Process[];
-  ended(pid: Pid): Promise<unknown>;
-  end(process: Process, reason: unknown, error: unknown): void;
-}
-
 /**
- * Ends the processes without a supervisor, one after the other. The process that was started last ends first. We wait for
- * a supervisor as long as it takes, because its children have their own `shutdown` times. All other processes share the
- * times in `STOP_MS`.
+ * Ends the processes without a supervisor, one after the other. The process that was started last ends first.
+ * We wait for a supervisor as long as it takes, because its children have their own `shutdown` times. All
+ * other processes share the times in `STOP_MS`.
  */
-export async function stopRoots(system: ShutdownHost): Promise<void> {
+export async function stopRoots(system: ProcessSystem): Promise<void> {
   const roots = system.roots().reverse();
   for (const process of roots) {
     if (!process.alive) continue;
@@ -84,13 +74,16 @@ export async function stopRoots(system: ShutdownHost): Promise<void> {
   await waitAndKill(system, roots);
 }
 
-/** Ends the processes without a supervisor, and then all that still run, such as the children of a killed supervisor. */
-export async function stopAll(system: ShutdownHost): Promise<void> {
+/**
+ * Ends the processes without a supervisor, and then all that still run, such as the children of a killed
+ * supervisor.
+ */
+export async function stopAll(system: ProcessSystem): Promise<void> {
   await stopRoots(system);
   await waitAndKill(system, system.all().reverse());
 }
 
-async function waitAndKill(system: ShutdownHost, processes: readonly Process[]): Promise<void> {
+async function waitAndKill(system: ProcessSystem, processes: readonly Process[]): Promise<void> {
   const killed: string[] = [];
   for (const process of processes) {
     if (process.alive) await system.stopTime.wait(system.ended(process.pid), STOP_MS.processes);

@@ -1,33 +1,35 @@
+/**
+ * Links, monitors and exit signals, by the rules of the Erlang reference manual (Processes; Links, Monitors,
+ * Signals).
+ *
+ * A signal between two processes of this node takes effect at once. A signal that becomes a message (an
+ * `Exit` or a `Down`) goes to the end of the mailbox, behind the messages that its sender sent earlier.
+ * Signals to and from other nodes use the same connection as messages, so their order is kept too. When we
+ * remove a link to another node, we remember this link until that node has acknowledged the removal. Until
+ * then, we ignore exit signals that belong to the link (erl_dist_protocol, Link Protocol).
+ *
+ * Methods whose names end with `From` handle the control messages of other nodes.
+ */
 import { EncodeError } from '../errors.ts';
-import { type Atom, atom } from '../term/atom.ts';
+import type { Atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
-import { At, type EntityAddress } from './destination.ts';
-import type { Caller, CallFailure, PendingCall } from './pending-calls.ts';
+import { At } from './destination.ts';
+import type { Caller, PendingCall } from './pending-calls.ts';
 import { DEAD, Monitor, type Process } from './process.ts';
 import { copiedReason, KILL, KILLED, NOCONNECTION, NOPROC, NORMAL, reasonAsText } from './reasons.ts';
-import { isOfCall, type RefSource } from './refs.ts';
-import type { SignalSink } from './services.ts';
+import { isOfCall } from './refs.ts';
+import type { ProcessSystem } from './system.ts';
 import { Down, Exit } from './system-messages.ts';
 
-interface SignalsHost {
-  readonly node: string;
-  readonly refs: RefSource;
-  readonly sink: SignalSink;
-  readonly encodeLocal: ((value: unknown) => unknown) | undefined;
-  readonly calls: {
-    pendingCallOf(ref: Ref): PendingCall | undefined;
-    fail(call: PendingCall, how: CallFailure, reason: unknown, cause?: unknown, byNode?: string): void;
-  };
-  lookup(pid: Pid): Process | undefined;
-  named(name: string): Process | undefined;
-  genuine(pid: Pid): Pid;
-  end(process: Process, reason: unknown, error: unknown): void;
-  terminate(process: Process, reason: unknown, error: unknown): void;
-}
-
-/** Our links, monitors and calls to one other node, and its monitors on our processes. They end with the connection. */
+/**
+ * Our links, monitors and calls to one other node, and its monitors on our processes. They end with the
+ * connection.
+ */
 class Peer {
-  /** Our processes with a link to that node. A process that removes its link stays here until that node has acknowledged this. */
+  /**
+   * Our processes with a link to that node. A process that removes its link stays here until that node has
+   * acknowledged this.
+   */
   readonly linked = new Set<Process>();
   /** The monitors with which our processes watch processes of that node. */
   readonly monitors = new Set<Monitor>();
@@ -36,23 +38,12 @@ class Peer {
   readonly calls = new Set<PendingCall>();
 }
 
-/**
- * Links, monitors and exit signals, by the rules of the Erlang reference manual (Processes; Links, Monitors, Signals).
- *
- * A signal between two processes of this node takes effect at once. A signal that becomes a message (an `Exit` or a
- * `Down`) goes to the end of the mailbox, behind the messages that its sender sent earlier. Signals to and from other
- * nodes use the same connection as messages, so their order is kept too. When we remove a link to another node, we remember
- * this link until that node has acknowledged the removal. Until then, we ignore exit signals that belong to the link
- * (erl_dist_protocol, Link Protocol).
- *
- * Methods whose names end with `From` handle the control messages of other nodes.
- */
 export class Signals {
-  readonly #system: SignalsHost;
+  readonly #system: ProcessSystem;
   readonly #peers = new Map<string, Peer>();
   #lastUnlinkId = 0n;
 
-  constructor(system: SignalsHost) {
+  constructor(system: ProcessSystem) {
     this.#system = system;
   }
 
@@ -99,8 +90,8 @@ export class Signals {
   }
 
   /**
-   * LINK: a process on another node links itself to a process of this node. If our UNLINK_ID for the same link is not acknowledged yet,
-   * we ignore LINK: the other node removes the link when UNLINK_ID arrives.
+   * LINK: a process on another node links itself to a process of this node. If our UNLINK_ID for the same
+   * link is not acknowledged yet, we ignore LINK: the other node removes the link when UNLINK_ID arrives.
    */
   linkFrom(from: Pid, to: Pid): void {
     const process = this.#system.lookup(to);
@@ -111,7 +102,10 @@ export class Signals {
     if (this.#remoteLinkOf(process, from) === undefined) this.#addRemoteLink(process, from);
   }
 
-  /** UNLINK_ID: a process on another node removes a link. We always acknowledge it. Old nodes send UNLINK, which has no `id`. */
+  /**
+   * UNLINK_ID: a process on another node removes a link. We always acknowledge it. Old nodes send UNLINK,
+   * which has no `id`.
+   */
   unlinkFrom(id: bigint | undefined, from: Pid, to: Pid): void {
     const process = this.#system.lookup(to);
     if (process !== undefined && this.#remoteLinkOf(process, from) === 0n)
@@ -140,7 +134,10 @@ export class Signals {
     if (process !== undefined) this.receiveExit(process, from, reason, 'exit2');
   }
 
-  /** Returns 0 if there is a link. After `unlink`, returns the id of our UNLINK_ID until the other node has acknowledged it. */
+  /**
+   * Returns 0 if there is a link. After `unlink`, returns the id of our UNLINK_ID until the other node has
+   * acknowledged it.
+   */
   #remoteLinkOf(process: Process, to: Pid): bigint | undefined {
     return process.extras?.remoteLinks?.get(to);
   }
@@ -173,8 +170,8 @@ export class Signals {
   }
 
   /**
-   * The reason `kill` ends a process that has set `trapExit` only if the signal comes from exit/2, not if a linked process has ended
-   * with that reason.
+   * The reason `kill` ends a process that has set `trapExit` only if the signal comes from exit/2, not if a
+   * linked process has ended with that reason.
    */
   receiveExit(process: Process, from: Pid, reason: unknown, kind: 'link' | 'exit2'): void {
     if (reason === KILL && kind === 'exit2') {
@@ -206,19 +203,22 @@ export class Signals {
     return ref;
   }
 
-  /** Monitors the process of an entity. Its pid is not known before `found` resolves. */
-  monitorLater(process: Process, address: EntityAddress, found: Promise<Pid | undefined>): Ref {
-    const { refs, node } = this.#system;
+  /**
+   * Monitors a process whose pid is not known before `found` resolves. @param address - a process of this
+   * node
+   */
+  monitorLater(process: Process, address: At, found: Promise<Pid | undefined>): Ref {
+    const { refs } = this.#system;
     const number = refs.next();
     const ref = refs.ref(number);
-    const monitor = new Monitor(ref, number, process, undefined, new At(node, atom(address.entity)));
+    const monitor = new Monitor(ref, number, process, undefined, address);
     process.monitors ??= new Map();
     process.monitors.set(number, monitor);
     void found.then((pid) => {
       // The process has ended, or has removed the monitor.
       if (process.monitors?.get(number) !== monitor) return;
       process.monitors.delete(number);
-      if (pid === undefined) process.post(new Down(ref, monitor.address, NOPROC));
+      if (pid === undefined) process.post(new Down(ref, address, NOPROC));
       else this.monitor(process, pid, number);
     });
     return ref;
@@ -270,7 +270,7 @@ export class Signals {
       target.removeWatcher(monitor);
       return;
     }
-    // The pid of an entity's process is still being looked up, so no other node has this monitor.
+    // `monitorLater` still waits for the pid, so no other node has this monitor.
     if (address.node === this.#system.node) return;
     this.#peers.get(address.node)?.monitors.delete(monitor);
     this.#system.sink.demonitor(process.pid, address, ref);
@@ -322,9 +322,9 @@ export class Signals {
   }
 
   /**
-   * Refuses a call from another node: reports to the caller's monitor that the target has ended, though the target still runs. To a
-   * Beamish node, we send the caller's own pid as the process that has ended. This shows that the call is refused.
-   * Returns false if `caller` has no monitor with this reference.
+   * Refuses a call from another node: reports to the caller's monitor that the target has ended, though the
+   * target still runs. To a Beamish node, we send the caller's own pid as the process that has ended. This
+   * shows that the call is refused. Returns false if `caller` has no monitor with this reference.
    */
   refuse(caller: Pid, ref: Ref, reason: unknown): boolean {
     const monitor = this.#removeWatcher(caller, ref);
@@ -334,12 +334,12 @@ export class Signals {
   }
 
   /**
-   * Answers a call from another node with REPLY, which also removes the caller's monitor. Returns false if the caller has no monitor,
-   * or if its node does not understand REPLY.
+   * Answers a call from another node with REPLY, which also removes the caller's monitor. Returns false if
+   * the caller has no monitor, or if its node does not understand REPLY.
    */
   reply(from: Pid, caller: Pid, ref: Ref, value: unknown): boolean {
     if (this.#peers.get(caller.node)?.watchers.has(ref.key) !== true) return false;
-    if (this.#system.sink.reply?.(from, caller, ref, value) !== true) return false;
+    if (this.#system.sink.sendReply?.(from, caller, ref, value) !== true) return false;
     this.#removeWatcher(caller, ref);
     return true;
   }
@@ -411,7 +411,10 @@ export class Signals {
     return this.#peers.get(node);
   }
 
-  /** Ends every link, monitor and call to a node with `noconnection`. @param why - the `cause` of the errors that the callers get */
+  /**
+   * Ends every link, monitor and call to a node with `noconnection`. @param why - the `cause` of the errors
+   * that the callers get
+   */
   nodeDown(node: string, why: Error): void {
     const peer = this.#peers.get(node);
     if (peer === undefined) return;

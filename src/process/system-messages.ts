@@ -2,8 +2,12 @@
 import { recognise } from '../copies.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import type { At } from './destination.ts';
+import type { Process } from './process.ts';
 
-/** A monitored process has ended, does not exist, or cannot be reached. There is one such message for each monitor. */
+/**
+ * A monitored process has ended, does not exist, or cannot be reached. There is one such message for each
+ * monitor.
+ */
 export class Down {
   /** What `monitor` returned. */
   readonly ref: Ref;
@@ -21,7 +25,10 @@ export class Down {
 
 recognise(Down, 'Down');
 
-/** An exit signal as a message. A process that has set `trapExit` gets it, instead of being ended by the signal. */
+/**
+ * An exit signal as a message. A process that has set `trapExit` gets it, instead of being ended by the
+ * signal.
+ */
 export class Exit {
   /** The linked process that ended, or the process that called `exit(pid, reason)`. */
   readonly pid: Pid;
@@ -66,22 +73,21 @@ export class NodeDown {
 
 recognise(NodeDown, 'NodeDown');
 
-/** The type of nodes that a process wants messages about. A connection is hidden if either side is a hidden node. */
+/**
+ * The type of nodes that a process wants messages about. A connection is hidden if either side is a hidden
+ * node.
+ */
 export type NodeType = 'visible' | 'hidden' | 'all';
-
-interface Receiver {
-  post(message: unknown): void;
-}
 
 /** The processes that called `monitorNodes()`. */
 export class NodeMonitors {
-  readonly #types = new Map<Receiver, NodeType>();
+  readonly #types = new Map<Process, NodeType>();
 
-  add(process: Receiver, type: NodeType): void {
+  add(process: Process, type: NodeType): void {
     this.#types.set(process, type);
   }
 
-  remove(process: Receiver): void {
+  remove(process: Process): void {
     if (this.#types.size > 0) this.#types.delete(process);
   }
 

@@ -1,17 +1,7 @@
 /**
- * This folder runs the processes (actors) of one node: mailboxes, calls, links, monitors, exits and local names.
- * `runtime.ts` creates one `ProcessSystem` for each node. `node.ts` (for users) and `self.ts` (for code inside a
- * process) call it.
- *
- * It does not use the network. Messages and signals for other nodes go to the `SignalSink` in `services.ts`.
- * `cluster/inbound.ts` receives the messages and signals of other nodes, and passes them on in order. It calls the
- * `deliver…` methods for messages, and the methods of `signals` and `calls` whose names end with `From` for signals.
- * All of them ignore pids without a live process, except where Erlang answers `noproc`.
- *
- * You can read the files one by one, in this order: `process.ts`, `receive.ts`, `mailbox.ts`, `scheduler.ts`,
- * `signals.ts` (links, monitors, exit signals), `calls.ts` (calls, casts, timeouts), `exits.ts` (crashes, unhandled
- * rejections), `shutdown.ts`, `system.ts`. Each file declares what it needs from later files as an interface. Only
- * `system.ts` and `self.ts` need each other.
+ * The processes of one node: which exist, their names, how they start, and how they end when the node stops.
+ * All other parts of this folder belong to a `ProcessSystem` and find each other through it. `index.ts` shows
+ * how they work together.
  */
 import { show, wrongOption } from '../checks.ts';
 import { ConnectionError, ExitError } from '../errors.ts';
@@ -21,42 +11,33 @@ import type { Random, Rejections, Watch } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
 import type { Tracing } from '../platform/tracing.ts';
-import type { Atom } from '../term/atom.ts';
-import { addLocalNode, internPid, Pid, Ref } from '../term/identifiers.ts';
-import { Tuple, tuple } from '../term/tuple.ts';
-import { Calls, GEN_CALL, GEN_CAST } from './calls.ts';
-import { type AnyDestination, At, EntityAddress } from './destination.ts';
-import { finishWork, isOfProgram } from './drain.ts';
+import { addLocalNode, internPid, Pid, type Ref } from '../term/identifiers.ts';
+import { tuple } from '../term/tuple.ts';
+import { Answers } from './answers.ts';
+import { Calls } from './calls.ts';
+import type { AnyDestination } from './destination.ts';
+import { finishWork } from './drain.ts';
 import { Exits, stoppedError } from './exits.ts';
-import { FIRST_CHECK, LongMailboxes } from './long-mailboxes.ts';
+import { LongMailboxes } from './long-mailboxes.ts';
+import { Messages } from './messages.ts';
 import { type MeasuredMethods, MethodMeter } from './method-meter.ts';
 import { Names } from './names.ts';
 import {
   type CallOptions,
-  checkGlobal,
   checkProgram,
   checkSpawnOptions,
   checkWaiting,
-  type MailboxOptions,
   type PlainCallOptions,
   type SpawnOptions,
 } from './options.ts';
-import type { Caller, Cast, PendingCall } from './pending-calls.ts';
-import { type ProcessHost, type ProcessInfo, Process as ProcessOfHost } from './process.ts';
-import {
-  DRAINING,
-  describePid,
-  describeReason,
-  MAILBOX_FULL,
-  NOPROC,
-  SHUTDOWN,
-  toReason,
-} from './reasons.ts';
+import { type Caller, GEN_CAST } from './pending-calls.ts';
+import { Process, type ProcessInfo } from './process.ts';
+import { type Body, BodyBehaviour } from './program.ts';
+import { describePid, describeReason, NOPROC, SHUTDOWN, toReason } from './reasons.ts';
 import { RefSource } from './refs.ts';
 import { Scheduler } from './scheduler.ts';
-import { type Body, BodyBehaviour } from './self.ts';
 import type {
-  EntityRouter,
+  AddressRouter,
   GlobalResolver,
   Output,
   Registry,
@@ -87,14 +68,14 @@ export interface ProcessSystemOptions {
   readonly tracing?: Tracing | undefined;
   /** Copies each message between two processes of this node. Without it, they share the objects. */
   readonly encodeLocal?: ((value: unknown) => unknown) | undefined;
-  /** Makes the references. The worker of a pool has its own source, whose references differ from those that its node makes. */
+  /**
+   * Makes the references. The worker of a pool has its own source, whose references differ from those that
+   * its node makes.
+   */
   readonly refs?: RefSource;
 }
 
-/** A process whose `system` is the complete `ProcessSystem`. `process.ts` declares only the part of the system that a process needs. */
-export type Process = ProcessOfHost & { readonly system: ProcessSystem };
-
-export class ProcessSystem implements ProcessHost {
+export class ProcessSystem {
   readonly node: string;
   readonly creation: number;
   readonly clock: Clock;
@@ -109,32 +90,41 @@ export class ProcessSystem implements ProcessHost {
   readonly scheduler: Scheduler;
   readonly refs: RefSource;
   readonly signals: Signals;
+  readonly messages: Messages;
   readonly calls: Calls;
+  readonly answers: Answers;
   readonly nodeMonitors = new NodeMonitors();
   readonly stopTime: StopTime;
-  /** The caller and sender for code outside of all processes. Its pid receives answers to calls, and nothing else. */
+  /**
+   * The caller and sender for code outside of all processes. Its pid receives answers to calls, and nothing
+   * else.
+   */
   readonly outside: Caller;
   stopping = false;
-  /** Whether the node will stop soon. Then the program's processes get new calls only from processes of this node. */
+  /** Why the program is not ready for work, by the name of the supervisor whose children do not run. */
+  readonly notReady = new Map<string, string>();
+  /**
+   * Whether the node will stop soon. Then the program's processes get new calls only from processes of this
+   * node.
+   */
   draining = false;
   /** Set while somebody watches how long methods take. */
   meter: MethodMeter | undefined = undefined;
-  /** The process that ends all processes without a supervisor when the node stops. Set by `otp/`. */
+  /** The process that ends all processes without a supervisor when the node stops. Set by `erlang/`. */
   rootKeeper: Pid | undefined = undefined;
 
   // The runtime sets these six. See `services.ts`.
   registry!: Registry;
   globals: GlobalResolver | undefined = undefined;
-  entities: EntityRouter | undefined = undefined;
+  router: AddressRouter | undefined = undefined;
   output: Output | undefined = undefined;
   remoteCaller: RemoteCaller | undefined = undefined;
   remoteSpawner: RemoteSpawner | undefined = undefined;
 
   readonly #exits: Exits;
-  readonly #longMailboxes: LongMailboxes;
   /** The live processes by number, which is also the order in which they were started. */
   readonly #processes = new Map<number, Process>();
-  readonly #names = new Names<Process>();
+  readonly #names = new Names();
   /** Number 1 is `outside`. */
   #lastNumber = 1;
 
@@ -155,9 +145,10 @@ export class ProcessSystem implements ProcessHost {
     this.stopTime = new StopTime(options.clock);
     this.refs = options.refs ?? new RefSource(options.node, options.creation);
     this.signals = new Signals(this);
+    this.messages = new Messages(this, new LongMailboxes(this, options.limits ?? DEFAULT_LIMITS));
     this.calls = new Calls(this);
+    this.answers = new Answers(this);
     this.#exits = new Exits(this);
-    this.#longMailboxes = new LongMailboxes(this, options.limits ?? DEFAULT_LIMITS);
     this.outside = { pid: new Pid(options.node, 1, 0, options.creation), pendingCalls: undefined };
     addLocalNode(options.node, this);
   }
@@ -165,9 +156,10 @@ export class ProcessSystem implements ProcessHost {
   // ---- Processes ----
 
   /**
-   * Starts a process. It runs soon, but not before this method returns. Messages wait in its mailbox until then.
-   * @throws OptionsError for wrong arguments or options; NameTakenError if the name is in use; ExitError while the node
-   * stops
+   * Starts a process. It runs soon, but not before this method returns. Messages wait in its mailbox until
+   * then.
+   * @throws OptionsError for wrong arguments or options; NameTakenError if the name is in use; ExitError
+   * while the node stops
    */
   spawn<Args extends readonly unknown[]>(
     what: Body<Args> | AnyActor,
@@ -178,7 +170,8 @@ export class ProcessSystem implements ProcessHost {
   }
 
   /**
-   * @param byProcess - whether a process starts the new one. Then the options may contain `link` and `monitor`
+   * @param byProcess - whether a process starts the new one. Then the options may contain `link` and
+   * `monitor`
    * @param number - a number from `reserveNumbers`. @default the next one
    */
   start<Args extends readonly unknown[]>(
@@ -196,7 +189,7 @@ export class ProcessSystem implements ProcessHost {
       checkSpawnOptions(options, byProcess);
       if (name !== undefined) this.#names.check(name);
     }
-    const process = new ProcessOfHost(this, number ?? this.reserveNumbers(1), what) as Process;
+    const process = new Process(this, number ?? this.reserveNumbers(1), what);
     process.behaviour =
       typeof what === 'function'
         ? new BodyBehaviour(process, what as Body<readonly unknown[]>, args)
@@ -237,8 +230,8 @@ export class ProcessSystem implements ProcessHost {
   }
 
   /**
-   * A pid from a user may be a copy or a proxy. Returns the one object that represents this pid. Do this before you keep a
-   * pid, because pids are compared with `===`.
+   * A pid from a user may be a copy or a proxy. Returns the one object that represents this pid. Do this
+   * before you keep a pid, because pids are compared with `===`.
    * @throws OptionsError if the value is not a pid
    */
   genuine(pid: Pid): Pid {
@@ -278,7 +271,7 @@ export class ProcessSystem implements ProcessHost {
     return this.lookup(pid)?.info(this.rootKeeper);
   }
 
-  groupLeaderOf(process: ProcessOfHost): Pid {
+  groupLeaderOf(process: Process): Pid {
     return process.extras?.groupLeader ?? this.whereis('user') ?? process.pid;
   }
 
@@ -297,8 +290,8 @@ export class ProcessSystem implements ProcessHost {
   // ---- Names ----
 
   /**
-   * @throws OptionsError for a wrong name or the pid of another node; NameTakenError; ExitError if the process has
-   * ended
+   * @throws OptionsError for a wrong name or the pid of another node; NameTakenError; ExitError if the
+   * process has ended
    */
   register(name: string, pid: Pid): void {
     this.#names.check(name);
@@ -329,151 +322,35 @@ export class ProcessSystem implements ProcessHost {
     return this.#names.get(name);
   }
 
-  // ---- Messages ----
+  // ---- Messages, calls and casts ----
 
-  /**
-   * Sends a message. Returns false if a full mailbox drops it, or if more than `limits.highWaterBytes` bytes are unsent on the
-   * connection. True does not mean that the message has arrived.
-   * @param to - a destination, or an alias: a reference that a process on another node uses as its address
-   * @throws EncodeError if the message cannot be sent to another node; OptionsError if `to` is not a destination
-   */
+  /** See `messages.ts`. */
   send(to: AnyDestination | Ref, message: unknown, from: Caller = this.outside): boolean {
-    if (to instanceof Pid) return this.#sendPid(from, to, message);
-    if (typeof to === 'string') return this.#sendProcess(from, this.#names.get(to), message);
-    if (to instanceof At) {
-      if (to.node === this.node) return this.#sendProcess(from, this.#names.get(to.name.name), message);
-      return this.sink.sendName(from.pid, to.node, to.name, message);
-    }
-    if (to instanceof Ref) {
-      if (to.node !== this.node) return this.sink.sendAlias(from.pid, to, message);
-      this.deliverAlias(to, message);
-      return true;
-    }
-    if (to instanceof EntityAddress) {
-      this.entities?.send(to, this.encodeLocal === undefined ? message : this.encodeLocal(message));
-      return true;
-    }
-    const { name } = checkGlobal(to);
-    const pid = this.globals?.whereis(name);
-    return pid === undefined ? true : this.#sendPid(from, pid, message);
+    return this.messages.send(to, message, from);
   }
 
-  #sendPid(from: Caller, to: Pid, message: unknown): boolean {
-    if (to.node !== this.node) return this.sink.send(from.pid, to, message);
-    const process = this.lookup(to);
-    // This must come before `#sendProcess`, because `outside` gets answers too, and is no process.
-    if (message instanceof Tuple && this.calls.takeAnswer(message)) return true;
-    return this.#sendProcess(from, process, message);
-  }
-
-  #sendProcess(from: Caller, process: Process | undefined, message: unknown): boolean {
-    if (process === undefined) return true;
-    return this.post(process, this.encodeLocal === undefined ? message : this.encodeLocal(message), from.pid);
-  }
-
-  /** Returns false if the mailbox is full. */
-  post(process: ProcessOfHost, message: unknown, from: Pid | undefined): boolean {
-    const length = process.mailbox?.length ?? 0;
-    const limit = process.extras?.limit;
-    if (limit !== undefined && length >= limit.max) {
-      this.#mailboxFull(process, length, limit, message);
-      return false;
-    }
-    process.post(message);
-    if ((length >= FIRST_CHECK && (length & (length - 1)) === 0) || process.extras?.backlog !== undefined)
-      this.#longMailboxes.grew(process, length, message, from);
-    return true;
-  }
-
-  /** This code is not in `post`, because its closure would make each call of `post` allocate memory. */
-  #mailboxFull(process: ProcessOfHost, length: number, limit: MailboxOptions, message: unknown): void {
-    this.telemetry.emit('process.mailbox_full', () => ({ pid: process.pid, length }));
-    if (limit.onFull === 'exit') this.end(process, MAILBOX_FULL, undefined);
-    else this.calls.refuseDropped(message, MAILBOX_FULL);
-  }
-
-  /**
-   * Returns the process of a destination, its address if it is on another node, or undefined if there is no such process. For an entity
-   * whose process does not run on this node, returns the `EntityAddress`.
-   * @throws OptionsError if `to` is not a destination
-   */
-  resolve(to: AnyDestination): Process | Pid | At | EntityAddress | undefined {
-    if (to instanceof Pid) return to.node === this.node ? this.lookup(to) : to;
-    if (typeof to === 'string') return this.#names.get(to);
-    if (to instanceof At) return to.node === this.node ? this.#names.get(to.name.name) : to;
-    if (to instanceof EntityAddress) return this.entities && ((this.entities.find(to) as Process) ?? to);
-    const { name } = checkGlobal(to);
-    const pid = this.globals?.whereis(name);
-    if (pid === undefined) return undefined;
-    return pid.node === this.node ? this.lookup(pid) : pid;
-  }
-
-  deliver(to: Pid, message: unknown, from?: Pid): void {
-    if (message instanceof Tuple && this.isLocal(to) && this.calls.takeAnswer(message)) return;
-    this.#deliverTo(this.lookup(to), message, from);
-  }
-
-  deliverName(name: Atom, message: unknown, from?: Pid): void {
-    this.#deliverTo(this.#names.get(name.name), message, from);
-  }
-
-  #deliverTo(process: Process | undefined, message: unknown, from: Pid | undefined): void {
-    if (process === undefined) return;
-    if (process.fromBeam !== undefined && (from === undefined || this.isBeam(from)))
-      message = process.fromBeam(message);
-    if (
-      this.draining &&
-      message instanceof Tuple &&
-      message.elements[0] === GEN_CALL &&
-      this.isOfProgram(process)
-    )
-      this.calls.refuseDropped(message, DRAINING);
-    else this.post(process, message, from);
-  }
-
-  isBeam(pid: Pid): boolean {
-    return this.sink.isBeam?.(pid.node) === true;
-  }
-
-  /** The first call starts the measurement, which ends ten seconds after the last one. */
-  measureMethods(): MeasuredMethods {
-    this.meter ??= new MethodMeter(this);
-    return this.meter.read();
-  }
-
-  isOfProgram(process: ProcessOfHost): boolean {
-    return isOfProgram(this, process);
-  }
-
-  /** An alias is a reference used as an address. On Beamish nodes, only the references of calls are aliases. */
-  deliverAlias(alias: Ref, message: unknown): void {
-    if (message instanceof Tuple && this.calls.takeAnswer(message)) return;
-    this.telemetry.count(this.refs.callNumberOf(alias) === undefined ? 'alias.unknown' : 'call.late_answer');
-  }
-
-  // ---- Calls and casts: see `calls.ts` ----
-
-  callMethod(
+  /** Calls a method. */
+  ask(
     caller: Caller,
     to: AnyDestination,
     method: string,
     args: readonly unknown[],
     options?: CallOptions,
   ): Promise<unknown> {
-    return this.calls.call(caller, to, method, args, undefined, options);
+    return this.calls.begin(caller, to, method, args, undefined, options);
   }
 
   /** Sends any term as a request, as Erlang's gen_server:call/2 does. */
-  call(
+  askTerm(
     to: AnyDestination,
     request: unknown,
     options?: PlainCallOptions,
     caller: Caller = this.outside,
   ): Promise<unknown> {
-    return this.calls.call(caller, to, undefined, [], request, options);
+    return this.calls.begin(caller, to, undefined, [], request, options);
   }
 
-  /** Like `call`, but checks the options, because they come from a user. */
+  /** Like `askTerm`, but checks the options, because they come from a user. */
   request(
     to: AnyDestination,
     request: unknown,
@@ -482,58 +359,68 @@ export class ProcessSystem implements ProcessHost {
   ): Promise<unknown> {
     try {
       if (options !== undefined) checkWaiting(options);
-      return this.call(to, request, options, caller);
+      return this.askTerm(to, request, options, caller);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  castMethod(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
-    return this.calls.cast(from, to, method, args);
+  /** Calls a method without an answer. */
+  tell(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
+    return this.calls.sendCast(from, to, method, args);
   }
 
   /** Sends any term as a request that has no answer, as Erlang's gen_server:cast/2 does. */
-  cast(to: AnyDestination, request: unknown, from: Caller = this.outside): boolean {
+  tellTerm(to: AnyDestination, request: unknown, from: Caller = this.outside): boolean {
     return this.send(to, tuple(GEN_CAST, request), from);
   }
 
-  toMessage(process: ProcessOfHost, message: PendingCall | Cast): Tuple {
-    return this.calls.toMessage(process, message);
+  /** The first call starts the measurement, which ends ten seconds after the last one. */
+  measureMethods(): MeasuredMethods {
+    this.meter ??= new MethodMeter(this);
+    return this.meter.read();
+  }
+
+  isBeam(pid: Pid): boolean {
+    return this.sink.isBeam?.(pid.node) === true;
   }
 
   // ---- The end of processes: see `exits.ts` ----
 
-  fail(process: ProcessOfHost, error: unknown): void {
+  fail(process: Process, error: unknown): void {
     this.#exits.fail(process, error);
   }
 
-  failUnhandled(process: ProcessOfHost, error: unknown): void {
+  failUnhandled(process: Process, error: unknown): void {
     this.#exits.failUnhandled(process, error);
   }
 
-  reportCrash(process: ProcessOfHost, error: unknown): void {
+  reportCrash(process: Process, error: unknown): void {
     this.#exits.reportCrash(process, error);
   }
 
-  terminate(process: ProcessOfHost, reason: unknown, error: unknown): void {
+  terminate(process: Process, reason: unknown, error: unknown): void {
     this.#exits.terminate(process, reason, error);
   }
 
-  end(process: ProcessOfHost, reason: unknown, error: unknown): void {
+  end(process: Process, reason: unknown, error: unknown): void {
     this.#exits.end(process, reason, error);
   }
 
-  forget(process: ProcessOfHost): void {
+  forget(process: Process): void {
     this.#processes.delete(process.number);
     process.pid.process = undefined;
   }
 
-  forgetNames(process: ProcessOfHost): void {
+  forgetNames(process: Process): void {
     this.#names.removeAllOf(process);
     this.nodeMonitors.remove(process);
   }
 
-  /** The reason `kill` always ends the process. Returns false if the process is on this node and has ended already. */
+  /**
+   * The reason `kill` always ends the process. Returns false if the process is on this node and has ended
+   * already.
+   */
   exit(pid: Pid, reason: unknown): boolean {
     if (pid.node === this.node && this.lookup(pid) === undefined) return false;
     this.signals.exit(this.outside, pid, toReason(reason));
@@ -547,7 +434,7 @@ export class ProcessSystem implements ProcessHost {
     return new Promise((resolve) => this.whenEnded(process, resolve));
   }
 
-  whenEnded(process: ProcessOfHost, listener: (reason: unknown) => void): () => void {
+  whenEnded(process: Process, listener: (reason: unknown) => void): () => void {
     const { extra } = process;
     extra.onEnd ??= [];
     extra.onEnd.push(listener);
@@ -584,8 +471,8 @@ export class ProcessSystem implements ProcessHost {
   }
 
   /**
-   * Ends all calls, links and monitors to a node that we could not connect to. There is no `NodeDown`, because the node was never
-   * connected.
+   * Ends all calls, links and monitors to a node that we could not connect to. There is no `NodeDown`,
+   * because the node was never connected.
    * @param error - why the connection failed
    */
   unreachable(node: string, error: Error): void {

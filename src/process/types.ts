@@ -1,32 +1,38 @@
 /**
- * Types of actors and of what they answer. `T` in `Destination<T>` is an actor (`typeof Counter`) or an interface of
- * methods. The types below derive the methods, arguments and results from it. If `T` is `unknown`, the compiler accepts
- * any method name and any arguments, and the result is `unknown`.
+ * Types of actors and of what they answer. `T` in `Destination<T>` is an actor (`typeof Counter`) or an
+ * interface of methods. The types below derive the methods, arguments and results from it. If `T` is
+ * `unknown`, the compiler accepts any method name and any arguments, and the result is `unknown`.
  */
 import type { Pid } from '../term/identifiers.ts';
 import type { Behaviour, Process } from './process.ts';
 
 declare const answers: unique symbol;
 
-/** How an entity keeps the state of its actor. @internal */
+/** Keeps the state of an actor when its process ends, for the next process with the same key. @internal */
 export interface Keeper {
   /** What `Kept.read` has returned for the previous process of the key. Undefined if there was none. */
   readonly saved: unknown;
   /** The actor calls this when it starts. `kept` returns the state to keep. */
   onSave(kept: Kept): void;
-  /** Resolves when the state is written, or at once if the entity has no storage. */
+  /** Resolves when the state is written, or at once if there is no storage. */
   save(): Promise<void>;
   /** Runs a function after a delay, like the handler of a message. Returns a function that cancels it. */
   after(delayMs: number, run: () => unknown): () => void;
 }
 
-/** What an entity needs to know from its actor. @internal */
+/** What a `Keeper` needs to know from its actor. @internal */
 export interface Kept {
   /** Returns the state for the next process. */
   read(): unknown;
-  /** When the next process must start even without a message, such as at the end of a delay. In milliseconds since 1970. */
+  /**
+   * When the next process must start even without a message, such as at the end of a delay. In milliseconds
+   * since 1970.
+   */
   wakeMs(): number | undefined;
-  /** Whether the process must go on even without messages, for example because another process watches its state. */
+  /**
+   * Whether the process must go on even without messages, for example because another process watches its
+   * state.
+   */
   isBusy(): boolean;
 }
 
@@ -39,12 +45,15 @@ export interface Actor<Name extends string, Args extends readonly unknown[], Han
   /** Makes the behaviour of one process. @internal */
   behave(process: Process, args: Args): Behaviour;
   /**
-   * Makes the behaviour of an entity's process, which continues with the state of the previous process of its key. Absent if
-   * the actor keeps no state.
+   * Makes the behaviour of a process that continues with the state of the previous process of its key. Absent
+   * if the actor keeps no state.
    * @internal
    */
   restore?(process: Process, input: unknown, keeper: Keeper): Behaviour;
-  /** Converts a message from an Erlang or Elixir node to JSON values. Absent without the option `values: 'json'`. @internal */
+  /**
+   * Converts a message from an Erlang or Elixir node to JSON values. Absent without the option
+   * `values: 'json'`. @internal
+   */
   readonly fromBeam?: (message: unknown) => unknown;
 }
 
@@ -94,20 +103,20 @@ export type Client<T> = unknown extends T
   : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Promise<MethodResult<T, M>> };
 
 /**
- * An answer that a handler gives later. Return this object from the handler, keep it, and call `reply` or `fail` once.
- * Further calls do nothing.
+ * An answer that a handler gives later. Return this object from the handler, keep it, and call `reply` or
+ * `fail` once. Further calls do nothing.
  */
 export interface Deferred<T = unknown> {
   /**
-   * The caller's pid. Undefined for a cast. For a call from outside of all processes (`node.call`), no process has this
-   * pid.
+   * The caller's pid. Undefined for a cast. For a call from outside of all processes (`node.call`), no
+   * process has this pid.
    */
   readonly from: Pid | undefined;
   /** Answers the call with this value. */
   reply(value: T): void;
   /**
-   * Rejects the caller's promise: with the same `ReplyError` if `reason` is one, else with an `ExitError` of this reason.
-   * The actor goes on.
+   * Rejects the caller's promise: with the same `ReplyError` if `reason` is one, else with an `ExitError` of
+   * this reason. The actor goes on.
    */
   fail(reason: unknown): void;
 }

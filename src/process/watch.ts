@@ -1,15 +1,32 @@
+/**
+ * The snapshots of a statechart on any node, as an async iterator.
+ *
+ * From the first `next()` to the end, a process of this node subscribes to the statechart. An Erlang or
+ * Elixir process can do the same:
+ *
+ * 1. It monitors the statechart and calls `{watch, Pid}`. The answer is `{Server, Snapshot}`.
+ * 2. Each time it wants another snapshot, it sends the cast `{next, Pid}`. When there is a snapshot that it
+ *    has not seen, it gets `{snapshot, Server, Snapshot}`.
+ * 3. `{unwatch, Pid}`, or the end of `Pid`, ends the subscription.
+ *
+ * The process of a routed address may end and continue on another node. Then we subscribe to the new process,
+ * which sends its current snapshot again.
+ *
+ * The process asks for each snapshot, so at most one is on its way or waits here. A slow reader gets the
+ * latest one, not all.
+ */
 import { ExitError } from '../errors.ts';
-import type { Clock } from '../platform/clock.ts';
 import { limitWait, type Signals } from '../platform/wait.ts';
 import { atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
-import { type AnyDestination, describeDestination, EntityAddress } from './destination.ts';
+import { type AnyDestination, describeDestination, isRouted } from './destination.ts';
 import { deadError } from './exits.ts';
 import { checkEndless } from './options.ts';
-import type { Caller } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import { describeReason, exitError, isCleanExit, NOCONNECTION, NOPROC, NORMAL } from './reasons.ts';
+import type { Self } from './self.ts';
+import type { ProcessSystem } from './system.ts';
 import { Down } from './system-messages.ts';
 
 /** `{snapshot, Server, Snapshot}`: the answer to `{next, Pid}`. */
@@ -23,22 +40,7 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-interface WatchHost {
-  readonly clock: Clock;
-  start(body: (self: Subscriber) => unknown, args: readonly []): Process;
-  whenEnded(process: Process, listener: () => void): void;
-  castMethod(from: Caller, to: Pid, method: string, args: readonly unknown[]): boolean;
-  end(process: Process, reason: unknown, error: unknown): void;
-}
-
-interface Subscriber {
-  readonly pid: Pid;
-  monitor(to: AnyDestination): Ref;
-  request(to: AnyDestination, term: unknown, options?: { readonly timeout: number }): Promise<unknown>;
-  receive(): Promise<unknown>;
-}
-
-/** Whether an entity continues in another process after its process has ended with this reason. */
+/** Whether a routed address gets another process after its process has ended with this reason. */
 function isGone(reason: unknown): boolean {
   return reason === NOCONNECTION || reason === NOPROC || isCleanExit(reason);
 }
@@ -49,36 +51,21 @@ interface PendingNext {
 }
 
 const WATCH = atom('watch');
-/** Pause before we try again to subscribe to an entity whose process has ended. */
+/** Pause before we try again to subscribe to a routed address whose process has ended. */
 const RETRY_MS = 100;
 
 const DONE: IteratorResult<unknown> = Object.freeze({ done: true, value: undefined });
 
-/**
- * The snapshots of a statechart on any node, as an async iterator.
- *
- * From the first `next()` to the end, a process of this node subscribes to the statechart. An Erlang or Elixir process can
- * do the same:
- *
- * 1. It monitors the statechart and calls `{watch, Pid}`. The answer is `{Server, Snapshot}`.
- * 2. Each time it wants another snapshot, it sends the cast `{next, Pid}`. When there is a snapshot that it has not seen,
- *    it gets `{snapshot, Server, Snapshot}`.
- * 3. `{unwatch, Pid}`, or the end of `Pid`, ends the subscription.
- *
- * The process of an entity may end and continue on another node. Then we subscribe to the new process, which sends its current
- * snapshot again.
- *
- * The process asks for each snapshot, so at most one is on its way or waits here. A slow reader gets the latest one, not all.
- */
 export class Watch implements AsyncIterableIterator<unknown> {
-  readonly #system: WatchHost;
+  readonly #system: ProcessSystem;
   readonly #to: AnyDestination;
   readonly #signals: Signals;
   #unlisten: (() => void) | undefined = undefined;
   #process: Process | undefined = undefined;
   #server: Pid | undefined = undefined;
   /**
-   * Whether the latest snapshot is the last one. Only entities need this, because their processes go on after the last snapshot.
+   * Whether the latest snapshot is the last one. Only routed addresses need this, because their processes go
+   * on after the last snapshot.
    */
   #isDone = false;
   #latest: { readonly snapshot: unknown } | undefined = undefined;
@@ -86,7 +73,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
   #ended: { error: unknown } | undefined = undefined;
 
   /** @param own - the signal of the process that watches, if a process does */
-  constructor(system: WatchHost, to: AnyDestination, options: WatchOptions = {}, own?: AbortSignal) {
+  constructor(system: ProcessSystem, to: AnyDestination, options: WatchOptions = {}, own?: AbortSignal) {
     checkEndless(options);
     this.#system = system;
     this.#to = to;
@@ -139,7 +126,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
     this.#system.whenEnded(process, () => this.#end(deadError(process)));
   }
 
-  async #run(self: Subscriber): Promise<void> {
+  async #run(self: Self): Promise<void> {
     try {
       await this.#follow(self);
       this.#end(undefined);
@@ -148,8 +135,8 @@ export class Watch implements AsyncIterableIterator<unknown> {
     }
   }
 
-  async #follow(self: Subscriber): Promise<void> {
-    if (!(this.#to instanceof EntityAddress)) {
+  async #follow(self: Self): Promise<void> {
+    if (!isRouted(this.#to)) {
       const monitor = self.monitor(this.#to);
       await this.#subscribe(self);
       const reason = await this.#listen(self, monitor);
@@ -157,7 +144,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
       return;
     }
     await this.#subscribe(self);
-    // When the process of an entity has ended, another process may continue the entity, until the statechart is done.
+    // When the process has ended, another one may continue, until the statechart is done.
     while (!this.#isDone) {
       const reason = await this.#listen(self, self.monitor(this.#server!));
       if (this.#isDone) return;
@@ -166,7 +153,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
     }
   }
 
-  async #subscribeAgain(self: Subscriber): Promise<void> {
+  async #subscribeAgain(self: Self): Promise<void> {
     while (this.#ended === undefined) {
       try {
         await this.#subscribe(self, { timeout: Number.POSITIVE_INFINITY });
@@ -178,7 +165,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
     }
   }
 
-  async #subscribe(self: Subscriber, options?: { readonly timeout: number }): Promise<void> {
+  async #subscribe(self: Self, options?: { readonly timeout: number }): Promise<void> {
     const answer = await self.request(this.#to, new Tuple([WATCH, self.pid]), options);
     if (!(answer instanceof Tuple) || answer.length !== 2 || !(answer.elements[0] instanceof Pid)) {
       throw new TypeError(
@@ -189,8 +176,11 @@ export class Watch implements AsyncIterableIterator<unknown> {
     this.#arrived(answer.elements[1]);
   }
 
-  /** Receives snapshots. Returns the reason for which the statechart has ended, or undefined after the last snapshot. */
-  async #listen(self: Subscriber, monitor: Ref): Promise<unknown> {
+  /**
+   * Receives snapshots. Returns the reason for which the statechart has ended, or undefined after the last
+   * snapshot.
+   */
+  async #listen(self: Self, monitor: Ref): Promise<unknown> {
     for (;;) {
       const message = await self.receive();
       if (message instanceof Down && message.ref.key === monitor.key) return message.reason;
@@ -198,7 +188,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
         continue;
       if (message.elements[0] === SNAPSHOT) {
         this.#arrived(message.elements[2]);
-        if (this.#isDone && this.#to instanceof EntityAddress) return undefined;
+        if (this.#isDone && isRouted(this.#to)) return undefined;
       } else if (message.elements[0] === SNAPSHOT_ERROR)
         throw this.#failure(message.elements[2], 'has a snapshot that cannot be encoded:');
     }
@@ -223,12 +213,12 @@ export class Watch implements AsyncIterableIterator<unknown> {
   #ask(): void {
     const process = this.#process;
     if (this.#ended !== undefined || this.#server === undefined || process?.alive !== true) return;
-    this.#system.castMethod(process, this.#server, 'next', [process.pid]);
+    this.#system.tell(process, this.#server, 'next', [process.pid]);
   }
 
   /**
-   * Ends the iteration. The next call of `next()` still returns a snapshot that has arrived. After that, one call
-   * throws the error, if there is one.
+   * Ends the iteration. The next call of `next()` still returns a snapshot that has arrived. After that, one
+   * call throws the error, if there is one.
    */
   #end(error: unknown): void {
     if (this.#ended !== undefined) return;

@@ -1,8 +1,15 @@
-/** A call from Elixir that has not ended when the called function returns: it waits for a promise, or sends a stream. */
+import type { Pid } from '../term/identifiers.ts';
+
+/**
+ * A call from Elixir that has not ended when the called function returns: it waits for a promise, or sends a
+ * stream.
+ */
 export class Call {
   readonly ref: Uint8Array;
   /** The file and the function, in the form that `Modules` uses. */
   readonly name: string;
+  /** The Elixir process that has made this call. */
+  readonly caller: Pid;
   readonly sinceMs = performance.now();
   isReported = false;
   #controller: AbortController | undefined;
@@ -11,12 +18,16 @@ export class Call {
   #credit = 0;
   #resume: (() => void) | undefined;
 
-  constructor(ref: Uint8Array, name: string) {
+  constructor(ref: Uint8Array, name: string, caller: Pid) {
     this.ref = ref;
     this.name = name;
+    this.caller = caller;
   }
 
-  /** Aborted when the caller does not wait any more. Created on first use, because creating it takes longer than a small call. */
+  /**
+   * Aborted when the caller does not wait any more. Created on first use, because creating it takes longer
+   * than a small call.
+   */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isPromise } from '../platform/listeners.ts';
 import { tracing } from '../platform/node/tracing.ts';
+import type { Pid } from '../term/identifiers.ts';
 import { fromTerm, toTerm } from '../term/json.ts';
 import type { Tuple } from '../term/tuple.ts';
 import { Call } from './call.ts';
@@ -10,21 +11,24 @@ import type { Pipe } from './pipe.ts';
 import { Flag, To } from './protocol.ts';
 import { partsOf } from './stream.ts';
 
-/** `{Function, Args, Flags, Trace}`, as `protocol.ts` explains. */
-export type CallTerm = Tuple<readonly [name: string, args: unknown[], flags: number, trace?: string]>;
+/** `{Function, Flags, Caller, Trace}`, as `protocol.ts` explains. */
+export type CallTerm = Tuple<readonly [name: string, flags: number, caller: Pid, trace?: string]>;
 
 const ABORT_GRACE_MS = 1_000;
 /** A call that takes longer is reported to Elixir. If the caller has ended, Elixir then cancels the call. */
 const LONG_MS = 1_000;
 
-/** Runs the calls that Elixir sends. If a function returns no promise, its result is written at once, without a `Call`. */
+/**
+ * Runs the calls that Elixir sends. If a function returns no promise, its result is written at once, without
+ * a `Call`.
+ */
 export class Calls {
   readonly #pipe: Pipe;
   readonly #modules: Modules;
   readonly #running = new Map<string, Call>();
   /**
-   * Knows to which call a piece of code belongs. Undefined until the user's code asks for this, because it makes all promises
-   * slower.
+   * Knows to which call a piece of code belongs. Undefined until the user's code asks for this, because it
+   * makes all promises slower.
    */
   #context: AsyncLocalStorage<Call> | undefined;
 
@@ -38,17 +42,19 @@ export class Calls {
     this.#log = log;
   }
 
-  call(ref: Buffer, { elements: [name, args, flags, trace] }: CallTerm): void {
+  /** @param readArgs - must be called before this method returns */
+  call(ref: Buffer, { elements: [name, flags, caller, trace] }: CallTerm, readArgs: () => unknown[]): void {
     const fn = this.#modules.known(name);
     if (fn === undefined || flags > Flag.TERMS || trace !== undefined || this.#context !== undefined) {
-      void this.#run(new Call(Uint8Array.from(ref), name), fn, args, flags, trace);
+      void this.#run(new Call(Uint8Array.from(ref), name, caller), fn, readArgs, flags, trace);
       return;
     }
     const isJson = (flags & Flag.TERMS) === 0;
     try {
+      const args = readArgs();
       const result = fn(...(isJson ? (fromTerm(args) as unknown[]) : args));
       if (isPromise(result))
-        void this.#finish(new Call(Uint8Array.from(ref), name), result, isJson ? toTerm : same);
+        void this.#finish(new Call(Uint8Array.from(ref), name, caller), result, isJson ? toTerm : same);
       else this.#pipe.send(To.RESULT, ref, isJson ? toTerm(result) : result);
     } catch (error) {
       this.#pipe.send(To.ERROR, ref, describeError(error));
@@ -79,22 +85,24 @@ export class Calls {
     this.#running.get(keyOf(ref))?.more(chunks);
   }
 
-  signal(): AbortSignal | undefined {
+  /** Returns the call to which the running code belongs. */
+  current(): Call | undefined {
     this.#context ??= new AsyncLocalStorage();
-    return this.#context.getStore()?.signal;
+    return this.#context.getStore();
   }
 
   /** Runs calls that load a module, send a stream, have no answer, continue a trace, or need a context. */
   async #run(
     call: Call,
     known: UserFunction | undefined,
-    args: unknown[],
+    readArgs: () => unknown[],
     flags: number,
     trace: string | undefined,
   ): Promise<void> {
     const convert = (flags & Flag.TERMS) === 0 ? toTerm : same;
-    const given = convert === toTerm ? (fromTerm(args) as unknown[]) : args;
     const begin = async (): Promise<unknown> => {
+      const args = readArgs();
+      const given = convert === toTerm ? (fromTerm(args) as unknown[]) : args;
       const fn = known ?? (await this.#modules.find(call.name));
       if (call.isAborted) throw new Error('the caller did not wait any more');
       const run =
@@ -104,7 +112,10 @@ export class Calls {
     await this.#finish(call, begin(), convert, flags);
   }
 
-  /** Lets a function run in an OpenTelemetry span below the caller's span, if the user's program has OpenTelemetry. */
+  /**
+   * Lets a function run in an OpenTelemetry span below the caller's span, if the user's program has
+   * OpenTelemetry.
+   */
   async #traced(name: string, trace: string, run: () => unknown): Promise<() => unknown> {
     this.#tracing ??= tracing(() => this.#modules.require('@opentelemetry/api'));
     const traces = await this.#tracing;

@@ -1,8 +1,9 @@
 /**
  * The entry `beamish/elixir`, for JavaScript modules that Elixir calls with `Beamish.call`.
  *
- * A bundler may copy this file into the user's own file. So it does not import the program that runs the user's module (`main.ts`). That
- * program puts its functions into a property of `globalThis`, where this file finds them.
+ * A bundler may copy this file into the user's own file. So it does not import the program that runs the
+ * user's module (`main.ts`). That program puts its functions into a property of `globalThis`, where this file
+ * finds them.
  */
 
 import { HOST, type Host } from './host.ts';
@@ -15,7 +16,8 @@ function host(): Host | undefined {
 host()?.signal();
 
 /**
- * Returns the `AbortSignal` of the current call. It is aborted when the caller's time-out is over, or when the caller has ended.
+ * Returns the `AbortSignal` of the current call. It is aborted when the caller's time-out is over, or when
+ * the caller has ended.
  *
  * ```js
  * import { signal } from 'beamish/elixir';
@@ -30,8 +32,8 @@ export function signal(): AbortSignal {
 }
 
 /**
- * Calls a function of an Elixir module. The Elixir program must list the module in the option `:allow` of `Beamish`. Arguments and results
- * are JSON values, as for `Beamish.call`.
+ * Calls a function of an Elixir module. The Elixir program must list the module in the option `:allow` of
+ * `Beamish`. Arguments and results are JSON values, as for `Beamish.call`.
  *
  * ```js
  * import { elixir } from 'beamish/elixir';
@@ -39,8 +41,8 @@ export function signal(): AbortSignal {
  * export const title = async (id) => (await elixir('Shop.Products', 'get', id)).title;
  * ```
  *
- * @throws Error if the function is not allowed or raises. The `name` of the error is the name of the exception, such as
- * `Ecto.NoResultsError`, and its `stack` begins with the lines of the Elixir code
+ * @throws Error if the function is not allowed or raises. The `name` of the error is the name of the
+ * exception, such as `Ecto.NoResultsError`, and its `stack` begins with the lines of the Elixir code
  */
 export async function elixir(module: string, fn: string, ...args: readonly unknown[]): Promise<unknown> {
   const found = host();

@@ -3,13 +3,14 @@ import { Worker } from 'node:worker_threads';
 const INTERVAL_MS = 1_000;
 
 /**
- * The code of a second thread. It writes an empty frame every second. Elixir then checks whether the main thread still answers.
+ * The code of a second thread. It writes an empty frame every second. Elixir then checks whether the main
+ * thread still answers.
  *
- * If the write fails, Elixir does not read any more: the Elixir program has ended or was killed, or it has closed the pipe. A signal
- * then ends this program and those that it has started, even if its main thread is in an endless loop.
+ * If the write fails, Elixir does not read any more: the Elixir program has ended or was killed, or it has
+ * closed the pipe. A signal then ends this program, even if its main thread is in an endless loop.
  *
- * While the main thread writes a long frame, this thread does not write, because its bytes would land in the middle of that frame. If
- * Elixir does not read any more, the write of the main thread fails.
+ * While the main thread writes a long frame, this thread does not write, because its bytes would land in the
+ * middle of that frame. If Elixir does not read any more, the write of the main thread fails.
  */
 const CODE = `
 const { writeSync } = require('node:fs');
@@ -21,11 +22,7 @@ for (;;) {
   try {
     writeSync(output, Buffer.alloc(4));
   } catch (error) {
-    if (error.code !== 'EAGAIN') {
-      // The first signal ends the whole group of processes (see main.ts). It fails if this program does not lead a group.
-      try { process.kill(-process.pid, 'SIGKILL'); } catch {}
-      process.kill(process.pid, 'SIGKILL');
-    }
+    if (error.code !== 'EAGAIN') process.kill(process.pid, 'SIGKILL');
   }
   Atomics.store(lock, 0, 0);
   Atomics.notify(lock, 0);

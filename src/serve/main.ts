@@ -1,11 +1,16 @@
 /**
- * The program that the Elixir package starts: it runs the functions of the user's modules. Elixir sends calls through a pipe, and gets the
- * results through another pipe. `npm run build` makes one file of it.
+ * The program that the Elixir package starts: it runs the functions of the user's modules. Elixir sends calls
+ * through a pipe, and gets the results through another pipe. `npm run build` makes one file of it.
+ *
+ * This program is not a node, so it needs no node name, port mapper or cookie. It can call only the Elixir
+ * functions that the option `:allow` lists. A call takes less time than one between nodes, because the
+ * calling Elixir process writes to the pipe itself.
  *
  * The arguments are the file descriptors of the two pipes, by default those of stdin and stdout.
  */
+import { messageOf } from '../errors.ts';
 import { atom } from '../term/atom.ts';
-import { TermDecoder } from '../term/etf/decode.ts';
+import { TermDecoder } from '../term/index.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import { Calls, type CallTerm } from './calls.ts';
 import { describeError } from './errors.ts';
@@ -27,19 +32,8 @@ const log = (level: Level, text: string): void =>
 captureOutput(log);
 process.on('unhandledRejection', (error) => log('error', `unhandled rejection: ${textOf(error)}`));
 process.on('uncaughtException', (error) => {
-  log('error', `uncaught exception, which ends this process: ${textOf(error)}`);
-  process.exit(1);
-});
-// Ends the programs that the user's code has started, except for those with `detached: true`. Elixir starts this program as the leader of a
-// group of processes, and the others join the group.
-process.on('exit', () => {
-  // The signal arrives here, too. Without a listener, it would end this program before the user's listeners for `exit` have run.
-  process.on('SIGTERM', () => {});
-  try {
-    process.kill(-process.pid, 'SIGTERM');
-  } catch {
-    // Another program has started this one, and not as the leader of a group.
-  }
+  log('error', `uncaught exception, after which this process takes no new calls: ${textOf(error)}`);
+  pipe.send(To.FAILED);
 });
 
 function textOf(error: unknown): string {
@@ -51,10 +45,22 @@ const decoder = new TermDecoder();
 /** Skips the first byte of the term, which is the version of the format. */
 const read = (buffer: Buffer, start: number, end: number): unknown => decoder.decode(buffer, start + 1, end);
 
+/**
+ * Reads the term after the one that was read last. It contains values of the user, which may be nested too
+ * deeply.
+ */
+function readNext(what: string, buffer: Buffer, end: number): unknown {
+  try {
+    return read(buffer, decoder.position, end);
+  } catch (error) {
+    throw new Error(`JavaScript cannot read ${what}: ${messageOf(error)}`);
+  }
+}
+
 const requests = new Requests(pipe);
 const host: Host = {
-  signal: () => calls.signal(),
-  request: (module, fn, args) => requests.request(module, fn, args),
+  signal: () => calls.current()?.signal,
+  request: (module, fn, args) => requests.request(module, fn, args, calls.current()?.caller),
 };
 Object.assign(globalThis, { [HOST]: host });
 
@@ -63,23 +69,34 @@ let calls: Calls;
 
 /** @param files - loaded before the first call, so that it is as fast as later calls */
 async function start([dir, files]: readonly [string, readonly string[]]): Promise<void> {
-  modules = new Modules(dir, (file) => pipe.send(To.LOADED, undefined, file));
+  modules = new Modules(dir, pipe);
   calls = new Calls(pipe, modules, (error) => log('error', textOf(error)));
   for (const file of files) await load(file);
   pipe.send(To.READY, undefined, process.pid);
 }
 
-/** Ignores errors. A file that fails now fails again when one of its functions is called, and the caller gets the error. */
+/**
+ * Ignores errors. A file that fails now fails again when one of its functions is called, and the caller gets
+ * the error.
+ */
 async function load(file: string): Promise<void> {
   await modules.load(file).catch(() => undefined);
 }
 
 pipe.read(
   (kind, ref, buffer, from, to) => {
-    if (kind === From.CALL) calls.call(ref, read(buffer, from, to) as CallTerm);
+    if (kind === From.CALL)
+      calls.call(
+        ref,
+        read(buffer, from, to) as CallTerm,
+        () => readNext('the arguments', buffer, to) as unknown[],
+      );
     else if (kind === From.CANCEL) calls.cancel(ref);
     else if (kind === From.MORE) calls.more(ref, read(buffer, from, to) as number);
-    else if (kind === From.ANSWER) requests.answer(read(buffer, from, to) as AnswerTerm);
+    else if (kind === From.ANSWER)
+      requests.answer(read(buffer, from, to) as AnswerTerm, () =>
+        readNext('the result of the Elixir function', buffer, to),
+      );
     else if (kind === From.PING) {
       pipe.send(To.PONG, undefined, read(buffer, from, to));
       calls.reportLong();

@@ -1,25 +1,45 @@
+/**
+ * Finds the functions of the user's modules. The name of a function is its file, a zero byte, and the path to
+ * it in the module.
+ */
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { placeOf } from './errors.ts';
+import type { Pipe } from './pipe.ts';
+import { To } from './protocol.ts';
 
 type Exports = Readonly<Record<string, unknown>>;
 export type UserFunction = (...args: unknown[]) => unknown;
 
 const EXTENSIONS = ['', '.js', '.mjs', '.cjs', '/index.js', '.ts', '.jsx', '.tsx'];
 
-/** Finds the functions of the user's modules. The name of a function is its file, a zero byte, and the path to it in the module. */
+/** How long after loading a module we tell Elixir, so that other processes load it, too. */
+const REPORT_MS = 100;
+
+/** Node.js reads a source map at the first error. A large one would block the program for seconds. */
+const MAX_SOURCE_MAP_BYTES = 16_000_000;
+
+/**
+ * Each ES module with functions for Elixir contains this statement. In other files, a text of several lines
+ * may contain it.
+ */
+const EXPORT =
+  /(?:^|[;})]|\*\/)[^\S\n]*export(?:\s*[{*]|\s+(?:default|async|function|class|const|let|var)\b)/m;
+
 export class Modules {
   readonly #dir: string;
   readonly #functions = new Map<string, UserFunction>();
-  readonly #loaded = new Set<string>();
-  readonly #onLoad: (file: string) => void;
+  readonly #loaded = new Map<string, Exports>();
+  #loading = 0;
+  readonly #pipe: Pipe;
 
-  constructor(dir: string, onLoad: (file: string) => void) {
+  constructor(dir: string, pipe: Pipe) {
     this.#dir = resolve(dir);
-    this.#onLoad = onLoad;
+    this.#pipe = pipe;
   }
 
   known(name: string): UserFunction | undefined {
@@ -40,13 +60,20 @@ export class Modules {
   }
 
   async load(file: string): Promise<Exports> {
+    const known = this.#loaded.get(file);
+    if (known !== undefined) return known;
     const url = await this.#resolve(file);
-    const exports = (await import(url).catch((error: unknown) => explain(error, url))) as Exports;
-    if (!this.#loaded.has(file)) {
-      this.#loaded.add(file);
-      this.#onLoad(file);
+    if (this.#loading++ === 0) this.#pipe.send(To.LOADING, undefined, true);
+    try {
+      const exports = await importModule(url);
+      // If the module causes an uncaught error soon, Elixir ignores this.
+      if (!this.#loaded.has(file))
+        setTimeout(() => this.#pipe.send(To.LOADED, undefined, file), REPORT_MS).unref();
+      this.#loaded.set(file, exports);
+      return exports;
+    } finally {
+      if (--this.#loading === 0) this.#pipe.send(To.LOADING, undefined, false);
     }
-    return exports;
   }
 
   /** Returns what to import: a file of the folder, or else an installed package, or a module of Node.js. */
@@ -61,8 +88,9 @@ export class Modules {
     }
     const [first, second] = found;
     if (first !== undefined) {
-      // There is no warning for a `.ts` file beside a `.js` file, because it is usually the source of that file.
-      if (first !== full && second?.endsWith('js') && !this.#loaded.has(file))
+      // There is no warning for a `.ts` file beside a `.js` file, because it is usually the source of that
+      // file.
+      if (first !== full && second?.endsWith('js'))
         console.warn(
           `'${file}' means ${first}, not ${second}. Remove one of them, or name the file with its extension`,
         );
@@ -77,9 +105,46 @@ export class Modules {
   }
 }
 
+async function importModule(url: string): Promise<Exports> {
+  const ignoresMap = process.sourceMapsEnabled && (await hasLargeMap(url));
+  if (ignoresMap) process.setSourceMapsEnabled(false);
+  try {
+    // Before Node.js imports a CommonJS module, it searches the text for the names of its exports. That takes
+    // as long as to load the module.
+    if (isCommonJs(url)) return { default: createRequire(url)(fileURLToPath(url)) };
+    return await import(url);
+  } catch (error) {
+    return await explain(error, url);
+  } finally {
+    if (ignoresMap) process.setSourceMapsEnabled(true);
+  }
+}
+
+async function hasLargeMap(url: string): Promise<boolean> {
+  if (!url.startsWith('file:')) return false;
+  const file = fileURLToPath(url);
+  const { size } = (await stat(`${file}.map`).catch(() => undefined)) ?? { size: 0 };
+  if (size <= MAX_SOURCE_MAP_BYTES) return false;
+  console.warn(
+    `The source map of ${file} has ${Math.round(size / 1e6)} MB, and Node.js would need ten times as much memory for it. ` +
+      'So errors show lines of this file. For lines of its sources, build several smaller files',
+  );
+  return true;
+}
+
 /**
- * Throws the error of an import again. For a syntax error, it adds the file and the line. For a file that Node.js cannot run, such as
- * `.tsx`, it says how to build it.
+ * Whether a file is surely a CommonJS module. In Elixir projects, no package.json says this about `.js`
+ * files.
+ */
+function isCommonJs(url: string): boolean {
+  return (
+    url.endsWith('.cjs') || (url.endsWith('.js') && !EXPORT.test(readFileSync(fileURLToPath(url), 'utf8')))
+  );
+}
+
+/**
+ * Throws the error of an import again. For a syntax error, it adds the file and the line. For a file that
+ * Node.js cannot run, such as `.tsx`, it says how to build it.
  */
 async function explain(error: unknown, url: string): Promise<never> {
   if (error instanceof SyntaxError && placeOf(error.stack) === undefined) {
@@ -93,8 +158,9 @@ async function explain(error: unknown, url: string): Promise<never> {
 }
 
 /**
- * Finds the file and the line of a syntax error. For ES modules, Node.js tells this only if the error ends a program. So this function starts
- * a program that imports the module. The program also imports a name that does not exist, so it always ends before any module runs.
+ * Finds the file and the line of a syntax error. For ES modules, Node.js tells this only if the error ends a
+ * program. So this function starts a program that imports the module. The program also imports a name that
+ * does not exist, so it always ends before any module runs.
  */
 function findSyntaxError(url: string, message: string): Promise<string | undefined> {
   const code = `import ${JSON.stringify(url)}; import { none } from 'node:path';`;
@@ -107,8 +173,8 @@ function findSyntaxError(url: string, message: string): Promise<string | undefin
 }
 
 /**
- * Looks for a function in the named exports, and then in the properties of the default export. In CommonJS, the default export is
- * `module.exports`. Without names, the function is the default export itself.
+ * Looks for a function in the named exports, and then in the properties of the default export. In CommonJS,
+ * the default export is `module.exports`. Without names, the function is the default export itself.
  */
 function functionAt(exports: Exports, names: readonly string[]): UserFunction | undefined {
   // An ES module that was compiled to CommonJS has its default export in `module.exports.default`.

@@ -1,5 +1,6 @@
 import { Console } from 'node:console';
 import { Writable } from 'node:stream';
+import { StringDecoder } from 'node:string_decoder';
 
 export type Level = 'debug' | 'info' | 'warning' | 'error';
 
@@ -22,8 +23,15 @@ const LEVELS = {
 } as const satisfies Partial<Record<keyof Console, Level>>;
 
 /**
- * Replaces the methods of `console`, so that each call writes one record to the log. What the program writes to `process.stdout` and
- * `process.stderr` directly becomes one record for each line.
+ * A line without an end is written to the log when it is longer than this, or when nothing follows for
+ * `PAUSE_MS`.
+ */
+const MAX_LINE_LENGTH = 8_192;
+const PAUSE_MS = 1_000;
+
+/**
+ * Replaces the methods of `console`, so that each call writes one record to the log. What the program writes
+ * to `process.stdout` and `process.stderr` directly becomes one record for each line.
  */
 export function captureOutput(log: Log): void {
   let level: Level = 'info';
@@ -50,13 +58,33 @@ export function captureOutput(log: Log): void {
 }
 
 function lines(level: Level, log: Log): typeof process.stdout.write {
+  const decoder = new StringDecoder();
   let rest = '';
+  const write = (line: string): void => log(level, latest(line).replace('\r', ''));
+  const finish = (): void => {
+    if (rest !== '') write(rest);
+    rest = '';
+  };
+  const pause = setTimeout(finish, PAUSE_MS).unref();
+  process.on('exit', finish);
   return (chunk: string | Uint8Array, ...more: unknown[]): boolean => {
-    const parts = (rest + (typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString())).split('\n');
-    rest = parts.pop()!;
-    for (const line of parts) log(level, line);
+    const text = typeof chunk === 'string' ? chunk : decoder.write(chunk);
+    const end = text.lastIndexOf('\n') + 1;
+    if (end > 0) for (const line of (rest + text.slice(0, end - 1)).split('\n')) write(line);
+    rest = end > 0 ? text.slice(end) : rest + text;
+    if (text.includes('\r')) rest = latest(rest);
+    if (rest.length > MAX_LINE_LENGTH) finish();
+    pause.refresh();
     const done = more.at(-1);
     if (typeof done === 'function') queueMicrotask(() => done());
     return true;
   };
+}
+
+/**
+ * Programs that show their progress write `\r` to begin the line again. Returns the text after it, which
+ * replaces the text before.
+ */
+function latest(line: string): string {
+  return line.slice(line.lastIndexOf('\r', line.length - 2) + 1);
 }

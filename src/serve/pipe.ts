@@ -1,9 +1,6 @@
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { LengthFramer } from '../term/bytes/framer.ts';
-import { ByteWriter } from '../term/bytes/writer.ts';
-import { encodeInto } from '../term/etf/encode.ts';
-import { VERSION_MAGIC } from '../term/etf/tags.ts';
+import { ByteWriter, encodeInto, LengthFramer, VERSION_MAGIC } from '../term/index.ts';
 
 /** A write of at most this many bytes is never mixed with a write of another thread (PIPE_BUF on macOS). */
 const ATOMIC_BYTES = 512;
@@ -18,15 +15,15 @@ const EMPTY = new Uint8Array(0);
 export type FrameHandler = (kind: number, ref: Buffer, buffer: Buffer, start: number, end: number) => void;
 
 /**
- * The two pipes to Elixir. Frames are written synchronously: that takes a third of the time of a stream of Node.js, and everything that
- * was written arrives, even if the program ends or hangs right after.
+ * The two pipes to Elixir. Frames are written synchronously: that takes a third of the time of a stream of
+ * Node.js, and everything that was written arrives, even if the program ends or hangs right after.
  */
 export class Pipe {
   readonly #input: number;
   readonly #output: number;
   /**
-   * Shared with the thread of `lifeline.ts`. 1: this thread writes a long frame. 2: the other thread writes. 0: the lock is free. This
-   * thread writes short frames without the lock.
+   * Shared with the thread of `lifeline.ts`. 1: this thread writes a long frame. 2: the other thread writes.
+   * 0: the lock is free. This thread writes short frames without the lock.
    */
   readonly #lock: Int32Array;
   readonly #writer = new ByteWriter(64 * 1024);

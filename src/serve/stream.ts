@@ -9,8 +9,8 @@ interface Pipeable {
 type Parts = Iterable<unknown> | AsyncIterable<unknown>;
 
 /**
- * Returns the parts of a result, if it is an iterable, a generator, or a stream of Node.js, of the web standard or of React. Any
- * other value is the only part, and so is a string or a `Uint8Array`.
+ * Returns the parts of a result, if it is an iterable, a generator, or a stream of Node.js, of the web
+ * standard or of React. Any other value is the only part, and so is a string or a `Uint8Array`.
  */
 export function partsOf(result: unknown, signal: AbortSignal): Parts {
   if (typeof result !== 'object' || result === null) return [result];

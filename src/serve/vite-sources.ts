@@ -1,7 +1,8 @@
 /**
- * How Elixir uses the sources while Vite's development server runs. The plugin writes a small module where Elixir looks for the built one. Before
- * each call, this module asks the plugin whether a source has changed. If so, it loads the sources again, with Vite's module runner. The
- * runner asks the plugin for the code of each module.
+ * How Elixir uses the sources while Vite's development server runs. The plugin writes a small module where
+ * Elixir looks for the built one. Before each call, this module asks the plugin whether a source has changed.
+ * If so, it loads the sources again, with Vite's module runner. The runner asks the plugin for the code of
+ * each module.
  */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -13,8 +14,9 @@ import { text } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 
 /**
- * Starts the server that gives Elixir the sources. Vite's own server may use HTTPS, listen on another address, or belong to another program.
- * This one needs no settings. Other programs and web pages do not know its path.
+ * Starts the server that gives Elixir the sources. Vite's own server may use HTTPS, listen on another
+ * address, or belong to another program. This one needs no settings. Other programs and web pages do not know
+ * its path.
  *
  * @param answer - answers a question of Vite's module runner
  * @param version - changes with the sources

@@ -1,4 +1,7 @@
-/** The entry `beamish/vite`: a plugin that builds the module that Elixir calls, and runs its sources during development. */
+/**
+ * The entry `beamish/vite`: a plugin that builds the module that Elixir calls, and runs its sources during
+ * development.
+ */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, rename, writeFile } from 'node:fs/promises';
@@ -12,7 +15,9 @@ import { codeFor, serveSources } from './vite-sources.ts';
 export interface BeamishPluginOptions {
   /** The module with the functions that Elixir calls, such as `js/server.js`, relative to Vite's `root`. */
   readonly input: string;
-  /** The folder from which Elixir loads JavaScript modules, such as `../priv/js`, relative to Vite's `root`. */
+  /**
+   * The folder from which Elixir loads JavaScript modules, such as `../priv/js`, relative to Vite's `root`.
+   */
   readonly outDir: string;
 }
 
@@ -76,10 +81,11 @@ export interface BeamishPlugin {
  * export default { plugins: [beamish({ input: 'js/server.js', outDir: '../priv/js' })] };
  * ```
  *
- * `vite build` then makes two things: your files for the browser, and one file for Elixir, `server.js`. This file contains all packages,
- * so a release needs no `node_modules`.
+ * `vite build` then makes two things: your files for the browser, and one file for Elixir, `server.js`. This
+ * file contains all packages, so a release needs no `node_modules`.
  *
- * While Vite's development server runs, `server.js` loads the sources from that server. So each call uses the latest version of your code.
+ * While Vite's development server runs, `server.js` loads the sources from that server. So each call uses the
+ * latest version of your code.
  *
  * @throws OptionsError if an option is wrong, or if the file for Elixir would replace its own source
  */
@@ -90,7 +96,9 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
   const file = `${basename(input, extname(input))}.js`;
   /** Grows each time a source changes. Each start of Vite begins with another number. */
   let version = Date.now();
-  /** By Vite's environment, because Vite makes the new one before it closes the previous one when it restarts. */
+  /**
+   * By Vite's environment, because Vite makes the new one before it closes the previous one when it restarts.
+   */
   const servers = new WeakMap<object, Server>();
   return {
     name: 'beamish',
@@ -178,14 +186,18 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
   };
 }
 
-/** Whether Node.js reads the `.js` files of a folder as CommonJS. `npm init` writes this into package.json. */
+/**
+ * Whether Node.js reads the `.js` files of a folder as CommonJS. `npm init` writes this into package.json.
+ */
 function isCommonJs(folder: string): boolean {
   const file = join(folder, 'package.json');
   if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')).type === 'commonjs';
   return dirname(folder) !== folder && isCommonJs(dirname(folder));
 }
 
-/** Transforms a module and all that it imports. Otherwise the first call may take longer than its time-out. */
+/**
+ * Transforms a module and all that it imports. Otherwise the first call may take longer than its time-out.
+ */
 async function warmUp(ssr: ServerEnvironment, url: string, known = new Set<string>()): Promise<void> {
   if (known.has(url)) return;
   known.add(url);

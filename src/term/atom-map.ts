@@ -1,7 +1,10 @@
 import { recognise } from '../copies.ts';
 import { entriesOf, INSPECT, inspectTerm, PRINT, printAtom, printPairs } from './print.ts';
 
-/** An Erlang map whose keys are all atoms. Programs use it like a plain object (`map.id`). It is sent with atom keys. */
+/**
+ * An Erlang map whose keys are all atoms. Programs use it like a plain object (`map.id`). It is sent with
+ * atom keys.
+ */
 export class AtomMap {
   [key: string]: unknown;
 
@@ -16,7 +19,10 @@ export class AtomMap {
 
 recognise(AtomMap, 'AtomMap');
 
-/** Returns a map with atom keys: `atoms({ id: 1 })` is Erlang's `#{id => 1}`. Copies the own enumerable properties. */
+/**
+ * Returns a map with atom keys: `atoms({ id: 1 })` is Erlang's `#{id => 1}`. Copies the own enumerable
+ * properties.
+ */
 export function atoms<T extends object>(properties: T): AtomMap & T {
   const made = new AtomMap();
   for (const key of Object.keys(properties)) setOwn(made, key, (properties as Record<string, unknown>)[key]);

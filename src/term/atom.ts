@@ -6,7 +6,10 @@ import { WeakTable } from './weak-table.ts';
 /** Erlang's limit for the length of an atom, in Unicode code points. */
 export const MAX_ATOM_CHARACTERS = 255;
 
-/** An Erlang atom: a constant that is its own name. Equal atoms are the same object, so compare them with `===`. */
+/**
+ * An Erlang atom: a constant that is its own name. Equal atoms are the same object, so compare them with
+ * `===`.
+ */
 export class Atom {
   /** The text of the atom: `ok`, or `Elixir.Enum` for a module of Elixir. */
   readonly name: string;
@@ -20,8 +23,9 @@ export class Atom {
   }
 
   /**
-   * The atom's place in the atom cache of a connection, 0 to 2047. With this cache, each name is sent in full only once. An atom from
-   * another copy of this package has no `#slot` that is visible here, so its place is computed again. @internal
+   * The atom's place in the atom cache of a connection, 0 to 2047. With this cache, each name is sent in full
+   * only once. An atom from another copy of this package has no `#slot` that is visible here, so its place is
+   * computed again. @internal
    */
   get slot(): number {
     return #slot in this ? this.#slot : slotOf((this as { readonly name: string }).name);
@@ -57,8 +61,8 @@ export function atomCount(): number {
 /**
  * Returns the atom with this name. Unused atoms are garbage collected, unlike in an Erlang node.
  *
- * The atoms `true`, `false`, `nil` and `undefined` arrive as the JavaScript values `true`, `false`, `null` and `undefined`. So
- * `atom('true')` and `true` are the same term.
+ * The atoms `true`, `false`, `nil` and `undefined` arrive as the JavaScript values `true`, `false`, `null`
+ * and `undefined`. So `atom('true')` and `true` are the same term.
  *
  * @param name - at most 255 characters
  * @throws EncodeError if the name is too long or not well-formed Unicode
@@ -82,8 +86,8 @@ export function atom(name: string): Atom {
 }
 
 /**
- * The JavaScript values `true`, `false`, `null` and `undefined` are sent as these atoms, and these atoms arrive as the
- * values.
+ * The JavaScript values `true`, `false`, `null` and `undefined` are sent as these atoms, and these atoms
+ * arrive as the values.
  */
 export const TRUE = atom('true');
 export const FALSE = atom('false');

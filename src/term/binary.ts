@@ -11,7 +11,8 @@ export class BitString {
   readonly bits: number;
 
   /**
-   * Clears the unused bits of the last byte. If such a bit is set, `bytes` is copied first, so that it does not change.
+   * Clears the unused bits of the last byte. If such a bit is set, `bytes` is copied first, so that it does
+   * not change.
    * @throws EncodeError if `bytes` is empty or `bits` is outside 1 to 7. Use a `Uint8Array` for whole bytes.
    */
   constructor(bytes: Uint8Array, bits: number) {
@@ -47,8 +48,8 @@ export class BitString {
 recognise(BitString, 'BitString');
 
 /**
- * Converts any of Erlang's forms of text to a string: a string, a UTF-8 binary, a charlist, or iodata (a nested list of
- * these). For example, `text([104, 105])` is `'hi'`.
+ * Converts any of Erlang's forms of text to a string: a string, a UTF-8 binary, a charlist, or iodata (a
+ * nested list of these). For example, `text([104, 105])` is `'hi'`.
  * @throws DecodeError if the value is none of these, or not UTF-8
  */
 export function text(value: unknown): string {
@@ -74,9 +75,10 @@ export function text(value: unknown): string {
 }
 
 /**
- * Returns the bytes of a received binary, Erlang's type for bytes and text. Binaries that are valid UTF-8 arrive as
- * strings, and this function converts them back. For example, `bytes('hi')` contains 104 and 105.
- * @throws EncodeError for a string with half of a surrogate pair, DecodeError for values that are not binaries
+ * Returns the bytes of a received binary, Erlang's type for bytes and text. Binaries that are valid UTF-8
+ * arrive as strings, and this function converts them back. For example, `bytes('hi')` contains 104 and 105.
+ * @throws EncodeError for a string with half of a surrogate pair, DecodeError for values that are not
+ *   binaries
  */
 export function bytes(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;

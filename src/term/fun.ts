@@ -44,15 +44,17 @@ export class OpaqueFun {
   readonly arity: number;
   /** The position of the closure among those of its module. */
   readonly index: number;
-  /** The closure's index in Erlang's older format, FUN_EXT. Erlang sorts closures by `oldIndex` and `oldUniq`. */
+  /**
+   * The closure's index in Erlang's older format, FUN_EXT. Erlang sorts closures by `oldIndex` and `oldUniq`.
+   */
   readonly oldIndex: number;
   /** The closure's unique integer in the same format. */
   readonly oldUniq: number;
   /** The decoded values of the variables that the closure uses. */
   readonly free: readonly unknown[];
   /**
-   * The whole closure as an encoded term (NEW_FUN_EXT), with its tag. It contains the text of its atoms, not their numbers in the atom
-   * cache of a connection, so it can be sent on any connection.
+   * The whole closure as an encoded term (NEW_FUN_EXT), with its tag. It contains the text of its atoms, not
+   * their numbers in the atom cache of a connection, so it can be sent on any connection.
    */
   readonly wire: Uint8Array;
 

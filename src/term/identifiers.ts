@@ -1,20 +1,26 @@
+/**
+ * Pids, references and ports. Equal pids are one object, so that `===` compares them: `internPid` finds it.
+ */
 import { recognise, shared } from '../copies.ts';
 import { INSPECT, PRINT } from './print.ts';
 import { WeakTable } from './weak-table.ts';
 
 export interface LocalProcess {
-  /** The object that manages all processes of its node. Several nodes can run in one program, each with its own object. */
+  /**
+   * The object that manages all processes of its node. Several nodes can run in one program, each with its
+   * own object.
+   */
   readonly system: object;
   /**
-   * Whether the float 1.0 in its messages arrives as `float(1)`, and not as the number 1. The processes that keep names and groups need
-   * this, because 1.0 and 1 are two different names.
+   * Whether the float 1.0 in its messages arrives as `float(1)`, and not as the number 1. The processes that
+   * keep names and groups need this, because 1.0 and 1 are two different names.
    */
   readonly keepsFloats: boolean;
 }
 
 /**
- * The address of a process. Equal pids are the same object, also when they arrive from another node, so `===` and `Map`
- * keys work.
+ * The address of a process. Equal pids are the same object, also when they arrive from another node, so `===`
+ * and `Map` keys work.
  *
  * @typeParam T - the actor behind the pid, or an interface with its methods; used by the type checker only
  */
@@ -27,9 +33,9 @@ export class Pid<T = unknown> {
   readonly serial: number;
   /** Tells apart nodes that were started one after the other with the same name. Unsigned 32-bit. */
   readonly creation: number;
-  // Private, so that `JSON.stringify` and test libraries see only the four parts above.
-  // For old targets, esbuild breaks private methods of other classes that have the same name as a field in `#field in this`. So the fields
-  // `#pidWire`, `#refKey` and `#slot` have names that occur only once.
+  // Private, so that `JSON.stringify` and test libraries see only the four parts above. For old targets,
+  // esbuild breaks private methods of other classes that have the same name as a field in `#field in this`.
+  // So the fields `#pidWire`, `#refKey` and `#slot` have names that occur only once.
   #pidWire: Uint8Array | undefined = undefined;
   #process: LocalProcess | undefined = undefined;
   /** Never set. It only carries the type. */
@@ -44,7 +50,8 @@ export class Pid<T = unknown> {
   }
 
   /**
-   * False for a proxy around a pid and for an object that inherits from a pid. These have the public properties, but no private fields.
+   * False for a proxy around a pid and for an object that inherits from a pid. These have the public
+   * properties, but no private fields.
    * @internal
    */
   get isGenuine(): boolean {
@@ -62,8 +69,8 @@ export class Pid<T = unknown> {
   }
 
   /**
-   * The process with this pid while it runs in this program. Check its `system`: it may belong to another node of the
-   * program, or to a stopped node with the same name. @internal
+   * The process with this pid while it runs in this program. Check its `system`: it may belong to another
+   * node of the program, or to a stopped node with the same name. @internal
    */
   get process(): LocalProcess | undefined {
     return #pidWire in this ? this.#process : undefined;
@@ -107,8 +114,8 @@ const pidKey = (node: string, id: number, serial: number, creation: number): str
   `${id}.${serial}.${creation}.${node}`;
 
 /**
- * Returns the only `Pid` object with these parts: the object of a running process of this program, the object from an earlier call, or a
- * new object.
+ * Returns the only `Pid` object with these parts: the object of a running process of this program, the object
+ * from an earlier call, or a new object.
  */
 export function internPid(node: string, id: number, serial: number, creation: number): Pid {
   const key = pidKey(node, id, serial, creation);
@@ -120,8 +127,8 @@ export function internPid(node: string, id: number, serial: number, creation: nu
 }
 
 /**
- * Makes a pid of this program known to `internPid`. Encoders call it when a pid is sent for the first time. Only a pid
- * that was sent can come back, so other pids need no entry in the table.
+ * Makes a pid of this program known to `internPid`. Encoders call it when a pid is sent for the first time.
+ * Only a pid that was sent can come back, so other pids need no entry in the table.
  */
 export function publishPid(pid: Pid): void {
   if (!pid.isGenuine) return;
@@ -135,7 +142,10 @@ export function publishPid(pid: Pid): void {
 
 const refKey = ({ words, creation, node }: Ref): string => `${words.join('.')}.${creation}.${node}`;
 
-/** An Erlang reference: a unique value. A call has one, for instance, and its answer contains the same reference. */
+/**
+ * An Erlang reference: a unique value. A call has one, for instance, and its answer contains the same
+ * reference.
+ */
 export class Ref {
   /** The name of the node that made the reference. */
   readonly node: string;
@@ -175,8 +185,8 @@ export class Ref {
 recognise(Ref, 'Ref');
 
 /**
- * An Erlang port: a node's handle for a file, a socket or an external program. Beamish cannot use a port, but can send
- * it back unchanged.
+ * An Erlang port: a node's handle for a file, a socket or an external program. Beamish cannot use a port, but
+ * can send it back unchanged.
  */
 export class Port {
   /** The name of the node that has the port. */

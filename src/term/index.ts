@@ -1,14 +1,34 @@
 /**
- * Erlang's values ("terms") in JavaScript: classes for the types that JavaScript lacks, Erlang's order of terms, and printing in Erlang
- * syntax. `etf/` converts values to and from the external term format, `bytes/` reads and writes numbers and frames.
+ * Erlang's values ("terms") in JavaScript: classes for the types that JavaScript lacks, Erlang's order of
+ * terms, and printing in Erlang syntax. `etf/` converts values to and from the external term format, `bytes/`
+ * reads and writes numbers and frames.
+ *
+ * An atom or a pid is one object as long as it is in use, so `===` compares them. All nodes of a program
+ * share the tables behind this (`weak-table.ts`).
  */
 export { Atom, atom, MAX_ATOM_CHARACTERS } from './atom.ts';
 export { AtomMap, atoms } from './atom-map.ts';
 export { BitString, bytes, text } from './binary.ts';
-export { type DecodeOptions, decodeTerm, type EncodeOptions, encodeTerm } from './etf/codec.ts';
+export { allocateLong } from './bytes/buffer-pool.ts';
+export { LengthFramer } from './bytes/framer.ts';
+export { ByteWriter } from './bytes/writer.ts';
+export { copyTerm, type DecodeOptions, decodeTerm, type EncodeOptions, encodeTerm } from './etf/codec.ts';
 export { TermDecoder, type TermDecoderOptions } from './etf/decode.ts';
 export { encodeInto } from './etf/encode.ts';
+export { checkForOldNode, explained, type RicherFormat } from './etf/explain.ts';
 export type { AtomIndexes } from './etf/identifier-writer.ts';
+export { writeAtom, writePid, writeRef } from './etf/identifier-writer.ts';
+export {
+  COMPRESSED,
+  MAX_TERM_DEPTH,
+  NEW_PID_EXT,
+  NEWER_REFERENCE_EXT,
+  PID_EXT,
+  SMALL_INTEGER_EXT,
+  SMALL_TUPLE_EXT,
+  VERSION_MAGIC,
+} from './etf/tags.ts';
+export { textOf } from './etf/text.ts';
 export { Float, float } from './float.ts';
 export { ExternalFun, OpaqueFun } from './fun.ts';
 export { internPid, Pid, Port, publishPid, Ref } from './identifiers.ts';

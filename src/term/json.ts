@@ -1,7 +1,8 @@
 /**
- * Converts between Erlang terms and JSON values: for actors with the option `values: 'json'`, for exported functions in `json()`, and for
- * functions that Elixir calls with `Beamish.call`. `fromTerm` converts received values, such as arguments, after `etf/` has decoded them.
- * `toTerm` converts results, before `etf/` encodes them.
+ * Converts between Erlang terms and JSON values: for actors with the option `values: 'json'`, for exported
+ * functions in `json()`, and for functions that Elixir calls with `Beamish.call`. `fromTerm` converts
+ * received values, such as arguments, after `etf/` has decoded them. `toTerm` converts results, before `etf/`
+ * encodes them.
  */
 import { isUtf8 } from 'node:buffer';
 import { EncodeError } from '../errors.ts';
@@ -15,9 +16,10 @@ import { structToJson } from './structs.ts';
 import { Tuple } from './tuple.ts';
 
 /**
- * Converts a received value to plain JavaScript. Atoms become strings, maps become plain objects, Elixir structs get their
- * JSON form, tuples become arrays, and integers outside of the safe range become strings of digits. Bytes that are not text
- * stay a `Uint8Array`, the atom `undefined` stays `undefined`, and pids, references and functions stay as they are.
+ * Converts a received value to plain JavaScript. Atoms become strings, maps become plain objects, Elixir
+ * structs get their JSON form, tuples become arrays, and integers outside of the safe range become strings of
+ * digits. Bytes that are not text stay a `Uint8Array`, the atom `undefined` stays `undefined`, and pids,
+ * references and functions stay as they are.
  */
 export function fromTerm(value: unknown): unknown {
   if (typeof value === 'bigint') return value.toString();
@@ -60,9 +62,9 @@ function keyText(key: unknown): string {
 }
 
 /**
- * Converts a result to what `JSON.stringify` would write, as a value that can be sent: `toJSON` is called, `undefined` and
- * functions disappear from objects and are `null` elsewhere, numbers that are not finite are `null`. Unlike in JSON, a `bigint`
- * becomes an integer and a `Uint8Array` becomes a binary.
+ * Converts a result to what `JSON.stringify` would write, as a value that can be sent: `toJSON` is called,
+ * `undefined` and functions disappear from objects and are `null` elsewhere, numbers that are not finite are
+ * `null`. Unlike in JSON, a `bigint` becomes an integer and a `Uint8Array` becomes a binary.
  *
  * @throws EncodeError for a value that contains itself or is nested too deeply
  */

@@ -34,7 +34,10 @@ export class ImproperList {
 
 recognise(ImproperList, 'ImproperList');
 
-/** Converts text to a charlist, Erlang's older form of strings: a list of code points. `text()` converts it back. */
+/**
+ * Converts text to a charlist, Erlang's older form of strings: a list of code points. `text()` converts it
+ * back.
+ */
 export function charlist(characters: string): number[] {
   const list: number[] = [];
   for (const character of characters) list.push(character.codePointAt(0)!);

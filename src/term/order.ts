@@ -1,8 +1,10 @@
 /**
- * Erlang's order of terms: number < atom < reference < fun < port < pid < tuple < map < nil < list < bit string.
+ * Erlang's order of terms: number < atom < reference < fun < port < pid < tuple < map < nil < list < bit
+ * string.
  *
- * `compareTerms` is Erlang's `<` and `==`: an integer and a float of the same value are equal. `equalTerms` is `=:=`:
- * they are different. The keys of maps are always compared exactly, and there integers come before floats.
+ * `compareTerms` is Erlang's `<` and `==`: an integer and a float of the same value are equal. `equalTerms`
+ * is `=:=`: they are different. The keys of maps are always compared exactly, and there integers come before
+ * floats.
  */
 import { isPlain } from '../checks.ts';
 import { Atom, atom } from './atom.ts';
@@ -28,15 +30,18 @@ const LIST = 9;
 const BIT_STRING = 10;
 
 /**
- * Compares two terms in Erlang's order. Returns a negative number if `a` comes before `b`, 0 if they are equal (`==`),
- * and a positive number otherwise. You can pass it to `Array.sort`, but `sort` always puts `undefined` last.
+ * Compares two terms in Erlang's order. Returns a negative number if `a` comes before `b`, 0 if they are
+ * equal (`==`), and a positive number otherwise. You can pass it to `Array.sort`, but `sort` always puts
+ * `undefined` last.
  * @throws TypeError if a value is not an Erlang term
  */
 export function compareTerms(a: unknown, b: unknown): number {
   return compare(a, b, false);
 }
 
-/** Compares like `compareTerms`, but exactly, as the keys of maps are compared: 1 comes before 1.0. @internal */
+/**
+ * Compares like `compareTerms`, but exactly, as the keys of maps are compared: 1 comes before 1.0. @internal
+ */
 export function compareKeys(a: unknown, b: unknown): number {
   return compare(a, b, true);
 }
@@ -49,9 +54,9 @@ export function hasEqualKeys(keys: unknown[]): boolean {
 }
 
 /**
- * Whether two values are the same Erlang term (`=:=`). `'a'` and its bytes are the same term, and so are `{ a: 1 }` and
- * `new Map([['a', 1]])`. `1` and `float(1)` are different. A whole float that arrived from another node is a plain
- * number, so it counts as an integer here.
+ * Whether two values are the same Erlang term (`=:=`). `'a'` and its bytes are the same term, and so are
+ * `{ a: 1 }` and `new Map([['a', 1]])`. `1` and `float(1)` are different. A whole float that arrived from
+ * another node is a plain number, so it counts as an integer here.
  * @throws TypeError if a value is not an Erlang term
  */
 export function equalTerms(a: unknown, b: unknown): boolean {
@@ -144,7 +149,8 @@ function atomName(value: unknown): string {
 }
 
 /**
- * Compares by code points, as Erlang does. JavaScript's `<` compares UTF-16 units, whose order differs above U+D7FF.
+ * Compares by code points, as Erlang does. JavaScript's `<` compares UTF-16 units, whose order differs above
+ * U+D7FF.
  */
 function compareText(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
@@ -156,7 +162,9 @@ function compareText(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Puts surrogates after all other units, since two surrogates together stand for a code point above U+FFFF. */
+/**
+ * Puts surrogates after all other units, since two surrogates together stand for a code point above U+FFFF.
+ */
 const sortable = (unit: number): number => ((unit & 0xf800) === 0xd800 ? unit + 0x10000 : unit);
 
 function compareNodes(a: string, b: string, creationA: number, creationB: number): number {

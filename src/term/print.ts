@@ -1,6 +1,6 @@
 /**
- * Prints terms in Erlang syntax, as `io:format("~tp")` does. This file prints JavaScript's own types. The classes of
- * this folder implement `PRINT` to print themselves, so that this file need not import them.
+ * Prints terms in Erlang syntax, as `io:format("~tp")` does. This file prints JavaScript's own types. The
+ * classes of this folder implement `PRINT` to print themselves, so that this file need not import them.
  */
 import { isPlain } from '../checks.ts';
 
@@ -24,14 +24,17 @@ interface Printable {
 }
 
 /**
- * Prints a value in Erlang syntax, for logs and error texts: `ok`, `<<"text">>`, `#{key => 1}`, `#Pid<node.id.serial>`.
- * Values that are not terms are printed as `#JS<...>`. Never throws.
+ * Prints a value in Erlang syntax, for logs and error texts: `ok`, `<<"text">>`, `#{key => 1}`,
+ * `#Pid<node.id.serial>`. Values that are not terms are printed as `#JS<...>`. Never throws.
  */
 export function inspectTerm(value: unknown): string {
   return printAt(value, 0, printingOf(MAX_PRINT_CHARACTERS));
 }
 
-/** Like `inspectTerm`, but returns only the beginning of a long text. It also reads only the beginning of a large value. */
+/**
+ * Like `inspectTerm`, but returns only the beginning of a long text. It also reads only the beginning of a
+ * large value.
+ */
 export function inspectStart(value: unknown, characters: number): string {
   return cut(printAt(value, 0, printingOf(characters)), characters);
 }
@@ -42,8 +45,8 @@ export function cut(text: string, length: number): string {
 }
 
 /**
- * Returns a value as JSON, or in Erlang syntax if it has atoms, tuples or other values that JSON does not know. If the
- * value is longer than `characters`, it returns only the beginning, in Erlang syntax.
+ * Returns a value as JSON, or in Erlang syntax if it has atoms, tuples or other values that JSON does not
+ * know. If the value is longer than `characters`, it returns only the beginning, in Erlang syntax.
  */
 export function toText(value: unknown, characters = Number.POSITIVE_INFINITY): string {
   try {
@@ -55,8 +58,8 @@ export function toText(value: unknown, characters = Number.POSITIVE_INFINITY): s
 }
 
 /**
- * Whether JSON can express a value without loss. It cannot express atoms, tuples, pids, bytes, big integers, and values that contain
- * themselves.
+ * Whether JSON can express a value without loss. It cannot express atoms, tuples, pids, bytes, big integers,
+ * and values that contain themselves.
  * @param size - the answer is also false for a value with more than `left` characters
  */
 export function isJson(value: unknown, size = { left: Number.POSITIVE_INFINITY }, depth = 0): boolean {
@@ -69,7 +72,10 @@ export function isJson(value: unknown, size = { left: Number.POSITIVE_INFINITY }
   return isPlain(value) && Object.keys(value).every((key) => isPart(key) && isPart((value as Fields)[key]));
 }
 
-/** Prints like `io:format("~w")`: as `inspectTerm`, but text as its bytes (`<<104,105>>`), and a list of numbers never as text. */
+/**
+ * Prints like `io:format("~w")`: as `inspectTerm`, but text as its bytes (`<<104,105>>`), and a list of
+ * numbers never as text.
+ */
 export function writeTerm(value: unknown): string {
   return printAt(value, 0, printingOf(MAX_PRINT_CHARACTERS, true));
 }
@@ -202,7 +208,10 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\\': '\\\\',
 };
 
-/** Escapes `quote`, backslashes, control characters (Cc) and single halves of surrogate pairs (Cs). The other kind of quote stays. */
+/**
+ * Escapes `quote`, backslashes, control characters (Cc) and single halves of surrogate pairs (Cs). The other
+ * kind of quote stays.
+ */
 function escaped(text: string, quote: string): string {
   return text.replace(/[\p{Cc}\p{Cs}\\'"]/gu, (char) => {
     if (char === quote) return `\\${quote}`;

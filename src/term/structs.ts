@@ -26,8 +26,8 @@ function offset(value: AtomMap): string {
 }
 
 /**
- * A number that needs more zeros than this is written with an exponent. Otherwise a short text such as `1E999999999`
- * could fill the memory.
+ * A number that needs more zeros than this is written with an exponent. Otherwise a short text such as
+ * `1E999999999` could fill the memory.
  */
 const MAX_ZEROS = 100;
 
@@ -95,7 +95,8 @@ export function structToJson(value: AtomMap, name: string, fromTerm: FromTerm): 
     const form = known(value, name, fromTerm);
     if (form !== undefined) return form;
   } catch {
-    // A field is missing or wrong. So the value has only the name of a known struct, and is treated like an unknown struct.
+    // A field is missing or wrong. So the value has only the name of a known struct, and is treated like an
+    // unknown struct.
   }
   const { __struct__, ...fields } = value;
   return Object.fromEntries(Object.entries(fields).map(([key, content]) => [key, fromTerm(content)]));

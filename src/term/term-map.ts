@@ -16,13 +16,15 @@ interface Entry<V> {
 }
 
 /**
- * A map whose keys are Erlang terms, compared like `equalTerms`: a string and its UTF-8 bytes are one key, `1` and
- * `float(1)` are two. The registries use it for names, groups and locks. Its order of iteration is undefined.
+ * A map whose keys are Erlang terms, compared like `equalTerms`: a string and its UTF-8 bytes are one key,
+ * `1` and `float(1)` are two. The registries use it for names, groups and locks. Its order of iteration is
+ * undefined.
  * @throws TypeError from each method if the key is not a term
  */
 export class TermMap<V> {
   /**
-   * Keys that JavaScript compares as Erlang does. They need no `Entry`, which saves memory: most names are such keys.
+   * Keys that JavaScript compares as Erlang does. They need no `Entry`, which saves memory: most names are
+   * such keys.
    */
   readonly #simple = new Map<unknown, V>();
   readonly #others = new Map<string, Entry<V>>();
@@ -81,7 +83,9 @@ export function isTerm(value: unknown): boolean {
 
 const NOT_SIMPLE = Symbol('not simple');
 
-/** Returns the key for a JavaScript `Map` that is the same for equal terms, or `NOT_SIMPLE` if there is none. */
+/**
+ * Returns the key for a JavaScript `Map` that is the same for equal terms, or `NOT_SIMPLE` if there is none.
+ */
 function simpleKey(key: unknown): unknown {
   switch (typeof key) {
     case 'string':
@@ -104,7 +108,10 @@ function simpleKey(key: unknown): unknown {
   }
 }
 
-/** In Erlang, `true`, `false`, `nil` and `undefined` are atoms. So the JavaScript value and the atom must be the same key. */
+/**
+ * In Erlang, `true`, `false`, `nil` and `undefined` are atoms. So the JavaScript value and the atom must be
+ * the same key.
+ */
 function atomKey(key: Atom): unknown {
   switch (key.name) {
     case 'true':
@@ -121,8 +128,8 @@ function atomKey(key: Atom): unknown {
 }
 
 /**
- * Returns a text that is the same for equal terms, and different for different terms. The first character tells the type. Each part tells
- * where it ends, so that parts can be joined without separators.
+ * Returns a text that is the same for equal terms, and different for different terms. The first character
+ * tells the type. Each part tells where it ends, so that parts can be joined without separators.
  */
 function textOf(term: unknown): string {
   const simple = simpleKey(term);

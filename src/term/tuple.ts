@@ -15,7 +15,10 @@ export class Tuple<T extends readonly unknown[] = readonly unknown[]> implements
     return this.elements.length;
   }
 
-  /** Returns an element by its position from 0, or from the end if negative. Returns undefined outside the tuple. */
+  /**
+   * Returns an element by its position from 0, or from the end if negative. Returns undefined outside the
+   * tuple.
+   */
   at<I extends number>(index: I): T[I] {
     return this.elements.at(index) as T[I];
   }

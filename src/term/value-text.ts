@@ -18,15 +18,19 @@ interface Room {
 }
 
 /**
- * Returns a value in JavaScript syntax: `{ apples: 10, sold: 2026-12-23T18:00:00.000Z }`. Atoms, tuples, pids and the other types that only
- * Erlang has keep Erlang's syntax. An instance of a class shows what its method `toJSON` returns, or only its class, since it may contain
- * passwords. Reads and returns only the beginning of a value with more than `characters`. Never throws.
+ * Returns a value in JavaScript syntax: `{ apples: 10, sold: 2026-12-23T18:00:00.000Z }`. Atoms, tuples, pids
+ * and the other types that only Erlang has keep Erlang's syntax. An instance of a class shows what its method
+ * `toJSON` returns, or only its class, since it may contain passwords. Reads and returns only the beginning
+ * of a value with more than `characters`. Never throws.
  */
 export function valueText(value: unknown, characters: number): string {
   return cut(print(value, 0, { left: characters }), characters);
 }
 
-/** Returns a request to an actor as the call of a method: `add(3, { twice: true })`. Other requests look as in `valueText`. */
+/**
+ * Returns a request to an actor as the call of a method: `add(3, { twice: true })`. Other requests look as in
+ * `valueText`.
+ */
 export function requestText(request: unknown, characters: number): string {
   const [method, ...args] = request instanceof Tuple ? request : [request];
   if (!(method instanceof Atom)) return valueText(request, characters);

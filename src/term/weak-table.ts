@@ -1,6 +1,7 @@
 /**
- * A map that does not keep its values alive. Peers can send any number of atoms and pids, so the tables of these must
- * not grow without limit. Each time the table has doubled, the entries whose values were garbage collected are removed.
+ * A map that does not keep its values alive. Peers can send any number of atoms and pids, so the tables of
+ * these must not grow without limit. Each time the table has doubled, the entries whose values were garbage
+ * collected are removed.
  */
 export class WeakTable<K, V extends object> {
   readonly #refs = new Map<K, WeakRef<V>>();

@@ -1,16 +1,21 @@
+/** Runs a cluster through a plan of faults, and checks that it recovers. */
 import { checkMs, checkOptions, checkText, wrongOption } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import type { Node } from '../node.ts';
-import { SimCluster, type SimClusterOptions } from './cluster.ts';
-import { ConvergenceError } from './convergence-error.ts';
-import { LINK_DEFAULTS } from './links.ts';
-import type { SimNodeOptions } from './member.ts';
+import { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
+import { ConvergenceError } from '../simulation/convergence-error.ts';
+import { onStandstill, STANDSTILL } from '../simulation/functions/index.ts';
+import { LINK_DEFAULTS } from '../simulation/links.ts';
+import type { SimNodeOptions } from '../simulation/member.ts';
+import { all, converged, findReason, nameOf, type Predicate } from '../simulation/predicates.ts';
 import type { FaultPlan, FaultStep } from './plan.ts';
-import { all, converged, findReason, nameOf, type Predicate } from './predicates.ts';
 
 /** Options of `checkConvergence`. */
 export interface CheckOptions {
-  /** Options of all nodes, or a function that returns the options for a node's name. @default the defaults of `SimCluster.start` */
+  /**
+   * Options of all nodes, or a function that returns the options for a node's name. @default the defaults of
+   * `SimCluster.start`
+   */
   readonly node?: SimNodeOptions | ((name: string) => SimNodeOptions);
   /** Options of the cluster. The plan sets the seed and the links. */
   readonly cluster?: Omit<SimClusterOptions, 'seed'>;
@@ -18,17 +23,24 @@ export interface CheckOptions {
   readonly started?: (node: Node, cluster: SimCluster) => void | Promise<void>;
   /** Predicates that must hold after every step of the simulation, also during the faults. @default none */
   readonly always?: Predicate | readonly Predicate[];
-  /** Predicates that must hold at the same time, at the latest `withinMs` after the end of the faults. @default converged */
+  /**
+   * Predicates that must hold at the same time, at the latest `withinMs` after the end of the faults.
+   * @default converged
+   */
   readonly eventually?: Predicate | readonly Predicate[];
   /** Virtual milliseconds from the end of the faults until `eventually` must hold. @default 200_000 */
   readonly withinMs?: number;
-  /** Once `eventually` holds, the check waits this many virtual milliseconds. Then `eventually` must still hold. @default 0 */
+  /**
+   * Once `eventually` holds, the check waits this many virtual milliseconds. Then `eventually` must still
+   * hold. @default 0
+   */
   readonly quietMs?: number;
   /** Called at the end if all predicates held. An error that it throws fails the check. */
   readonly finally?: (cluster: SimCluster) => void | Promise<void>;
   /**
-   * If the check fails, it writes a report into this file, as `SimCluster.report` does. fast-check looks for shorter plans after a failure,
-   * so in the end the file shows the shortest plan that fails. @default no report
+   * If the check fails, it writes a report into this file, as `SimCluster.report` does. fast-check looks for
+   * shorter plans after a failure, so in the end the file shows the shortest plan that fails. @default no
+   * report
    */
   readonly report?: string | undefined;
 }
@@ -45,16 +57,17 @@ const KNOWN: readonly (keyof CheckOptions)[] = [
   'report',
 ];
 /**
- * The default of `withinMs`. It is longer than the longest backoff between two attempts to connect, and longer than it takes to notice
- * that a node is dead.
+ * The default of `withinMs`. It is longer than the longest backoff between two attempts to connect, and
+ * longer than it takes to notice that a node is dead.
  */
 const WITHIN_MS = 200_000;
 
 /**
  * Runs a new cluster through a plan of faults, then checks that it recovers.
  *
- * First the faults happen, one after the other. Then the network heals, paused nodes continue and stopped nodes start
- * again; the link settings of the plan (`plan.link`) stay. At the latest `withinMs` after that, `eventually` must hold.
+ * First the faults happen, one after the other. Then the network heals, paused nodes continue and stopped
+ * nodes start again; the link settings of the plan (`plan.link`) stay. At the latest `withinMs` after that,
+ * `eventually` must hold.
  *
  * ```ts
  * import fc from 'fast-check';
@@ -81,9 +94,15 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
   const { report } = options;
   if (report !== undefined) checkText('report', report, 'the name of a file');
   cluster.tellsOfReport = false;
+  let fail = (_error: Error): void => {};
+  const stuck = new Promise<never>((_, reject) => {
+    fail = reject;
+  });
+  ignoreFailure(stuck);
+  const moves = onStandstill(() => fail(new Error(STANDSTILL)));
   const whenUp = async (starting: Promise<Node>): Promise<void> => {
     const up = await starting;
-    await started?.(up, cluster);
+    await Promise.race([started?.(up, cluster), stuck]);
   };
   try {
     for (const predicate of toList(options.always ?? [])) cluster.always(predicate);
@@ -106,13 +125,14 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
           reason,
         );
     }
-    await options.finally?.(cluster);
+    await Promise.race([options.finally?.(cluster), stuck]);
   } catch (error) {
     if (!(error instanceof ConvergenceError)) cluster.timeline.record('network', 'failed', messageOf(error));
     if (error instanceof Error)
       error.message += `\nthe plan:\n${describePlan(plan)}\nreport: ${report === undefined ? HOW_TO_REPORT : written(cluster, report)}`;
     throw error;
   } finally {
+    moves();
     cluster.dispose();
   }
 }
@@ -147,11 +167,12 @@ async function endFaults(
 }
 
 /** During the faults, a node may fail to start or stop. This does not fail the check. */
-function ignoreFailure(promise: Promise<unknown>): void {
+export function ignoreFailure(promise: Promise<unknown>): void {
   promise.catch(() => {});
 }
 
-function inject(
+/** Lets a fault happen. */
+export function inject(
   cluster: SimCluster,
   { nodes }: FaultPlan,
   step: FaultStep,
@@ -162,7 +183,7 @@ function inject(
       if (cluster.isAlive(step.node)) cluster.crash(step.node, { silently: step.silently });
       return;
     case 'stop':
-      if (cluster.isRunning(step.node)) ignoreFailure(cluster.stop(step.node));
+      if (cluster.isAlive(step.node)) ignoreFailure(cluster.stop(step.node));
       return;
     case 'restart':
       restart(step.node);

@@ -1,10 +1,10 @@
 /** Checks for tests. They find out whether entities behave as Beamish promises. */
 import { type AnyEntity, definitionOf } from '../entity/entity.ts';
-import { memory, type Opened, type SaveDetails, type Storage } from '../entity/storage.ts';
+import { memory, type Opened, type SaveDetails, type Storage } from '../entity/storage/index.ts';
 import { type Node, runtimeOf } from '../node.ts';
-import type { SimCluster } from './cluster.ts';
-import type { Predicate } from './predicates.ts';
-import type { SeededRandom } from './seeded-random.ts';
+import type { SimCluster } from '../simulation/cluster.ts';
+import type { Predicate } from '../simulation/predicates.ts';
+import type { SeededRandom } from '../simulation/seeded-random.ts';
 
 /** After this time, nodes that were kept apart agree on the owner of each key. */
 const AGREED_MS = 10_000;
@@ -21,8 +21,9 @@ interface Pair {
 }
 
 /**
- * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the simulated network or a pause has kept
- * the two nodes apart, both may run the key, until 10 s after they have connected again. Make a new predicate for each cluster.
+ * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
+ * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
+ * connected again. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -94,9 +95,9 @@ function nextPair(known: Pair | undefined, isCut: boolean, isConnected: boolean,
 }
 
 /**
- * Returns a predicate for `cluster.always`, for an entity with `onPartition: 'stop'`: a node runs processes of this entity only
- * while it and the nodes connected to it are more than half of `members`, and for at most 10 s afterwards. Make a new predicate for each
- * cluster.
+ * Returns a predicate for `cluster.always`, for an entity with `onPartition: 'stop'`: a node runs processes
+ * of this entity only while it and the nodes connected to it are more than half of `members`, and for at most
+ * 10 s afterwards. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -118,7 +119,8 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
   const holds: Predicate = (cluster) => {
     const alone = cluster.whileUnchanged(holds, () => minority(cluster, members));
     for (const { name: node } of cluster.nodes()) {
-      // A paused node runs nothing. After the pause it gets 10 s again, because it must first notice how long it was paused.
+      // A paused node runs nothing. After the pause it gets 10 s again, because it must first notice how long
+      // it was paused.
       if (!alone.has(node) || cluster.isPaused(node)) last.set(node, cluster.nowMs);
       const ms = cluster.nowMs - (last.get(node) ?? cluster.nowMs);
       if (ms <= AGREED_MS) continue;
@@ -146,13 +148,17 @@ function minority(cluster: SimCluster, members: number): ReadonlySet<string> {
 export interface SimStorageOptions {
   /** Where the states are kept. @default memory() */
   readonly storage?: Storage;
-  /** How long each call takes, in virtual milliseconds. Half of this time passes before the storage acts. @default [0, 10] */
+  /**
+   * How long each call takes, in virtual milliseconds. Half of this time passes before the storage acts.
+   * @default [0, 10]
+   */
   readonly latencyMs?: readonly [min: number, max: number];
 }
 
 /**
- * A storage for entities in a simulation. The predicate `savesSurvive` holds as long as no saved state is lost: a process may overwrite a
- * saved state only if it has loaded or saved that state itself. While a cluster checks this predicate, each call takes some virtual time.
+ * A storage for entities in a simulation. The predicate `savesSurvive` holds as long as no saved state is
+ * lost: a process may overwrite a saved state only if it has loaded or saved that state itself. While a
+ * cluster checks this predicate, each call takes some virtual time.
  *
  * ```ts
  * import { type EntitySelf, entity } from 'beamish';
@@ -179,8 +185,8 @@ export class SimStorage implements Storage {
   /** The number of the last save of each key. */
   readonly #saves = new Map<string, number>();
   /**
-   * For each key and token: the number of the last save that the process with this token has loaded or written. The storage gives a
-   * process a new token when it opens the key.
+   * For each key and token: the number of the last save that the process with this token has loaded or
+   * written. The storage gives a process a new token when it opens the key.
    */
   readonly #known = new Map<string, Map<unknown, number>>();
   #broken: string | undefined;
@@ -241,13 +247,14 @@ export class SimStorage implements Storage {
   }
 
   /**
-   * Waits, acts, and waits again before it returns the result. For the second wait it uses the clock of the calling node. So a paused
-   * node gets the result after its pause, and a crashed node never gets it.
+   * Waits, acts, and waits again before it returns the result. For the second wait it uses the clock of the
+   * calling node. So a paused node gets the result after its pause, and a crashed node never gets it.
    */
   async #slowly<T>(act: () => Promise<T>): Promise<T> {
     const cluster = this.#cluster;
     const node = cluster?.nodes().find(({ name }) => name === cluster.network.running);
-    if (cluster === undefined || node === undefined) return await act();
+    // For the code of a test, time would stand still.
+    if (cluster === undefined || node === undefined || !cluster.clock.isCalling) return await act();
     const ms = this.#random!.between(...this.#latencyMs) / 2;
     await new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, ms));
     const result = await act().then(
@@ -262,7 +269,8 @@ export class SimStorage implements Storage {
 }
 
 /**
- * Checks that the calls of each caller arrive in order. Give each call a number, and let the handler report it.
+ * Checks that the calls of each caller arrive in order. Give each call a number, and let the handler report
+ * it.
  *
  * ```ts
  * import { entity } from 'beamish';

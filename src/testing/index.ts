@@ -1,15 +1,44 @@
 /**
- * `beamish/testing`: runs whole clusters in one Node.js process, on virtual time, a simulated network and seeded
- * randomness. The same seed and the same calls give the same events in the same order, so a failure can be run again.
+ * `beamish/testing`: runs whole clusters in one Node.js process, on virtual time, a simulated network and
+ * seeded randomness. The same seed and the same calls give the same events in the same order, so a failure
+ * can be run again.
  *
- * - `SimCluster` is the place to start. It runs real nodes and injects faults: partitions, crashes, pauses, slow links.
- * - `converged`, `namesAgree`, `groupsAgree` and `noOrphans` are statements about a cluster that a test can wait for.
+ * - `SimCluster` is the place to start. It runs real nodes and injects faults: partitions, crashes, pauses,
+ *   slow links.
+ * - `converged`, `namesAgree`, `groupsAgree` and `noOrphans` are statements about a cluster that a test can
+ *   wait for.
  * - `oneProcessPerKey`, `SimStorage` and `CallOrder` check what is promised about entities.
- * - `faultPlan` and `checkConvergence` test a cluster with random faults, and shrink a failing plan to a few steps.
- * - `SimNetwork` and `simEnv` simulate only the network and the operating system, to test code that needs no whole node.
+ * - `faultPlan` and `checkConvergence` test a cluster with random faults, and shrink a failing plan to a few
+ *   steps.
+ * - `explore` tests ordinary programs with random faults under many seeds, on all cores.
+ * - `linearizable` checks the answers that concurrent clients got.
+ * - `SimNetwork` and `simEnv` simulate only the network and the operating system, to test code that needs no
+ *   whole node.
  *
  * No other folder imports this folder. It uses no real timers and no real sockets.
  */
+
+export { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
+export { ConvergenceError } from '../simulation/convergence-error.ts';
+export { EscapeError } from '../simulation/escapes.ts';
+export type { Latency, LinkSettings } from '../simulation/links.ts';
+export type { SimNodeOptions } from '../simulation/member.ts';
+export { SimNetwork, type SimNetworkOptions } from '../simulation/network.ts';
+export {
+  all,
+  converged,
+  groupsAgree,
+  namesAgree,
+  noOrphans,
+  type Predicate,
+} from '../simulation/predicates.ts';
+export type { ClockSkew } from '../simulation/process.ts';
+export type { ProgramOptions, ProgramSource } from '../simulation/program.ts';
+export { mermaid } from '../simulation/report.ts';
+export { SeededRandom } from '../simulation/seeded-random.ts';
+export { type SimEnv, type SimEnvOptions, simEnv } from '../simulation/sim-env.ts';
+export { Timeline, type TimelineEvent } from '../simulation/timeline.ts';
+export { VirtualClock } from '../simulation/virtual-clock.ts';
 export {
   type ClusterCommand,
   type ClusterCommandsOptions,
@@ -22,8 +51,6 @@ export { faultPlan } from './arbitrary/plans.ts';
 export { anySchedule, type Moment, type ScheduleOptions } from './arbitrary/schedules.ts';
 export { anyTerm } from './arbitrary/terms.ts';
 export { type CheckOptions, checkConvergence, describePlan } from './check.ts';
-export { SimCluster, type SimClusterOptions } from './cluster.ts';
-export { ConvergenceError } from './convergence-error.ts';
 export {
   CallOrder,
   oneProcessPerKey,
@@ -31,10 +58,20 @@ export {
   SimStorage,
   type SimStorageOptions,
 } from './entities.ts';
-export { EscapeError } from './escapes.ts';
-export type { Latency, LinkSettings } from './links.ts';
-export type { SimNodeOptions } from './member.ts';
-export { SimNetwork, type SimNetworkOptions } from './network.ts';
+export {
+  type Exploration,
+  ExploreError,
+  type ExploreOptions,
+  explore,
+} from './explore/explore.ts';
+export type { ExploredProgram } from './explore/run.ts';
+export {
+  LinearizableError,
+  type LinearizableOptions,
+  linearizable,
+  type RecordedCall,
+  type SequentialModel,
+} from './linearizable.ts';
 export {
   FAULT_KINDS,
   type Fault,
@@ -46,10 +83,3 @@ export {
   randomPlan,
   shrinkPlan,
 } from './plan.ts';
-export { all, converged, groupsAgree, namesAgree, noOrphans, type Predicate } from './predicates.ts';
-export type { ClockSkew } from './process.ts';
-export { mermaid } from './report.ts';
-export { SeededRandom } from './seeded-random.ts';
-export { type SimEnv, type SimEnvOptions, simEnv } from './sim-env.ts';
-export { Timeline, type TimelineEvent } from './timeline.ts';
-export { VirtualClock } from './virtual-clock.ts';

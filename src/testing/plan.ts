@@ -1,10 +1,14 @@
+/**
+ * Plans of faults for a cluster, as plain data: makes random ones, checks them, and shrinks a failing one to
+ * a few steps.
+ */
 import { checkBoolean, checkMs, checkOptions, wrongOption } from '../checks.ts';
-import type { LinkSettings } from './links.ts';
-import type { SeededRandom } from './seeded-random.ts';
+import type { LinkSettings } from '../simulation/links.ts';
+import type { SeededRandom } from '../simulation/seeded-random.ts';
 
 /**
- * A fault as plain data. The method of `SimCluster` with the same name explains what the fault does. With `restartAll`, all nodes crash at
- * the same time and start again.
+ * A fault as plain data. The method of `SimCluster` with the same name explains what the fault does. With
+ * `restartAll`, all nodes crash at the same time and start again.
  */
 export type Fault =
   | { readonly fault: 'crash'; readonly node: string; readonly silently: boolean }
@@ -130,8 +134,8 @@ function checkRange(name: string, range: Range, least: number, most: number): vo
 }
 
 /**
- * Returns a random plan: `randomPlan(new SeededRandom(7), { nodes: 3 })`. The same seed gives the same plan. In tests with the package
- * fast-check, use `faultPlan` instead.
+ * Returns a random plan: `randomPlan(new SeededRandom(7), { nodes: 3 })`. The same seed gives the same plan.
+ * In tests with the package fast-check, use `faultPlan` instead.
  *
  * @throws OptionsError for unknown or invalid options
  */
@@ -159,7 +163,7 @@ export function randomPlan(random: SeededRandom, options: FaultPlanOptions = {})
   };
 }
 
-function randomWeather(random: SeededRandom): Partial<LinkSettings> {
+export function randomWeather(random: SeededRandom): Partial<LinkSettings> {
   const share = (most: number): number => (random.chance(0.5) ? round(random.fraction() * most) : 0);
   return {
     latencyMs: [1, random.between(2, 300)],
@@ -172,7 +176,7 @@ function randomWeather(random: SeededRandom): Partial<LinkSettings> {
 
 const round = (share: number): number => Math.round(share * 100) / 100;
 
-function randomFault(
+export function randomFault(
   random: SeededRandom,
   fault: FaultKind,
   names: readonly string[],
@@ -222,8 +226,9 @@ function randomFault(
 }
 
 /**
- * Returns simpler variants of a plan, the largest simplification first: fewer faults, fewer nodes, better links, simpler
- * faults, shorter waits. `faultPlan` shrinks failing plans with it. A plan that cannot be simpler has no variants.
+ * Returns simpler variants of a plan, the largest simplification first: fewer faults, fewer nodes, better
+ * links, simpler faults, shorter waits. `faultPlan` shrinks failing plans with it. A plan that cannot be
+ * simpler has no variants.
  */
 export function* shrinkPlan(plan: FaultPlan): Generator<FaultPlan> {
   const { nodes, link, steps } = plan;

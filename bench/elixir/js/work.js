@@ -15,6 +15,11 @@ export function* numbers() {
 
 export const crash = () => process.exit(1);
 export const kill = () => process.kill(process.pid, 'SIGKILL');
+export const failLater = () => {
+  setTimeout(() => {
+    throw new Error('too late');
+  }, 5);
+};
 export const hang = () => {
   for (;;);
 };

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
 import { STEPS, STOP_STEP } from '../../../examples/cluster/steps.ts';
-import { needs } from '../../support/needs.ts';
+import { needs, takesLong } from '../../support/needs.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -56,7 +56,7 @@ describe('`npm start`', { timeout: 600_000 }, () => {
     expect((await closed)[0]).toBe(0);
   });
 
-  it('with `--plain`, the program reads commands from stdin', async () => {
+  it('with `--plain`, the program reads commands from stdin', takesLong, async () => {
     const { child, lines } = launch('--plain');
     const closed = once(child, 'close');
     await until(lines, /^Type lines/);
@@ -86,15 +86,19 @@ describe('`npm start`', { timeout: 600_000 }, () => {
     expect((await closed)[0]).toBe(0);
   });
 
-  it('SIGTERM stops the program and the processes that it has started, even in the middle of a step', async () => {
-    const { child, lines } = launch('--once');
-    const closed = once(child, 'close');
-    const osPid = Number(/process (\d+)/.exec(await until(lines, /ada starts as process/))?.[1]);
-    child.kill('SIGTERM');
-    await rest(lines);
-    expect((await closed)[0]).toBe(1);
-    expect(() => process.kill(osPid, 0)).toThrow(/ESRCH/);
-  });
+  it(
+    'SIGTERM stops the program and the processes that it has started, even in the middle of a step',
+    takesLong,
+    async () => {
+      const { child, lines } = launch('--once');
+      const closed = once(child, 'close');
+      const osPid = Number(/process (\d+)/.exec(await until(lines, /ada starts as process/))?.[1]);
+      child.kill('SIGTERM');
+      await rest(lines);
+      expect((await closed)[0]).toBe(1);
+      expect(() => process.kill(osPid, 0)).toThrow(/ESRCH/);
+    },
+  );
 
   it('an unknown option is an error', async () => {
     const { child, lines } = launch('--twice');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { addressesIn, candidatesOf, Lookups, resolver } from '../../../src/platform/node/lookups.ts';
+import { addressesIn, Lookups, resolver } from '../../../src/platform/node/lookups.ts';
 
 const NOT_FOUND = Object.assign(new Error('ENOTFOUND'), { code: 'ENOTFOUND' });
 
@@ -83,19 +83,6 @@ it('a name in a hosts file is found with all its addresses, whether it has upper
     '127.0.0.1 localhost\n# 10.0.0.9 depot\n10.0.0.1\tshop Depot # the old one\r\nfd00::1 depot\nx depot\n';
   expect(addressesIn(file, 'DEPOT')).toEqual(['10.0.0.1', 'fd00::1']);
   expect(addressesIn(file, 'old')).toEqual([]);
-});
-
-it('a short name is looked up in the search domains of the system first, as in Kubernetes', () => {
-  const file = 'nameserver 10.0.0.53\nsearch shop.svc.cluster.local svc.cluster.local\noptions ndots:5\n';
-  expect(candidatesOf('depot', file)).toEqual([
-    'depot.shop.svc.cluster.local',
-    'depot.svc.cluster.local',
-    'depot',
-  ]);
-  expect(candidatesOf('depot.shop', file)[0]).toBe('depot.shop');
-  expect(candidatesOf('depot.shop', file)).toContain('depot.shop.svc.cluster.local');
-  expect(candidatesOf('depot.', file)).toEqual(['depot.']);
-  expect(candidatesOf('depot', 'nameserver 10.0.0.53\n')).toEqual(['depot']);
 });
 
 it('the resolver finds the loopback address by its name, as the system does', async () => {

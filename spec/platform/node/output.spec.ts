@@ -67,5 +67,5 @@ describe.each([
 it('each log record begins a new line, and further lines are indented, so a peer cannot forge a log line', () => {
   const at = new Date('2026-01-02T03:04:05.678Z');
   const line = logLine({ level: 'warn', area: 'epmd', node: 'a@host', message: 'bad name\n\u001b[31mé' }, at);
-  expect(line).toBe('2026-01-02T03:04:05.678Z warn a@host epmd: bad name\n    \\x1b[31mé');
+  expect(line).toBe('2026-01-02T03:04:05.678Z warn a@host epmd: bad name\n    \\u001b[31mé');
 });

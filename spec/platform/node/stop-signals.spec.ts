@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { build } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { compiled } from '../../support/compiled.ts';
@@ -14,12 +16,13 @@ interface Running {
   readonly ended: Promise<unknown[]>;
 }
 
-async function start(mode: string, isContainer: boolean): Promise<Running> {
+async function start(mode: string, isContainer: boolean, ...more: readonly string[]): Promise<Running> {
   const [file, ...args] = [
     ...(isContainer ? CONTAINER : []),
     process.execPath,
     compiled('spec/support/signals/program'),
     mode,
+    ...more,
   ];
   const child = spawn(file!, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(child, 'close');
@@ -45,6 +48,16 @@ function tests(isContainer: boolean): void {
       expect(lines).toEqual(['working', 'done']);
     },
   );
+
+  it('does the same if the nodes belong to two copies of the package', async () => {
+    const copy = join(process.env.BEAMISH_COMPILED!, 'second-copy.js');
+    const settings = { bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const;
+    await build({ ...settings, entryPoints: ['src/index.ts'], outfile: copy });
+    const { send, lines, ended } = await start('works', isContainer, copy);
+    send('SIGTERM');
+    expect(await ended).toEqual(by('SIGTERM'));
+    expect(lines).toEqual(['working', 'done']);
+  });
 
   it('ends the program at once after a second signal', async () => {
     const { send, lines, ended } = await start('stuck', isContainer);

@@ -40,6 +40,7 @@ describe('the watchdog', () => {
       ).length;
     expect(count(String.raw`<shop\S+> \(busy, registered as stock\)`)).toBe(1);
     expect(count(String.raw`<other\S+> \(busy\)`)).toBe(1);
+    expect(lines[0]).toContain('A node with hidden: true does not delay global names');
     // On a busy machine, there may be more of these lines.
     expect(count('code after an await in a process, or outside of all processes,')).toBeGreaterThanOrEqual(3);
   };

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
+import { bundleInto } from '../../support/bundle.ts';
 import type { Property } from '../common.ts';
 import type { Mutant } from './list.ts';
 
@@ -14,39 +14,38 @@ export async function propertiesWith(
   mutant: Mutant | undefined,
   id: string,
 ): Promise<Readonly<Record<string, Property>>> {
+  const module = await moduleWith('spec/sim/properties.ts', mutant, id);
+  return module.PROPERTIES as Record<string, Property>;
+}
+
+/** Builds a module together with the source code, and imports it. */
+export async function moduleWith(
+  entry: string,
+  mutant: Pick<Mutant, 'bug' | 'file' | 'find' | 'replace'> | undefined,
+  id: string,
+): Promise<Readonly<Record<string, unknown>>> {
   mkdirSync(OUT, { recursive: true });
   const outfile = join(OUT, `${process.pid}-${id}.mjs`);
   let replaced = 0;
-  await build({
-    entryPoints: [join(ROOT, 'spec/sim/properties.ts')],
-    outfile,
-    bundle: true,
-    packages: 'external',
-    platform: 'node',
-    target: 'node20',
-    format: 'esm',
-    logLevel: 'silent',
-    plugins: [
-      {
-        name: 'mutant',
-        setup({ onLoad }) {
-          if (mutant === undefined) return;
-          onLoad({ filter: /\.ts$/ }, ({ path }) => {
-            if (path !== join(ROOT, 'src', mutant.file)) return undefined;
-            const parts = readFileSync(path, 'utf8').split(mutant.find);
-            replaced = parts.length - 1;
-            return { contents: parts.join(mutant.replace), loader: 'ts' };
-          });
-        },
+  await bundleInto(outfile, join(ROOT, entry), [
+    {
+      name: 'mutant',
+      setup({ onLoad }) {
+        if (mutant === undefined) return;
+        onLoad({ filter: /\.ts$/ }, ({ path }) => {
+          if (path !== join(ROOT, 'src', mutant.file)) return undefined;
+          const parts = readFileSync(path, 'utf8').split(mutant.find);
+          replaced = parts.length - 1;
+          return { contents: parts.join(mutant.replace), loader: 'ts' };
+        });
       },
-    ],
-  });
+    },
+  ]);
   if (mutant !== undefined && replaced !== 1)
     throw new Error(
       `the mutant "${mutant.bug}" needs an update: src/${mutant.file} must contain this text once, but has it ${replaced} times: ${mutant.find}`,
     );
-  const module = (await import(pathToFileURL(outfile).href)) as { PROPERTIES: Record<string, Property> };
-  return module.PROPERTIES;
+  return (await import(pathToFileURL(outfile).href)) as Record<string, unknown>;
 }
 
 export async function firstFailure(

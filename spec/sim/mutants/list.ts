@@ -1,5 +1,6 @@
 /**
- * Bugs that the properties must find. `mutants.spec.ts` puts each bug into the source code by replacing a text.
+ * Bugs that the properties must find. `mutants.spec.ts` puts each bug into the source code by replacing a
+ * text.
  *
  * If you change a line that is quoted here, change the entry too: `find` must occur exactly once in `file`.
  */
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "(phase === 'new' || phase === 'failed') && found > 0",
     replace: "phase === 'new' || phase === 'failed'",
     caughtBy: 'crashedNodesAreRemoved',
+    seeds: 35,
   },
   {
     bug: 'a silent peer is never disconnected',
@@ -90,24 +92,24 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'one message in fifty is lost',
     file: 'cluster/inbound.ts',
-    find: 'else this.#processes.deliver(to, message, from);',
-    replace: 'else if (this.received % 50 !== 0) this.#processes.deliver(to, message, from);',
+    find: 'else this.#processes.messages.deliver(to, message, from);',
+    replace: 'else if (this.received % 50 !== 0) this.#processes.messages.deliver(to, message, from);',
     caughtBy: 'actorGuaranteesHold',
   },
   {
     bug: 'one message in fifty is delivered twice',
     file: 'cluster/inbound.ts',
-    find: 'else this.#processes.deliver(to, message, from);',
+    find: 'else this.#processes.messages.deliver(to, message, from);',
     replace:
-      'else { this.#processes.deliver(to, message, from); if (this.received % 50 === 0) this.#processes.deliver(to, message, from); }',
+      'else { this.#processes.messages.deliver(to, message, from); if (this.received % 50 === 0) this.#processes.messages.deliver(to, message, from); }',
     caughtBy: 'actorGuaranteesHold',
   },
   {
     bug: 'one message in fifty is delivered after the next one',
     file: 'cluster/inbound.ts',
-    find: 'else this.#processes.deliver(to, message, from);',
+    find: 'else this.#processes.messages.deliver(to, message, from);',
     replace:
-      'else { const late = (this as unknown as { late?: () => void }).late; if (this.received % 50 === 0) { (this as unknown as { late: () => void }).late = () => this.#processes.deliver(to, message, from); return; } this.#processes.deliver(to, message, from); if (late) { (this as unknown as { late?: () => void }).late = undefined; late(); } }',
+      'else { const late = (this as unknown as { late?: () => void }).late; if (this.received % 50 === 0) { (this as unknown as { late: () => void }).late = () => this.#processes.messages.deliver(to, message, from); return; } this.#processes.messages.deliver(to, message, from); if (late) { (this as unknown as { late?: () => void }).late = undefined; late(); } }',
     caughtBy: 'actorGuaranteesHold',
   },
   {
@@ -127,7 +129,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a caller on another node gets no error when the called process ends',
-    file: 'process/calls.ts',
+    file: 'process/answers.ts',
     find: 'this.#system.signals.monitorFrom(from, target, ref);',
     replace: '',
     caughtBy: 'actorGuaranteesHold',
@@ -149,8 +151,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a connection that was replaced stays open',
-    file: 'cluster/connections.ts',
-    find: "old.close(undefined, 'replaced');",
+    file: 'cluster/peer-machine.ts',
+    find: 'close(used, reason), ',
     replace: '',
     caughtBy: 'membershipConverges',
     seeds: 30,
@@ -175,78 +177,79 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'when two nodes connect to each other at once, both give up their own attempt',
-    file: 'cluster/connections.ts',
-    find: "if (peerName < this.#options.settings.name) return 'nok';",
+    file: 'cluster/peer-machine.ts',
+    find: "if (this.isGreater) return 'nok';",
     replace: '',
     caughtBy: 'simultaneousDialsConnect',
   },
   {
     bug: 'when two nodes connect to each other at once, both refuse the attempt of the other',
-    file: 'cluster/connections.ts',
-    find: "if (peerName < this.#options.settings.name) return 'nok';",
+    file: 'cluster/peer-machine.ts',
+    find: "if (this.isGreater) return 'nok';",
     replace: "return 'nok';",
     caughtBy: 'simultaneousDialsConnect',
   },
   {
     bug: 'a temporary child is restarted when the other children are restarted',
     file: 'actor/supervision.ts',
-    find: "if (other.spec.restart === 'temporary') {",
+    find: "if (other.spec.restart === 'temporary' && other.hasRun) {",
     replace: 'if (false) {',
     caughtBy: 'actorGuaranteesHold',
   },
   {
     bug: 'after a partition, each side keeps its own process for a name',
-    file: 'registry/global/joins.ts',
+    file: 'names/global/joins.ts',
     find: 'if (entry !== undefined && entry.pid !== pid)',
     replace: 'if (false)',
     caughtBy: 'namesAndGroupsAgree',
   },
   {
     bug: 'after a partition, both sides decide which process loses a name',
-    file: 'registry/global/joins.ts',
+    file: 'names/global/joins.ts',
     find: 'const isOurs = compareTerms(atom(members.self), atom(join.node)) < 0;',
     replace: 'const isOurs = true;',
     caughtBy: 'namesAndGroupsAgree',
   },
   {
     bug: 'the name of a process stays registered after it has ended',
-    file: 'registry/global/names.ts',
+    file: 'names/global/names.ts',
     find: 'for (const { name } of [...this.#table.of(pid)]) this.delete(name);',
     replace: '',
     caughtBy: 'namesAndGroupsAgree',
   },
   {
     bug: 'processes of a lost node stay in their groups',
-    file: 'registry/groups/scope-machine.ts',
+    file: 'names/groups/scope-machine.ts',
     find: 'for (const [group, members] of [...peer.groups]) this.#remoteLeave(peer, group, members.toArray());',
     replace: '',
     caughtBy: 'namesAndGroupsAgree',
   },
   {
     bug: 'other nodes do not learn that a member of a group has ended',
-    file: 'registry/groups/scope-machine.ts',
+    file: 'names/groups/scope-machine.ts',
     find: 'this.#sendChange((self) => [leaveMessage(self, [pid], terms)]);',
     replace: '',
     caughtBy: 'namesAndGroupsAgree',
   },
   {
     bug: 'the process that holds a lock on names does not end with the lock',
-    file: 'registry/global/locks.ts',
+    file: 'names/global/locks.ts',
     find: "actions.add({ type: 'end_holder', pid: this.holder });",
     replace: '',
     caughtBy: 'locksAreFreed',
+    seeds: 30,
   },
   {
     bug: 'the process that holds a user’s lock on another node does not end if that node does not answer',
-    file: 'registry/global/user-locks.ts',
-    find: `finds that the holder has ended.
+    file: 'names/global/user-locks.ts',
+    find: `ended.
         this.#processes.end(holder, NORMAL, undefined);`,
     replace: '',
     caughtBy: 'locksAreFreed',
   },
   {
     bug: 'a storage lets an old process save, because it does not compare tokens',
-    file: 'entity/storage.ts',
+    file: 'entity/storage/index.ts',
     find: 'if (entry === undefined || entry.token !== token) throw new FencedError(key);',
     replace: 'if (entry === undefined) throw new FencedError(key);',
     caughtBy: 'splitEntitiesMerge',
@@ -255,41 +258,40 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'some shards are forgotten when their host is lost',
     file: 'entity/coordinator.ts',
-    find: 'if (owner === name) this.#own(shards, shard, undefined);',
-    replace: 'if (owner === name && shard % 4 !== 3) this.#own(shards, shard, undefined);',
+    find: 'if (owner === name) this.own(shards, shard, undefined);',
+    replace: 'if (owner === name && shard % 4 !== 3) this.own(shards, shard, undefined);',
     caughtBy: 'lostKeysReturn',
     seeds: 12,
   },
   {
     bug: 'an entity answers before its state is saved',
     file: 'entity/behaviour.ts',
-    find: "      await this.#write(this.#envelope());\n    } catch (error) {\n      if (error instanceof FencedError) this.leave('fenced');",
-    replace:
-      "      void this.#write(this.#envelope()).catch(() => this.leave('fenced'));\n    } catch (error) {\n      if (error instanceof FencedError) this.leave('fenced');",
+    find: '      await this.#write(envelope);\n      return envelope;',
+    replace: "      void this.#write(envelope).catch(() => this.leave('fenced'));\n      return envelope;",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
     seeds: 12,
   },
   {
     bug: 'the lease of a host begins with the answer, not with the request',
-    file: 'entity/host.ts',
-    find: 'if (reply !== undefined && clock.nowMs() < askedMs + LEASE_MS) await this.#apply(reply, report, askedMs);',
-    replace: 'if (reply !== undefined) await this.#apply(reply, report, clock.nowMs());',
+    file: 'entity/host-machine.ts',
+    find: 'if (isInTime) this.apply(reply, report, atMs, around.nowMs);',
+    replace: 'if (reply !== undefined) this.apply(reply, report, around.nowMs, around.nowMs);',
     caughtBy: 'frozenEntitiesWait',
     seeds: 60,
   },
   {
     bug: 'a process of an entity handles calls after the lease of its host has ended',
     file: 'entity/behaviour.ts',
-    find: 'if (nowMs >= this.#owner.leaseMs) return this.#lease().then(() => this.handle(message));',
-    replace: '',
+    find: 'if (nowMs >= this.#owner.leaseMs)',
+    replace: 'if (nowMs < 0)',
     caughtBy: 'frozenEntitiesWait',
     seeds: 12,
   },
   {
     bug: 'a host that no longer answers keeps its shards (groups of keys)',
     file: 'entity/coordinator.ts',
-    find: 'if (nowMs - atMs > LOST_MS) this.#free(name);',
-    replace: 'if (nowMs - atMs > 9 * LOST_MS) this.#free(name);',
+    find: 'if (nowMs - atMs > LOST_MS) this.free(name);',
+    replace: 'if (nowMs - atMs > 9 * LOST_MS) this.free(name);',
     caughtBy: 'lostKeysReturn',
     seeds: 30,
   },
@@ -308,5 +310,19 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'plannedMovesFailNoCall',
     seeds: 30,
+  },
+  {
+    bug: 'a connection through which nothing arrives any more is not replaced',
+    file: 'entity/host-machine.ts',
+    find: "for (const node of this.hearing.quiet(nowMs)) this.do({ type: 'renew connection', node });",
+    replace: '',
+    caughtBy: 'splitEntitiesMerge',
+  },
+  {
+    bug: 'nodes do not answer the first heartbeat of a new node',
+    file: 'discovery/discovery.ts',
+    find: 'if (isNew) strategy.announce();',
+    replace: '',
+    caughtBy: 'restartsKeepStates',
   },
 ];

@@ -3,7 +3,7 @@
  * port of the node. It prints a line of JSON after each registration. `role` says whether this process runs the port mapper.
  */
 import { subscribe } from 'node:diagnostics_channel';
-import { EpmdKeeper } from '../../../src/cluster/epmd-keeper.ts';
+import { EpmdKeeper } from '../../../src/epmd/keeper.ts';
 import { Telemetry } from '../../../src/platform/events.ts';
 import { Logger } from '../../../src/platform/logger.ts';
 import { platformEnv } from '../../../src/platform/node/index.ts';

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { EpmdKeeper, type EpmdKeeperOptions, type EpmdMode } from '../../../src/cluster/epmd-keeper.ts';
+import { EpmdKeeper, type EpmdKeeperOptions, type EpmdMode } from '../../../src/epmd/keeper.ts';
 import { Telemetry } from '../../../src/platform/events.ts';
 import type { LogRecord } from '../../../src/platform/logger.ts';
 import { Logger } from '../../../src/platform/logger.ts';

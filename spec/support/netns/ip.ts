@@ -50,6 +50,12 @@ export function tc(...args: readonly string[]): string {
   return execute(command('tc', ...args));
 }
 
+/** Mounts an empty disk in memory. Only programs in the network namespaces see it. @param size - for example `8m` */
+export function mountDisk(path: string, size: string): void {
+  execute(command('mkdir', '-p', path));
+  execute(command('mount', '-t', 'tmpfs', '-o', `size=${size}`, 'none', path));
+}
+
 function execute([program, ...args]: Command): string {
   return execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] });
 }
@@ -64,5 +70,6 @@ interface WithinOptions {
 export function within(namespace: string, program: readonly string[], options: WithinOptions = {}): Command {
   const { cwd = process.cwd(), etc = {} } = options;
   const files = Object.entries(etc).flatMap(([name, content]) => ['sh', '-c', REPLACE_FILE, name, content]);
-  return command('ip', 'netns', 'exec', namespace, 'env', '--chdir', cwd, ...files, ...program);
+  const env = ['env', '--unset=ERL_EPMD_ADDRESS', '--chdir', cwd];
+  return command('ip', 'netns', 'exec', namespace, ...env, ...files, ...program);
 }

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { NodeOptions } from '../../../src/index.ts';
+import { compiled } from '../compiled.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
-const PROGRAM = fileURLToPath(new URL('./program.js', import.meta.url));
 
 /** Shallow clones and packed sources may not have the commit. */
 export function hasCommit(commit: string): boolean {
@@ -51,11 +51,21 @@ export class EarlierRelease {
     return join(this.#folder, 'beamish.mjs');
   }
 
-  /** `program.js` defines the actors of the node. */
-  async start(options: Pick<NodeOptions, 'name' | 'cookie' | 'epmd'>): Promise<ChildProcess> {
-    const child = spawn(process.execPath, [PROGRAM, this.#file, JSON.stringify(options)], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-    });
+  /**
+   * `program.ts` defines the actors of the node.
+   * @param entities - the port of gossip and the folder of states, if the node hosts the entities of `counters.ts`
+   */
+  async start(
+    options: Pick<NodeOptions, 'name' | 'cookie' | 'epmd'>,
+    entities: readonly [gossipPort: string, folder: string] | readonly [] = [],
+  ): Promise<ChildProcess> {
+    const child = spawn(
+      process.execPath,
+      [compiled('spec/support/releases/program'), this.#file, JSON.stringify(options), ...entities],
+      {
+        stdio: ['ignore', 'pipe', 'pipe'],
+      },
+    );
     let log = '';
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       log += text;

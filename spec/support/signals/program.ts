@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { actor, startNode } from '../../../src/index.ts';
 
-const mode = process.argv[2];
+const [, , mode, secondCopy] = process.argv;
 const print = (line: string) => process.stdout.write(`${line}\n`);
 const options = { cookie: 'c', epmd: { mode: 'off' } } as const;
 
@@ -16,7 +16,9 @@ if (mode === 'starts') {
   await startNode({ ...options, epmd: { mode: 'external', port }, stopOnSignals: true });
 }
 const idle = await startNode({ ...options, name: 'idle@127.0.0.1', stopOnSignals: true });
-const busy = await startNode({ ...options, name: 'busy@127.0.0.1', stopOnSignals: { drain: 60_000 } });
+const second: { startNode: typeof startNode } =
+  secondCopy === undefined ? { startNode } : await import(secondCopy);
+const busy = await second.startNode({ ...options, name: 'busy@127.0.0.1', stopOnSignals: { drain: 60_000 } });
 
 const Probe = actor('probe', () => ({ isReady: () => true }));
 const Worker = actor('worker', () => ({

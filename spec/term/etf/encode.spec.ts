@@ -112,6 +112,12 @@ describe('a value without an Erlang term', () => {
 });
 
 describe('encodeTerm', () => {
+  test('encodes integers up to the limit of Erlang, which is 4,194,240 bits', () => {
+    const longest = 2n ** 4_194_240n - 1n;
+    expect(decodeTerm(encodeTerm(-longest))).toBe(-longest);
+    expect(message([longest + 1n])).toMatch(/at most 4194240 bits; send a longer one as text .*value\[0\]/);
+  });
+
   test('encodes -0 as a float and 0 as an integer', () => {
     expect(hex(-0)).toBe('83468000000000000000');
     expect(hex([-0])).toBe('836c000000014680000000000000006a');

@@ -57,7 +57,7 @@ describe('a term encoded by OTP', () => {
     /map|heartbeat|struct/.test(vector.name) || // the order of keys differs between releases
     /\(hash order\)|deterministic/.test(vector.name) ||
     vector.name.includes('gen call') || // contains node names with the old tag for atoms
-    vector.hex.startsWith('8359'); // NEW_PORT_EXT: since OTP 26 all ports are V4_PORT_EXT
+    vector.name.startsWith('port'); // since OTP 26 always V4_PORT_EXT, which OTP 23 does not know
 
   const exact = encodings.filter((vector) => !hasFun(vector.json) && !choice(vector));
 

@@ -54,15 +54,35 @@ describe('Assembly', () => {
     expect([assembly.size, assembly.bytes]).toEqual([1, 40]);
   });
 
-  it('throws a LimitError at a limit if all incomplete messages make progress', () => {
+  it('throws a LimitError for too many messages, and refuses a message for too many bytes, if all make progress', () => {
     const assembly = new Assembly(limits);
     for (const sequence of [1n, 2n, 3n, 4n]) begin(assembly, sequence, 9n, DATA);
     expect(() => begin(assembly, 5n, 9n, DATA)).toThrow(LimitError);
     for (const sequence of [1n, 2n, 3n, 4n]) assembly.next(sequence, 8n, DATA);
     assembly.next(1n, 7n, DATA);
     assembly.next(2n, 7n, DATA);
-    expect(() => assembly.next(1n, 6n, DATA)).toThrow(/incomplete messages hold more than 100 bytes/);
-    expect(assembly.dropped).toBe(0);
+    const refused = assembly.next(1n, 6n, DATA)!;
+    expect(refused.tooLong?.message).toMatch(/incomplete messages hold more than 100 bytes/);
+    expect(refused.data).toHaveLength(40);
+    expect([assembly.size, assembly.bytes, assembly.dropped]).toEqual([4, 70, 0]);
+    for (const fragment of [5n, 4n, 3n, 2n, 1n]) expect(assembly.next(1n, fragment, DATA)).toBeUndefined();
+    expect([assembly.size, assembly.bytes]).toEqual([3, 70]);
     expect(() => assembly.next(6n, 6n, DATA)).toThrow(DecodeError);
+  });
+
+  it('refuses a message as soon as it is known to be too long, and ignores its other fragments', () => {
+    const assembly = new Assembly({ ...limits, frameBytes: 70 });
+    assembly.start(1n, 9n, []);
+    expect(assembly.target(1n, 9n, DATA, 10)).toBeUndefined();
+    expect(assembly.next(1n, 9n, DATA)?.tooLong?.limit).toBe('frameBytes');
+    expect(assembly.target(1n, 8n, DATA, 10)).toBeUndefined();
+    expect(() => assembly.next(1n, 7n, DATA)).toThrow(/expected fragment 8/);
+    expect(assembly.bytes).toBe(0);
+    // Only the beginning of this fragment is here, because its frame is too long.
+    const tooLong = new LimitError('frameBytes', 'a frame of 100 bytes');
+    assembly.start(2n, 2n, []);
+    expect(assembly.next(2n, 2n, DATA, tooLong)).toEqual({ data: DATA, refs: [], tooLong });
+    expect(assembly.next(2n, 1n, DATA)).toBeUndefined();
+    expect(assembly.size).toBe(1);
   });
 });

@@ -5,10 +5,11 @@ import { atom } from '../../../src/term/atom.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';
 import { TermDecoder } from '../../../src/term/etf/decode.ts';
 import { encodeInto } from '../../../src/term/etf/encode.ts';
-import { internPid, Ref } from '../../../src/term/identifiers.ts';
+import { internPid, Port, Ref } from '../../../src/term/identifiers.ts';
 import { tuple } from '../../../src/term/tuple.ts';
 import { DistDecoder } from '../../../src/wire/control/decode.ts';
 import { DistEncoder } from '../../../src/wire/control/encode.ts';
+import { Unreadable } from '../../../src/wire/payload/unreadable.ts';
 import { ALL, decodeFrame, encoder, golden, recorder, written } from './recorder.ts';
 
 const us = internPid('a@h', 1, 2, 3);
@@ -220,6 +221,24 @@ describe('a codec for payloads', () => {
   });
 });
 
+describe('a node that is older than OTP 24', () => {
+  it.each([
+    ['a long reference', new Ref('c@h', 1, [1, 2, 3, 4, 5]), new Ref('c@h', 1, [1, 2, 3])],
+    ['the id of a pid', internPid('c@h', 0x8000, 0, 1), internPid('c@h', 0x7fff, 0, 1)],
+    ['the serial number of a pid', internPid('c@h', 1, 0x2000, 1), internPid('c@h', 1, 0x1fff, 1)],
+    ['the number of a port', new Port('c@h', 0x1000_0000n, 1), new Port('c@h', 0xfff_ffffn, 1)],
+  ])('gets no message with a value that it cannot read: %s', (_, long, short) => {
+    const old = encoder({ V4_NC: false });
+    const write = (e: DistEncoder, value: unknown): unknown =>
+      written((w) => e.regSend(w, us, name, [value]));
+    expect(() => write(old, long)).toThrow(
+      /is too long for a node that is older than OTP 24 \(at value\[0\]\)/,
+    );
+    expect(write(old, short)).toEqual(write(encoder(), short));
+    expect(decodeFrame(write(encoder(), long) as Buffer, 'a@h')).toEqual([['regSend', us, name, [long]]]);
+  });
+});
+
 describe('a malformed frame', () => {
   const fail = (): never => expect.fail('the sink was called');
   const failing = new Proxy({} as never, { get: () => fail });
@@ -234,11 +253,20 @@ describe('a malformed frame', () => {
     return expect.fail('nothing was thrown');
   };
 
-  it('is refused if its end is missing', () => {
+  it('is refused if its end is missing, and if only the end of the payload is missing, the payload is unreadable', () => {
     const frames = golden.probe.steps[1]!.frames.concat(golden.connections[0]!.frames.slice(0, 30));
     for (const { hex } of frames) {
       const bytes = Buffer.from(hex!, 'hex');
-      for (let cut = 5; cut < bytes.length; cut++) refused(bytes.subarray(0, cut));
+      for (let cut = 5; cut < bytes.length; cut++) {
+        let last: unknown;
+        try {
+          last = decodeFrame(bytes.subarray(0, cut), 'a@h')[0]!.at(-1);
+        } catch (error) {
+          expect(error).toBeInstanceOf(DecodeError);
+          continue;
+        }
+        expect(last).toBeInstanceOf(Unreadable);
+      }
     }
   });
 

@@ -35,7 +35,6 @@ describe('a malformed header or fragment', () => {
     ['a fragment without its end', frame('8345 0000')],
     ['a fragment with the number 0', first(1, 0)],
     ['a later fragment without the first one', next(1, 1)],
-    ['a compressed payload', frame('834400 6803 6102 7700 58770361406800000001000000020000000350')],
   ])('causes a DecodeError: %s', (_, bytes) => {
     const wire = new Wire();
     expect(() => wire.read(bytes)).toThrow(DecodeError);
@@ -57,12 +56,6 @@ describe('a malformed header or fragment', () => {
     // A new message with the same sequence number replaces the old one.
     wire.read(first(2, 9, 'aa'));
     expect(() => wire.read(first(3, 2, 'aa'))).toThrow('limits.fragmentedMessages');
-    const small = new Wire({ frameBytes: 100 });
-    small.read(first(1, 3, 'aa'.repeat(80)));
-    expect(() => small.read(next(1, 2, 'aa'.repeat(80)))).toThrow('limits.frameBytes');
-    const crowd = new Wire({ frameBytes: 100 });
-    crowd.read(first(1, 3, 'aa'.repeat(80)));
-    expect(() => crowd.read(first(2, 3, 'aa'.repeat(80)))).toThrow('limits.fragmentedBytes');
   });
 
   it('never causes another error than a DecodeError or a LimitError', () => {

@@ -48,6 +48,7 @@ export const ALL: LinkFeatures = {
   UNLINK_ID: true,
   SPAWN: true,
   ALIAS: true,
+  V4_NC: true,
 };
 
 export const encoder = (features: Partial<LinkFeatures> = {}, frameBytes = 1 << 20): DistEncoder =>

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DecodeError, LimitError } from '../../../src/errors.ts';
+import { DecodeError } from '../../../src/errors.ts';
 import { atom } from '../../../src/term/atom.ts';
 import { LengthFramer } from '../../../src/term/bytes/framer.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';
@@ -205,22 +205,12 @@ describe('a stream in chunks of any size', () => {
 
   it('causes the same errors, wherever the chunks end', () => {
     const piece = new Uint8Array(50_000);
-    const cases: readonly (readonly [string, typeof DecodeError | typeof LimitError, readonly Buffer[]])[] = [
-      ['without the first', DecodeError, [fragment(70, 1, 1, piece)]],
-      ['expected fragment 2', DecodeError, [fragment(69, 1, 3, piece), fragment(70, 1, 1, piece)]],
-      ['without the first', DecodeError, [fragment(69, 1, 3, piece), fragment(70, 2, 2, piece)]],
-      [
-        'limits.frameBytes',
-        LimitError,
-        [fragment(69, 1, 5, piece), fragment(70, 1, 4, piece), fragment(70, 1, 3, piece)],
-      ],
-      [
-        'limits.fragmentedBytes',
-        LimitError,
-        [69, 70].flatMap((kind) => [1, 2].map((n) => fragment(kind as 69 | 70, n, 74 - kind, piece))),
-      ],
+    const cases: readonly (readonly [string, readonly Buffer[]])[] = [
+      ['without the first', [fragment(70, 1, 1, piece)]],
+      ['expected fragment 2', [fragment(69, 1, 3, piece), fragment(70, 1, 1, piece)]],
+      ['without the first', [fragment(69, 1, 3, piece), fragment(70, 2, 2, piece)]],
     ];
-    for (const [message, kind, frames] of cases) {
+    for (const [message, frames] of cases) {
       const stream = Buffer.concat(frames);
       for (const short of [1, 100, 40_000, 49_990]) {
         const incoming = new Incoming({ frameBytes: 120_000, fragmentedBytes: 180_000 });
@@ -229,7 +219,7 @@ describe('a stream in chunks of any size', () => {
           incoming.push(Uint8Array.from(stream.subarray(-short)));
         };
         expect(read, `${message}, ${short}`).toThrow(message);
-        expect(read).toThrow(kind);
+        expect(read).toThrow(DecodeError);
         expect(incoming.calls).toEqual([]);
       }
     }

@@ -29,8 +29,11 @@ export class Wire {
       fragments?: boolean;
       frameBytes?: number;
       open?: number;
+      /** The longest message that the decoder accepts. @default frameBytes */
+      acceptedBytes?: number;
       /** The format of messages between two Beamish nodes. Without it, one of the nodes is an Erlang node. */
-      packed?: Pick<PayloadCodec, 'read' | 'write'>;
+      packed?: Pick<PayloadCodec, 'read' | 'write'> | undefined;
+      terms?: TermDecoder;
     } = {},
   ) {
     const frameBytes = options.frameBytes ?? 1 << 24;
@@ -49,11 +52,15 @@ export class Wire {
     this.#decoder = new DistDecoder({
       peer: 'a@h',
       packed: options.packed,
-      terms: new TermDecoder({ binaries: 'bytes' }),
+      terms: options.terms ?? new TermDecoder({ binaries: 'bytes' }),
       sink,
       headers: true,
       fragments: fragments
-        ? { frameBytes, fragmentedMessages: options.open ?? 100, fragmentedBytes: frameBytes }
+        ? {
+            frameBytes: options.acceptedBytes ?? frameBytes,
+            fragmentedMessages: options.open ?? 100,
+            fragmentedBytes: frameBytes,
+          }
         : undefined,
     });
   }

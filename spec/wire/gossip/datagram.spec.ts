@@ -1,10 +1,10 @@
 import { createCipheriv, createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { isNodeName } from '../../../src/node-name.ts';
 import { atom, atoms, encodeTerm } from '../../../src/term/index.ts';
 import { MAX_DATAGRAM_BYTES, plainFormat } from '../../../src/wire/gossip/datagram.ts';
 import { encryptedFormat } from '../../../src/wire/gossip/encrypted.ts';
-import { isNodeName } from '../../../src/wire/node-name.ts';
 
 const nodeName = fc
   .tuple(fc.string({ unit: 'grapheme', minLength: 1, maxLength: 30 }), fc.domain())

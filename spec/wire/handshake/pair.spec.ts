@@ -157,16 +157,18 @@ describe('a peer', () => {
     ]);
   });
 
-  it('that does not answer makes the handshake fail after 7 s, at every step', () => {
+  it('that does not answer makes the handshake fail, at every step', () => {
     const i = initiator();
-    expect(i.start()).toMatchObject([{ type: 'arm', afterMs: 7000 }, { type: 'send' }]);
-    expect(i.step({ type: 'timeout' })).toMatchObject([{ type: 'close', error: { stage: 'recv_status' } }]);
+    expect(i.start()).toMatchObject([{ type: 'arm' }, { type: 'send' }]);
+    expect(i.step({ type: 'timeout', afterMs: 7_000 })).toMatchObject([
+      { type: 'close', error: { stage: 'recv_status' } },
+    ]);
     const a = acceptor();
-    expect(a.start()).toMatchObject([{ type: 'arm', afterMs: 7000 }]);
+    expect(a.start()).toMatchObject([{ type: 'arm' }]);
     a.step({ type: 'frame', body: m.encodeName({ version: 6, ...ALPHA }) });
     const sent = a.step({ type: 'decide', status: 'ok' });
-    expect(sent[0]).toMatchObject({ type: 'arm', afterMs: 7000 });
-    expect(a.step({ type: 'timeout' })).toMatchObject([
+    expect(sent[0]).toMatchObject({ type: 'arm' });
+    expect(a.step({ type: 'timeout', afterMs: 7_000 })).toMatchObject([
       {
         type: 'close',
         error: { stage: 'recv_challenge_reply', message: expect.stringContaining('7000 ms') },
@@ -235,7 +237,7 @@ describe('a peer', () => {
           expect(close.error).toBeInstanceOf(HandshakeError);
           expect(close.error.stage).toBe(stage);
           expect(machine.step({ type: 'frame', body: junk })).toEqual([]);
-          expect(machine.step({ type: 'timeout' })).toEqual([]);
+          expect(machine.step({ type: 'timeout', afterMs: 7_000 })).toEqual([]);
         },
       ),
       { numRuns: 500 },

@@ -44,7 +44,7 @@ function replay(
   for (const body of received) perform(machine.step({ type: 'frame', body }));
   if (result.end === undefined) perform(machine.step({ type: 'closed' }));
   expect(result.end).toBeDefined();
-  expect(machine.step({ type: 'timeout' })).toEqual([]);
+  expect(machine.step({ type: 'timeout', afterMs: 7_000 })).toEqual([]);
   expect(machine.step({ type: 'frame', body: Buffer.from('sok') })).toEqual([]);
   return result;
 }

@@ -20,10 +20,12 @@ defmodule Beamish do
     * `:name` - the name of the pool, an atom. If you have several pools, give each call the name of its pool. Default: `Beamish`
     * `:size` - how many Node.js processes take calls. One more process is kept ready to replace one that fails. Default: 2
     * `:concurrency` - how many calls each process runs at a time. Further calls wait. With 1, nothing else runs in a process
-      during a call, not even the rest of an aborted call. Default: 32
+      during a call, not even the rest of an aborted call, but the calls that Elixir makes for it. Default: 32
+    * `:max_waiting` - how many calls may wait. Further calls fail at once, with the reason `:busy`. Default: `:infinity`
     * `:allow` - the Elixir modules that JavaScript may call, as `[Shop.Products]` or `[{Shop.Products, [:list, :get]}]`. Default: none
-    * `:reload` - whether a changed file in the folder is used from the next call on. With thousands of files, this may take 0.1 s for each
-      thousand. Default: true in the environment `:dev` of Mix
+    * `:reload` - whether a changed file in the folder is used from the next call on. This applies to code, templates, JSON and other text,
+      but not to styles, images, logs and databases. With thousands of files, it may take 0.1 s for each thousand. Default: true in the
+      environment `:dev` of Mix
     * `:node` - the program to start. Default: `"node"`
     * `:node_args` - the arguments of that program, such as `["--max-old-space-size=512"]`. By default, stack traces show the lines of your
       sources, and not of compiled files
@@ -81,12 +83,30 @@ defmodule Beamish do
 
   An error that JavaScript throws becomes a `Beamish.Error` with the message and the stack trace of the JavaScript code. When a call takes
   longer than its time-out, or its caller ends, the call is aborted. When a Node.js process ends or hangs, another one replaces it.
+  If new processes fail again and again without a call, the pauses between them grow, up to 5 seconds. They then load no modules before
+  their first call, so one module that always fails does not stop the others.
   What the JavaScript code prints goes to `Logger`, with the metadata `:beamish` (the name of the pool) and `:os_pid`.
 
   The Node.js processes end with the pool, and when the Erlang VM is killed. Programs that JavaScript has started end with them, except for
   those with `detached: true`.
+
+  ## Telemetry
+
+  If your program has the library `telemetry`, it gets an event when a `call/3` or `stream/3` has ended or failed, and when it has waited
+  for a free process:
+
+  | Event | Measurements | Metadata |
+  |---|---|---|
+  | `[:beamish, :call]` | `duration` | `pool`, `file`, `function`, and `error`, which is nil or a `Beamish.Error` |
+  | `[:beamish, :queue]` | `duration` of the wait; `waiting`, the number of calls that still wait | `pool` |
+
+  Durations have the unit `:native`. With the library `telemetry_metrics`, these metrics show the time of all calls, and the number of
+  failures:
+
+      summary("beamish.call.duration", unit: {:native, :millisecond}, tags: [:function])
+      counter("beamish.call.duration", tags: [:function], keep: &(&1.error != nil))
   """
-  alias Beamish.{Caller, Error, Frame, Pool, Values}
+  alias Beamish.{Caller, Error, Frame, Pool, Telemetry, Values}
 
   @type target :: {file, function :: atom | String.t() | [atom | String.t()]} | file
   @type file :: String.t() | atom
@@ -131,10 +151,12 @@ defmodule Beamish do
     timeout = Keyword.get_lazy(options, :timeout, fn -> Pool.timeout(pool) end)
     repeats = if Keyword.get(options, :idempotent, false), do: 2, else: 0
 
-    case Caller.run(pool, function(target), given(args, values), flags, timeout, repeats) do
-      {:ok, term} -> {:ok, result(term, options)}
-      error -> error
-    end
+    function = function(target)
+    started = System.monotonic_time()
+
+    answer = Caller.run(pool, function, given(args, values), flags, timeout, repeats)
+    Telemetry.call(pool, function, started, answer)
+    with {:ok, term} <- answer, do: {:ok, result(term, options)}
   end
 
   @doc """

@@ -85,6 +85,25 @@ defmodule Beamish.ProcessesTest do
       assert {:error, %Error{stack: [_ | _]}} = call(pool, :failInPackageOnly)
     end
 
+    test "keeps its reasons", context do
+      pool = pool(context)
+
+      for {kind, name, message, stack} <- [
+            {:all, "AggregateError", "refused ::1; refused 127.0.0.1",
+             ["caused by Error: refused ::1", "caused by Error: refused 127.0.0.1"]},
+            {:fetch, "TypeError", "fetch failed",
+             ["caused by AggregateError: refused ::1", "caused by Error: refused ::1"]},
+            {:response, "Response", "401 Unauthorized", []},
+            {:map, "Error", "Map(1) { 'code' => 5 }", []},
+            {:getter, "Error", "a value that cannot be shown", []},
+            {:circle, "Error", "<ref *1> [Object: null prototype] { self: [Circular *1] }", []}
+          ] do
+        {:error, error} = Beamish.call({"errors.js", :throwValue}, [kind], name: pool, timeout: 60_000)
+        causes = Enum.filter(error.stack, &String.starts_with?(&1, "caused by"))
+        assert {error.name, error.message, causes} == {name, message, stack}
+      end
+    end
+
     test "of syntax names the file and the line, also for an imported file", context do
       dir = temporary_file()
       File.mkdir!(dir)
@@ -143,10 +162,11 @@ defmodule Beamish.ProcessesTest do
   describe "a call" do
     test "that takes too long is aborted", context do
       pool = pool(context)
-      assert call(pool, :abortCount) == {:ok, 0}
-      assert {:error, %Error{reason: :timeout, message: message}} = call(pool, :untilAborted, [], timeout: 100)
+      {:ok, _} = call(pool, :pid)
+      aborted = temporary_file()
+      assert {:error, %Error{reason: :timeout, message: message}} = call(pool, :untilAborted, [aborted], timeout: 100)
       assert message == "untilAborted in calls.js did not answer within 100 ms"
-      eventually(fn -> call(pool, :abortCount) == {:ok, 1} end)
+      eventually(fn -> File.exists?(aborted) end)
     end
 
     test "is aborted when its caller ends", context do
@@ -237,6 +257,51 @@ defmodule Beamish.ProcessesTest do
         end)
 
       assert log =~ ~r/a Node.js process has ended( with status 3)?; another one takes its place/
+    end
+
+    test "that an uncaught error causes waits for the running calls, while another process takes the next ones",
+         context do
+      pool = pool(context)
+
+      for function <- [:throwLater, :emitLater] do
+        {:ok, os_pid} = call(pool, :pid)
+        release = hold(pool)
+
+        log =
+          capture_log(fn ->
+            Beamish.call!({"errors.js", function}, [], name: pool, timeout: 60_000)
+            eventually(fn -> call(pool, :pid) != {:ok, os_pid} end)
+          end)
+
+        assert log =~ ~r/uncaught exception, after which this process takes no new calls: Error: too late/
+        assert alive?(os_pid)
+        assert release.() == {:ok, "released"}
+        eventually(fn -> not alive?(os_pid) end)
+      end
+    end
+
+    test "is not caused by values that are nested too deeply", context do
+      pool = pool(context, allow: [Beamish.ProcessesTest.Shop])
+      {:ok, os_pid} = call(pool, :pid)
+      release = hold(pool)
+      deep = Enum.reduce(1..1_100, [], fn _, list -> [list] end)
+
+      for values <- [:json, :terms] do
+        assert {:error, %Error{message: message}} = call(pool, :echo, [deep], values: values)
+        assert message =~ "JavaScript cannot read the arguments: nested more than 1024 deep"
+      end
+
+      assert {:error, %Error{message: message}} = call(pool, :ask, ["Beamish.ProcessesTest.Shop", "deep", 1_100])
+      assert message =~ "JavaScript cannot read the result of the Elixir function: nested more than 1024 deep"
+
+      log =
+        capture_log(fn ->
+          Beamish.cast({"calls.js", :echo}, [deep], name: pool)
+          assert call(pool, :pid) == {:ok, os_pid}
+        end)
+
+      assert log =~ "JavaScript cannot read the arguments"
+      assert release.() == {:ok, "released"}
     end
 
     test "makes another process repeat the idempotent calls", context do
@@ -336,6 +401,19 @@ defmodule Beamish.ProcessesTest do
       assert log =~ ~r/<warn(ing)? .*careful>/
     end
 
+    test "gets output without line ends, as a terminal shows it", context do
+      pool = pool(context)
+      {:ok, _} = call(pool, :pid)
+
+      log =
+        capture_log([format: "<$message>"], fn ->
+          call(pool, :write, [["1 %\r", "2 %\r", "ready\r\n", "caf", <<195>>, <<169>>, "\n"]])
+          call(pool, :write, [List.duplicate(".", 10_000)])
+        end)
+
+      assert log =~ ~r/^<ready><café><\.{8000}/
+    end
+
     test "gets the stack of an unhandled rejection, and the process goes on", context do
       pool = pool(context)
 
@@ -343,7 +421,9 @@ defmodule Beamish.ProcessesTest do
         capture_log([format: "<$level $message>"], fn ->
           {:ok, os_pid} = call(pool, :pid)
           call(pool, :loose)
-          assert call(pool, :pid) == {:ok, os_pid}
+          # On a busy machine, another process may take the next call.
+          call(pool, :pid)
+          assert {_, 0} = System.cmd("kill", ["-0", "#{os_pid}"])
         end)
 
       assert log =~ ~r/<error unhandled rejection: Error: nobody handles this\n    at loose \(.*calls.js/
@@ -375,6 +455,29 @@ defmodule Beamish.ProcessesTest do
       end
     end
 
+    test "calls an Elixir function on behalf of its caller", context do
+      pool = pool(context, allow: [Beamish.ProcessesTest.Shop])
+      test = self()
+      Logger.metadata(request_id: "abc")
+      ask = fn -> call(pool, :ask, ["Beamish.ProcessesTest.Shop", "callers"]) end
+      # The first call loads the module.
+      for _ <- 1..2, do: assert(ask.() == {:ok, [[inspect(test)], "abc"]})
+      task = Task.async(fn -> {self(), ask.()} end)
+      assert {pid, {:ok, [callers, nil]}} = Task.await(task, :infinity)
+      assert callers == [inspect(pid), inspect(test)]
+    end
+
+    test "can call an Elixir function that calls JavaScript, even if all places are taken", context do
+      pool = pool(context, allow: [Beamish.ProcessesTest.Shop], concurrency: 1)
+
+      for function <- ["nested", "nested_in_task"] do
+        pages =
+          for n <- 1..3, do: Task.async(fn -> call(pool, :ask, ["Beamish.ProcessesTest.Shop", function, pool, n]) end)
+
+        assert Task.await_many(pages, :infinity) == [{:ok, 1}, {:ok, 2}, {:ok, 3}]
+      end
+    end
+
     test "gets the name, the message and the stack of an exception", context do
       pool = pool(context, allow: [Beamish.ProcessesTest.Shop])
 
@@ -389,12 +492,17 @@ defmodule Beamish.ProcessesTest do
   defmodule Shop do
     def get(id), do: %{id: id, on: ~D[2026-01-02]}
     def fetch(id), do: raise(ArgumentError, "no product #{id}")
+    def callers, do: {Enum.map(Process.get(:"$callers"), &inspect/1), Logger.metadata()[:request_id]}
+    def nested(pool, n), do: Beamish.call!({"calls.js", :later}, [n], name: String.to_existing_atom(pool))
+    def nested_in_task(pool, n), do: Task.await(Task.async(fn -> nested(pool, n) end))
+    def deep(depth), do: Enum.reduce(1..depth, [], fn _, list -> [list] end)
   end
 
   describe "a stream" do
     test "makes its function wait for a slow reader", context do
       pool = pool(context)
-      stream = Beamish.stream({"calls.js", :numbers}, [], name: pool, timeout: 60_000)
+      closed = temporary_file()
+      stream = Beamish.stream({"calls.js", :numbers}, [closed], name: pool, timeout: 60_000)
 
       taken =
         stream
@@ -407,7 +515,7 @@ defmodule Beamish.ProcessesTest do
 
       assert taken == Enum.to_list(1..100)
       # A reader that stops ends the generator.
-      eventually(fn -> call(pool, :closedCount) == {:ok, 1} end)
+      eventually(fn -> File.exists?(closed) end)
     end
 
     test "of Node.js, of the web or of React arrives in parts", context do
@@ -424,6 +532,111 @@ defmodule Beamish.ProcessesTest do
       test = self()
       assert_raise Error, ~r/RangeError: broken/, fn -> Enum.each(stream, &send(test, &1)) end
       assert_received "first"
+    end
+  end
+
+  describe "a module" do
+    test "that takes long to load is loaded once by each process, even if its first caller gives up", context do
+      [dir, loads, release] = [temporary_file(), temporary_file(), temporary_file()]
+      File.mkdir!(dir)
+
+      File.write!(Path.join(dir, "slow.mjs"), """
+      import { appendFileSync, existsSync } from 'node:fs';
+      appendFileSync(#{inspect(loads)}, `${process.pid}\\n`);
+      while (!existsSync(#{inspect(release)}));
+      export const pid = () => process.pid;
+      """)
+
+      pool = pool(context, path: dir, size: 2)
+      eventually(fn -> match?({[_, _], _, _, _}, Beamish.Pool.get(pool)) end)
+      assert {:error, %Error{reason: :timeout}} = Beamish.call({"slow", :pid}, [], name: pool, timeout: 500)
+      [first] = loads |> File.read!() |> String.split()
+      File.write!(release, "")
+      # Two processes take calls, and one is ready to replace them.
+      eventually(fn -> loads |> File.read!() |> String.split() |> length() == 3 end)
+      assert alive?(first)
+      for _ <- 1..10, do: {:ok, _} = Beamish.call({"slow", :pid}, [], name: pool)
+      assert loads |> File.read!() |> String.split() |> length() == 3
+    end
+
+    test "that causes an uncaught error when it is loaded is not loaded by other processes", context do
+      dir = temporary_file()
+      File.mkdir!(dir)
+      File.write!(Path.join(dir, "bad.cjs"), "setTimeout(() => missing); exports.pid = () => process.pid;")
+      pool = pool(context, path: dir)
+      {_, _, _, manager} = Beamish.Pool.get(pool)
+      {:ok, bad} = Beamish.call({"bad", :pid}, [], name: pool, timeout: 60_000)
+      eventually(fn -> not alive?(bad) end)
+      assert :sys.get_state(manager).loaded == []
+    end
+
+    test "that always fails soon after it was loaded does not end new processes for ever" do
+      [dir, loads, broken] = [temporary_file(), temporary_file(), temporary_file()]
+      File.mkdir!(dir)
+
+      for {name, failure} <- [exits: "process.exit(1)", throws: "missing()"] do
+        File.write!(Path.join(dir, "#{name}.cjs"), """
+        const { appendFileSync, existsSync } = require('node:fs');
+        appendFileSync(#{inspect(loads)}, `${process.pid}\\n`);
+        setInterval(() => { if (existsSync(#{inspect(broken)})) #{failure}; }, 20);
+        exports.pid = () => process.pid;
+        """)
+
+        File.write!(Path.join(dir, "good.cjs"), "exports.pid = () => process.pid")
+        pool = pool(%{line: name}, path: dir)
+        {:ok, _} = Beamish.call({"#{name}", :pid}, [], name: pool, timeout: 60_000)
+        # One process takes calls, and one is ready to replace it.
+        eventually(fn -> loads |> File.read!() |> String.split() |> length() == 2 end)
+        File.write!(broken, "")
+
+        eventually(fn ->
+          case Beamish.call({"good", :pid}, [], name: pool, timeout: 60_000) do
+            {:ok, os_pid} -> "#{os_pid}" not in (loads |> File.read!() |> String.split())
+            {:error, _} -> false
+          end
+        end)
+
+        for file <- [loads, broken], do: File.rm!(file)
+      end
+    end
+
+    test "with a very large source map shows its own lines in errors", context do
+      dir = temporary_file()
+      File.mkdir!(dir)
+
+      for {name, length} <- [small: 1, large: 17_000_000] do
+        code = "exports.fail = () => { throw new Error('failed'); };\n//# sourceMappingURL=#{name}.cjs.map"
+        content = String.duplicate("x", length)
+        map = ~s({"version":3,"sources":["source.js"],"sourcesContent":["#{content}"],"names":[],"mappings":"AAAA"})
+        File.write!(Path.join(dir, "#{name}.cjs"), code)
+        File.write!(Path.join(dir, "#{name}.cjs.map"), map)
+      end
+
+      pool = pool(context, path: dir)
+
+      for {name, file} <- [large: "large.cjs", small: "source.js"] do
+        assert {:error, %Error{stack: [line]}} = Beamish.call({name, :fail}, [], name: pool, timeout: 60_000)
+        assert line =~ file
+      end
+    end
+
+    test "in CommonJS is loaded with `require`, which is faster", context do
+      dir = temporary_file()
+      File.mkdir!(dir)
+      # `module.parent` is undefined after `import`.
+      for name <- ["a.cjs", "b.js"],
+          do:
+            File.write!(Path.join(dir, name), """
+            // This is no `export default`.
+            exports.parent = () => typeof module.parent; exports.help = 'export { parent }';
+            """)
+
+      for {name, before} <- [{"c.js", ""}, {"d.js", "if (true) {}"}, {"e.js", "let x;/* x */ "}],
+          do: File.write!(Path.join(dir, name), before <> "export const parent = () => typeof module")
+
+      pool = pool(context, path: dir)
+      parents = for file <- ~w(a b c d e), do: Beamish.call!({file, :parent}, [], name: pool, timeout: 60_000)
+      assert parents == ~w(object object undefined undefined undefined)
     end
   end
 
@@ -505,6 +718,17 @@ defmodule Beamish.ProcessesTest do
     log = capture_log(fn -> assert Beamish.call!("page", [], name: pool) == "new" end)
     assert log =~ ~r/'page' means .*page.mjs, not .*page.cjs. Remove one of them/
     assert Beamish.call!("page.cjs", [], name: pool) == "old"
+  end
+
+  test "programs that JavaScript has started end with its Node.js process", context do
+    pool = pool(context)
+
+    for signal <- ~w(TERM KILL ABRT) do
+      {:ok, node} = call(pool, :pid)
+      {:ok, program} = call(pool, :start, ["sleep", "100000"])
+      System.cmd("kill", ["-s", signal, "#{node}"])
+      eventually(fn -> not alive?(program) end)
+    end
   end
 
   test "programs that JavaScript has started end with the pool", context do

@@ -13,6 +13,18 @@ defmodule Jason do
   def decode!(text), do: :erlang.binary_to_term(text)
 end
 
+# Elixir has these modules since version 1.18.
+if not Code.ensure_loaded?(JSON) do
+  defprotocol JSON.Encoder do
+    def encode(value, encoder)
+  end
+
+  defmodule JSON do
+    def encode!(value), do: JSON.Encoder.encode(value, nil)
+    def decode!(~s({"id":1})), do: %{"id" => 1}
+  end
+end
+
 # This module stands in for the hex package decimal.
 defmodule Decimal do
   defstruct [:cents]
@@ -44,6 +56,14 @@ defmodule Beamish.ValuesTest do
 
     defimpl Jason.Encoder do
       def encode(%{id: id}, _), do: %{"id" => id}
+    end
+  end
+
+  defmodule ForJSON do
+    defstruct [:id, :secret]
+
+    defimpl JSON.Encoder do
+      def encode(%{id: id}, _), do: ~s({"id":#{id}})
     end
   end
 
@@ -107,8 +127,8 @@ defmodule Beamish.ValuesTest do
     assert echo(%Custom{cents: 250}) == %{"euros" => 2.5, "on" => "2026-01-02"}
   end
 
-  test "a struct with an encoder for Jason is sent as Jason encodes it" do
-    assert echo([%ForJason{id: 1, secret: "x"}]) == [%{"id" => 1}]
+  test "a struct with an encoder for Jason or for Elixir's JSON is sent as that encodes it" do
+    assert echo([%ForJason{id: 1, secret: "x"}, %ForJSON{id: 1, secret: "x"}]) == [%{"id" => 1}, %{"id" => 1}]
   end
 
   test "a struct without an encoder is refused" do

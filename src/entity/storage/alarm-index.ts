@@ -1,6 +1,9 @@
-import type { SaveDetails } from '../storage.ts';
+import type { SaveDetails } from './index.ts';
 
-/** The next alarms of keys, by shard. Hosts call `due` for each shard once a minute, so it must not look at every key. */
+/**
+ * The next alarms of keys, by shard. Hosts call `due` for each shard once a minute, so it must not look at
+ * every key.
+ */
 export class AlarmIndex {
   readonly #shards = new Map<number, Map<string, number>>();
 

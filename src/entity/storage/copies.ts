@@ -1,7 +1,7 @@
 import { checkInteger } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
-import type { Storage } from '../storage.ts';
 import type { CopyKeeper, Merge } from './copy-keeper.ts';
+import type { Storage } from './index.ts';
 
 const ON_NODE: unique symbol = Symbol.for('beamish.storage.onNode') as never;
 
@@ -11,8 +11,9 @@ interface NodeStorage extends Storage {
 }
 
 /**
- * Keeps each saved state in the memory of several nodes: the node that runs the key, and other nodes that host entities. It needs no disk
- * and no server. `save` resolves when `count` nodes have the state, or all nodes if fewer are connected.
+ * Keeps each saved state in the memory of several nodes: the node that runs the key, and other nodes that
+ * host entities. It needs no disk and no server. `save` resolves when `count` nodes have the state, or all
+ * nodes if fewer are connected.
  *
  * ```ts
  * import { copies, entity, type EntitySelf, startNode } from 'beamish';
@@ -33,14 +34,16 @@ interface NodeStorage extends Storage {
  * await node.stop();
  * ```
  *
- * A saved state survives as long as one of its nodes does. When a node is lost, stops or joins, the other nodes restore the number of
- * copies. That takes about a second, and longer for many keys. So `copies(2)` survives the loss of one node, and after that time the loss
- * of a second node. The states are gone when all nodes stop.
+ * A saved state survives as long as one of its nodes does. When a node is lost, stops or joins, the other
+ * nodes restore the number of copies. That takes about a second, and longer for many keys. So `copies(2)`
+ * survives the loss of one node, and after that time the loss of a second node. The states are gone when all
+ * nodes stop.
  *
- * While the cluster is split, each part has the states that its nodes keep. When both parts have saved the same key, `merge` gets both
- * states. Without `merge`, the state of the process that started last is kept.
+ * While the cluster is split, each part has the states that its nodes keep. When both parts have saved the
+ * same key, `merge` gets both states. Without `merge`, the state of the process that started last is kept.
  *
- * You can call the methods of the storage itself, such as `keys`, after a node that hosts the entity has started.
+ * You can call the methods of the storage itself, such as `keys`, after a node that hosts the entity has
+ * started.
  *
  * @param count - the number of nodes that have each state. @default 2
  * @throws OptionsError if `count` is no whole number from 1 to 100

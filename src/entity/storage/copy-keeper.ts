@@ -1,13 +1,21 @@
+/**
+ * The part of the storage `copies()` on one node: it keeps copies of states in memory, for all entities.
+ *
+ * When a process of an entity starts, it calls `open`, which asks all connected nodes. Each node returns its
+ * copies, and promises to refuse saves of earlier processes. So the process finds every state whose `save`
+ * has resolved.
+ */
 import { FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { SaveDetails, Storage } from '../storage.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type Copy, compareOpenings, isIncluded, type Opening, unionOf, withCopy } from './copy.ts';
-import { StateCodec } from './state-codec.ts';
+import type { SaveDetails, Storage } from './index.ts';
+import type { StateCodec } from './state-codec.ts';
 
 export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
 
 export interface CopyLinks {
+  readonly codec: StateCodec;
   readonly clock: Clock;
   readonly node: string;
   readonly creation: number;
@@ -16,14 +24,23 @@ export interface CopyLinks {
   connected(): readonly string[];
   /** The connected nodes that host entities and answer. The function `holderOf` makes these names. */
   hosts(): readonly string[];
-  /** The hosts from which other nodes get heartbeats. If this node is not connected to such a host yet, it will be soon. */
+  /**
+   * The hosts from which other nodes get heartbeats. If this node is not connected to such a host yet, it
+   * will be soon.
+   */
   heardByOthers(): readonly string[];
-  /** False after a pause of this program. Until then, this node does not know which other hosts run, and what they have saved. */
+  /**
+   * False after a pause of this program. Until then, this node does not know which other hosts run, and what
+   * they have saved.
+   */
   hasLease(): boolean;
   call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
 }
 
-/** Returns the name of one run of a node. After a restart the copies of the node are gone, so it needs another name. */
+/**
+ * Returns the name of one run of a node. After a restart the copies of the node are gone, so it needs another
+ * name.
+ */
 export function holderOf(node: string, creation: number): string {
   return `${node} ${creation}`;
 }
@@ -74,20 +91,15 @@ const SWEEP_MS = 600_000;
 const PART_BYTES = 1024 * 1024;
 const COPY_BYTES = 200;
 
-/**
- * The part of the storage `copies()` on one node: it keeps copies of states in memory, for all entities.
- *
- * When a process of an entity starts, it calls `open`, which asks all connected nodes. Each node returns its copies, and promises to
- * refuse saves of earlier processes. So the process finds every state whose `save` has resolved.
- */
 export class CopyKeeper {
   readonly #links: CopyLinks;
-  readonly #codec = new StateCodec();
   readonly #self: string;
   readonly #known = new Map<string, Known>();
   readonly #alarms = new AlarmIndex();
   readonly #leaving = new Set<string>();
-  /** Hosts that are connected with other nodes but not with this node, each with the time when we noticed it. */
+  /**
+   * Hosts that are connected with other nodes but not with this node, each with the time when we noticed it.
+   */
   readonly #absent = new Map<string, number>();
   #isLeaving = false;
   #isRestoring = false;
@@ -165,7 +177,7 @@ export class CopyKeeper {
     return {
       open: (key) => this.#open(key, merge),
       save: (key, state, token, details) =>
-        this.#save(key, this.#codec.encode(state), token as Token, details, count),
+        this.#save(key, this.#links.codec.encode(state), token as Token, details, count),
       remove: async (key, token) => {
         // Every node must know that the state is removed. Otherwise an old copy could come back.
         const all = Number.POSITIVE_INFINITY;
@@ -186,8 +198,8 @@ export class CopyKeeper {
         .map((answer) => answer.opening)
         .sort(compareOpenings)
         .at(-1)!;
-      // If a node knows a later `open`, we try again with a higher number. If this fails too, another process opens the key at the same
-      // moment, and this token is invalid from the start.
+      // If a node knows a later `open`, we try again with a higher number. If this fails too, another process
+      // opens the key at the same moment, and this token is invalid from the start.
       if (compareOpenings(latest, opening) > 0 && !isRepeated) {
         number = latest[0];
         continue;
@@ -208,7 +220,9 @@ export class CopyKeeper {
 
   #stateOf(key: string, copies: readonly Copy[], merge: Merge | undefined): unknown {
     const used = merge === undefined ? copies.slice(0, 1) : copies;
-    const states = used.flatMap(({ bytes }) => (bytes === undefined ? [] : [this.#codec.decode(bytes)]));
+    const states = used.flatMap(({ bytes }) =>
+      bytes === undefined ? [] : [this.#links.codec.decode(bytes)],
+    );
     return states.length === 0 ? undefined : states.reduce((mine, theirs) => merge!(mine, theirs, key));
   }
 
@@ -233,7 +247,8 @@ export class CopyKeeper {
       const missing = Math.min(wanted, all.length) - holders.filter((host) => all.includes(host)).length;
       if (missing <= 0) break;
       const rest = this.#inTurn(all, shard, holders);
-      // The order is: this node, hosts that have the last state, other hosts, and at last hosts that did not answer.
+      // The order is: this node, hosts that have the last state, other hosts, and at last hosts that did not
+      // answer.
       const rank = (host: string): number =>
         late.has(host) ? 3 : host === this.#self ? 0 : token.holders.includes(host) ? 1 : 2;
       const chosen = rest.sort((one, other) => rank(one) - rank(other)).slice(0, missing);
@@ -246,7 +261,8 @@ export class CopyKeeper {
       if (answers.includes(undefined)) await this.#pause();
     }
     this.#replace(key, copy);
-    // Other nodes can delete older states of the key, but not this state: `#restore` may just have copied it to them.
+    // Other nodes can delete older states of the key, but not this state: `#restore` may just have copied it
+    // to them.
     const older = { ...includes, [this.#self]: count - 1 };
     const nodes = copy.holders.map(nodeOf);
     for (const node of new Set([...token.outdated, ...token.holders.map(nodeOf)]))
@@ -303,8 +319,9 @@ export class CopyKeeper {
   }
 
   /**
-   * Asks this node and all connected nodes, until each has answered or is lost. After a pause of this program, it also waits until another
-   * host is connected again, or this node has its lease because it is alone.
+   * Asks this node and all connected nodes, until each has answered or is lost. After a pause of this
+   * program, it also waits until another host is connected again, or this node has its lease because it is
+   * alone.
    */
   async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
     const { node: self, isHost, connected, hosts, hasLease, call } = this.#links;
@@ -330,7 +347,10 @@ export class CopyKeeper {
     }
   }
 
-  /** Whether a host is connected with other nodes but not yet with this node. After `ABSENT_MS`, we no longer wait for such a host. */
+  /**
+   * Whether a host is connected with other nodes but not yet with this node. After `ABSENT_MS`, we no longer
+   * wait for such a host.
+   */
   #isAnyAbsent(): boolean {
     const nowMs = this.#links.clock.nowMs();
     const connected = new Set(this.#links.connected());
@@ -362,8 +382,8 @@ export class CopyKeeper {
   }
 
   /**
-   * Copies states to other hosts if too few hosts have them. For each state, the first connected node in `holders` does this, and also a
-   * node that leaves. Returns false if a host did not take its copies.
+   * Copies states to other hosts if too few hosts have them. For each state, the first connected node in
+   * `holders` does this, and also a node that leaves. Returns false if a host did not take its copies.
    */
   async #restore(): Promise<boolean> {
     this.#isRestoring = true;
@@ -390,10 +410,14 @@ export class CopyKeeper {
   }
 
   async #give(host: string, entries: readonly Entry[]): Promise<boolean> {
+    const partBytes = Math.min(PART_BYTES, this.#links.codec.maxBytes / 2);
+    const bytesOf = ([key, { bytes }]: Entry): number => COPY_BYTES + key.length + bytes!.length;
     for (let start = 0; start < entries.length; ) {
       let end = start;
-      for (let bytes = 0; end < entries.length && bytes < PART_BYTES; end += 1)
-        bytes += COPY_BYTES + entries[end]![1].bytes!.length;
+      for (let bytes = 0; end < entries.length; end += 1) {
+        bytes += bytesOf(entries[end]!);
+        if (bytes > partBytes && end > start) break;
+      }
       if ((await this.#ask(host, 'keep', [entries.slice(start, end)])) !== 'stored') {
         for (const [key, copy] of entries.slice(start))
           this.#replace(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });

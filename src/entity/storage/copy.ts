@@ -1,10 +1,13 @@
 /**
- * Compares the copies of one state. After a split of the cluster there may be several newest copies, because each part has saved its own
- * state.
+ * Compares the copies of one state. After a split of the cluster there may be several newest copies, because
+ * each part has saved its own state.
  */
-import type { SaveDetails } from '../storage.ts';
+import type { SaveDetails } from './index.ts';
 
-/** One call of the storage's method `open`: its number, and the node that made it. Later calls have higher numbers. */
+/**
+ * One call of the storage's method `open`: its number, and the node that made it. Later calls have higher
+ * numbers.
+ */
 export type Opening = readonly [number: number, node: string];
 
 export interface Copy extends SaveDetails {
@@ -13,7 +16,8 @@ export interface Copy extends SaveDetails {
   /** How often the key was changed, up to and including this change. */
   readonly count: number;
   /**
-   * For each node, the `count` of its last change that is part of this state. The change that has made this copy is listed too.
+   * For each node, the `count` of its last change that is part of this state. The change that has made this
+   * copy is listed too.
    */
   readonly includes: Readonly<Record<string, number>>;
   /** Undefined if the state was removed. */
@@ -22,7 +26,10 @@ export interface Copy extends SaveDetails {
   readonly holders: readonly string[];
 }
 
-/** How many nodes `includes` may list. If more nodes have changed a key, only the nodes with the latest changes are listed. */
+/**
+ * How many nodes `includes` may list. If more nodes have changed a key, only the nodes with the latest
+ * changes are listed.
+ */
 const MAX_NODES = 32;
 
 export function compareOpenings([one, oneNode]: Opening, [other, otherNode]: Opening): number {
@@ -40,8 +47,8 @@ export function isIncluded(copy: Copy, includes: Copy['includes']): boolean {
 }
 
 /**
- * Adds a copy, and removes the copies that it replaces. Returns the same array if it already has this copy, or a newer copy that was made
- * from it.
+ * Adds a copy, and removes the copies that it replaces. Returns the same array if it already has this copy,
+ * or a newer copy that was made from it.
  */
 export function withCopy(copies: readonly Copy[], added: Copy): readonly Copy[] {
   if (copies.some(({ includes }) => isIncluded(added, includes))) return copies;

@@ -1,7 +1,7 @@
 import { CallTimeoutError, FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { within } from '../../platform/wait.ts';
-import type { Storage } from '../storage.ts';
+import type { Storage } from './index.ts';
 
 const STORAGE_MS = 30_000;
 
@@ -12,10 +12,12 @@ interface Write {
 }
 
 /**
- * Returns a storage whose calls fail if they take too long. Otherwise one call without an answer would block its key forever.
+ * Returns a storage whose calls fail if they take too long. Otherwise one call without an answer would block
+ * its key forever.
  *
- * A write that took too long may still change the storage later. So the next write with the same token waits for it. If it does not end,
- * the process ends, because the next process calls `open`, which makes the token invalid.
+ * A write that took too long may still change the storage later. So the next write with the same token waits
+ * for it. If it does not end, the process ends, because the next process calls `open`, which makes the token
+ * invalid.
  */
 export function limited(storage: Storage, clock: Clock): Storage {
   const call = <T>(

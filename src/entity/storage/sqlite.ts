@@ -1,8 +1,12 @@
+/**
+ * The storage that keeps all states in one SQLite database. Saves that are made at the same time share a
+ * transaction.
+ */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
 import { FencedError, messageOf, OptionsError } from '../../errors.ts';
-import { REAL, type RealStorage, type Storage } from '../storage.ts';
+import { REAL, type RealStorage, type Storage } from './index.ts';
 import { StateCodec } from './state-codec.ts';
 
 /** The parts of `node:sqlite` that this file uses. The types of Node.js 20 do not have this module. */
@@ -25,15 +29,16 @@ interface Sqlite {
 }
 
 /**
- * How long to wait while another program has locked the database. A lock lasts only for one write, unless that program is paused. This is
- * shorter than the default time-out of a call, so that the caller gets an error that names the file.
+ * How long to wait while another program has locked the database. A lock lasts only for one write, unless
+ * that program is paused. This is shorter than the default time-out of a call, so that the caller gets an
+ * error that names the file.
  */
 const BUSY_MS = 4_000;
 const RETRY_MS = 20;
 
 /**
- * The number of the format, in `user_version`. Databases of the first release have 0 there, and the same format. If the database also has
- * tables of the user, `user_version` belongs to the user.
+ * The number of the format, in `user_version`. Databases of the first release have 0 there, and the same
+ * format. If the database also has tables of the user, `user_version` belongs to the user.
  */
 const FORMAT = 1;
 const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
@@ -60,7 +65,8 @@ const STATEMENTS = {
   save: 'UPDATE entities SET state = ?, shard = ?, alarm = ? WHERE key = ? AND token = ?',
   remove: 'DELETE FROM entities WHERE key = ? AND token = ?',
   due: 'SELECT key FROM entities WHERE shard = ? AND alarm < ?',
-  // In the order of characters, "0" comes directly after "/". So this finds all keys that begin with the name and "/".
+  // In the order of characters, "0" comes directly after "/". So this finds all keys that begin with the name
+  // and "/".
   keys: "SELECT key FROM entities WHERE key >= ? || '/' AND key < ? || '0' AND state IS NOT NULL",
 } as const;
 
@@ -80,22 +86,22 @@ interface Token {
 }
 
 /**
- * Keeps states in an SQLite database: `entity('note', setup, { storage: sqlite('./notes.db') })`. It uses the module
- * `node:sqlite`, so it needs Node.js 22.13 or later.
+ * Keeps states in an SQLite database: `entity('note', setup, { storage: sqlite('./notes.db') })`. It uses the
+ * module `node:sqlite`, so it needs Node.js 22.13 or later.
  *
- * `save` resolves when the state is on the disk: it survives the end of the program and a power failure. Several programs of one
- * machine may use the file. It must not be on a network volume, because SQLite's locks do not work there: use `files()` or a
- * database server.
+ * `save` resolves when the state is on the disk: it survives the end of the program and a power failure.
+ * Several programs of one machine may use the file. It must not be on a network volume, because SQLite's
+ * locks do not work there: use `files()` or a database server.
  *
- * SQLite runs in the thread of the program, so the whole program waits while the disk writes. Saves that are made at the same time
- * are written together. While another program has locked the database, only calls of this storage wait, for up to 4 s. States can contain
- * all values that can be sent between Beamish nodes.
+ * SQLite runs in the thread of the program, so the whole program waits while the disk writes. Saves that are
+ * made at the same time are written together. While another program has locked the database, only calls of
+ * this storage wait, for up to 4 s. States can contain all values that can be sent between Beamish nodes.
  *
  * `node.stop()` closes the database. When no program uses it, the file alone contains all states.
  *
  * @param file - is created at the first use if it does not exist. Its folder must exist
- * @throws OptionsError if `file` is no text, or this Node.js has no `node:sqlite`. An error of SQLite rejects all calls of the storage that
- *   were made at the same time, because they share one transaction
+ * @throws OptionsError if `file` is no text, or this Node.js has no `node:sqlite`. An error of SQLite rejects
+ *   all calls of the storage that were made at the same time, because they share one transaction
  */
 export function sqlite(file: string): Storage {
   checkText('file', file, 'the path of a file');
@@ -109,7 +115,8 @@ export function sqlite(file: string): Storage {
     const closed = database;
     database = undefined;
     try {
-      // Moves all states into the main file. SQLite does this by itself only if the file is still the same one, and no other program uses it.
+      // Moves all states into the main file. SQLite does this by itself only if the file is still the same
+      // one, and no other program uses it.
       closed?.exec('PRAGMA wal_checkpoint(TRUNCATE)');
     } catch {
       // The states remain in the -wal file, where SQLite finds them.
@@ -135,7 +142,10 @@ export function sqlite(file: string): Storage {
 
   let waiting: Step[] = [];
   let isScheduled = false;
-  /** Runs all waiting steps in one transaction, because the disk needs about the same time for one step as for many. */
+  /**
+   * Runs all waiting steps in one transaction, because the disk needs about the same time for one step as for
+   * many.
+   */
   const runAll = (): void => {
     isScheduled = false;
     let steps = waiting;
@@ -246,7 +256,10 @@ function placeOf(file: string): string {
   return found === undefined ? '' : `${found.dev} ${found.ino}`;
 }
 
-/** Creates what is missing. Throws before it changes anything, if the database has another format or belongs to another program. */
+/**
+ * Creates what is missing. Throws before it changes anything, if the database has another format or belongs
+ * to another program.
+ */
 function prepareTables(database: Database, file: string): void {
   const tables = database
     .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
@@ -285,7 +298,10 @@ function load(): Sqlite {
   );
 }
 
-/** Returns a key as JSON writes it, without the quotes. SQLite cannot keep the character 0 or half of a surrogate pair. */
+/**
+ * Returns a key as JSON writes it, without the quotes. SQLite cannot keep the character 0 or half of a
+ * surrogate pair.
+ */
 function toText(key: string): string {
   return JSON.stringify(key).slice(1, -1);
 }

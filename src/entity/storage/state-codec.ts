@@ -1,22 +1,36 @@
+import { EncodeError } from '../../errors.ts';
 import { ByteWriter } from '../../term/bytes/writer.ts';
 import { MsgpackPayload } from '../../wire/payload/msgpack.ts';
-import { Unreadable } from '../../wire/payload/unreadable.ts';
+
+/** A message with a state also contains its key, its alarms and the names of nodes. */
+const HEAD_BYTES = 4_096;
 
 /** The format is that of messages between Beamish nodes, so the same values can be saved. */
 export class StateCodec {
   readonly #payload = new MsgpackPayload();
+  /** The longest state. */
+  readonly maxBytes: number;
 
+  /** @param frameBytes - the longest message, if other nodes get the states */
+  constructor(frameBytes = Number.POSITIVE_INFINITY) {
+    this.maxBytes = frameBytes - HEAD_BYTES;
+  }
+
+  /** @throws EncodeError if the state contains something that cannot be sent, or is too long */
   encode(state: unknown): Buffer {
     const writer = new ByteWriter(256);
     this.#payload.write(writer, state);
+    if (writer.position > this.maxBytes)
+      throw new EncodeError(
+        `the state takes ${writer.position} bytes, but a message to another node has at most ${this.maxBytes + HEAD_BYTES} (limits.frameBytes)`,
+        'state',
+      );
     // Copies the bytes, because the buffer of the writer is larger than the state.
     return Buffer.from(writer.buffer.subarray(0, writer.position));
   }
 
   decode(bytes: Uint8Array): unknown {
     const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    const state = this.#payload.read(buffer, 0, buffer.length);
-    if (state instanceof Unreadable) throw state.error;
-    return state;
+    return this.#payload.read(buffer, 0, buffer.length);
   }
 }

@@ -6,10 +6,11 @@ const NEWEST = 1 / 16;
 const LONGEST_MS = 16 * CLOSE_MS;
 
 /**
- * If the reads of a stream follow each other closely, keeps the event loop awake for a moment after each read.
+ * If the reads of a stream follow each other closely, keeps the event loop awake for a moment after each
+ * read.
  *
- * If the receiver's processor sleeps, the sender must wake it up. This takes longer than a write of 64 KiB and delays the data.
- * Erlang's schedulers wait busily for the same reason (`+sbwt`).
+ * If the receiver's processor sleeps, the sender must wake it up. This takes longer than a write of 64 KiB
+ * and delays the data. Erlang's schedulers wait busily for the same reason (`+sbwt`).
  */
 export class BusyWait {
   readonly #waitMs: number;
@@ -22,7 +23,8 @@ export class BusyWait {
 
   /**
    * @param waitMs - how long to wait for the next read
-   * @param nextTurn - calls a function in the next turn of the event loop (`setImmediate`), which then does not sleep
+   * @param nextTurn - calls a function in the next turn of the event loop (`setImmediate`), which then does
+   *   not sleep
    */
   constructor(waitMs: number, nowMs: () => number, nextTurn: (fn: () => void) => void) {
     this.#waitMs = waitMs;

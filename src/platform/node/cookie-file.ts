@@ -9,11 +9,12 @@ const COOKIE_LETTERS = 20;
 const LETTER_A = 65;
 
 /**
- * Reads `~/.erlang.cookie`, then `$XDG_CONFIG_HOME/erlang/.erlang.cookie`, as OTP does. If neither exists, it creates
- * `~/.erlang.cookie`. If there is no home directory, it throws: with a new cookie the node could not join its cluster, and no error
- * would say why.
+ * Reads `~/.erlang.cookie`, then `$XDG_CONFIG_HOME/erlang/.erlang.cookie`, as OTP does. If neither exists, it
+ * creates `~/.erlang.cookie`. If there is no home directory, it throws: with a new cookie the node could not
+ * join its cluster, and no error would say why.
  *
- * @throws OptionsError if other accounts can read the file, or if it is malformed, unreadable, or cannot be created
+ * @throws OptionsError if other accounts can read the file, or if it is malformed, unreadable, or cannot be
+ *   created
  * @see auth.erl of OTP, read_cookie/0
  */
 export function accountCookie(variable: (name: string) => string | undefined, created?: () => void): string {

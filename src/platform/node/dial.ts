@@ -6,8 +6,8 @@ const NEXT_ADDRESS_MS = 250;
 const MAX_ADDRESSES = 8;
 
 /**
- * Connects to the first address that answers. A slow address may still answer while the next address is tried. (With Node.js's
- * own `autoSelectFamily`, each address except the last address has only 250 ms.)
+ * Connects to the first address that answers. A slow address may still answer while the next address is
+ * tried. (With Node.js's own `autoSelectFamily`, each address except the last address has only 250 ms.)
  *
  * @param addresses - at least one, the preferred one first
  * @param connected - called with the socket, in the same turn of the event loop in which it connects
@@ -64,7 +64,10 @@ export function dial(
   return giveUp;
 }
 
-/** Turns `::ffff:10.0.0.1` into `10.0.0.1`. A listener on all interfaces sees IPv4 callers with such IPv6 addresses. */
+/**
+ * Turns `::ffff:10.0.0.1` into `10.0.0.1`. A listener on all interfaces sees IPv4 callers with such IPv6
+ * addresses.
+ */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) return '';
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice(7) : address;

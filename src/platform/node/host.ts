@@ -2,6 +2,7 @@ import { createSocket } from 'node:dgram';
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
+import { delimiter, join } from 'node:path';
 import { monitorEventLoopDelay, performance } from 'node:perf_hooks';
 // In Deno, only these timers have `unref()`.
 import { clearInterval, setInterval } from 'node:timers';
@@ -12,13 +13,20 @@ import { accountCookie } from './cookie-file.ts';
 import { print } from './output.ts';
 import { projectCookie } from './project-cluster.ts';
 
-/** Node.js measures the delay of the event loop this often. With 20 ms, this would take four times the processor time. */
+/**
+ * Node.js measures the delay of the event loop this often. With 20 ms, this would take four times the
+ * processor time.
+ */
 const LOOP_RESOLUTION_MS = 100;
 
 export const host: Host = {
   hostname: () => hostname().split('.', 1)[0] ?? '',
   variable: (name) => process.env[name],
   cookie: (created) => projectCookie(accountCookie((name) => process.env[name], created)),
+  get hasErlang() {
+    const folders = (process.env.PATH ?? '').split(delimiter);
+    return folders.some((folder) => existsSync(join(folder, 'epmd')) || existsSync(join(folder, 'epmd.exe')));
+  },
   interfaces: () =>
     Object.entries(interfacesOrThrow()).flatMap(([name, addresses]): NetworkInterface[] =>
       (addresses ?? []).map(({ address, family, netmask, internal }) => ({
@@ -66,7 +74,10 @@ function watchLoop(periodMs: number, measured: (delayMs: number) => void): () =>
   };
 }
 
-/** Connects a UDP socket: the operating system then gives it the address from which it would send. This sends no packet. */
+/**
+ * Connects a UDP socket: the operating system then gives it the address from which it would send. This sends
+ * no packet.
+ */
 function sourceAddress(destination: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket(isIPv6(destination) ? 'udp6' : 'udp4');
@@ -86,7 +97,10 @@ function sourceAddress(destination: string): Promise<string | undefined> {
   });
 }
 
-/** The system needs a socket to list the interfaces, so this fails if no file descriptor is free, and in some sandboxes. */
+/**
+ * The system needs a socket to list the interfaces, so this fails if no file descriptor is free, and in some
+ * sandboxes.
+ */
 function interfacesOrThrow(): ReturnType<typeof networkInterfaces> {
   try {
     return networkInterfaces();

@@ -1,6 +1,6 @@
 /**
- * Implements the interfaces of `platform/` with Node.js: sockets, DNS, timers, files and randomness. It knows nothing about Erlang,
- * except where a cookie file is.
+ * Implements the interfaces of `platform/` with Node.js: sockets, DNS, timers, files and randomness. It knows
+ * nothing about Erlang, except where a cookie file is.
  */
 import { randomBytes, randomInt } from 'node:crypto';
 import { isMainThread } from 'node:worker_threads';
@@ -12,13 +12,14 @@ import { log } from './output.ts';
 import { rejections } from './rejections.ts';
 import { stopSignals } from './stop-signals.ts';
 import { streams } from './streams.ts';
+import { startSuccessor } from './successor.ts';
 import { sharesKeys } from './tls-key.ts';
 import { tracing } from './tracing.ts';
 import { datagrams } from './udp.ts';
 import { watchdog } from './watchdog.ts';
 import { workers } from './workers.ts';
 
-const random: Random = {
+export const random: Random = {
   bytes: (count) => randomBytes(count),
   u32: () => randomInt(0, 2 ** 32),
   between: (min, max) => randomInt(min, max + 1),
@@ -29,7 +30,8 @@ export function platformEnv(): Env {
   return {
     clock,
     random,
-    streams: { ...streams, sharesKeys },
+    // All other programs of a container end with its process 1.
+    streams: { ...streams, sharesKeys, startSuccessor: process.pid === 1 ? undefined : startSuccessor },
     datagrams,
     resolver,
     host,

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import type { Resolver } from '../index.ts';
 import { waitFor } from '../wait.ts';
+import { addressesFor, servicesFor } from './records.ts';
 
 /** If the system has no answer after this time, the hosts file and DNS are also asked directly. */
 const DIRECT_AFTER_MS = 250;
@@ -12,7 +13,10 @@ const HOSTS_FILE =
 
 /** Tests replace these functions. */
 export interface LookupWays {
-  /** Asks the system (`getaddrinfo`). It uses a thread of Node.js's pool until it ends, and cannot be cancelled. */
+  /**
+   * Asks the system (`getaddrinfo`). It uses a thread of Node.js's pool until it ends, and cannot be
+   * cancelled.
+   */
   system(host: string): Promise<readonly string[]>;
   /** Reads the hosts file and asks DNS, without a thread. It uses no other sources, such as mDNS. */
   direct(host: string): Promise<readonly string[]>;
@@ -25,9 +29,10 @@ interface Waiter {
 }
 
 /**
- * Looks up hosts without blocking the program's own look-ups. Node.js runs only two system look-ups at a time, and each takes
- * ten seconds or more if the name server does not answer. So this class runs one system look-up at a time, and starts with names
- * that had an answer before. For a name that waits too long, the hosts file and DNS are also asked directly.
+ * Looks up hosts without blocking the program's own look-ups. Node.js runs only two system look-ups at a
+ * time, and each takes ten seconds or more if the name server does not answer. So this class runs one system
+ * look-up at a time, and starts with names that had an answer before. For a name that waits too long, the
+ * hosts file and DNS are also asked directly.
  */
 export class Lookups {
   readonly #ways: LookupWays;
@@ -107,9 +112,9 @@ export const lookups = new Lookups();
 /** `lookup` uses all sources of the system, such as the hosts file. The other methods ask only DNS. */
 export const resolver: Resolver = {
   lookup: (host) => lookups.addressesOf(host),
-  addresses: (name) => searched(name, recordsOf),
+  addresses: addressesFor,
   async services(name) {
-    const records = await searched(name, (one) => dns.resolveSrv(one));
+    const records = await servicesFor(name);
     return records.map(({ name: host, port, priority, weight }) => ({ host, port, priority, weight }));
   },
 };
@@ -124,39 +129,11 @@ function system(host: string): Promise<readonly string[]> {
 }
 
 async function direct(host: string): Promise<readonly string[]> {
-  const listed = addressesIn(await textOf(HOSTS_FILE), host);
-  if (listed.length > 0) return listed;
-  const resolver = new dns.Resolver({ timeout: 1_000, tries: 2 });
-  return await searched(host, (name) => recordsOf(name, resolver));
+  const listed = addressesIn(await readFile(HOSTS_FILE, 'utf8').catch(() => ''), host);
+  return listed.length > 0
+    ? listed
+    : await addressesFor(host, '', new dns.Resolver({ timeout: 1_000, tries: 2 }));
 }
-
-/**
- * Asks DNS for a name, and for this name in the search domains of the system. Node.js itself does that only in system look-ups. In Kubernetes,
- * the name of a service is usually in such a domain.
- */
-async function searched<T>(name: string, ask: (name: string) => Promise<T>): Promise<T> {
-  let failure: unknown;
-  for (const candidate of candidatesOf(name, await textOf('/etc/resolv.conf')))
-    try {
-      return await ask(candidate);
-    } catch (error) {
-      // If the server does not answer at all, do not ask it for the next name.
-      if (!['ENOTFOUND', 'ENODATA'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-      failure ??= error;
-    }
-  throw failure;
-}
-
-export function candidatesOf(name: string, resolvConf: string): readonly string[] {
-  if (name.endsWith('.')) return [name];
-  const found = searchDomainsIn(resolvConf).map((domain) => `${name}.${domain}`);
-  return name.includes('.') ? [name, ...found] : [...found, name];
-}
-
-const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
-
-const searchDomainsIn = (resolvConf: string): readonly string[] =>
-  /^\s*(?:search|domain)\s+(.+)$/m.exec(resolvConf)?.[1]?.trim().split(/\s+/) ?? [];
 
 export function addressesIn(hostsFile: string, host: string): readonly string[] {
   const wanted = host.toLowerCase();
@@ -166,14 +143,4 @@ export function addressesIn(hostsFile: string, host: string): readonly string[] 
     .map((line) => line.replace(/#.*/, '').trim().split(/\s+/))
     .filter(([address = '', ...names]) => isIP(address) !== 0 && names.includes(wanted))
     .map(([address]) => address!);
-}
-
-export async function recordsOf(
-  name: string,
-  from: Pick<typeof dns, 'resolve4' | 'resolve6'> = dns,
-): Promise<readonly string[]> {
-  const [v4, v6] = await Promise.allSettled([from.resolve4(name), from.resolve6(name)]);
-  // A name may have records of one kind only. The other request then fails with ENODATA.
-  if (v4.status === 'rejected' && v6.status === 'rejected') throw v4.reason;
-  return [...(v4.status === 'fulfilled' ? v4.value : []), ...(v6.status === 'fulfilled' ? v6.value : [])];
 }

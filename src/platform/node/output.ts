@@ -1,6 +1,10 @@
+import { plainText } from '../../plain-text.ts';
 import type { Log, LogRecord } from '../logger.ts';
 
-/** Lines that the reader of standard error has not read yet stay in memory. Above this many bytes, new lines are dropped. */
+/**
+ * Lines that the reader of standard error has not read yet stay in memory. Above this many bytes, new lines
+ * are dropped.
+ */
 const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
 
 /** Standard output stays free for the program. */
@@ -13,23 +17,19 @@ export const log: Log = {
 };
 
 /**
- * Formats a record: `time level node area: message`. Text from a peer cannot forge a record or change the terminal's colours,
- * because control characters are escaped and further lines are indented.
+ * Formats a record: `time level node area: message`. Text from a peer cannot forge a record or change the
+ * terminal's colours, because control characters are escaped and further lines are indented.
  */
 export function logLine(record: LogRecord, at: Date): string {
-  const message = record.message.replaceAll('\n', '\n    ').replace(
-    // biome-ignore lint/suspicious/noControlCharactersInRegex: finding control characters is the purpose
-    /[\u0000-\u0009\u000b-\u001f\u007f-\u009f]/g,
-    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
-  );
+  const message = plainText(record.message).replaceAll('\n', '\n    ');
   return `${at.toISOString()} ${record.level} ${record.node} ${record.area}: ${message}`;
 }
 
 /**
  * Rejects if the disk is full, the descriptor is closed, or the reader has gone.
  *
- * A stream that fails to write also emits `error`, which ends a program without a listener. We listen only while our own write
- * fails. So a failed write of the program itself has its usual effect.
+ * A stream that fails to write also emits `error`, which ends a program without a listener. We listen only
+ * while our own write fails. So a failed write of the program itself has its usual effect.
  */
 export function print(stream: NodeJS.WriteStream, text: string): Promise<void> {
   return new Promise((resolve, reject) => {

@@ -3,7 +3,9 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { show, wrongOption } from '../../checks.ts';
 
-/** A cluster that belongs to one project, so that other projects on the machine do not join it by accident. */
+/**
+ * A cluster that belongs to one project, so that other projects on the machine do not join it by accident.
+ */
 export interface ProjectCluster {
   readonly id: string;
   /** The `package.json` that contains the id. */
@@ -11,10 +13,11 @@ export interface ProjectCluster {
 }
 
 /**
- * Finds the cluster of this program's project: `"beamish": { "cluster": "shop-1f9a" }` in the nearest `package.json` with this field.
- * `beamish new` writes it.
+ * Finds the cluster of this program's project: `"beamish": { "cluster": "shop-1f9a" }` in the nearest
+ * `package.json` with this field. `beamish new` writes it.
  *
- * The search begins in the working folder, then in the folder of the program, because a service manager may start the program elsewhere.
+ * The search begins in the working folder, then in the folder of the program, because a service manager may
+ * start the program elsewhere.
  * @throws OptionsError if the field is not a text
  */
 export function projectCluster(
@@ -30,8 +33,8 @@ export function projectCluster(
 }
 
 /**
- * Returns the cookie of the project's cluster, or the account's cookie if the project has no cluster. The project contains no secret: its
- * cookie follows from the account's one.
+ * Returns the cookie of the project's cluster, or the account's cookie if the project has no cluster. The
+ * project contains no secret: its cookie follows from the account's one.
  */
 export function projectCookie(accountCookie: string, cluster = projectCluster()): string {
   if (cluster === undefined) return accountCookie;
@@ -53,7 +56,9 @@ function workingFolder(): string {
   }
 }
 
-/** A file that is missing, unreadable or not JSON names no cluster: the folders above may belong to anybody. */
+/**
+ * A file that is missing, unreadable or not JSON names no cluster: the folders above may belong to anybody.
+ */
 function clusterIn(file: string): unknown {
   try {
     return (JSON.parse(readFileSync(file, 'utf8')) as { beamish?: { cluster?: unknown } }).beamish?.cluster;

@@ -2,7 +2,8 @@
  * Reports each unhandled rejection to the process whose code made the promise. Node.js calls the listeners of
  * `unhandledRejection` in the asynchronous context of the rejection, and this context contains the process.
  *
- * All nodes of a program share one listener. It stays after the nodes have stopped, because code of their processes may still run.
+ * All nodes of a program share one listener. It stays after the nodes have stopped, because code of their
+ * processes may still run.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { inspect } from 'node:util';
@@ -11,8 +12,8 @@ import type { RejectionOwner, Rejections } from '../index.ts';
 const context = new AsyncLocalStorage<RejectionOwner | undefined>();
 
 /**
- * A program may load several copies of this package. Under this symbol, the listener of each copy has a function that says whether
- * the copy owns the current rejection.
+ * A program may load several copies of this package. Under this symbol, the listener of each copy has a
+ * function that says whether the copy owns the current rejection.
  */
 const IS_OWNED = Symbol.for('beamish.isOwnedRejection');
 type Listener = NodeJS.UnhandledRejectionListener & { readonly [IS_OWNED]?: () => boolean };
@@ -28,7 +29,8 @@ export function reportToOwner(error: unknown): boolean {
 const onUnhandledRejection: Listener = Object.assign(
   (error: unknown): void => {
     if (reportToOwner(error)) return;
-    // If the program has its own listeners, they handle the rejection. Of several copies of this package, only the first copy acts.
+    // If the program has its own listeners, they handle the rejection. Of several copies of this package,
+    // only the first copy acts.
     const listeners: Listener[] = process.listeners('unhandledRejection');
     if (listeners[0] !== onUnhandledRejection || listeners.some((one) => one[IS_OWNED]?.() !== false)) return;
     actLikeNodeJs(error);
@@ -66,7 +68,8 @@ function rejectionMode(): string {
 /**
  * Undefined on Bun, which calls the listeners outside of the context of the rejection (oven-sh/bun#40223).
  *
- * Before Node.js 24 it is off by default, because `AsyncLocalStorage` makes each `await` of the program slower.
+ * Before Node.js 24 it is off by default, because `AsyncLocalStorage` makes each `await` of the program
+ * slower.
  */
 export const rejections: Rejections | undefined =
   process.versions.bun !== undefined

@@ -1,13 +1,16 @@
 /**
- * Stops the nodes of a program when it gets SIGTERM, SIGINT or SIGHUP, and then ends the program by the same signal.
+ * Stops the nodes of a program when it gets SIGTERM, SIGINT or SIGHUP, and then ends the program by the same
+ * signal.
  *
- * The first signal removes our listeners. So a second signal ends the program at once, even if code blocks the event loop.
+ * The first signal removes our listeners. So a second signal ends the program at once, even if code blocks
+ * the event loop.
  *
- * Process 1, the first program of a container, is different: Linux ignores each signal for which it has no listener (see
- * `man pid_namespaces`). So there `endOnSignals` adds listeners that do what the system does for other programs.
+ * Process 1, the first program of a container, is different: Linux ignores each signal for which it has no
+ * listener (see `man pid_namespaces`). So there `endOnSignals` adds listeners that do what the system does
+ * for other programs.
  */
 import { constants } from 'node:os';
-import type { StopSignals } from '../index.ts';
+import { shared } from '../../copies.ts';
 
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 
@@ -18,8 +21,8 @@ async function stopAll(signal: NodeJS.Signals): Promise<void> {
   const isOurs = !hasOtherListeners(signal);
   // Many servers read their configuration again at SIGHUP.
   if (signal === 'SIGHUP' && !isOurs) return;
-  // Removes our listeners only after the other listeners have run. Some packages, such as tsx, end the program at once if they
-  // find no listener but their own.
+  // Removes our listeners only after the other listeners have run. Some packages, such as tsx, end the
+  // program at once if they find no listener but their own.
   process.nextTick(unlisten);
   await Promise.allSettled([...stops].map((stop) => stop()));
   if (isOurs) endBy(signal);
@@ -40,7 +43,10 @@ function hasOtherListeners(signal: NodeJS.Signals): boolean {
   return others.length > signalExitListeners();
 }
 
-/** Many packages use `signal-exit`. Its listeners do not keep the program running: they end it, unless there are other listeners. */
+/**
+ * Many packages use `signal-exit`. Its listeners do not keep the program running: they end it, unless there
+ * are other listeners.
+ */
 function signalExitListeners(): number {
   const emitters = [
     (globalThis as Record<symbol, unknown>)[Symbol.for('signal-exit emitter')],
@@ -50,8 +56,8 @@ function signalExitListeners(): number {
 }
 
 /**
- * Adds our listener as the first one in the list, so that it also finds listeners that were added with `once`. They are removed when
- * they are called.
+ * Adds our listener as the first one in the list, so that it also finds listeners that were added with
+ * `once`. They are removed when they are called.
  */
 function listenFirst(listener: NodeJS.SignalsListener): void {
   for (const signal of SIGNALS)
@@ -62,18 +68,21 @@ function unlisten(): void {
   for (const signal of SIGNALS) process.off(signal, stopAll);
 }
 
-/** Lets signals without a listener end this program, also if it is process 1. */
-export function endOnSignals(): void {
-  if (process.pid === 1) listenFirst(endIfUnheard);
-}
-
-export const stopSignals: StopSignals = {
-  listen(stop) {
-    endOnSignals();
+/**
+ * All copies of this package in one program use the functions of the copy that is loaded first. Otherwise
+ * each copy would take the listeners of another for those of the program, and the program would not end.
+ */
+export const stopSignals = shared('stopSignals', () => ({
+  /** Lets signals without a listener end this program, also if it is process 1. */
+  endOnSignals(): void {
+    if (process.pid === 1) listenFirst(endIfUnheard);
+  },
+  listen(stop: () => Promise<unknown>): () => void {
+    this.endOnSignals();
     if (stops.size === 0) listenFirst(stopAll);
     stops.add(stop);
     return () => {
       if (stops.delete(stop) && stops.size === 0) unlisten();
     };
   },
-};
+}));

@@ -1,3 +1,7 @@
+/**
+ * TCP and TLS connections with Node.js. A stream gives its bytes to one handler, counts the unsent ones, and
+ * always ends, even if the peer never reads.
+ */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
 import type { TLSSocket } from 'node:tls';
@@ -22,14 +26,15 @@ import { flawOf, tlsReason } from './tls-errors.ts';
 import { secure } from './tls-identity.ts';
 
 /**
- * After one side has ended a stream, we destroy the stream if it stays open for this time without sending more bytes. Otherwise a peer
- * that never reads could block a node's `stop()`.
+ * After one side has ended a stream, we destroy the stream if it stays open for this time without sending
+ * more bytes. Otherwise a peer that never reads could block a node's `stop()`.
  */
 const END_GRACE_MS = 5_000;
 
 /**
- * All connections that we open without TLS read into this buffer, one after the other. Without it, Node.js allocates a buffer
- * for each read. Its option for this, `onread`, works neither for accepted connections nor for TLS.
+ * All connections that we open without TLS read into this buffer, one after the other. Without it, Node.js
+ * allocates a buffer for each read. Its option for this, `onread`, works neither for accepted connections nor
+ * for TLS.
  */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
@@ -61,7 +66,8 @@ function listenTcp(options: StreamListenOptions, onStream: (stream: Stream) => v
       { port: options.port, ...(options.host ? { host: options.host } : {}), exclusive: true },
       () => {
         server.off('error', refused);
-        // Without this listener, a connection that cannot be accepted, for lack of file descriptors, would end the program.
+        // Without this listener, a connection that cannot be accepted, for lack of file descriptors, would
+        // end the program.
         server.on('error', () => {});
         resolve(new TcpListener(server));
       },
@@ -69,7 +75,7 @@ function listenTcp(options: StreamListenOptions, onStream: (stream: Stream) => v
   });
 }
 
-class TcpListener implements Listener {
+export class TcpListener implements Listener {
   readonly host: string;
   readonly port: number;
   readonly #server: Server;
@@ -81,9 +87,13 @@ class TcpListener implements Listener {
     this.#server = server;
   }
 
+  static serverOf(listener: TcpListener): Server {
+    return listener.#server;
+  }
+
   /**
-   * Does not use the callback of `server.close()`, which also waits for the accepted streams. The port is free at once, and
-   * Node.js has closed the listener two turns of the event loop later.
+   * Does not use the callback of `server.close()`, which also waits for the accepted streams. The port is
+   * free at once, and Node.js has closed the listener two turns of the event loop later.
    */
   close(): Promise<void> {
     if (this.#server.listening) this.#server.close();
@@ -176,14 +186,17 @@ interface Secured {
   readonly shown?: TlsIdentity | undefined;
 }
 
-class TcpStream implements Stream {
+export class TcpStream implements Stream {
   readonly remoteHost: string;
   readonly remotePort: number;
   readonly localHost: string;
   readonly localPort: number;
   readonly tlsPeer: TlsPeer | undefined;
   readonly #socket: Socket;
-  /** Our own certificate, as long as the server may still refuse it: until it sends something, or we end the stream. */
+  /**
+   * Our own certificate, as long as the server may still refuse it: until it sends something, or we end the
+   * stream.
+   */
   #unconfirmed: TlsIdentity | undefined;
   #handlers: StreamHandlers | undefined;
   #error: Error | undefined;
@@ -193,7 +206,10 @@ class TcpStream implements Stream {
   #busyWait: BusyWait | undefined;
   readonly #usesOnread: boolean;
 
-  /** @param usesOnread - whether the socket has the option `onread`, which calls `readShared` instead of emitting `data` */
+  /**
+   * @param usesOnread - whether the socket has the option `onread`, which calls `readShared` instead of
+   *   emitting `data`
+   */
   constructor(
     socket: Socket,
     { secured, usesOnread = false }: { secured?: Secured; usesOnread?: boolean } = {},
@@ -214,6 +230,10 @@ class TcpStream implements Stream {
     this.#socket.on('close', this.#onClose);
   }
 
+  static socketOf(stream: TcpStream): Socket {
+    return stream.#socket;
+  }
+
   #onError = (cause: Error): void => {
     const peer = `${this.remoteHost}, port ${this.remotePort}`;
     this.#error = new ConnectionError(`the connection with ${peer} broke: ${reasonOf(cause)}`, { cause });
@@ -231,9 +251,9 @@ class TcpStream implements Stream {
   };
 
   /**
-   * Explains why the server has closed the connection without sending anything. In TLS 1.3, the handshake succeeds for the
-   * client before the server has checked the client's certificate. Some servers then send an alert with the reason. A server on
-   * Node.js only closes the connection.
+   * Explains why the server has closed the connection without sending anything. In TLS 1.3, the handshake
+   * succeeds for the client before the server has checked the client's certificate. Some servers then send an
+   * alert with the reason. A server on Node.js only closes the connection.
    */
   #refused(shown: TlsIdentity): Error | undefined {
     const broke = this.#error?.cause as Error | undefined;
@@ -285,7 +305,8 @@ class TcpStream implements Stream {
     socket.cork();
     for (const piece of pieces) taken = socket.write(piece);
     socket.uncork();
-    // Until `uncork`, `write` sends nothing, so its result may be false although the system then accepts everything.
+    // Until `uncork`, `write` sends nothing, so its result may be false although the system then accepts
+    // everything.
     return taken || socket.writableLength === 0;
   }
 

@@ -2,7 +2,10 @@ import { X509Certificate } from 'node:crypto';
 import { OTHER_KEY, type TlsIdentity } from '../streams.ts';
 import type { Identity } from './tls-identity.ts';
 
-/** Returns what a TLS error means, or undefined for other errors. In the text, "it" is the other side of the connection. */
+/**
+ * Returns what a TLS error means, or undefined for other errors. In the text, "it" is the other side of the
+ * connection.
+ */
 export function tlsReason(cause: Error): string | undefined {
   const code = (cause as NodeJS.ErrnoException).code ?? cause.message;
   const text = REASONS[code.replace('SSL/TLS_ALERT', 'SSLV3_ALERT')];
@@ -16,7 +19,9 @@ export const speaksNoTls = (cause: Error): boolean => tlsReason(cause)?.startsWi
 
 const NO_TLS = 'it does not speak TLS (option tls)';
 const UNTRUSTED = 'its certificate is not signed by an authority that we trust (option tls.ca)';
-/** The codes are those of Node.js 20. Later releases, with OpenSSL 3.5, use `SSL/TLS_ALERT` for `SSLV3_ALERT`. */
+/**
+ * The codes are those of Node.js 20. Later releases, with OpenSSL 3.5, use `SSL/TLS_ALERT` for `SSLV3_ALERT`.
+ */
 const REASONS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'its certificate has expired',
   CERT_NOT_YET_VALID: 'its certificate is not valid yet',
@@ -52,7 +57,10 @@ const REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_TLSV1_ALERT_DECRYPT_ERROR: 'it could not verify our signature',
 };
 
-/** Returns the fault of our own certificate, which may explain why a peer has closed the connection without a reason. */
+/**
+ * Returns the fault of our own certificate, which may explain why a peer has closed the connection without a
+ * reason.
+ */
 export function flawOf(identity: TlsIdentity): string | undefined {
   const { cert, ca } = (identity as Identity).current.pem;
   if (cert === undefined) return 'we sent none (option tls.cert)';

@@ -20,8 +20,9 @@ interface Content {
 }
 
 /**
- * The certificate, key and trusted authorities of one side of TLS. Before each handshake, changed files are read again. So a
- * certificate can be renewed without a restart, and open connections continue. OTP's `ssl` does the same within two minutes.
+ * The certificate, key and trusted authorities of one side of TLS. Before each handshake, changed files are
+ * read again. So a certificate can be renewed without a restart, and open connections continue. OTP's `ssl`
+ * does the same within two minutes.
  */
 export class Identity implements TlsIdentity {
   readonly material: TlsMaterial;
@@ -39,9 +40,13 @@ export class Identity implements TlsIdentity {
     this.#content = read(material);
   }
 
-  /** The content of the files for the next handshake. If changed files cannot be used, this is the previous content. */
+  /**
+   * The content of the files for the next handshake. If changed files cannot be used, this is the previous
+   * content.
+   */
   get current(): Content {
-    // Checks the state of the files before it reads them, so that the next handshake notices a change during the read.
+    // Checks the state of the files before it reads them, so that the next handshake notices a change during
+    // the read.
     const stamp = stampOf(this.material);
     if (stamp === this.#stamp) return this.#content;
     try {

@@ -1,7 +1,7 @@
 /**
- * TLS 1.3 with a pre-shared key instead of certificates (RFC 8446, section 2.2). Both sides prove that they have the key. Each
- * connection also uses temporary keys. So an attacker who gets the key later cannot decrypt connections that it has recorded
- * before.
+ * TLS 1.3 with a pre-shared key instead of certificates (RFC 8446, section 2.2). Both sides prove that they
+ * have the key. Each connection also uses temporary keys. So an attacker who gets the key later cannot
+ * decrypt connections that it has recorded before.
  */
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -24,14 +24,16 @@ export function secureWithKey(socket: Socket, { id, secret }: SharedKey): TLSSoc
     ...PROTOCOL,
     socket,
     pskCallback: () => ({ psk: secret, identity: id }),
-    // A server may ignore the key and use a certificate. This client trusts no authority, so it accepts no certificate.
+    // A server may ignore the key and use a certificate. This client trusts no authority, so it accepts no
+    // certificate.
     ca: [],
   });
 }
 
 /**
- * Whether the other side has proven that it has the shared key. Node.js then says that the session was resumed. Sessions that are
- * really resumed cannot occur, because our client keeps no session and our server issues no tickets.
+ * Whether the other side has proven that it has the shared key. Node.js then says that the session was
+ * resumed. Sessions that are really resumed cannot occur, because our client keeps no session and our server
+ * issues no tickets.
  */
 export function hasProvenKey(socket: TLSSocket): boolean {
   return socket.isSessionReused() && socket.getPeerX509Certificate() === undefined;
@@ -70,7 +72,8 @@ export function serverWithKeys({ sharedKeys, timeoutMs }: SharedKeyServerOptions
   const server = createServer({
     ...PROTOCOL,
     handshakeTimeout: timeoutMs,
-    // Without tickets, no session can be resumed, so a caller must prove for each connection that it has the key.
+    // Without tickets, no session can be resumed, so a caller must prove for each connection that it has the
+    // key.
     secureOptions: constants.SSL_OP_NO_TICKET,
     pskCallback: (socket, id) => {
       offered.set(socket, id);

@@ -88,8 +88,8 @@ const ALERT = Buffer.of(0x15, 3, 1, 0, 2, 2, 40);
 /**
  * Creates a TCP server that does the TLS handshake with each caller and then passes on the connection.
  *
- * `tls.Server` does not say which caller a failed handshake belongs to. So each caller gets its own `tls.Server` during the
- * handshake.
+ * `tls.Server` does not say which caller a failed handshake belongs to. So each caller gets its own
+ * `tls.Server` during the handshake.
  */
 export function secureServer(
   options: TlsServerOptions | SharedKeyServerOptions,
@@ -97,7 +97,10 @@ export function secureServer(
 ): Server {
   const makeSide = (): ServerSide =>
     'sharedKeys' in options ? serverWithKeys(options) : serverWithCertificate(options);
-  /** A server that no caller uses now. It is kept for the next caller, because creating a server takes as long as a handshake. */
+  /**
+   * A server that no caller uses now. It is kept for the next caller, because creating a server takes as long
+   * as a handshake.
+   */
   let spare: ServerSide | undefined = makeSide();
   return createServer({ noDelay: true }, (socket) => {
     // Node.js forgets the address when the socket closes, so read it now.
@@ -164,7 +167,8 @@ function serverWithCertificate(options: TlsServerOptions): ServerSide {
       ({ current } = identity as Identity);
       if (current !== before) server.setSecureContext(current.pem);
     },
-    // Without `requireCertificate`, Node.js accepts an invalid certificate and only sets `authorizationError`.
+    // Without `requireCertificate`, Node.js accepts an invalid certificate and only sets
+    // `authorizationError`.
     check(socket): TlsPeer | Error {
       const peer = certified(socket, verify);
       const isBad = verify && peer.certificate !== undefined && !socket.authorized;

@@ -1,4 +1,7 @@
-/** Traces of OpenTelemetry. Its API package is an optional dependency: programs that record traces have installed it. */
+/**
+ * Traces of OpenTelemetry. Its API package is an optional dependency: programs that record traces have
+ * installed it.
+ */
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { isError, messageOf, nameOf } from '../../errors.ts';
 import { isPromise } from '../listeners.ts';
@@ -9,7 +12,10 @@ type Context = OpenTelemetry.Context;
 /** W3C Trace Context: version, trace, span and flags. */
 const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/;
 
-/** @param load - loads the package from the folder of the program, if Beamish itself is installed somewhere else */
+/**
+ * @param load - loads the package from the folder of the program, if Beamish itself is installed somewhere
+ *   else
+ */
 export async function tracing(load?: () => unknown): Promise<Tracing | undefined> {
   try {
     if (load !== undefined) return new OpenTelemetryTracing(load() as typeof OpenTelemetry);
@@ -23,12 +29,14 @@ export async function tracing(load?: () => unknown): Promise<Tracing | undefined
 class OpenTelemetryTracing implements Tracing {
   readonly #api: typeof OpenTelemetry;
   readonly #tracer: OpenTelemetry.Tracer;
-  // Each call and each turn of the scheduler uses these two objects. To read them from the module each time would be slower.
+  // Each call and each turn of the scheduler uses these two objects. To read them from the module each time
+  // would be slower.
   readonly #context: OpenTelemetry.ContextAPI;
   readonly #root: Context;
   /**
-   * Which attributes the program wants, from a variable of OpenTelemetry. Until version 1.37 of its conventions for remote procedure calls,
-   * `rpc.method` did not contain the service. A span cannot have both values, so by default it keeps the old one.
+   * Which attributes the program wants, from a variable of OpenTelemetry. Until version 1.37 of its
+   * conventions for remote procedure calls, `rpc.method` did not contain the service. A span cannot have both
+   * values, so by default it keeps the old one.
    */
   readonly #optIn: 'rpc/dup' | 'rpc' | undefined;
 
@@ -81,7 +89,8 @@ class OpenTelemetryTracing implements Tracing {
       } catch (error) {
         return fail(error);
       }
-      // Some query builders start their query when `then` is called, so this calls it once, and inside of the span.
+      // Some query builders start their query when `then` is called, so this calls it once, and inside of the
+      // span.
       return isPromise(result) ? result.then(end, fail) : end(result);
     });
   }
@@ -95,7 +104,9 @@ class OpenTelemetryTracing implements Tracing {
     else this.#context.with(this.#root, run);
   }
 
-  /** Returns lines as in the header of an HTTP request: `traceparent`, and what the program's propagators add. */
+  /**
+   * Returns lines as in the header of an HTTP request: `traceparent`, and what the program's propagators add.
+   */
   toText(context: TraceContext): string {
     const { propagation, trace } = this.#api;
     const { traceId, spanId, traceFlags } = trace.getSpanContext(context as Context)!;

@@ -8,7 +8,9 @@ import type {
   RemoteInfo,
 } from '../datagrams.ts';
 
-/** Sockets use SO_REUSEADDR, because all nodes of a machine receive gossip on the same port, as in libcluster. */
+/**
+ * Sockets use SO_REUSEADDR, because all nodes of a machine receive gossip on the same port, as in libcluster.
+ */
 export const datagrams: Datagrams = {
   open: (options, handlers) =>
     new Promise((resolve, reject) => {
@@ -26,7 +28,8 @@ export const datagrams: Datagrams = {
         reject(new ConnectionError(`cannot open UDP ${where}: ${text}`, { cause }));
       };
       socket.once('error', refuse);
-      // Without `exclusive`, workers of node:cluster share one socket, and each datagram reaches only one of them.
+      // Without `exclusive`, workers of node:cluster share one socket, and each datagram reaches only one of
+      // them.
       socket.bind(
         {
           port: options.port,

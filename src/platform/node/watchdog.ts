@@ -1,14 +1,17 @@
 /**
- * Notices when code blocks the event loop, with the help of a thread. All nodes of the program share the thread.
+ * Notices when code blocks the event loop, with the help of a thread. All nodes of the program share the
+ * thread.
  *
- * The main thread increases a counter in shared memory at regular intervals. If the counter does not change for too long, the
- * thread writes a line to standard error. The line names the process that runs. Its name is also in shared memory. To save
- * time, a name is written only when a process runs for the first time after the counter has changed.
+ * The main thread increases a counter in shared memory at regular intervals. If the counter does not change
+ * for too long, the thread writes a line to standard error. The line names the process that runs. Its name is
+ * also in shared memory. To save time, a name is written only when a process runs for the first time after
+ * the counter has changed.
  *
  * After an `await`, code continues without the scheduler, so the watchdog does not know its process.
  */
 import { Worker } from 'node:worker_threads';
 import { messageOf, OptionsError } from '../../errors.ts';
+import { plainText } from '../../plain-text.ts';
 import type { Watch, Watchdog, WatchedProcess } from '../index.ts';
 
 /** The number of names in shared memory. It must be a power of two. */
@@ -24,8 +27,8 @@ const RUNNING = 1;
 const LIMIT_MS = 2;
 
 /**
- * The thread's program. It is a string, because bundlers would leave out a separate file. It counts only time in which the
- * thread itself runs. So nothing is reported when the system suspends the whole program.
+ * The thread's program. It is a string, because bundlers would leave out a separate file. It counts only time
+ * in which the thread itself runs. So nothing is reported when the system suspends the whole program.
  */
 const PROGRAM = `
 const { workerData: { cells, names, slotBytes } } = require('node:worker_threads');
@@ -49,7 +52,9 @@ const check = () => {
   const at = Atomics.load(cells, ${RUNNING}) * slotBytes;
   const who = text.toString('utf8', at + 1, at + 1 + text[at]);
   const line = new Date().toISOString() + ' warn ' + who + ' has blocked the event loop for more than ' + limitMs +
-    ' ms: nothing else runs meanwhile. Split the work with await setImmediate() of node:timers/promises, or move it to a worker thread\\n';
+    ' ms: nothing else runs meanwhile, and new global names of the whole cluster wait. Split the work with await setImmediate() of' +
+    ' node:timers/promises, or move it to a worker thread. A node with hidden: true does not delay global names, but has none itself,' +
+    ' and no groups and entities\\n';
   try {
     writeSync(2, line);
     reported = true;
@@ -65,7 +70,10 @@ class SharedWatch {
   readonly #limitsMs: number[] = [];
   readonly #cells = new Int32Array(new SharedArrayBuffer(12));
   readonly #names = Buffer.from(new SharedArrayBuffer((SLOTS + 1) * SLOT_BYTES));
-  /** The process whose name is in each slot. Cleared whenever the counter changes, because a process can get another name. */
+  /**
+   * The process whose name is in each slot. Cleared whenever the counter changes, because a process can get
+   * another name.
+   */
   readonly #named = new Array<WatchedProcess | undefined>(SLOTS).fill(undefined);
   readonly #worker: Worker;
   #timer: NodeJS.Timeout | undefined;
@@ -122,7 +130,10 @@ class SharedWatch {
     const slot = process.number & (SLOTS - 1);
     if (this.#named[slot] !== process) {
       this.#named[slot] = process;
-      this.#write(slot + 1, `${process.system.node} process: ${process.describe()}`);
+      this.#write(
+        slot + 1,
+        `${process.system.node} process: ${plainText(process.describe()).replaceAll('\n', ' ')}`,
+      );
     }
     const outer = this.#cells[RUNNING]!;
     this.#cells[RUNNING] = slot + 1;

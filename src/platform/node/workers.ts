@@ -12,11 +12,12 @@ const PARENT_CHECK_MS = 1_000;
 const TSX = JSON.stringify('tsx/esm/api');
 
 /**
- * Loads the module of the actor. The module imports this package, which contains the code that runs the actor (`actor/behaviour.ts`).
- * So a bundled module needs no other file.
+ * Loads the module of the actor. The module imports this package, which contains the code that runs the actor
+ * (`actor/behaviour.ts`). So a bundled module needs no other file.
  *
- * This program is text, because bundlers would leave out a separate file. Before Node.js 22.18, `--import tsx` has no effect in a
- * thread, so we start tsx there, if it is installed. Remove this when Node.js itself reads TypeScript in all releases that we support.
+ * This program is text, because bundlers would leave out a separate file. Before Node.js 22.18,
+ * `--import tsx` has no effect in a thread, so we start tsx there, if it is installed. Remove this when
+ * Node.js itself reads TypeScript in all releases that we support.
  */
 const LOAD = `
 globalThis[Symbol.for('beamish.isWorker')] = true;
@@ -45,8 +46,8 @@ load(workerData.url, {
 });`;
 
 /**
- * A child process ends when the channel to its parent closes. If its code never yields, it does not notice that. So a thread checks
- * whether the parent still runs.
+ * A child process ends when the channel to its parent closes. If its code never yields, it does not notice
+ * that. So a thread checks whether the parent still runs.
  */
 const CHILD = (url: string): string => `${LOAD}
 const { Worker } = require('node:worker_threads');
@@ -62,8 +63,8 @@ load(${JSON.stringify(url)}, {
 });`;
 
 /**
- * Returns the address of the file that exists. A program may name the source file, `resize.ts`, although `resize.js` runs after the
- * compilation, or the other way round.
+ * Returns the address of the file that exists. A program may name the source file, `resize.ts`, although
+ * `resize.js` runs after the compilation, or the other way round.
  */
 function existing(url: string): string {
   const other = url.replace(/\.([cm]?)([jt])s$/, (_, kind, type) => `.${kind}${type === 'j' ? 't' : 'j'}s`);
@@ -119,7 +120,10 @@ function startThread({ url, memoryMb, received, ended }: WorkerOptions): Worker 
   };
 }
 
-/** Flags of our own program that a worker must not have: those of the debugger, whose port is taken, and code to run. */
+/**
+ * Flags of our own program that a worker must not have: those of the debugger, whose port is taken, and code
+ * to run.
+ */
 const NOT_INHERITED = /^--(?:inspect|debug|input-type)|^--(?:eval|print)=/;
 const WITH_VALUE = ['-e', '-p', '-pe', '--eval', '--print'];
 

@@ -7,8 +7,8 @@ const LARGEST_BYTES = 4 * 1024 * 1024;
 const KEPT_BYTES = 8 * 1024 * 1024;
 
 /**
- * Keeps buffers for later use. To get new memory from the operating system takes eight times as long as to copy bytes
- * into it (320 µs per MiB instead of 40 µs). This would limit the speed of long messages.
+ * Keeps buffers for later use. To get new memory from the operating system takes eight times as long as to
+ * copy bytes into it (320 µs per MiB instead of 40 µs). This would limit the speed of long messages.
  */
 export class BufferPool {
   readonly #kept: Buffer[] = [];
@@ -32,7 +32,10 @@ export class BufferPool {
   }
 }
 
-/** Returns 64 or 512 KiB, 1, 2 or 4 MiB, or `bytes` itself. With so few sizes, a kept buffer fits more of the later requests. */
+/**
+ * Returns 64 or 512 KiB, 1, 2 or 4 MiB, or `bytes` itself. With so few sizes, a kept buffer fits more of the
+ * later requests.
+ */
 function sizeFor(bytes: number): number {
   if (bytes > LARGEST_BYTES) return bytes;
   if (bytes <= SMALLEST_BYTES) return SMALLEST_BYTES;
@@ -48,9 +51,10 @@ let allocatedBytes = 0;
 /**
  * Allocates memory with arbitrary content for a long incoming message.
  *
- * V8 has a cheap garbage collection, which checks only new objects, and a collection of the whole heap. Memory of buffers rarely starts the
- * cheap collection. So while many long messages arrive, V8 collects the whole heap again and again. If the user has started Node.js with
- * `--expose-gc`, we avoid that by asking for the cheap collection early enough.
+ * V8 has a cheap garbage collection, which checks only new objects, and a collection of the whole heap.
+ * Memory of buffers rarely starts the cheap collection. So while many long messages arrive, V8 collects the
+ * whole heap again and again. If the user has started Node.js with `--expose-gc`, we avoid that by asking for
+ * the cheap collection early enough.
  */
 export function allocateLong(bytes: number): Buffer {
   allocatedBytes += bytes;

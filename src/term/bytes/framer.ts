@@ -1,21 +1,27 @@
+/**
+ * Splits a stream into frames: a big-endian length, then the body. The length has 2 bytes during the
+ * handshake, 4 bytes after it.
+ *
+ * `next` finds one frame at a time, so that the caller can set `prefixBytes` to 4 after the last frame of the
+ * handshake, even if the next frame has arrived in the same chunk. The body is `buffer[start..end)`. It is
+ * valid until the next call of `next`.
+ */
 import { LimitError } from '../../errors.ts';
 import { allocateLong } from './buffer-pool.ts';
 
 const EMPTY = Buffer.alloc(0);
 
-/** A body of at least this size gets its own memory if it arrives in several chunks. Shorter bodies use the buffer pool of Node.js. */
+/**
+ * A body of at least this size gets its own memory if it arrives in several chunks. Shorter bodies use the
+ * buffer pool of Node.js.
+ */
 const OWN_BYTES = 32 * 1024;
-/** The first allocation for a long frame. After that, memory grows with the bytes that arrive. */
+/**
+ * The first allocation for a long frame. After that, memory grows with the bytes that arrive. Of a frame that
+ * is too long, we keep at most this many bytes.
+ */
 const FIRST_BYTES = 1024 * 1024;
 
-/**
- * Splits a stream into frames: a big-endian length, then the body. The length has 2 bytes during the handshake, 4 bytes
- * after it.
- *
- * `next` finds one frame at a time, so that the caller can set `prefixBytes` to 4 after the last frame of the
- * handshake, even if the next frame has arrived in the same chunk. The body is `buffer[start..end)`. It is valid until
- * the next call of `next`.
- */
 export class LengthFramer {
   prefixBytes: 2 | 4;
   limitBytes: number;
@@ -24,26 +30,40 @@ export class LengthFramer {
   start = 0;
   end = 0;
   /**
-   * Called for a long body of which only `buffer[start..end)` has arrived. This function can take these bytes and return
-   * memory for the rest. When the rest has arrived there, `next` returns true and sets `isInTarget`. If the function
-   * returns undefined, the framer collects the whole body itself.
+   * Called for a long body of which only `buffer[start..end)` has arrived. This function can take these bytes
+   * and return memory for the rest. When the rest has arrived there, `next` returns true and sets
+   * `isInTarget`. If the function returns undefined, the framer collects the whole body itself.
    */
   target: ((buffer: Buffer, start: number, end: number, length: number) => Buffer | undefined) | undefined;
   /** True if the rest of the current frame is in the memory that `target` returned. */
   isInTarget = false;
-  /** True if the current frame is long and its memory is never reused, so that the caller may keep parts of it. */
+  /**
+   * True if the current frame is long and its memory is never reused, so that the caller may keep parts of
+   * it.
+   */
   isOwn = false;
+  /**
+   * Whether `next` returns the beginning of a frame that is too long, and skips the rest. Otherwise it throws
+   * a `LimitError`.
+   */
+  skipsLongFrames = false;
+  /** Set if only the beginning of the current frame is in `buffer`, because the frame is too long. */
+  tooLong: LimitError | undefined;
 
   #chunk: Buffer = EMPTY;
   #ownsChunk = false;
   #read = 0;
-  /** The first `#gathered` bytes of an incomplete frame. The length at its beginning (the prefix) is included. */
+  /**
+   * The first `#gathered` bytes of an incomplete frame. The length at its beginning (the prefix) is included.
+   */
   #part: Buffer = EMPTY;
   #gathered = 0;
   /** The length of the incomplete frame with its prefix. 0 while the prefix is incomplete. */
   #wanted = 0;
   /** True if `#part` is the memory that `target` returned. It holds only the rest of the body. */
   #fillsTarget = false;
+  /** How many bytes of the last frame must be skipped, because it was too long. */
+  #excessBytes = 0;
 
   constructor(prefixBytes: 2 | 4, limitBytes: number, limitName: string) {
     this.prefixBytes = prefixBytes;
@@ -56,8 +76,8 @@ export class LengthFramer {
   }
 
   /**
-   * Adds the next bytes of the stream. Call `next` until it returns false; then the framer does not need the chunk any
-   * more.
+   * Adds the next bytes of the stream. Call `next` until it returns false; then the framer does not need the
+   * chunk any more.
    * @param isOwn - true if the memory of the chunk is never reused
    */
   push(chunk: Uint8Array, isOwn = false): void {
@@ -71,12 +91,13 @@ export class LengthFramer {
   }
 
   /**
-   * Finds the next complete frame. If more bytes are needed, it returns false, and no longer keeps the frame that it found before. So an
-   * idle connection does not keep a long frame in memory.
-   * @throws LimitError if the announced length is more than `limitBytes`
+   * Finds the next complete frame. If more bytes are needed, it returns false, and no longer keeps the frame
+   * that it found before. So an idle connection does not keep a long frame in memory.
+   * @throws LimitError if the announced length is more than `limitBytes`, unless `skipsLongFrames` is set
    */
   next(): boolean {
     if (this.#gathered > 0 || this.#fillsTarget) return this.#gather();
+    if (this.#excessBytes > 0) this.#skip();
     const chunk = this.#chunk;
     const prefix = this.prefixBytes;
     const at = this.#read;
@@ -88,7 +109,8 @@ export class LengthFramer {
     const length = this.#lengthAt(chunk, at);
     if (available - prefix < length) {
       this.#release();
-      if (length >= OWN_BYTES && this.#openTarget(chunk, at + prefix, length)) return false;
+      if (length >= OWN_BYTES && this.tooLong === undefined && this.#openTarget(chunk, at + prefix, length))
+        return false;
       this.#wanted = prefix + length;
       return this.#gather();
     }
@@ -106,12 +128,26 @@ export class LengthFramer {
       this.prefixBytes === 4
         ? b[at]! * 0x1000000 + ((b[at + 1]! << 16) | (b[at + 2]! << 8) | b[at + 3]!)
         : (b[at]! << 8) | b[at + 1]!;
-    if (length > this.limitBytes)
-      throw new LimitError(
-        this.limitName,
-        `a frame of ${length} bytes was announced, at most ${this.limitBytes} are accepted (limits.${this.limitName})`,
-      );
-    return length;
+    return length > this.limitBytes ? this.#cut(length) : length;
+  }
+
+  #cut(length: number): number {
+    const error = new LimitError(
+      this.limitName,
+      `a frame of ${length} bytes was announced, at most ${this.limitBytes} are accepted (limits.${this.limitName})`,
+    );
+    if (!this.skipsLongFrames) throw error;
+    const kept = Math.min(this.limitBytes, FIRST_BYTES);
+    this.tooLong = error;
+    this.#excessBytes = length - kept;
+    return kept;
+  }
+
+  #skip(): void {
+    const bytes = Math.min(this.#excessBytes, this.#chunk.length - this.#read);
+    this.tooLong = undefined;
+    this.#excessBytes -= bytes;
+    this.#read += bytes;
   }
 
   #openTarget(chunk: Buffer, start: number, length: number): boolean {

@@ -1,9 +1,9 @@
 import { DecodeError } from '../../errors.ts';
 
 /**
- * Reads numbers (big-endian), text and bytes from a buffer, one after the other. Reading past the end throws a
- * `DecodeError`. If the data may be incomplete, check `remaining` first. `bytes` and `rest` return views into the
- * buffer, not copies.
+ * Reads numbers (big-endian), text and bytes from a buffer, one after the other. Reading past the end throws
+ * a `DecodeError`. If the data may be incomplete, check `remaining` first. `bytes` and `rest` return views
+ * into the buffer, not copies.
  */
 export class ByteReader {
   readonly buffer: Buffer;

@@ -1,14 +1,19 @@
 import type { BufferPool } from './buffer-pool.ts';
 
-/** When the buffer becomes too small, the writer keeps it for the next `cut`, unless it is larger than this. */
+/**
+ * When the buffer becomes too small, the writer keeps it for the next `cut`, unless it is larger than this.
+ */
 const KEPT_BYTES = 1024 * 1024;
 
 /**
- * Writes numbers (big-endian), text and bytes into a buffer that grows. Encoders reserve space and write to `buffer`
- * and `position` directly where that is measurably faster. All other code uses the methods.
+ * Writes numbers (big-endian), text and bytes into a buffer that grows. Encoders reserve space and write to
+ * `buffer` and `position` directly where that is measurably faster. All other code uses the methods.
  */
 export class ByteWriter {
-  /** The bytes written so far are `buffer[0..position)`. Every method may replace the buffer, so do not keep it. */
+  /**
+   * The bytes written so far are `buffer[0..position)`. Every method may replace the buffer, so do not keep
+   * it.
+   */
   buffer: Buffer;
   position = 0;
   /** The smaller buffer that the writer had before. After `cut`, the writer uses it again. */
@@ -96,12 +101,16 @@ export class ByteWriter {
     return copy;
   }
 
-  /** Returns the bytes from `start` on without copying them. The writer keeps the bytes before `start`, and continues after them. */
+  /**
+   * Returns the bytes from `start` on without copying them. The writer keeps the bytes before `start`, and
+   * continues after them.
+   */
   cut(start: number): Buffer {
     const taken = this.buffer.subarray(start, this.position);
     const old = this.#outgrown;
     this.#outgrown = undefined;
-    // Other code may still read the bytes before `start` in the smaller buffer. They stay the same, because equal bytes replace them.
+    // Other code may still read the bytes before `start` in the smaller buffer. They stay the same, because
+    // equal bytes replace them.
     const kept = old !== undefined && old.length >= start ? old : this.#allocate(Math.max(1024, start));
     this.buffer.copy(kept, 0, 0, start);
     this.buffer = kept;

@@ -9,9 +9,8 @@ import { COMPRESSED, MAX_INFLATED_BYTES, VERSION_MAGIC } from './tags.ts';
 /** Options of `encodeTerm()`. */
 export interface EncodeOptions {
   /**
-   * Compress the term with zlib. A number is the level, 0 to 9; `true` means level 6. As in Erlang, a term that
-   * compression does not make shorter is not compressed.
-   * @default false
+   * Compress the term with zlib. A number is the level, 0 to 9; `true` means level 6. As in Erlang, a term
+   * that compression does not make shorter is not compressed. @default false
    */
   readonly compressed?: boolean | number;
 }
@@ -53,12 +52,11 @@ export function encodeTerm(value: unknown, options: EncodeOptions = {}): Uint8Ar
 /**
  * Returns a copy of a term.
  * @throws EncodeError as `encodeTerm` does
- * @internal
  */
 export function copyTerm(value: unknown): unknown {
   if (typeof value === 'string' && value.isWellFormed()) return value;
-  // The decoder returns the float 1.0 as the number 1, except in the keys of maps. A copy must stay a float, so the value becomes a
-  // part of a key here.
+  // The decoder returns the float 1.0 as the number 1, except in the keys of maps. A copy must stay a float,
+  // so the value becomes a part of a key here.
   const bytes = encodeTerm(new Map([[tuple(value), null]]));
   const [key] = (decodeTerm(bytes) as Map<Tuple, null>).keys();
   return key!.elements[0];
@@ -73,8 +71,8 @@ function compressionLevel(compressed: boolean | number | undefined): number | un
 }
 
 /**
- * Decodes the result of Erlang's `term_to_binary`, compressed or not. Ignores bytes after the term, as Erlang does. The
- * result does not share memory with `bytes`.
+ * Decodes the result of Erlang's `term_to_binary`, compressed or not. Ignores bytes after the term, as Erlang
+ * does. The result does not share memory with `bytes`.
  * @throws DecodeError if the bytes are not a term
  */
 export function decodeTerm(bytes: Uint8Array, options: DecodeOptions = {}): unknown {

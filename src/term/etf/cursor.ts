@@ -7,7 +7,10 @@ export class TermCursor {
   buffer: Buffer = EMPTY;
   position = 0;
   end = 0;
-  /** True if the buffer's memory is never reused. Decoded binaries may then stay in it instead of being copied. */
+  /**
+   * True if the buffer's memory is never reused. Decoded binaries may then stay in it instead of being
+   * copied.
+   */
   isOwn = false;
 
   private base = 0;
@@ -60,8 +63,8 @@ export class TermCursor {
   }
 
   /**
-   * Reads how many elements follow. Each of them takes at least `each` bytes. Fails if fewer bytes remain, so that a
-   * wrong number allocates nothing.
+   * Reads how many elements follow. Each of them takes at least `each` bytes. Fails if fewer bytes remain, so
+   * that a wrong number allocates nothing.
    */
   protected count(each: number, what: string): number {
     const count = this.u32();
@@ -73,8 +76,8 @@ export class TermCursor {
   }
 
   /**
-   * Reads a long integer after its length: a sign byte, then `count` bytes, lowest first. Returns a number if that is
-   * exact.
+   * Reads a long integer after its length: a sign byte, then `count` bytes, lowest first. Returns a number if
+   * that is exact.
    */
   protected long(count: number): number | bigint {
     if (count > MAX_BIG_BYTES)
@@ -90,7 +93,8 @@ export class TermCursor {
       for (let i = stop - 1; i >= start; i--) value = value * 256 + b[i]!;
       return negative && value !== 0 ? -value : value;
     }
-    // V8 converts hexadecimal digits to a bigint in linear time. To shift and add the bytes would take quadratic time.
+    // V8 converts hexadecimal digits to a bigint in linear time. To shift and add the bytes would take
+    // quadratic time.
     const magnitude =
       count === 8
         ? b.readBigUInt64LE(start)

@@ -1,3 +1,14 @@
+/**
+ * Decodes terms. Each connection has its own decoder, which remembers atoms, pids and the keys of maps that
+ * arrive repeatedly.
+ *
+ * Results are copies of the caller's bytes, except for long binaries if `isOwn` is set. All methods throw
+ * only `DecodeError`. After an error the decoder can be used again.
+ *
+ * Whole floats arrive as numbers. Only in the keys of maps, and in messages to processes that keep names or
+ * groups, they arrive as `Float`, since 1 and 1.0 are different keys and names. So the caller sets `receiver`
+ * before it reads a message.
+ */
 import { DecodeError } from '../../errors.ts';
 import { type Atom, atom, FALSE, NIL, TRUE, UNDEFINED } from '../atom.ts';
 import { AtomMap, setOwn } from '../atom-map.ts';
@@ -17,9 +28,8 @@ import { textOf } from './text.ts';
 /** How terms are decoded. */
 export interface TermDecoderOptions {
   /**
-   * How to decode binaries. `text`: as a string if the bytes are valid UTF-8, else as a `Uint8Array`. `bytes`: always
-   * as a `Uint8Array`, except for the keys of maps.
-   * @default 'text'
+   * How to decode binaries. `text`: as a string if the bytes are valid UTF-8, else as a `Uint8Array`.
+   * `bytes`: always as a `Uint8Array`, except for the keys of maps. @default 'text'
    */
   readonly binaries?: 'text' | 'bytes';
   /** The deepest nesting of tuples, lists and maps that is accepted. @default 1024 */
@@ -27,31 +37,28 @@ export interface TermDecoderOptions {
 }
 
 /**
- * The process with this name receives the global names of other nodes. These names are keys, so whole floats in its
- * messages stay floats.
+ * The process with this name receives the global names of other nodes. These names are keys, so whole floats
+ * in its messages stay floats.
  */
 const NAME_SERVER = atom('global_name_server');
 
 /** Copies of at least this size use memory that was not cleared first, which is faster. */
 const UNCLEARED_BYTES = 4_096;
 
-/**
- * Decodes terms. Each connection has its own decoder, which remembers atoms, pids and the keys of maps that arrive
- * repeatedly.
- *
- * Results are copies of the caller's bytes, except for long binaries if `isOwn` is set. All methods throw only
- * `DecodeError`. After an error the decoder can be used again.
- *
- * Whole floats arrive as numbers. Only in the keys of maps, and in messages to processes that keep names or groups, they arrive as
- * `Float`, since 1 and 1.0 are different keys and names. So the caller sets `receiver` before it reads a message.
- */
 export class TermDecoder extends IdentifierReader {
   private readonly bytesOnly: boolean;
   private readonly maxDepth: number;
-  /** Above 0 while the key of a map or a variable of a closure is read. These can contain maps with further keys, so this is a count. */
+  /**
+   * Above 0 while the key of a map or a variable of a closure is read. These can contain maps with further
+   * keys, so this is a count.
+   */
   private keyDepth = 0;
   receiver: Pid | Atom | undefined;
-  unknownTag: number | undefined;
+  /**
+   * The elements of the message, if it is a tuple. After an error, these are the elements before the wrong
+   * one.
+   */
+  outermost: readonly unknown[] | undefined;
   private readonly shapes = new Shapes();
 
   constructor(options: TermDecoderOptions = {}) {
@@ -64,7 +71,12 @@ export class TermDecoder extends IdentifierReader {
     super.begin(buffer, start, end);
     this.keyDepth = 0;
     this.receiver = undefined;
-    this.unknownTag = undefined;
+    this.outermost = undefined;
+  }
+
+  override release(): void {
+    super.release();
+    this.outermost = undefined;
   }
 
   /** Ignores the bytes after the term. They start at `position`. */
@@ -202,8 +214,7 @@ export class TermDecoder extends IdentifierReader {
         return this.floatText();
       default:
         this.position--;
-        this.unknownTag = tag;
-        return this.fail(`unknown tag ${tag}`);
+        return this.fail(`unknown tag ${tag}; the sender may be a newer version`);
     }
   }
 
@@ -240,8 +251,8 @@ export class TermDecoder extends IdentifierReader {
   }
 
   /**
-   * Returns a part of the buffer that the program may keep. It is a copy, unless the buffer is ours (`isOwn`) and the
-   * part is at least half of its memory. @internal
+   * Returns a part of the buffer that the program may keep. It is a copy, unless the buffer is ours (`isOwn`)
+   * and the part is at least half of its memory. @internal
    */
   copy(b: Buffer, start: number, length: number): Uint8Array {
     if (this.isOwn && length >= b.buffer.byteLength >> 1)
@@ -266,7 +277,10 @@ export class TermDecoder extends IdentifierReader {
   }
 
   private deeper(depth: number): number {
-    if (depth >= this.maxDepth) this.fail(`nested more than ${this.maxDepth} deep`);
+    if (depth >= this.maxDepth)
+      this.fail(
+        `nested more than ${this.maxDepth} deep (limits.termDepth of a node, maxTermDepth of decodeTerm)`,
+      );
     return depth + 1;
   }
 
@@ -274,12 +288,14 @@ export class TermDecoder extends IdentifierReader {
     this.need(arity);
     const inner = this.deeper(depth);
     const elements: unknown[] = [];
+    if (depth === 0) this.outermost ??= elements;
     for (let i = 0; i < arity; i++) elements.push(this.term(inner));
     return new Tuple(elements);
   }
 
   /**
-   * LIST_EXT: count u32, elements, tail. If the tail is a list, it belongs to the same list: `[a | [b]]` is `[a, b]`.
+   * LIST_EXT: count u32, elements, tail. If the tail is a list, it belongs to the same list: `[a | [b]]` is
+   * `[a, b]`.
    */
   private list(depth: number): unknown {
     const inner = this.deeper(depth);
@@ -317,8 +333,8 @@ export class TermDecoder extends IdentifierReader {
   }
 
   /**
-   * MAP_EXT: count u32, then keys and values. The first key decides between a plain object, an `AtomMap` and a `Map`.
-   * If a later key does not fit, all pairs are put into a `Map`.
+   * MAP_EXT: count u32, then keys and values. The first key decides between a plain object, an `AtomMap` and
+   * a `Map`. If a later key does not fit, all pairs are put into a `Map`.
    */
   private map(depth: number): unknown {
     const arity = this.count(2, 'map');
@@ -369,8 +385,8 @@ export class TermDecoder extends IdentifierReader {
   }
 
   /**
-   * Returns the shape (a remembered list of keys) that has the keys of `shape` and then this key, or undefined if the key is not
-   * remembered. Fails if the map has the key already.
+   * Returns the shape (a remembered list of keys) that has the keys of `shape` and then this key, or
+   * undefined if the key is not remembered. Fails if the map has the key already.
    */
   private nextShape(
     shape: Shape | undefined,
@@ -438,8 +454,8 @@ export class TermDecoder extends IdentifierReader {
   }
 
   /**
-   * NEW_FUN_EXT: size u32 (with these four bytes), arity u8, MD5 of 16 bytes, index u32, number of free variables u32,
-   * module atom, old index, old unique integer, pid, free variables.
+   * NEW_FUN_EXT: size u32 (with these four bytes), arity u8, MD5 of 16 bytes, index u32, number of free
+   * variables u32, module atom, old index, old unique integer, pid, free variables.
    */
   private fun(depth: number): OpaqueFun {
     const start = this.position - 1;

@@ -1,6 +1,6 @@
 /**
- * Encodes values in Erlang's external term format. Frequent types are written to the buffer byte by byte, because for a
- * few bytes, calling a method of Node.js takes longer.
+ * Encodes values in Erlang's external term format. Frequent types are written to the buffer byte by byte,
+ * because for a few bytes, calling a method of Node.js takes longer.
  *
  * @see https://www.erlang.org/doc/apps/erts/erl_ext_dist.html
  */
@@ -41,9 +41,10 @@ export function encodeInto(writer: ByteWriter, value: unknown, indexes?: AtomInd
 }
 
 /**
- * Encodes a received closure again, with the full names of its atoms. The received bytes refer to the atom cache of their connection, so
- * they would mean nothing on another one.
- * @param head - the first 30 bytes of the received term: tag, size, arity, MD5, index, number of free variables
+ * Encodes a received closure again, with the full names of its atoms. The received bytes refer to the atom
+ * cache of their connection, so they would mean nothing on another one.
+ * @param head - the first 30 bytes of the received term: tag, size, arity, MD5, index, number of free
+ *   variables
  * @internal
  */
 export function encodeFun(
@@ -248,6 +249,7 @@ function writeBigInt(w: ByteWriter, value: bigint): void {
   // V8 converts a bigint to hexadecimal digits in linear time. Repeated shifts would take quadratic time.
   const hex = (value < 0n ? -value : value).toString(16);
   const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex').reverse();
+  if (bytes.length > tags.MAX_SENT_BIG_BYTES) throw new EncodeError('an integer is too long');
   if (bytes.length <= 255) {
     w.u8(tags.SMALL_BIG_EXT);
     w.u8(bytes.length);
@@ -408,7 +410,7 @@ function writeMap(
     writeMap(w, new Map(map), depth, indexes);
     return;
   }
-  // Different keys in JavaScript can be the same term: 1 and 1n, or two equal tuples. An Erlang node closes the connection
-  // if it receives such a map.
+  // Different keys in JavaScript can be the same term: 1 and 1n, or two equal tuples. An Erlang node closes
+  // the connection if it receives such a map.
   if (!simple && map.size > 1 && hasEqualKeys([...map.keys()])) throw new EncodeError('equal keys');
 }

@@ -1,17 +1,22 @@
+/**
+ * Finds the part of a value that cannot be encoded. Encoders do not keep track of where they are, so this
+ * code walks through the value again after an error.
+ */
 import { isPlain } from '../../checks.ts';
 import { BeamishError, EncodeError, messageOf } from '../../errors.ts';
 import { MAX_ATOM_CHARACTERS } from '../atom.ts';
 import { AtomMap } from '../atom-map.ts';
 import { EncodedTerm } from '../encoded-term.ts';
+import { Pid, Port, Ref } from '../identifiers.ts';
 import { ImproperList } from '../list.ts';
 import { hasEqualKeys } from '../order.ts';
 import { PRINT } from '../print.ts';
 import { Tuple } from '../tuple.ts';
-import { MAX_TERM_DEPTH } from './tags.ts';
+import * as tags from './tags.ts';
 
 /**
- * Finds out which part of `value` has caused an `error` of an encoder, and returns an error that names this part. Encoders do not keep
- * track of where they are, so this function walks through the value again.
+ * Finds out which part of `value` has caused an `error` of an encoder, and returns an error that names this
+ * part. Encoders do not keep track of where they are, so this function walks through the value again.
  */
 export function explained(error: unknown, value: unknown, format?: RicherFormat): unknown {
   if (error instanceof BeamishError && !(error instanceof EncodeError)) return error;
@@ -22,22 +27,32 @@ export function explained(error: unknown, value: unknown, format?: RicherFormat)
     (error instanceof EncodeError
       ? error
       : new EncodeError(`cannot be encoded: ${messageOf(error)}`, 'value', { cause: error }));
-  // An error shows only the last ten function calls. This leaves out the calls inside the encoder, so that the error
-  // shows the code that sends the value.
+  // An error shows only the last ten function calls. This leaves out the calls inside the encoder, so that
+  // the error shows the code that sends the value.
   Error.captureStackTrace(told, explained);
   return told;
+}
+
+/**
+ * Checks a message for a node that is older than OTP 24. Encoders do not check this, because few nodes are
+ * that old.
+ * @throws EncodeError if a pid, port or reference in the message is too long for this node
+ */
+export function checkForOldNode(value: unknown): void {
+  const found = walk(value, 'value', { ancestors: [], format: undefined, isForOldNode: true });
+  if (found !== undefined) throw found;
 }
 
 /** A format that can carry more values than Erlang's format: the MessagePack format of Beamish nodes. */
 export interface RicherFormat {
   /**
-   * Whether this is an instance of a subclass of `Array`, `Map`, `Set` or a similar class, which would arrive as the
-   * base class.
+   * Whether this is an instance of a subclass of `Array`, `Map`, `Set` or a similar class, which would arrive
+   * as the base class.
    */
   isExtended(value: object): boolean;
   /**
-   * Returns the parts of a value that has no Erlang term, each with its step in the path. Returns undefined if the
-   * format cannot carry the value either.
+   * Returns the parts of a value that has no Erlang term, each with its step in the path. Returns undefined
+   * if the format cannot carry the value either.
    */
   inside(value: object): Iterable<readonly [step: string, value: unknown]> | undefined;
 }
@@ -45,6 +60,7 @@ export interface RicherFormat {
 interface Walk {
   readonly ancestors: (readonly [object, string])[];
   readonly format: RicherFormat | undefined;
+  readonly isForOldNode?: true;
 }
 
 /** Checks the parts in the same order as the encoder. */
@@ -61,6 +77,13 @@ function walk(value: unknown, path: string, on: Walk): EncodeError | undefined {
       return on.format !== undefined || Number.isFinite(value)
         ? undefined
         : new EncodeError(`${value} is not an Erlang float; send an atom or null instead`, path);
+    case 'bigint':
+      return on.format !== undefined || value.toString(16).length <= 2 * tags.MAX_SENT_BIG_BYTES
+        ? undefined
+        : new EncodeError(
+            `an Erlang integer has at most ${8 * tags.MAX_SENT_BIG_BYTES} bits; send a longer one as text or bytes`,
+            path,
+          );
     case 'string':
       return value.isWellFormed()
         ? undefined
@@ -80,8 +103,8 @@ function walkObject(value: object, path: string, on: Walk): EncodeError | undefi
   const seen = ancestors.find(([ancestor]) => ancestor === value);
   if (seen !== undefined)
     return new EncodeError(`a term cannot contain itself: this is ${seen[1]} again`, path);
-  if (ancestors.length >= MAX_TERM_DEPTH)
-    return new EncodeError(`nested more than ${MAX_TERM_DEPTH} deep`, shorten(path));
+  if (ancestors.length >= tags.MAX_TERM_DEPTH)
+    return new EncodeError(`nested more than ${tags.MAX_TERM_DEPTH} deep`, shorten(path));
   ancestors.push([value, path]);
   try {
     return walkInside(value, path, on);
@@ -135,6 +158,8 @@ function walkInside(value: object, path: string, on: Walk): EncodeError | undefi
     }
     return undefined;
   }
+  if (on.isForOldNode && isTooNew(value))
+    return new EncodeError(`${String(value)} is too long for a node that is older than OTP 24`, path);
   const advice = adviseOn(value);
   return advice === undefined ? undefined : new EncodeError(advice, path);
 }
@@ -148,6 +173,12 @@ function walkElements(elements: readonly unknown[], path: string, on: Walk): Enc
     if (found !== undefined) return found;
   }
   return undefined;
+}
+
+function isTooNew(value: object): boolean {
+  if (value instanceof Pid) return value.id > tags.MAX_OLD_PID_ID || value.serial > tags.MAX_OLD_PID_SERIAL;
+  if (value instanceof Port) return value.id > tags.MAX_OLD_PORT_ID;
+  return value instanceof Ref && value.words.length > tags.MAX_OLD_REF_WORDS;
 }
 
 /** Returns undefined if the value has an Erlang term. */

@@ -10,8 +10,8 @@ const ATOM_SLOTS = 512;
 const PID_SLOTS = 256;
 
 /**
- * Remembers the last atom and the last pid for each hash. Without this, each look-up in the tables of the whole program would take about
- * 0.2 µs, and each message contains one or two pids.
+ * Remembers the last atom and the last pid for each hash. Without this, each look-up in the tables of the
+ * whole program would take about 0.2 µs, and each message contains one or two pids.
  */
 export class IdentifierReader extends TermCursor {
   /** The atoms in the header of the current frame. ATOM_CACHE_REF contains an index into them. */

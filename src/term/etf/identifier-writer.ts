@@ -3,9 +3,14 @@ import type { ByteWriter } from '../bytes/writer.ts';
 import { type Pid, type Port, publishPid, type Ref } from '../identifiers.ts';
 import * as tags from './tags.ts';
 
-/** The atom cache of a connection. If an atom is in the cache, the encoder writes only ATOM_CACHE_REF and the atom's index. */
+/**
+ * The atom cache of a connection. If an atom is in the cache, the encoder writes only ATOM_CACHE_REF and the
+ * atom's index.
+ */
 export interface AtomIndexes {
-  /** Returns the atom's index in the header of the current frame, or -1 if the atom must be written in full. */
+  /**
+   * Returns the atom's index in the header of the current frame, or -1 if the atom must be written in full.
+   */
   indexOf(atom: Atom): number;
   /** Like `indexOf`, for the name of a node, which is a part of pids, references and ports. */
   indexOfNode(node: string): number;
@@ -106,10 +111,15 @@ export function writeRef(w: ByteWriter, ref: Ref, indexes?: AtomIndexes): void {
   for (const word of ref.words) w.u32(word);
 }
 
-/** V4_PORT_EXT: node atom, id u64, creation u32. */
+/**
+ * NEW_PORT_EXT or V4_PORT_EXT: node atom, id u32 or u64, creation u32. Before OTP 24, nodes know only the
+ * first one.
+ */
 export function writePort(w: ByteWriter, port: Port, indexes: AtomIndexes | undefined): void {
-  w.u8(tags.V4_PORT_EXT);
+  const isShort = port.id <= tags.MAX_OLD_PORT_ID;
+  w.u8(isShort ? tags.NEW_PORT_EXT : tags.V4_PORT_EXT);
   writeNode(w, port.node, indexes);
-  w.u64(port.id);
+  if (isShort) w.u32(Number(port.id));
+  else w.u64(port.id);
   w.u32(port.creation);
 }

@@ -34,12 +34,26 @@ export const ATOM_UTF8_EXT = 118;
 export const SMALL_ATOM_UTF8_EXT = 119;
 export const V4_PORT_EXT = 120;
 
-/** The deepest nesting that is encoded, and decoded by default. Erlang has no limit. Real messages stay below 50. */
+/**
+ * The deepest nesting that is encoded, and decoded by default. Erlang has no limit. Real messages stay
+ * below 50.
+ */
 export const MAX_TERM_DEPTH = 1024;
 /** The longest list of bytes that is encoded as STRING_EXT. Its length has 16 bits. */
 export const MAX_STRING_EXT = 65_535;
+/**
+ * The longest integer that is encoded: 4,194,240 bits. OTP 26 and later close the connection if they receive
+ * a longer one.
+ */
+export const MAX_SENT_BIG_BYTES = 524_280;
 /** The longest integer that is decoded. V8 allows twice as many bytes. */
 export const MAX_BIG_BYTES = 64 * 1024 * 1024;
 export const MAX_INFLATED_BYTES = 64 * 1024 * 1024;
 /** References have up to 5 words since OTP 24. */
 export const MAX_REF_WORDS = 5;
+
+// Before OTP 24, nodes close the connection if a pid, port or reference is above these limits.
+export const MAX_OLD_PID_ID = 0x7fff;
+export const MAX_OLD_PID_SERIAL = 0x1fff;
+export const MAX_OLD_PORT_ID = 0xfff_ffffn;
+export const MAX_OLD_REF_WORDS = 3;

@@ -6,8 +6,8 @@ const { fromCharCode } = String;
 const SHORT_TEXT = 24;
 
 /**
- * From this length on, bytes are checked before they are decoded. The check is much faster than decoding, and long
- * binaries are often not text.
+ * From this length on, bytes are checked before they are decoded. The check is much faster than decoding, and
+ * long binaries are often not text.
  */
 const LONG_TEXT = 512;
 

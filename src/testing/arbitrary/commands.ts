@@ -1,5 +1,5 @@
 import { checkInteger, checkOptions } from '../../checks.ts';
-import type { SimCluster } from '../cluster.ts';
+import type { SimCluster } from '../../simulation/cluster.ts';
 import { type Arbitrary, type AsyncCommand, checkNames, fastCheck } from './library.ts';
 
 /** The expected state of a cluster in a model-based test. The commands keep it up to date. */
@@ -31,7 +31,8 @@ export interface ClusterCommandsOptions {
 }
 
 /**
- * Returns the faults of a cluster as commands for fast-check's model-based testing. Add your own commands to them:
+ * Returns the faults of a cluster as commands for fast-check's model-based testing. Add your own commands to
+ * them:
  *
  * ```ts
  * import fc from 'fast-check';
@@ -87,7 +88,8 @@ export function clusterCommands(options: ClusterCommandsOptions): Arbitrary<Clus
     one.map((name) =>
       command(
         `restart(${name})`,
-        // A node cannot start while the port mapper of its machine is paused, and any paused node may run that port mapper.
+        // A node cannot start while the port mapper of its machine is paused, and any paused node may run
+        // that port mapper.
         ({ paused }) => paused.size === 0,
         async (model, cluster) => {
           model.up.add(name);

@@ -2,7 +2,10 @@ import { plainFormat } from '../../wire/gossip/datagram.ts';
 import { encryptedFormat } from '../../wire/gossip/encrypted.ts';
 import { type Arbitrary, fastCheck } from './library.ts';
 
-/** Generates valid node names, with host names and with IP addresses. @throws OptionsError if fast-check is not installed */
+/**
+ * Generates valid node names, with host names and with IP addresses. @throws OptionsError if fast-check is
+ * not installed
+ */
 export function anyNodeName(): Arbitrary<string> {
   const fc = fastCheck();
   const alive = fc.stringMatching(/^[0-9A-Za-z_-]{1,20}$/);
@@ -26,8 +29,8 @@ export interface GossipDatagram {
 }
 
 /**
- * Generates datagrams for a gossip port: valid heartbeats, damaged heartbeats and random bytes. With a `secret`, the heartbeats are
- * encrypted in the format of Elixir's libcluster; otherwise they are plain.
+ * Generates datagrams for a gossip port: valid heartbeats, damaged heartbeats and random bytes. With a
+ * `secret`, the heartbeats are encrypted in the format of Elixir's libcluster; otherwise they are plain.
  *
  * @throws OptionsError if fast-check is not installed
  */

@@ -1,10 +1,10 @@
+import { SeededRandom } from '../../simulation/seeded-random.ts';
 import { checkPlanOptions, type FaultPlan, type FaultPlanOptions, randomPlan, shrinkPlan } from '../plan.ts';
-import { SeededRandom } from '../seeded-random.ts';
 import { type Arbitrary, fastCheck } from './library.ts';
 
 /**
- * Generates fault plans for `checkConvergence`. If a plan makes the test fail, fast-check shrinks it to the few faults and
- * nodes that are needed for the failure.
+ * Generates fault plans for `checkConvergence`. If a plan makes the test fail, fast-check shrinks it to the
+ * few faults and nodes that are needed for the failure.
  *
  * ```ts
  * import fc from 'fast-check';

@@ -20,9 +20,9 @@ export interface ScheduleOptions {
 }
 
 /**
- * Generates lists of moments, sorted by time. Use them to do something at random nodes at random times. Many moments have the
- * same time, because most race conditions need that. If a schedule makes the test fail, fast-check reduces it to few, early
- * moments.
+ * Generates lists of moments, sorted by time. Use them to do something at random nodes at random times. Many
+ * moments have the same time, because most race conditions need that. If a schedule makes the test fail,
+ * fast-check reduces it to few, early moments.
  *
  * ```ts
  * import fc from 'fast-check';

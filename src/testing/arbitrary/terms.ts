@@ -9,8 +9,8 @@ import { Tuple } from '../../term/tuple.ts';
 import { type Arbitrary, fastCheck } from './library.ts';
 
 /**
- * Generates values of every type that a message may contain, also nested: numbers, texts, atoms, pids, tuples, maps. Each
- * value can be encoded with `encodeTerm`, and decodes to an equal value.
+ * Generates values of every type that a message may contain, also nested: numbers, texts, atoms, pids,
+ * tuples, maps. Each value can be encoded with `encodeTerm`, and decodes to an equal value.
  *
  * @throws OptionsError if fast-check is not installed
  */
@@ -83,7 +83,9 @@ export function anyTerm(): Arbitrary<unknown> {
   })).term;
 }
 
-/** Returns the same text for keys that are the same term in Erlang, because a map can have only one of them. */
+/**
+ * Returns the same text for keys that are the same term in Erlang, because a map can have only one of them.
+ */
 function keyText(key: unknown): string {
   if (key instanceof Uint8Array) return `bytes ${Buffer.from(key).toString('latin1')}`;
   if (typeof key === 'string') return `bytes ${Buffer.from(key).toString('latin1')}`;

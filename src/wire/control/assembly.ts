@@ -1,6 +1,16 @@
+/**
+ * Joins the fragments of long messages that arrive on one connection. Fragments of several messages can be
+ * mixed. All fragments of a message have the same sequence number, and their fragment numbers count down
+ * to 1.
+ *
+ * Some messages are never completed: on OTP 23, a process that is killed while it sends does not send the
+ * rest. So when a limit is reached, we first drop the messages that got no fragment while half of
+ * `fragmentedBytes` arrived for other messages. A new message also replaces an incomplete message with the
+ * same sequence number, because the sender of the incomplete message has ended.
+ */
 import { DecodeError, LimitError } from '../../errors.ts';
 import type { Atom } from '../../term/atom.ts';
-import { allocateLong } from '../../term/bytes/buffer-pool.ts';
+import { allocateLong } from '../../term/index.ts';
 
 export interface AssemblyLimits {
   readonly frameBytes: number;
@@ -9,8 +19,9 @@ export interface AssemblyLimits {
 }
 
 /**
- * As early as possible, we allocate memory for the whole message, so that we need not copy it into a larger buffer later. But we
- * allocate at most this many times the bytes that have arrived, because a peer may announce gigabytes and never send them.
+ * As early as possible, we allocate memory for the whole message, so that we need not copy it into a larger
+ * buffer later. But we allocate at most this many times the bytes that have arrived, because a peer may
+ * announce gigabytes and never send them.
  */
 const ALLOCATE_AHEAD = 32;
 
@@ -23,6 +34,8 @@ export interface Whole {
   /** No other code uses this memory. */
   readonly data: Buffer;
   readonly refs: readonly Atom[];
+  /** Set if the message is above a limit. `data` is then only its beginning. */
+  readonly tooLong?: LimitError;
 }
 
 class IncompleteMessage {
@@ -32,6 +45,8 @@ class IncompleteMessage {
   readonly refs: readonly Atom[];
   bytes = 0;
   lastProgress = 0;
+  /** The message is above a limit, and was already returned. Its other fragments are ignored. */
+  isRefused = false;
   #data: Buffer = EMPTY;
 
   constructor(nextFragment: number, refs: readonly Atom[]) {
@@ -53,10 +68,17 @@ class IncompleteMessage {
     return this.#data.subarray(0, this.bytes);
   }
 
+  refuse(): void {
+    this.isRefused = true;
+    this.bytes = 0;
+    this.#data = EMPTY;
+  }
+
   #grow(fragmentBytes: number, needed: number, limitBytes: number): void {
-    // All fragments of an Erlang node have the same length, except the last. If there are only two, the second fragment is usually short:
-    // many programs send 65,536 bytes at a time, and with the control tuple that is slightly more than one fragment. A Beamish node sends a
-    // short first fragment, so the memory grows again when the second one arrives.
+    // All fragments of an Erlang node have the same length, except the last. If there are only two, the
+    // second fragment is usually short: many programs send 65,536 bytes at a time, and with the control tuple
+    // that is slightly more than one fragment. A Beamish node sends a short first fragment, so the memory
+    // grows again when the second one arrives.
     const missing = this.nextFragment - 1;
     const expected = needed + (missing === 1 && this.bytes === 0 ? SHORT_BYTES : missing * fragmentBytes);
     const size = Math.max(needed, Math.min(expected, needed * ALLOCATE_AHEAD, limitBytes));
@@ -66,14 +88,6 @@ class IncompleteMessage {
   }
 }
 
-/**
- * Joins the fragments of long messages that arrive on one connection. Fragments of several messages can be mixed. All fragments of a
- * message have the same sequence number, and their fragment numbers count down to 1.
- *
- * Some messages are never completed: on OTP 23, a process that is killed while it sends does not send the rest. So when a limit is reached,
- * we first drop the messages that got no fragment while half of `fragmentedBytes` arrived for other messages. A new message also replaces
- * an incomplete message with the same sequence number, because the sender of the incomplete message has ended.
- */
 export class Assembly {
   readonly #limits: AssemblyLimits;
   readonly #incomplete = new Map<bigint, IncompleteMessage>();
@@ -99,8 +113,9 @@ export class Assembly {
   }
 
   /**
-   * Prepares for a message of two or more fragments. Pass its first fragment to `next` or `target` afterwards.
-   * @throws LimitError if the message is too long or too many are incomplete
+   * Prepares for a message of two or more fragments. Pass its first fragment to `next` or `target`
+   * afterwards.
+   * @throws LimitError if the number of fragments is impossible, or too many messages are incomplete
    */
   start(sequence: bigint, fragment: bigint, refs: readonly Atom[]): void {
     const { frameBytes, fragmentedMessages } = this.#limits;
@@ -121,10 +136,12 @@ export class Assembly {
   }
 
   /**
-   * Returns the message if this was its last fragment.
-   * @throws DecodeError if an earlier fragment is missing, LimitError if the incomplete messages are too long
+   * Returns the message if this was its last fragment. A message above a limit is returned as soon as that is
+   * known.
+   * @param tooLong - set if `data` is only the beginning of the fragment
+   * @throws DecodeError if an earlier fragment is missing
    */
-  next(sequence: bigint, fragment: bigint, data: Buffer): Whole | undefined {
+  next(sequence: bigint, fragment: bigint, data: Buffer, tooLong?: LimitError): Whole | undefined {
     const message = this.#incomplete.get(sequence);
     if (message === undefined)
       throw new DecodeError(
@@ -138,21 +155,34 @@ export class Assembly {
         `expected fragment ${message.nextFragment} of sequence ${sequence}, got ${fragment}`,
         10,
       );
-    this.#checkLength(message, data.length);
-    this.#add(message, data, data.length);
+    if (!message.isRefused) {
+      tooLong ??= this.#limitAbove(message, data.length);
+      if (tooLong !== undefined) return this.#refuse(sequence, message, data, tooLong);
+      this.#add(message, data, data.length);
+    }
     return this.#advance(sequence, message);
   }
 
+  #refuse(sequence: bigint, message: IncompleteMessage, data: Buffer, tooLong: LimitError): Whole {
+    const whole = { data: Buffer.concat([message.data, data]), refs: message.refs, tooLong };
+    this.#bytes -= message.bytes;
+    message.refuse();
+    this.#advance(sequence, message);
+    return whole;
+  }
+
   /**
-   * Like `next`, for a fragment of which only the first bytes (`data`) have arrived. Returns the memory for its other bytes. Call
-   * `targetFilled` when this memory is full. Returns undefined if the fragment is wrong or exceeds a limit. Then call `next` with the
-   * whole fragment: it throws the error, or drops other incomplete messages.
+   * Like `next`, for a fragment of which only the first bytes (`data`) have arrived. Returns the memory for
+   * its other bytes. Call `targetFilled` when this memory is full. Returns undefined if the fragment is wrong
+   * or exceeds a limit. Then call `next` with the whole fragment: it throws the error, refuses the message,
+   * or drops other incomplete messages.
    */
   target(sequence: bigint, fragment: bigint, data: Buffer, length: number): Buffer | undefined {
-    const { frameBytes, fragmentedBytes } = this.#limits;
     const message = this.#incomplete.get(sequence);
-    if (message === undefined || fragment !== BigInt(message.nextFragment)) return undefined;
-    if (message.bytes + length > frameBytes || this.#bytes + length > fragmentedBytes) return undefined;
+    if (message === undefined || fragment !== BigInt(message.nextFragment) || message.isRefused)
+      return undefined;
+    if (this.#isTooLong(message, length) || this.#bytes + length > this.#limits.fragmentedBytes)
+      return undefined;
     this.#targetSequence = sequence;
     return this.#add(message, data, length);
   }
@@ -172,24 +202,32 @@ export class Assembly {
     message.nextFragment--;
     if (message.nextFragment > 0) return undefined;
     this.#remove(sequence);
-    return { data: message.data, refs: message.refs };
+    return message.isRefused ? undefined : { data: message.data, refs: message.refs };
   }
 
-  #checkLength(message: IncompleteMessage, length: number): void {
+  /**
+   * We know this early, because the next fragments are as long as this one. Only the last fragment, and the
+   * first one of a Beamish node, can be shorter.
+   */
+  #isTooLong(message: IncompleteMessage, length: number): boolean {
+    return message.bytes + length * Math.max(1, message.nextFragment - 1) > this.#limits.frameBytes;
+  }
+
+  #limitAbove(message: IncompleteMessage, length: number): LimitError | undefined {
     const { frameBytes, fragmentedBytes } = this.#limits;
-    if (message.bytes + length > frameBytes)
-      throw new LimitError(
+    if (this.#isTooLong(message, length))
+      return new LimitError(
         'frameBytes',
         `a message in fragments is longer than ${frameBytes} bytes (limits.frameBytes)`,
       );
     // This message makes progress right now, so it must not be dropped.
     message.lastProgress = this.#received;
     if (this.#bytes + length > fragmentedBytes) this.#dropWithoutProgress();
-    if (this.#bytes + length > fragmentedBytes)
-      throw new LimitError(
-        'fragmentedBytes',
-        `incomplete messages hold more than ${fragmentedBytes} bytes (limits.fragmentedBytes)`,
-      );
+    if (this.#bytes + length <= fragmentedBytes) return undefined;
+    return new LimitError(
+      'fragmentedBytes',
+      `incomplete messages hold more than ${fragmentedBytes} bytes (limits.fragmentedBytes)`,
+    );
   }
 
   #dropWithoutProgress(): void {

@@ -1,19 +1,20 @@
 /**
- * The atom caches of a connection, one for each direction. The header of a frame lists the atoms that the frame uses,
- * and its terms refer to them by their position in this list. An atom is sent as text once; later headers contain its
- * place in the cache.
+ * The atom caches of a connection, one for each direction. The header of a frame lists the atoms that the
+ * frame uses, and its terms refer to them by their position in this list. An atom is sent as text once; later
+ * headers contain its place in the cache.
  *
- * The header: the number of references N u8. If N > 0, then N/2 + 1 bytes of flags, four bits for each reference, low
- * bits first: 8 if the atom is new, plus the segment of the cache (0 to 7). The next four bits after those of the last
- * reference are 1 if lengths have two bytes. Then each reference: its index in the segment u8, and for a new atom a
- * length (u8 or u16) and UTF-8 text. The new atom replaces the one that is at this place of the cache.
+ * The header: the number of references N u8. If N > 0, then N/2 + 1 bytes of flags, four bits for each
+ * reference, low bits first: 8 if the atom is new, plus the segment of the cache (0 to 7). The next four bits
+ * after those of the last reference are 1 if lengths have two bytes. Then each reference: its index in the
+ * segment u8, and for a new atom a length (u8 or u16) and UTF-8 text. The new atom replaces the one that is
+ * at this place of the cache.
  *
  * @see https://www.erlang.org/doc/apps/erts/erl_ext_dist.html#distribution-header
  */
 import { isUtf8 } from 'node:buffer';
 import { DecodeError } from '../../errors.ts';
 import { type Atom, atom, MAX_ATOM_CHARACTERS } from '../../term/atom.ts';
-import type { AtomIndexes } from '../../term/etf/identifier-writer.ts';
+import type { AtomIndexes } from '../../term/index.ts';
 
 /** 8 segments of 256 atoms. */
 const SLOTS = 2048;
@@ -29,7 +30,8 @@ export class AtomReader {
 
   /**
    * Returns the position after the header. Errors count their offset from `start`.
-   * @throws DecodeError if the header is wrong. The connection must be closed then, because the cache may be wrong too.
+   * @throws DecodeError if the header is wrong. The connection must be closed then, because the cache may be
+   *   wrong too.
    */
   read(buffer: Buffer, position: number, end: number, start: number): number {
     if (position >= end) throw new DecodeError('a distribution header is cut off', end - start);
@@ -69,10 +71,11 @@ export class AtomReader {
 }
 
 /**
- * While a frame is encoded, this class collects the atoms of its terms. Then it writes the header in front of them.
+ * While a frame is encoded, this class collects the atoms of its terms. Then it writes the header in front of
+ * them.
  *
- * An atom's slot depends on its name only. Frames must be sent in the order in which they were encoded, because each frame may use atoms
- * that earlier frames have put into the cache.
+ * An atom's slot depends on its name only. Frames must be sent in the order in which they were encoded,
+ * because each frame may use atoms that earlier frames have put into the cache.
  *
  * The cache makes a flood of small messages a fifth faster.
  */
@@ -81,8 +84,8 @@ export class AtomWriter implements AtomIndexes {
   readonly #peer: Atom;
   readonly #slots: (Atom | undefined)[] = new Array(SLOTS).fill(undefined);
   /**
-   * For each slot: the number of the last frame that used it times 256, plus the slot's index in the header of that
-   * frame.
+   * For each slot: the number of the last frame that used it times 256, plus the slot's index in the header
+   * of that frame.
    */
   readonly #usedBy = new Float64Array(SLOTS);
   readonly #refs = new Uint16Array(MAX_REFS + 1);

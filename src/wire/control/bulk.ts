@@ -19,17 +19,22 @@ interface SenderQueue {
 /**
  * The outgoing queue for long messages, and for all later messages of their senders.
  *
- * Senders take turns, with one fragment each. Small messages of other senders do not use this queue, so they overtake the long ones. The
- * messages of one sender stay in order. If a frame contains only the registered name of its sender, we do not know which sender it is. So
- * it waits until all earlier entries are sent.
+ * Senders take turns, with one fragment each. Small messages of other senders do not use this queue, so they
+ * overtake the long ones. The messages of one sender stay in order. If a frame contains only the registered
+ * name of its sender, we do not know which sender it is. So it waits until all earlier entries are sent.
  *
  * Frames in this queue must not use the atom cache, because later frames overtake them.
  */
 export class BulkQueue {
   bytes = 0;
+  /** The part of `bytes` that belongs to messages in fragments. */
+  #messageBytes = 0;
   /** The length of the longest message since the queue was last empty. */
-  longestBytes = 0;
-  /** How many bytes of long frames are in the buffer for small frames. The owner of that buffer resets this number to 0. */
+  #longestBytes = 0;
+  /**
+   * How many bytes of long frames are in the buffer for small frames. The owner of that buffer resets this
+   * number to 0.
+   */
   longBytes = 0;
   /** In the order of their turns. */
   readonly #senders = new Map<Pid, SenderQueue>();
@@ -37,6 +42,12 @@ export class BulkQueue {
   readonly #afterAll: Item[] = [];
   #numbers = 0;
   #sequences = 0;
+  readonly #limitBytes: number;
+
+  /** @param limitBytes - how many bytes of messages in fragments may wait, besides the longest message */
+  constructor(limitBytes = Number.POSITIVE_INFINITY) {
+    this.#limitBytes = limitBytes;
+  }
 
   get isEmpty(): boolean {
     return this.#senders.size === 0;
@@ -46,6 +57,19 @@ export class BulkQueue {
     const [, sender] = this.#senders.entries().next().value!;
     const { data, at, fragment, fragmentBytes } = sender.items[0]!;
     return fragment === 0 ? data.length : Math.min(fragmentBytes, data.length - at);
+  }
+
+  /**
+   * The unsent bytes for which `hasSpaceFor` is the limit. The longest message counts until all messages are
+   * sent.
+   */
+  get messageBytes(): number {
+    return Math.max(this.#messageBytes, this.#longestBytes);
+  }
+
+  /** The longest message does not count, because messages of other senders do not wait for its end. */
+  hasSpaceFor(bytes: number): boolean {
+    return this.#messageBytes + bytes - Math.max(this.#longestBytes, bytes) <= this.#limitBytes;
   }
 
   /** Whether a new frame of this sender must wait in this queue, to keep the sender's messages in order. */
@@ -66,19 +90,21 @@ export class BulkQueue {
   }
 
   /**
-   * `data` is the control tuple and the payload. No other code may use this memory. If `at` is above 0, the bytes before this position were
-   * already sent as the first fragment.
+   * `data` is the control tuple and the payload. No other code may use this memory. If `at` is above 0, the
+   * bytes before this position were already sent as the first fragment.
    */
   message(from: Pid, data: Buffer, at: number, fragmentBytes: number): void {
     const fragment = Math.ceil((data.length - at) / fragmentBytes);
     this.#senderOf(from).items.push({ number: ++this.#numbers, data, at, fragment, fragmentBytes });
     this.bytes += data.length - at;
-    if (data.length > this.longestBytes) this.longestBytes = data.length;
+    this.#messageBytes += data.length - at;
+    if (data.length > this.#longestBytes) this.#longestBytes = data.length;
   }
 
   /**
    * The queue must not be empty.
-   * @returns the memory of the message if this was its last fragment. It can be reused once the frame is sent.
+   * @returns the memory of the message if this was its last fragment. It can be reused once the frame is
+   *   sent.
    */
   next(write: (bytes: Buffer) => void): Buffer | undefined {
     const [from, sender] = this.#senders.entries().next().value!;
@@ -95,13 +121,14 @@ export class BulkQueue {
     if (item.fragment === 0) sender.items.shift();
     if (sender.items.length > 0) this.#senders.set(from, sender);
     this.#release(write);
-    if (this.bytes === 0) this.longestBytes = 0;
+    if (this.#messageBytes === 0) this.#longestBytes = 0;
     return done;
   }
 
   clear(): void {
     this.bytes = 0;
-    this.longestBytes = 0;
+    this.#messageBytes = 0;
+    this.#longestBytes = 0;
     this.#senders.clear();
     this.#afterAll.length = 0;
   }
@@ -117,6 +144,7 @@ export class BulkQueue {
     write(head);
     write(item.data.subarray(item.at, end));
     this.bytes -= end - item.at;
+    this.#messageBytes -= end - item.at;
     item.at = end;
     item.fragment--;
   }

@@ -1,46 +1,54 @@
 /**
- * Decodes the frames that follow the handshake, and calls a `ControlSink` for each control message. A control message begins with the
- * control tuple, which names the operation and the processes. The payload follows: a message or an exit reason, for example.
+ * Decodes the frames that follow the handshake, and calls a `ControlSink` for each control message. A control
+ * message begins with the control tuple, which names the operation and the processes. The payload follows: a
+ * message or an exit reason, for example.
  *
  * An empty frame is a tick. The other frames of a connection have one of two forms:
  *
  * - pass-through: 112, then 131 and the control tuple, then 131 and the payload, if there is one
- * - with a distribution header: 131, 68, the header (see `atom-cache.ts`), control tuple, payload. A long message is
- *   sent in fragments: 131, 69 (first fragment) or 70 (all others), sequence number u64, fragment number u64, the header
- *   (first fragment only), data
+ * - with a distribution header: 131, 68, the header (see `atom-cache.ts`), control tuple, payload. A long
+ *   message is sent in fragments: 131, 69 (first fragment) or 70 (all others), sequence number u64, fragment
+ *   number u64, the header (first fragment only), data
  *
  * @see https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#protocol-between-connected-nodes
  */
-import { DecodeError } from '../../errors.ts';
+import { DecodeError, type LimitError, messageOf } from '../../errors.ts';
 import type { Atom } from '../../term/atom.ts';
-import type { TermDecoder } from '../../term/etf/decode.ts';
-import { COMPRESSED, NEW_PID_EXT, PID_EXT } from '../../term/etf/tags.ts';
 import { Pid } from '../../term/identifiers.ts';
+import { COMPRESSED, NEW_PID_EXT, PID_EXT, type TermDecoder } from '../../term/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { MSGPACK_MAGIC } from '../payload/heads.ts';
 import type { PayloadCodec } from '../payload/payload.ts';
+import { Unreadable } from '../payload/unreadable.ts';
 import { Assembly, type AssemblyLimits, type Whole } from './assembly.ts';
 import { AtomReader } from './atom-cache.ts';
 import * as op from './operations.ts';
 import type { ControlSink } from './sink.ts';
 
 export interface DistDecoderOptions {
-  /** The name of the node that sends the frames. Links, monitors and calls from processes of any other node are errors. */
+  /**
+   * The name of the node that sends the frames. Links, monitors and calls from processes of any other node
+   * are errors.
+   */
   readonly peer: string;
   /** No other code may use it while a frame is decoded. */
   readonly terms: TermDecoder;
+  /** Uses the same `terms`, which know the first elements of a message that cannot be read. */
   readonly packed?: Pick<PayloadCodec, 'read'> | undefined;
   /** Can also be set later, before the first frame. */
   readonly sink?: ControlSink;
   /**
-   * Whether frames have a distribution header. They do if both nodes have the flag DIST_HDR_ATOM_CACHE or FRAGMENTS.
-   * @default false
+   * Whether frames have a distribution header. They do if both nodes have the flag DIST_HDR_ATOM_CACHE or
+   * FRAGMENTS. @default false
    */
   readonly headers?: boolean;
   readonly fragments?: AssemblyLimits | undefined;
 }
 
-/** The operations with a trace token (a term that Erlang uses for tracing), and the same operations without it. */
+/**
+ * The operations with a trace token (a term that Erlang uses for tracing), and the same operations without
+ * it.
+ */
 const UNTRACED: ReadonlyMap<number, number> = new Map([
   [op.SEND_TT, op.SEND],
   [op.ALIAS_SEND_TT, op.ALIAS_SEND],
@@ -67,6 +75,9 @@ export class DistDecoder {
   #operation = 0;
   #arity = 0;
   #hasToken = false;
+  #token: unknown;
+  /** Set if only the beginning of the message is here, because the message is too long. */
+  #tooLong: LimitError | undefined;
 
   constructor(options: DistDecoderOptions) {
     this.#peer = options.peer;
@@ -80,10 +91,13 @@ export class DistDecoder {
   /**
    * Decodes the frame in `buffer[start..end)`, without its length, and calls the sink.
    * @param isOwn - whether the memory of the buffer is never reused. Then long binaries are not copied
-   * @throws DecodeError for a wrong frame, LimitError for a message that is too long. The connection must be closed then
+   * @param tooLong - set if these bytes are only the beginning of the frame
+   * @throws DecodeError for a wrong frame or control tuple, LimitError for too many incomplete messages. The
+   *   connection must be closed then
    */
-  frame(buffer: Buffer, start: number, end: number, isOwn = false): void {
+  frame(buffer: Buffer, start: number, end: number, isOwn = false, tooLong?: LimitError): void {
     this.#terms.isOwn = isOwn;
+    this.#tooLong = tooLong;
     if (start === end) {
       this.sink.tick();
       return;
@@ -158,19 +172,20 @@ export class DistDecoder {
       }
       assembly.start(sequence, fragment, [...atoms.refs]);
     }
-    this.#joined(assembly.next(sequence, fragment, buffer.subarray(position, end)));
+    this.#joined(assembly.next(sequence, fragment, buffer.subarray(position, end), this.#tooLong));
   }
 
   #joined(whole: Whole | undefined): void {
     if (whole === undefined) return;
     this.#terms.isOwn = true;
+    this.#tooLong = whole.tooLong;
     this.#message(whole.refs, whole.data, 0, 0, whole.data.length);
   }
 
   /**
-   * Returns the memory for the rest of a fragment that has arrived in part, so that its data is copied only once. Call `targetFilled` when
-   * the memory is full. Returns undefined if that is not possible, for example if the frame is no fragment. Then pass the whole frame to
-   * `frame`.
+   * Returns the memory for the rest of a fragment that has arrived in part, so that its data is copied only
+   * once. Call `targetFilled` when the memory is full. Returns undefined if that is not possible, for example
+   * if the frame is no fragment. Then pass the whole frame to `frame`.
    * @param length - the length of the whole frame
    */
   target(buffer: Buffer, start: number, end: number, length: number): Buffer | undefined {
@@ -327,8 +342,7 @@ export class DistDecoder {
         this.#expect(4);
         const from = terms.readPid();
         const to = terms.readPid();
-        this.#skipToken();
-        const reason = terms.readTerm();
+        const reason = this.#oldReason();
         if (operation === op.EXIT) sink.exit(from, to, reason);
         else sink.exit2(from, to, reason);
         return;
@@ -338,7 +352,7 @@ export class DistDecoder {
         const from = this.#pidOrAtom();
         const to = terms.readPid();
         const ref = terms.readRef();
-        sink.monitorExit(from, to, ref, terms.readTerm());
+        sink.monitorExit(from, to, ref, this.#oldReason());
         return;
       }
       case op.GROUP_LEADER: {
@@ -364,9 +378,7 @@ export class DistDecoder {
         const request = terms.readRef();
         const to = terms.readPid();
         const flags = terms.readInteger();
-        const result = this.#pidOrAtom();
-        this.#skipToken();
-        sink.spawnReply(request, to, flags, result);
+        sink.spawnReply(request, to, flags, this.#pidOrAtom());
         return;
       }
       case op.SEND_SENDER_TT:
@@ -392,13 +404,14 @@ export class DistDecoder {
   /** {23, From, To, Token} or {16, From, '', Name, Token}. Only Beamish nodes send a text as the token. */
   #sendWithToken(isNamed: boolean): void {
     const terms = this.#terms;
-    this.#expect(isNamed ? 5 : 4);
+    this.#hasToken = true;
+    this.#expect(isNamed ? 4 : 3);
     const from = terms.readPid();
     if (isNamed) terms.readAtom();
     const to = isNamed ? terms.readAtom() : terms.readPid();
-    const token = terms.readTerm();
     terms.receiver = to;
     const message = this.#payload();
+    const token = this.#token;
     // With the option `binaries: 'bytes'`, texts arrive as bytes.
     const trace = token instanceof Uint8Array ? Buffer.from(token).toString() : token;
     if (typeof trace === 'string') this.sink.sendTraced(from, to, message, trace);
@@ -407,9 +420,10 @@ export class DistDecoder {
   }
 
   /**
-   * ALTACT_SIG_SEND: {37, Flags, From, To} or {37, Flags, From, To, Token}. Since OTP 28, Erlang nodes send this operation
-   * instead of ALIAS_SEND and for priority messages, but only to nodes with the flag ALTACT_SIG. Beamish nodes do not have this flag. So
-   * only the tests need this method. Priority messages are handled like all others.
+   * ALTACT_SIG_SEND: {37, Flags, From, To} or {37, Flags, From, To, Token}. Since OTP 28, Erlang nodes send
+   * this operation instead of ALIAS_SEND and for priority messages, but only to nodes with the flag
+   * ALTACT_SIG. Beamish nodes do not have this flag. So only the tests need this method. Priority messages
+   * are handled like all others.
    */
   #altact(): void {
     const terms = this.#terms;
@@ -434,24 +448,55 @@ export class DistDecoder {
 
   /** Ignores bytes after a payload in Erlang's format, as OTP does. */
   #payload(): unknown {
-    this.#skipToken();
     const terms = this.#terms;
+    if (this.#hasToken && !this.#readToken()) return this.#token;
     const { buffer, position, end } = terms;
     if (position >= end) this.#fail('the payload is missing');
     const first = buffer[position];
-    if (first === MSGPACK_MAGIC && this.#packed !== undefined)
-      return this.#packed.read(buffer, position, end, this.#start);
-    if (this.#atoms !== undefined) return terms.readTerm();
+    const packed = first === MSGPACK_MAGIC ? this.#packed : undefined;
+    if (this.#atoms !== undefined || packed !== undefined) return this.#value(packed);
     if (first !== op.VERSION_MAGIC) this.#fail(`expected the version byte 131 of a payload, got ${first}`);
     if (buffer[position + 1] === COMPRESSED && position + 1 < end)
       this.#fail('got a compressed payload, which is not allowed in frames');
     terms.position = position + 1;
-    return terms.readTerm();
+    return this.#value();
   }
 
-  /** The trace token comes before the payload, or before the reason in the control tuple. */
-  #skipToken(): void {
-    if (this.#hasToken) this.#terms.readTerm();
+  /** Peers without the flag EXIT_PAYLOAD send the reason as the last element of the control tuple. */
+  #oldReason(): unknown {
+    return this.#hasToken && !this.#readToken() ? this.#token : this.#value();
+  }
+
+  /**
+   * The trace token comes before the payload, or before the reason in the control tuple. Returns false if it
+   * is `Unreadable`.
+   */
+  #readToken(): boolean {
+    this.#token = this.#value();
+    this.#terms.outermost = undefined;
+    return !(this.#token instanceof Unreadable);
+  }
+
+  /**
+   * Returns an `Unreadable` if the value cannot be read. Only this message is lost then, because the frame
+   * has a known end.
+   * @param packed - reads the value if it has the format of Beamish nodes
+   */
+  #value(packed?: Pick<PayloadCodec, 'read'>): unknown {
+    const terms = this.#terms;
+    try {
+      return packed === undefined
+        ? terms.readTerm()
+        : packed.read(terms.buffer, terms.position, terms.end, this.#start);
+    } catch (thrown) {
+      // Any other error means that JavaScript cannot hold the value: the stack is full, for example, or a
+      // `Map` has too many keys.
+      const error =
+        thrown instanceof DecodeError
+          ? thrown
+          : new DecodeError(messageOf(thrown), terms.position - this.#start, { cause: thrown });
+      return new Unreadable(this.#tooLong ?? error, new Tuple(terms.outermost ?? []));
+    }
   }
 
   #pidOrAtom(): Pid | Atom {

@@ -1,10 +1,28 @@
+/**
+ * Encodes the control messages of one connection as frames with their length (u32). `decode.ts` describes the
+ * frames.
+ *
+ * The comment of each method shows the control tuple in Erlang's syntax, and then the payload. Each method
+ * appends one frame. It returns false if the peer does not know the operation, and throws an `EncodeError` if
+ * a value cannot be encoded or the message is too long. In both cases it appends nothing.
+ *
+ * The header comes before the terms that decide its length. So we leave as much space as the last header of
+ * the same operation would take without new atoms, and move the terms if this header has another length.
+ *
+ * Of a long message, only the first fragment is written here. The other fragments go to the queue for long
+ * messages, and so do the next messages of the same sender.
+ */
 import { EncodeError } from '../../errors.ts';
 import { type Atom, atom } from '../../term/atom.ts';
-import type { ByteWriter } from '../../term/bytes/writer.ts';
-import { encodeInto } from '../../term/etf/encode.ts';
-import { writePid } from '../../term/etf/identifier-writer.ts';
-import { SMALL_INTEGER_EXT, SMALL_TUPLE_EXT } from '../../term/etf/tags.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
+import {
+  type ByteWriter,
+  checkForOldNode,
+  encodeInto,
+  SMALL_INTEGER_EXT,
+  SMALL_TUPLE_EXT,
+  writePid,
+} from '../../term/index.ts';
 import type { Tuple } from '../../term/tuple.ts';
 import type { PayloadCodec } from '../payload/payload.ts';
 import type { AtomWriter } from './atom-cache.ts';
@@ -19,6 +37,7 @@ export interface LinkFeatures {
   readonly UNLINK_ID: boolean;
   readonly SPAWN: boolean;
   readonly ALIAS: boolean;
+  readonly V4_NC: boolean;
 }
 
 export interface DistEncoderOptions {
@@ -48,22 +67,12 @@ const HEADER_START_BYTES = 2;
 const FRAGMENT_DATA_BYTES = 65_536;
 /** For fragments between Beamish nodes. Longer fragments need fewer writes. */
 const OWN_FRAGMENT_DATA_BYTES = 4 * FRAGMENT_DATA_BYTES;
-/** A message that is at most this much longer than a fragment is sent whole, for example 64 KiB with its control tuple. */
+/**
+ * A message that is at most this much longer than a fragment is sent whole, for example 64 KiB with its
+ * control tuple.
+ */
 const WHOLE_ABOVE_BYTES = 1024;
 
-/**
- * Encodes the control messages of one connection as frames with their length (u32). `decode.ts` describes the frames.
- *
- * The comment of each method shows the control tuple in Erlang's syntax, and then the payload. Each method appends one frame. It returns
- * false if the peer does not know the operation, and throws an `EncodeError` if a value cannot be encoded or the message is too long. In
- * both cases it appends nothing.
- *
- * The header comes before the terms that decide its length. So we leave as much space as the last header of the same operation would
- * take without new atoms, and move the terms if this header has another length.
- *
- * Of a long message, only the first fragment is written here. The other fragments go to the queue for long messages, and so do the next
- * messages of the same sender.
- */
 export class DistEncoder {
   readonly #features: LinkFeatures;
   readonly #frameBytes: number;
@@ -100,8 +109,8 @@ export class DistEncoder {
 
   /** {2, '', To}, message */
   send(w: ByteWriter, to: Pid, message: unknown): boolean {
-    // This operation does not contain the sender. The queue for long messages gets the receiver instead, so that all messages to the
-    // same receiver stay in order.
+    // This operation does not contain the sender. The queue for long messages gets the receiver instead, so
+    // that all messages to the same receiver stay in order.
     return this.#send(w, to, to, message);
   }
 
@@ -131,8 +140,8 @@ export class DistEncoder {
   }
 
   /**
-   * {23, From, To, Trace} or {16, From, '', Name, Trace}, message. The trace is a text in the place of OTP's trace token. An Erlang node
-   * gets the message without it.
+   * {23, From, To, Trace} or {16, From, '', Name, Trace}, message. The trace is a text in the place of OTP's
+   * trace token. An Erlang node gets the message without it.
    */
   sendTraced(w: ByteWriter, from: Pid, to: Pid | Atom, message: unknown, trace: string): boolean {
     if (to instanceof Pid) {
@@ -153,8 +162,8 @@ export class DistEncoder {
   }
 
   /**
-   * {200, From, PidOrName, Ref}, request. It replaces a MONITOR_P and a message. Returns false also while a long
-   * message of this sender is in the queue, because the monitor must not wait there.
+   * {200, From, PidOrName, Ref}, request. It replaces a MONITOR_P and a message. Returns false also while a
+   * long message of this sender is in the queue, because the monitor must not wait there.
    */
   call(w: ByteWriter, from: Pid, target: Pid | Atom, ref: Ref, request: unknown): boolean {
     if (!this.calls || this.#bulk?.holds(from)) return false;
@@ -163,8 +172,8 @@ export class DistEncoder {
     this.#field(w, start, target);
     this.#field(w, start, ref);
     this.#payload(w, start, request);
-    // A long request arrives late. A separate monitor overtakes it, and reports if the receiver ends before the request
-    // arrives.
+    // A long request arrives late. A separate monitor overtakes it, and reports if the receiver ends before
+    // the request arrives.
     if (this.#bulk?.holds(from)) this.#signal(w, undefined, op.MONITOR_P, from, target, ref);
     return true;
   }
@@ -289,8 +298,11 @@ export class DistEncoder {
     if (packed === undefined && !this.#headers) w.u8(op.VERSION_MAGIC);
     const payloadAt = w.position;
     try {
-      if (packed === undefined) encodeInto(w, term, this.#indexes);
-      else packed.write(w, term);
+      if (packed !== undefined) packed.write(w, term);
+      else {
+        if (!this.#features.V4_NC) checkForOldNode(term);
+        encodeInto(w, term, this.#indexes);
+      }
     } catch (error) {
       this.#undo(w, start);
       throw error;
@@ -341,12 +353,13 @@ export class DistEncoder {
     const bytes = w.position - bodyAt;
     const isPacked = this.packed !== undefined;
     if (bytes > (isPacked ? OWN_FRAGMENT_DATA_BYTES : FRAGMENT_DATA_BYTES) + WHOLE_ABOVE_BYTES) {
-      // The control tuple must fit into the first fragment. The queue accepts fragments only from a sender with a pid.
+      // The control tuple must fit into the first fragment. The queue accepts fragments only from a sender
+      // with a pid.
       const controlBytes = payloadAt - bodyAt;
       const fits = payloadAt >= 0 && controlBytes <= FRAGMENT_DATA_BYTES;
       if (fits && this.#bulk !== undefined && this.#from instanceof Pid) {
-        // The data of the first fragment is copied once more. So between Beamish nodes, this fragment holds only the
-        // control tuple.
+        // The data of the first fragment is copied once more. So between Beamish nodes, this fragment holds
+        // only the control tuple.
         const firstBytes = isPacked ? controlBytes : FRAGMENT_DATA_BYTES;
         return this.#closeInFragments(this.#bulk, this.#from, w, start, bodyAt, firstBytes);
       }
@@ -376,7 +389,10 @@ export class DistEncoder {
     return true;
   }
 
-  /** Splits a long message. The first fragment is written now, because later frames may use the atoms of its header. */
+  /**
+   * Splits a long message. The first fragment is written now, because later frames may use the atoms of its
+   * header.
+   */
   #closeInFragments(
     bulk: BulkQueue,
     from: Pid,
@@ -385,11 +401,19 @@ export class DistEncoder {
     bodyAt: number,
     firstBytes: number,
   ): boolean {
-    this.#check(w, start, w.position - bodyAt);
+    const bytes = w.position - bodyAt;
+    this.#check(w, start, bytes);
+    if (!bulk.hasSpaceFor(bytes))
+      this.#refuse(
+        w,
+        start,
+        `the other node reads too slowly: ${bulk.messageBytes} bytes of long messages are unsent, so ${bytes} more are not accepted (limits.unsentBytes). Wait for drained() between long messages`,
+      );
     const data = w.cut(bodyAt);
     w.position = start;
     if (this.#mustWait) {
-      // At least two fragments, because a single fragment with its head could exceed the longest allowed frame.
+      // At least two fragments, because a single fragment with its head could exceed the longest allowed
+      // frame.
       bulk.message(from, data, 0, this.#fragmentBytes(data.length, 2));
       return true;
     }
@@ -416,13 +440,19 @@ export class DistEncoder {
   }
 
   #check(w: ByteWriter, start: number, bytes: number): void {
-    if (bytes <= this.#frameBytes) return;
+    if (bytes > this.#frameBytes)
+      this.#refuse(
+        w,
+        start,
+        `the message takes ${bytes} bytes, but at most ${this.#frameBytes} are allowed (limits.frameBytes)`,
+      );
+  }
+
+  #refuse(w: ByteWriter, start: number, why: string): never {
     this.#undo(w, start);
     // Replaces the large buffer that the writer has allocated for the message.
     w.cut(start);
-    throw new EncodeError(
-      `the message takes ${bytes} bytes, but at most ${this.#frameBytes} are allowed (limits.frameBytes)`,
-    );
+    throw new EncodeError(why);
   }
 
   #undo(w: ByteWriter, start: number): void {

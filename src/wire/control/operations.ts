@@ -1,6 +1,6 @@
 /**
- * The numbers of the control messages. Element 0 of each control tuple is one of them. The `_TT` forms have an
- * additional element, a trace token.
+ * The numbers of the control messages. Element 0 of each control tuple is one of them. The `_TT` forms have
+ * an additional element, a trace token. A Beamish node puts the caller's trace of OpenTelemetry there.
  *
  * @see https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#protocol-between-connected-nodes
  */

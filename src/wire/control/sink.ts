@@ -3,8 +3,9 @@ import type { Pid, Ref } from '../../term/identifiers.ts';
 import type { Tuple } from '../../term/tuple.ts';
 
 /**
- * Receives the decoded control messages of a connection, in the order of arrival. Trace tokens of Erlang nodes are ignored. A message,
- * reason or list of arguments is an `Unreadable` if it comes from a newer Beamish node that uses a value of an unknown type.
+ * Receives the decoded control messages of a connection, in the order of arrival. Trace tokens of Erlang
+ * nodes are ignored. A message, reason or list of arguments is an `Unreadable` if it cannot be read, for
+ * example because it is too long.
  */
 export interface ControlSink {
   /** SEND or SEND_SENDER. `from` is undefined for SEND. */
@@ -13,7 +14,10 @@ export interface ControlSink {
   regSend(from: Pid, toName: Atom, message: unknown): void;
   /** SEND_SENDER_TT or REG_SEND_TT from a Beamish node: a call that continues a trace of OpenTelemetry. */
   sendTraced(from: Pid, to: Pid | Atom, message: unknown, trace: string): void;
-  /** ALIAS_SEND, or ALTACT_SIG_SEND with the alias flag. An alias is a temporary address of a process, usually for the answer to a call. */
+  /**
+   * ALIAS_SEND, or ALTACT_SIG_SEND with the alias flag. An alias is a temporary address of a process, usually
+   * for the answer to a call.
+   */
   aliasSend(from: Pid, alias: Ref, message: unknown): void;
   link(from: Pid, to: Pid): void;
   /** UNLINK, from old releases of OTP. It is not acknowledged. */
@@ -28,16 +32,23 @@ export interface ControlSink {
   monitor(from: Pid, target: Pid | Atom, ref: Ref): void;
   demonitor(from: Pid, target: Pid | Atom, ref: Ref): void;
   /**
-   * MONITOR_P_EXIT or PAYLOAD_MONITOR_P_EXIT: the monitored process has ended. `from` is its pid or its monitored name.
+   * MONITOR_P_EXIT or PAYLOAD_MONITOR_P_EXIT: the monitored process has ended. `from` is its pid or its
+   * monitored name.
    */
   monitorExit(from: Pid | Atom, to: Pid, ref: Ref, reason: unknown): void;
-  /** CALL: a request, with a monitor that reports if the called process ends. This report then answers the request. */
+  /**
+   * CALL: a request, with a monitor that reports if the called process ends. This report then answers the
+   * request.
+   */
   call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): void;
   /** REPLY: the answer to a request of ours. It also removes the monitor with this reference. */
   reply(ref: Ref, value: unknown): void;
   groupLeader(from: Pid, to: Pid): void;
   spawnRequest(request: Ref, from: Pid, groupLeader: Pid, mfa: Tuple, options: unknown, args: unknown): void;
-  /** `result` is the new pid, or an atom with the reason for the failure. `flags`: 1 for linked, 2 for monitored. */
+  /**
+   * `result` is the new pid, or an atom with the reason for the failure. `flags`: 1 for linked, 2 for
+   * monitored.
+   */
   spawnReply(request: Ref, to: Pid, flags: number, result: Pid | Atom): void;
   unknown(operation: number): void;
   tick(): void;

@@ -1,7 +1,10 @@
 export interface TickerOptions {
   /** Like OTP's `net_ticktime`. */
   readonly netTickTimeMs: number;
-  /** Whether one of the two nodes is hidden. Then a silent peer gets ticks even while other data is sent, as in OTP. */
+  /**
+   * Whether one of the two nodes is hidden. Then a silent peer gets ticks even while other data is sent, as
+   * in OTP.
+   */
   readonly hidden: boolean;
   /** How many times per `netTickTimeMs` the ticker checks the connection. @default 4 */
   readonly tickIntensity?: number;
@@ -10,8 +13,9 @@ export interface TickerOptions {
 export type TickDecision = 'tick' | 'net_tick_timeout' | 'nothing';
 
 /**
- * Decides when to send a tick and when a silent peer counts as dead, like `send_tick` in OTP's dist_util. Call `check`
- * every `intervalMs`. With 4 checks, the connection closes 1 to 1.25 times `netTickTimeMs` after the peer's last byte.
+ * Decides when to send a tick and when a silent peer counts as dead, like `send_tick` in OTP's dist_util.
+ * Call `check` every `intervalMs`. With 4 checks, the connection closes 1 to 1.25 times `netTickTimeMs` after
+ * the peer's last byte.
  */
 export class Ticker {
   readonly intervalMs: number;
@@ -31,8 +35,8 @@ export class Ticker {
   }
 
   /**
-   * `read` grows when any bytes arrive. `written` grows when any frame except a tick is written. Sending `pendingBytes` also shows the peer
-   * that we are alive.
+   * `read` grows when any bytes arrive. `written` grows when any frame except a tick is written. Sending
+   * `pendingBytes` also shows the peer that we are alive.
    */
   check(read: number, written: number, pendingBytes: number): TickDecision {
     const check = this.#check + 1;

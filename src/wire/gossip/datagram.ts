@@ -9,8 +9,8 @@
  * @see libcluster, Cluster.Strategy.Gossip
  */
 import { DecodeError } from '../../errors.ts';
+import { isNodeName, MAX_NODE_NAME_CHARACTERS } from '../../node-name.ts';
 import { Atom, AtomMap, atom, atoms, decodeTerm, encodeTerm } from '../../term/index.ts';
-import { isNodeName, MAX_NODE_NAME_CHARACTERS } from '../node-name.ts';
 
 /** One Ethernet frame. libcluster's datagrams have 40 to 300 bytes. */
 export const MAX_DATAGRAM_BYTES = 1_500;
@@ -32,7 +32,8 @@ export const SEALED_PRELUDE = Buffer.from('beamish1::', 'latin1');
  * - `sealed`: a sealed heartbeat, although this node does not accept them
  * - `unsealed`: any other datagram, if this node accepts only sealed heartbeats
  * - `version`: a sealed heartbeat of another version
- * - `replayed`: a sealed heartbeat that was received before, or that is much older than the newest one of its sender
+ * - `replayed`: a sealed heartbeat that was received before, or that is much older than the newest one of its
+ *   sender
  * - `reflected`: one of our own sealed heartbeats, received again, or sent before this node restarted
  * - `late`, `early`: a sealed heartbeat from too far in the past or the future
  */
@@ -87,7 +88,8 @@ export function encodeHeartbeat(nodeName: string): Uint8Array {
 }
 
 /**
- * Like an Erlang node, it accepts each way to encode an atom, more keys than `node`, a compressed term, and bytes after the term.
+ * Like an Erlang node, it accepts each way to encode an atom, more keys than `node`, a compressed term, and
+ * bytes after the term.
  *
  * @param bytes - must start with the prelude
  */
@@ -112,9 +114,9 @@ const USUAL_HEAD = Buffer.from([131, 116, 0, 0, 0, 1]);
 const AT = 0x40;
 
 /**
- * Reads the name from a heartbeat in its usual form: a map of one pair, in ASCII. In a cluster of a thousand nodes, hundreds of heartbeats
- * arrive each second, and decoding a term would create an atom each time. Returns undefined for any other form, which the caller then
- * decodes as a term.
+ * Reads the name from a heartbeat in its usual form: a map of one pair, in ASCII. In a cluster of a thousand
+ * nodes, hundreds of heartbeats arrive each second, and decoding a term would create an atom each time.
+ * Returns undefined for any other form, which the caller then decodes as a term.
  *
  * @param bytes - must start with the prelude
  */
@@ -143,8 +145,8 @@ export function usualName(bytes: Uint8Array): string | undefined {
 }
 
 /**
- * Returns the size of the atom's header (upper 16 bits) and the length of its text (lower 16 bits), or 0 if it is no atom. One number needs
- * no allocation.
+ * Returns the size of the atom's header (upper 16 bits) and the length of its text (lower 16 bits), or 0 if
+ * it is no atom. One number needs no allocation.
  */
 function atomHead(bytes: Uint8Array, at: number): number {
   const tag = bytes[at];

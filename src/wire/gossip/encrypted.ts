@@ -4,8 +4,8 @@
  *     16 bytes  initialisation vector, random
  *     rest      AES-256-CBC of the plain datagram, PKCS#7 padding (1 to 16 bytes)
  *
- * The key is SHA-256 of the secret, without salt. An empty secret is allowed. This format does not authenticate: an attacker
- * can change or replay a datagram. `sealed.ts` prevents both.
+ * The key is SHA-256 of the secret, without salt. An empty secret is allowed. This format does not
+ * authenticate: an attacker can change or replay a datagram. `sealed.ts` prevents both.
  */
 import { createCipheriv, createDecipheriv, createHash, type Decipher } from 'node:crypto';
 import {
@@ -23,7 +23,10 @@ const BLOCK_CIPHER = 'aes-256-ecb';
 const IV_BYTES = 16;
 const BLOCK_BYTES = 16;
 
-/** Encrypts with the first secret, and decrypts with any of them. A secret that is a string is encoded as UTF-8. */
+/**
+ * Encrypts with the first secret, and decrypts with any of them. A secret that is a string is encoded as
+ * UTF-8.
+ */
 export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): GossipFormat {
   const keys = secrets.map((secret) => createHash('sha256').update(secret).digest());
   const blocks = keys.map((key) => createDecipheriv(BLOCK_CIPHER, key, null).setAutoPadding(false));
@@ -35,7 +38,8 @@ export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): G
     },
     decode(datagram, maxBytes = MAX_DATAGRAM_BYTES) {
       if (datagram.length > maxBytes) return { ignored: 'oversized' };
-      // An encrypted datagram starts with random bytes, so it practically never begins like the other two formats.
+      // An encrypted datagram starts with random bytes, so it practically never begins like the other two
+      // formats.
       if (hasPrelude(datagram)) return { ignored: 'unencrypted' };
       if (hasSealedPrelude(datagram)) return { ignored: 'sealed' };
       for (const block of blocks) {
@@ -48,15 +52,16 @@ export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): G
 }
 
 /**
- * Returns undefined if the datagram was not encrypted with this key. This function does the CBC step itself, because creating a CBC
- * decipher for each datagram takes ten times as long as the decryption.
+ * Returns undefined if the datagram was not encrypted with this key. This function does the CBC step itself,
+ * because creating a CBC decipher for each datagram takes ten times as long as the decryption.
  */
 function decrypt(datagram: Uint8Array, block: Decipher): Decoded | undefined {
   // Like libcluster, ignore an incomplete block at the end.
   const cipherBytes = datagram.length - IV_BYTES - ((datagram.length - IV_BYTES) % BLOCK_BYTES);
   if (cipherBytes < BLOCK_BYTES) return undefined;
   const padded = block.update(datagram.subarray(IV_BYTES, IV_BYTES + cipherBytes));
-  // CBC: XOR each block with the encrypted block before it, and the first block with the initialisation vector.
+  // CBC: XOR each block with the encrypted block before it, and the first block with the initialisation
+  // vector.
   for (let i = 0; i < cipherBytes; i++) padded[i]! ^= datagram[i]!;
   const plain = unpad(padded);
   return plain !== undefined && hasPrelude(plain) ? decodeHeartbeat(plain) : undefined;

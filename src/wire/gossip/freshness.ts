@@ -4,7 +4,10 @@ import type { SealedHeartbeat } from './sealed.ts';
 export const FRESH_WINDOW_MS = 300_000;
 /** Beyond this number, the sender that has been silent for longest is forgotten. */
 export const MAX_SENDERS = 4_096;
-/** A sender is forgotten after this time without datagrams. By then, all recorded datagrams of this sender are too old to be accepted. */
+/**
+ * A sender is forgotten after this time without datagrams. By then, all recorded datagrams of this sender are
+ * too old to be accepted.
+ */
 const FORGET_SENDER_MS = 2 * FRESH_WINDOW_MS;
 /** How many of a sender's last sequence numbers may arrive in any order. */
 const REORDER_WINDOW = 32;
@@ -28,17 +31,18 @@ interface Sender {
  *
  * A datagram of a known sender must pass two checks:
  * - Its sequence number was not accepted before. The last 32 numbers may arrive in any order.
- * - Its time differs by at most 5 minutes from our wall clock. If it differs more, somebody may have set one of the clocks.
- *   So we accept the datagram too if the sender's clock has advanced about as much as our steady clock since its newest
- *   datagram.
+ * - Its time differs by at most 5 minutes from our wall clock. If it differs more, somebody may have set one
+ *   of the clocks. So we accept the datagram too if the sender's clock has advanced about as much as our
+ *   steady clock since its newest datagram.
  *
  * For an unknown sender, only the two wall clocks can be compared.
  *
- * A sender that has restarted has another creation. Its sequence numbers start at its wall clock, so they are higher than before the
- * restart, and older datagrams are refused.
+ * A sender that has restarted has another creation. Its sequence numbers start at its wall clock, so they are
+ * higher than before the restart, and older datagrams are refused.
  *
- * One attack remains: a receiver that has itself restarted remembers no sender, so it accepts each recording of the last five minutes once.
- * A recording only names a node and a port. The program that answers there must still prove that it knows the cookie.
+ * One attack remains: a receiver that has itself restarted remembers no sender, so it accepts each recording
+ * of the last five minutes once. A recording only names a node and a port. The program that answers there
+ * must still prove that it knows the cookie.
  */
 export class Freshness {
   readonly #senders = new Map<string, Sender>();

@@ -13,15 +13,15 @@
  *
  * Readers ignore unknown keys, so later releases can add some. They refuse another `version`.
  *
- * The key is scrypt of the secret (N 32,768, r 8, p 1) with a fixed salt. So each guess of a weak secret costs an attacker about a tenth of
- * a second and 32 MiB. Erlang nodes cannot read this format.
+ * The key is scrypt of the secret (N 32,768, r 8, p 1) with a fixed salt. So each guess of a weak secret
+ * costs an attacker about a tenth of a second and 32 MiB. Erlang nodes cannot read this format.
  *
  * An attacker can record a sealed datagram and send it again. `Freshness` detects such datagrams.
  */
 import { scryptSync } from 'node:crypto';
 import { Decoder, encode } from '@msgpack/msgpack';
 import nacl from 'tweetnacl';
-import { isNodeName } from '../node-name.ts';
+import { isNodeName } from '../../node-name.ts';
 import { hasSealedPrelude, type IgnoredCause, MAX_DATAGRAM_BYTES, SEALED_PRELUDE } from './datagram.ts';
 
 export const SEALED_VERSION = 1;
@@ -32,7 +32,10 @@ const SCRYPT = { N: 32_768, r: 8, p: 1, maxmem: 64 * 1024 * 1024 } as const;
 const HEAD_BYTES = SEALED_PRELUDE.length + NONCE_BYTES;
 const MAX_SEQUENCE = Number.MAX_SAFE_INTEGER;
 
-/** The decoder allocates as much memory as a length field says, so it gets limits. Nothing in a datagram can be longer. */
+/**
+ * The decoder allocates as much memory as a length field says, so it gets limits. Nothing in a datagram can
+ * be longer.
+ */
 const DECODER_LIMITS = {
   maxArrayLength: MAX_DATAGRAM_BYTES,
   maxMapLength: MAX_DATAGRAM_BYTES,
@@ -55,7 +58,10 @@ export interface SealedFormat {
   open(datagram: Uint8Array, maxBytes?: number): SealedHeartbeat | { readonly ignored: IgnoredCause };
 }
 
-/** Takes about a tenth of a second for each secret. The first secret seals datagrams. All secrets can open datagrams. */
+/**
+ * Takes about a tenth of a second for each secret. The first secret seals datagrams. All secrets can open
+ * datagrams.
+ */
 export function sealedFormat(secrets: readonly (string | Uint8Array)[]): SealedFormat {
   const keys = secrets.map((secret) => new Uint8Array(scryptSync(secret, SALT, 32, SCRYPT)));
   const decoder = new Decoder(DECODER_LIMITS);

@@ -1,18 +1,20 @@
 /**
  * `GossipWire` writes and reads the datagrams of gossip for `discovery/gossip.ts`.
  *
- * The protocol has one message, the heartbeat: each node sends its name to a multicast address, again and again. A node that receives an
- * unknown name connects to the node with this name. There is no answer, and no message when a node leaves.
+ * The protocol has one message, the heartbeat: each node sends its name to a multicast address, again and
+ * again. A node that receives an unknown name connects to the node with this name. There is no answer, and no
+ * message when a node leaves.
  *
- * There are three formats: plain (`datagram.ts`) and encrypted (`encrypted.ts`), both of libcluster, and sealed (`sealed.ts`).
+ * There are three formats: plain (`datagram.ts`) and encrypted (`encrypted.ts`), both of libcluster, and
+ * sealed (`sealed.ts`).
  */
 import { type GossipFormat, type IgnoredCause, MAX_DATAGRAM_BYTES } from './datagram.ts';
 import { Freshness } from './freshness.ts';
 import { NONCE_BYTES, type SealedFormat } from './sealed.ts';
 
 /**
- * Which datagrams a node sends and accepts. `libcluster` stands for plain or encrypted datagrams. To introduce sealed datagrams without an
- * interruption, set `both` on every node first, then `sealed`.
+ * Which datagrams a node sends and accepts. `libcluster` stands for plain or encrypted datagrams. To
+ * introduce sealed datagrams without an interruption, set `both` on every node first, then `sealed`.
  */
 export type Wire = 'libcluster' | 'sealed' | 'both';
 
@@ -24,8 +26,8 @@ export interface GossipSender {
 
 export type Received =
   /**
-   * A heartbeat of another node. Only sealed heartbeats contain a port and a creation. For other heartbeats, `port` is 0. It is also 0 if
-   * the sender accepts no connections.
+   * A heartbeat of another node. Only sealed heartbeats contain a port and a creation. For other heartbeats,
+   * `port` is 0. It is also 0 if the sender accepts no connections.
    */
   | {
       readonly type: 'node';
@@ -65,8 +67,8 @@ export class GossipWire {
   }
 
   /**
-   * Returns the datagrams of one heartbeat for one address. Call it again for each further address: a node may receive datagrams at several
-   * addresses, and it accepts a sealed datagram only once.
+   * Returns the datagrams of one heartbeat for one address. Call it again for each further address: a node
+   * may receive datagrams at several addresses, and it accepts a sealed datagram only once.
    */
   datagrams(wallMs: number, random: (count: number) => Uint8Array): readonly Uint8Array[] {
     const { name, port, creation } = this.#self;

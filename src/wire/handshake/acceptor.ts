@@ -1,6 +1,7 @@
+/** The side of the handshake that accepts a connection. `handshake.ts` tells the steps. */
 import { strict as assert } from 'node:assert';
 import { DecodeError } from '../../errors.ts';
-import { hostOf, isHost, isNodeName } from '../node-name.ts';
+import { hostOf, isHost, isNodeName } from '../../node-name.ts';
 import { equalDigests, genDigest, Transcript } from './digest.ts';
 import { DistFlag, type DistFlags, expandMandatory25, hasFlag, missingFlags } from './flags.ts';
 import {
@@ -13,7 +14,6 @@ import {
   type HandshakeEvent,
   type LocalNode,
   peerNode,
-  SETUP_TIMEOUT_MS,
   UNBOUND,
 } from './handshake.ts';
 import {
@@ -41,13 +41,18 @@ export interface AcceptorOptions {
 export type Decision =
   /**
    * - `ok`: accept. This node is not connected to the peer.
-   * - `ok_simultaneous`: accept. This node is connecting to the peer too, and gives up its own attempt because the peer's name is greater.
-   * - `nok`: refuse. This node is connecting to the peer too, and continues its own attempt because its name is greater.
+   * - `ok_simultaneous`: accept. This node is connecting to the peer too, and gives up its own attempt
+   *   because the peer's name is greater.
+   * - `nok`: refuse. This node is connecting to the peer too, and continues its own attempt because its name
+   *   is greater.
    * - `not_allowed`: refuse. The peer may not connect to this node.
    * - `alive`: ask the peer whether this connection should replace the connection that this node already has.
    */
   | { readonly type: 'decide'; readonly status: StatusWord }
-  /** Give a name and a creation to a peer that asked for them. After the `@`, the name must have the peer's host. */
+  /**
+   * Give a name and a creation to a peer that asked for them. After the `@`, the name must have the peer's
+   * host.
+   */
   | { readonly type: 'decide'; readonly status: 'named'; readonly name: string; readonly creation: number };
 
 export type AcceptorEvent = HandshakeEvent | Decision;
@@ -55,8 +60,8 @@ export type AcceptorEvent = HandshakeEvent | Decision;
 export type AcceptorAction =
   | HandshakeAction
   /**
-   * May this peer connect? Answer with `decide`. If `dynamic` is true, `peer` is only the host of a node that asks for
-   * a name: answer `named` or `not_allowed`.
+   * May this peer connect? Answer with `decide`. If `dynamic` is true, `peer` is only the host of a node that
+   * asks for a name: answer `named` or `not_allowed`.
    */
   | { readonly type: 'ask'; readonly peer: string; readonly dynamic: boolean };
 
@@ -99,7 +104,7 @@ export class Acceptor {
 
   step(event: AcceptorEvent): readonly AcceptorAction[] {
     if (this.#stage === 'done') return [];
-    if (event.type === 'timeout') return this.#fail(`no answer within ${SETUP_TIMEOUT_MS} ms`);
+    if (event.type === 'timeout') return this.#fail(`no answer within ${event.afterMs} ms`);
     if (event.type === 'closed') return this.#closed(event.cause);
     try {
       return this.#next(event);
@@ -254,7 +259,10 @@ export class Acceptor {
     return [ack, { type: 'up', peer, replacesOld: this.#replacesOld }];
   }
 
-  /** A node that asks for a name and the node that gives the name treat each other as hidden. OTP sends NAME_ME back, too. */
+  /**
+   * A node that asks for a name and the node that gives the name treat each other as hidden. OTP sends
+   * NAME_ME back, too.
+   */
   get #localFlags(): DistFlags {
     const { flags } = this.#options.local;
     const told = this.#challengeVersion === 5 ? flags & 0xffffffffn : flags;

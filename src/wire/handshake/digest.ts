@@ -1,11 +1,12 @@
 /**
  * Proofs that a node has the cookie. The cookie itself is never sent.
  *
- * OTP's digest covers only a challenge. So an attacker can pass a challenge on to another node and use the answer. The
- * proofs between two Beamish nodes are valid for one connection only: `Transcript` covers all earlier messages of both sides.
+ * OTP's digest covers only a challenge. So an attacker can pass a challenge on to another node and use the
+ * answer. The proofs between two Beamish nodes are valid for one connection only: `Transcript` covers all
+ * earlier messages of both sides. With an Erlang node, the handshake is that of OTP.
  *
- * A Beamish node must never answer the challenge of another Beamish node with OTP's digest. So all their challenges
- * begin with the same byte, and an initiator recognises them (`isOurs`).
+ * A Beamish node must never answer the challenge of another Beamish node with OTP's digest. So all their
+ * challenges begin with the same byte, and an initiator recognises them (`isOurs`).
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { OptionsError } from '../../errors.ts';
@@ -39,7 +40,9 @@ export function ourChallenge(random: number): number {
   return ((OUR_CHALLENGES << 24) | (random & 0xffffff)) >>> 0;
 }
 
-/** Whether a challenge may come from a Beamish node. One in 256 challenges of an Erlang node looks the same. */
+/**
+ * Whether a challenge may come from a Beamish node. One in 256 challenges of an Erlang node looks the same.
+ */
 export function isOurs(challenge: number): boolean {
   return challenge >>> 24 === OUR_CHALLENGES;
 }
@@ -53,7 +56,10 @@ export class Transcript {
     this.#hash.update(Uint8Array.of(body.length >> 8, body.length & 0xff)).update(body);
   }
 
-  /** Call it once, after all calls of `add`. `challenge` is the initiator's challenge, which is sent together with its proof. */
+  /**
+   * Call it once, after all calls of `add`. `challenge` is the initiator's challenge, which is sent together
+   * with its proof.
+   */
   proofs(
     cookie: string,
     challenge: number,

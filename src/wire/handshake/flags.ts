@@ -1,5 +1,6 @@
 /**
- * The capabilities of a node, one bit for each. A capability is used if both nodes have sent its flag. Unknown flags are ignored.
+ * The capabilities of a node, one bit for each. A capability is used if both nodes have sent its flag.
+ * Unknown flags are ignored.
  *
  * @see erl_dist_protocol, Distribution Flags
  */
@@ -50,8 +51,8 @@ export const DistFlag = {
 export type DistFlagName = keyof typeof DistFlag;
 
 /**
- * Flags that every peer must send: those that `MANDATORY_25_DIGEST` stands for (0x1070f94). Without these capabilities,
- * a peer cannot read our terms.
+ * Flags that every peer must send: those that `MANDATORY_25_DIGEST` stands for (0x1070f94). Without these
+ * capabilities, a peer cannot read our terms.
  */
 export const MANDATORY_FLAGS: DistFlags =
   DistFlag.EXTENDED_REFERENCES |
@@ -70,8 +71,8 @@ export const MANDATORY_FLAGS: DistFlags =
 export const MANDATORY_FLAGS_5: DistFlags = MANDATORY_FLAGS & ~DistFlag.HANDSHAKE_23;
 
 /**
- * Flags that a hidden Beamish node sends (0xd07df7fbc): the same as OTP 25. DIST_HDR_ATOM_CACHE and FRAGMENTS change the form of the
- * frames after the handshake: see `control/decode.ts`.
+ * Flags that a hidden Beamish node sends (0xd07df7fbc): the same as OTP 25. DIST_HDR_ATOM_CACHE and FRAGMENTS
+ * change the form of the frames after the handshake: see `control/decode.ts`.
  */
 export const OFFERED_FLAGS: DistFlags =
   MANDATORY_FLAGS |

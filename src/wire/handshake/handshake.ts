@@ -1,23 +1,22 @@
 /**
- * The handshake that begins each connection between two nodes: both prove that they have the same cookie. The node that opens the
- * connection is the initiator (`initiator.ts`), the other node is the acceptor (`acceptor.ts`).
+ * The handshake that begins each connection between two nodes: both prove that they have the same cookie. The
+ * node that opens the connection is the initiator (`initiator.ts`), the other node is the acceptor
+ * (`acceptor.ts`).
  *
  * 1. The initiator sends its name.
  * 2. The acceptor answers with a status, which depends on its other connections, and with a challenge.
  * 3. The initiator proves that it has the cookie, and sends its own challenge.
  * 4. The acceptor proves that it has the cookie. Both sides are now `up`.
  *
- * `cluster/handshake-driver.ts` passes events to `step`, and performs the returned actions in order. The action `arm` restarts the only
- * timer, `up` and `close` stop it. After `up` or `close`, `step` returns no more actions.
+ * `cluster/handshake-driver.ts` passes events to `step`, and performs the returned actions in order. The
+ * action `arm` restarts the only timer, `up` and `close` stop it. After `up` or `close`, `step` returns no
+ * more actions.
  *
  * @see erl_dist_protocol, Distribution Handshake
  */
 import { HandshakeError, messageOf } from '../../errors.ts';
 import { DistFlag, type DistFlags, hasFlag } from './flags.ts';
 import type { Extension, HandshakeVersion, StatusWord } from './messages.ts';
-
-/** The same as OTP's `net_setuptime`. */
-export const SETUP_TIMEOUT_MS = 7000;
 
 export interface PeerNode {
   readonly name: string;
@@ -42,27 +41,29 @@ export interface LocalNode {
 }
 
 /**
- * How a peer must prove the cookie. `cookie`: the proof of Erlang nodes is enough. `bound`: only a proof that is valid for this
- * one connection is accepted.
+ * How a peer must prove the cookie. `cookie`: the proof of Erlang nodes is enough. `bound`: only a proof that
+ * is valid for this one connection is accepted.
  */
 export type Authentication = 'cookie' | 'bound';
 
 export type HandshakeEvent =
   /** `step` does not keep the bytes. */
   | { readonly type: 'frame'; readonly body: Uint8Array }
-  | { readonly type: 'timeout' }
+  | { readonly type: 'timeout'; readonly afterMs: number }
   | { readonly type: 'closed'; readonly cause?: unknown };
 
 export type HandshakeAction =
   | { readonly type: 'send'; readonly body: Uint8Array }
-  | { readonly type: 'arm'; readonly afterMs: number }
+  | { readonly type: 'arm' }
   | UpAction
   | CloseAction;
 
 export interface UpAction {
   readonly type: 'up';
   readonly peer: PeerNode;
-  /** The peer has said that its earlier connection to this node is gone. Close the earlier connection first. */
+  /**
+   * The peer has said that its earlier connection to this node is gone. Close the earlier connection first.
+   */
   readonly replacesOld: boolean;
   /** Set if this node has asked for a name. */
   readonly given?: { readonly name: string; readonly creation: number };
@@ -72,15 +73,19 @@ export interface CloseAction {
   readonly type: 'close';
   readonly error: HandshakeError;
   /**
-   * The status that refused the connection, sent or received. After `nok`, the initiator waits for a connection that the
-   * acceptor opens itself: both nodes connect to each other at the same time, and only one connection is kept.
+   * The status that refused the connection, sent or received. After `nok`, the initiator waits for a
+   * connection that the acceptor opens itself: both nodes connect to each other at the same time, and only
+   * one connection is kept.
    */
   readonly status?: StatusWord;
-  /** The challenge of the peer looked like the challenge of a Beamish node, probably by chance. Connect again at once. */
+  /**
+   * The challenge of the peer looked like the challenge of a Beamish node, probably by chance. Connect again
+   * at once.
+   */
   readonly retry?: true;
 }
 
-export const ARM = { type: 'arm', afterMs: SETUP_TIMEOUT_MS } as const;
+export const ARM = { type: 'arm' } as const;
 
 export function peerNode(
   name: string,

@@ -1,6 +1,7 @@
+/** The side of the handshake that opens a connection. `handshake.ts` tells the steps. */
 import { strict as assert } from 'node:assert';
 import { DecodeError } from '../../errors.ts';
-import { hostOf, isNodeName } from '../node-name.ts';
+import { hostOf, isNodeName } from '../../node-name.ts';
 import { equalDigests, genDigest, isOurs, Transcript } from './digest.ts';
 import { DistFlag, expandMandatory25, hasFlag, missingFlags } from './flags.ts';
 import {
@@ -15,7 +16,6 @@ import {
   type LocalNode,
   type PeerNode,
   peerNode,
-  SETUP_TIMEOUT_MS,
   UNBOUND,
   type UpAction,
 } from './handshake.ts';
@@ -46,7 +46,10 @@ export type InitiatorEvent = HandshakeEvent | { readonly type: 'decide'; readonl
 
 export type InitiatorAction =
   | HandshakeAction
-  /** The peer already has a connection to this node. Should the new connection replace it? Answer with `decide`. */
+  /**
+   * The peer already has a connection to this node. Should the new connection replace it? Answer with
+   * `decide`.
+   */
   | { readonly type: 'ask'; readonly peer: string };
 
 type Stage = 'send_name' | 'recv_status' | 'is_pending' | 'recv_challenge' | 'recv_challenge_ack' | 'done';
@@ -87,7 +90,7 @@ export class Initiator {
 
   step(event: InitiatorEvent): readonly InitiatorAction[] {
     if (this.#stage === 'done') return [];
-    if (event.type === 'timeout') return this.#fail(`no answer within ${SETUP_TIMEOUT_MS} ms`);
+    if (event.type === 'timeout') return this.#fail(`no answer within ${event.afterMs} ms`);
     if (event.type === 'closed') return this.#closed(event.cause);
     try {
       return this.#next(event);
@@ -181,7 +184,8 @@ export class Initiator {
     const peerFlags = expandMandatory25(message.flags);
     const missing = missingFlags(peerFlags, message.version);
     if (missing.length > 0) return this.#fail(`the peer lacks the mandatory flags ${missing.join(', ')}`);
-    // Beamish nodes add an extension to their names. We ignore the peer's extension if this node has not sent one.
+    // Beamish nodes add an extension to their names. We ignore the peer's extension if this node has not sent
+    // one.
     const extension = local.extension && this.#version === 6 ? message.extension : undefined;
     if (extension === undefined && authentication === 'bound') return this.#fail(UNBOUND);
     if (extension === undefined && local.extension !== undefined && isOurs(message.challenge))
@@ -230,9 +234,9 @@ export class Initiator {
   }
 
   /**
-   * Refuses to answer a challenge that looks like the challenge of a Beamish node, although the peer says that it is an Erlang node. The
-   * peer may be an attacker who needs the answer for a connection to another Beamish node. But one in 256 challenges of real Erlang nodes
-   * looks the same, so this node connects again.
+   * Refuses to answer a challenge that looks like the challenge of a Beamish node, although the peer says
+   * that it is an Erlang node. The peer may be an attacker who needs the answer for a connection to another
+   * Beamish node. But one in 256 challenges of real Erlang nodes looks the same, so this node connects again.
    */
   #refuseBeamishChallenge(): readonly InitiatorAction[] {
     const message =

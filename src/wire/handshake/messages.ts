@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the messages of the handshake, in which two nodes exchange their names and prove that they know the cookie. Decoders
- * throw a `DecodeError` for malformed messages.
+ * Encodes and decodes the messages of the handshake, in which two nodes exchange their names and prove that
+ * they know the cookie. Decoders throw a `DecodeError` for malformed messages.
  *
  * @see erl_dist_protocol, Distribution Handshake
  */
@@ -50,7 +50,9 @@ export interface SendName {
 /** The answers to a name, apart from `named:`, which is followed by a name. */
 export type StatusWord = 'ok' | 'ok_simultaneous' | 'nok' | 'not_allowed' | 'alive';
 
-/** Second message, from the acceptor: `s`, word. After `named:` follow name length u16, name, creation u32. */
+/**
+ * Second message, from the acceptor: `s`, word. After `named:` follow name length u16, name, creation u32.
+ */
 export type SendStatus =
   | { readonly status: StatusWord }
   | { readonly status: 'named'; readonly name: string; readonly creation: number };
@@ -66,8 +68,8 @@ export interface SendChallenge extends SendName {
 }
 
 /**
- * The initiator sends this message if its name was sent with version 5, and the challenge has version 6: `c`, upper half of
- * the flags u32, creation u32.
+ * The initiator sends this message if its name was sent with version 5, and the challenge has version 6: `c`,
+ * upper half of the flags u32, creation u32.
  */
 export interface SendComplement {
   readonly flagsHigh: DistFlags;

@@ -1,6 +1,7 @@
 /**
- * Converts errors for other Beamish nodes, and back. Errors keep their class, name, message, stack, `cause`, `errors` and their own
- * enumerable properties, such as `code`. An error whose class the receiver does not know arrives as an instance of the nearest base class.
+ * Converts errors for other Beamish nodes, and back. Errors keep their class, name, message, stack, `cause`,
+ * `errors` and their own enumerable properties, such as `code`. An error whose class the receiver does not
+ * know arrives as an instance of the nearest base class.
  */
 import { BeamishError, DecodeError, ERROR_CLASSES, messageOf, nameOf } from '../../errors.ts';
 
@@ -25,16 +26,19 @@ const HIDDEN = ['cause', 'errors'] as const;
 const FIXED_PARTS = 5;
 
 export interface Preparer {
-  /** Returns the value in a form that the library for MessagePack can encode. Throws if the value cannot be sent. */
+  /**
+   * Returns the value in a form that the library for MessagePack can encode. Throws if the value cannot be
+   * sent.
+   */
   one(value: unknown): unknown;
   /** Does the same for an array. Elements that cannot be sent become undefined. */
   list(values: readonly unknown[]): unknown;
 }
 
 /**
- * Returns the content of the MessagePack extension ERROR: class, name, message, stack (or null), a count, then key, value, key,
- * value … The count says how many of the first properties are not enumerable. Leaves out properties that cannot be sent, for
- * instance a socket, so that the rest of the error still arrives.
+ * Returns the content of the MessagePack extension ERROR: class, name, message, stack (or null), a count,
+ * then key, value, key, value … The count says how many of the first properties are not enumerable. Leaves
+ * out properties that cannot be sent, for instance a socket, so that the rest of the error still arrives.
  */
 export function errorParts(error: Error, prepare: Preparer): unknown[] {
   const hidden: unknown[] = [];
@@ -67,7 +71,8 @@ function classOf(error: Error): string {
     const name = NAMES.get(at);
     if (name !== undefined) return name;
   }
-  // Errors of another realm (`node:vm`, Jest) or of another copy of this package have other prototypes. Use their name.
+  // Errors of another realm (`node:vm`, Jest) or of another copy of this package have other prototypes. Use
+  // their name.
   return error instanceof Error && !(error instanceof BeamishError) ? 'Error' : nameOf(error);
 }
 

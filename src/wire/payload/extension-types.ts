@@ -1,8 +1,9 @@
 /**
- * The extension types of MessagePack that Beamish nodes use, and their content. A `sequence` is a MessagePack array.
+ * The extension types of MessagePack that Beamish nodes use, and their content. A `sequence` is a MessagePack
+ * array.
  *
- * Never change the meaning of a number. A receiver that does not know a type refuses only that message. The same holds
- * for an unknown kind of `TYPED_ARRAY` and an unknown tag in `TERM`.
+ * Never change the meaning of a number. A receiver that does not know a type refuses only that message. The
+ * same holds for an unknown kind of `TYPED_ARRAY` and an unknown tag in `TERM`.
  */
 export const EXTENSION = {
   /** nothing */
@@ -23,7 +24,10 @@ export const EXTENSION = {
   BIGINT: 7,
   /** kind u8 (position in `TYPED_ARRAYS`), then the elements, little-endian */
   TYPED_ARRAY: 8,
-  /** sequence of class, name, message, stack (or nil), number of properties that are not enumerable, then key, value … */
+  /**
+   * sequence of class, name, message, stack (or nil), number of properties that are not enumerable, then key,
+   * value …
+   */
   ERROR: 9,
   /** sequence of the elements and, last, the tail */
   IMPROPER_LIST: 10,

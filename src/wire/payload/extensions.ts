@@ -4,14 +4,12 @@ import { DecodeError, EncodeError, isError } from '../../errors.ts';
 import { Atom } from '../../term/atom.ts';
 import { AtomMap } from '../../term/atom-map.ts';
 import { BitString } from '../../term/binary.ts';
-import { ByteWriter } from '../../term/bytes/writer.ts';
 import { EncodedTerm } from '../../term/encoded-term.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
-import { encodeInto } from '../../term/etf/encode.ts';
-import type { RicherFormat } from '../../term/etf/explain.ts';
 import { Float } from '../../term/float.ts';
 import { ExternalFun, OpaqueFun } from '../../term/fun.ts';
 import { Pid, Port, Ref } from '../../term/identifiers.ts';
+import { ByteWriter, encodeInto, type RicherFormat } from '../../term/index.ts';
 import { ImproperList } from '../../term/list.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { EXTENSION } from './extension-types.ts';
@@ -35,8 +33,9 @@ const TYPED_ARRAYS: readonly (Float64ArrayConstructor | DataViewConstructor | Ar
 ] as never;
 
 /**
- * Whether this is an instance of a subclass of a built-in class. It cannot be sent, because only the built-in class
- * would arrive. We count prototypes instead of comparing them, because each realm (`node:vm`, Jest) has its own.
+ * Whether this is an instance of a subclass of a built-in class. It cannot be sent, because only the built-in
+ * class would arrive. We count prototypes instead of comparing them, because each realm (`node:vm`, Jest) has
+ * its own.
  */
 function isExtended(value: object): boolean {
   let builtIn = 2;

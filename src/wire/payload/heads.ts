@@ -1,6 +1,6 @@
 /**
- * The first bytes of MessagePack's formats, with the names of its specification. `FIX_MAP`, `FIX_ARRAY` and `FIX_STR` have the length in
- * their low bits. All numbers are big-endian.
+ * The first bytes of MessagePack's formats, with the names of its specification. `FIX_MAP`, `FIX_ARRAY` and
+ * `FIX_STR` have the length in their low bits. All numbers are big-endian.
  *
  * @see https://github.com/msgpack/msgpack/blob/master/spec.md
  */

@@ -1,27 +1,23 @@
 import { Encoder, ExtData, type ExtensionCodecType } from '@msgpack/msgpack';
 import { DecodeError, EncodeError, isError } from '../../errors.ts';
-import type { ByteWriter } from '../../term/bytes/writer.ts';
-import { TermDecoder } from '../../term/etf/decode.ts';
-import { explained } from '../../term/etf/explain.ts';
-import { MAX_TERM_DEPTH } from '../../term/etf/tags.ts';
+import { type ByteWriter, explained, MAX_TERM_DEPTH, TermDecoder } from '../../term/index.ts';
 import { errorParts, type Preparer } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
 import { PACKED_FORMAT, toExtension } from './extensions.ts';
 import { MSGPACK_MAGIC } from './heads.ts';
 import { PackedMessage, type PayloadCodec } from './payload.ts';
 import { PackedReader } from './reader.ts';
-import { Unreadable } from './unreadable.ts';
 import { writePacked } from './writer.ts';
 
 /** After a longer message, we replace the library's encoder, because it never shrinks its buffer. */
 const KEPT_BYTES = 256 * 1024;
 
 /**
- * Encodes payloads between Beamish nodes: the byte 0xC1, then MessagePack, with extension types for Erlang terms and
- * for other JavaScript values.
+ * Encodes payloads between Beamish nodes: the byte 0xC1, then MessagePack, with extension types for Erlang
+ * terms and for other JavaScript values.
  *
- * `writePacked` encodes messages that consist of common values. If a message contains any other value, the library
- * `@msgpack/msgpack` encodes all of it. The receiver cannot tell the difference.
+ * `writePacked` encodes messages that consist of common values. If a message contains any other value, the
+ * library `@msgpack/msgpack` encodes all of it. The receiver cannot tell the difference.
  */
 export class MsgpackPayload implements PayloadCodec {
   #encoder = newEncoder();
@@ -47,13 +43,10 @@ export class MsgpackPayload implements PayloadCodec {
     }
   }
 
-  /** Returns an `Unreadable` if a part of the value has a type that this release does not know. */
   read(buffer: Buffer, start: number, end: number, base = start): unknown {
     if (buffer[start] !== MSGPACK_MAGIC)
       throw new DecodeError(`expected a MessagePack payload (0xC1), got ${buffer[start]}`, start - base);
-    const reader = this.#reader;
-    const value = reader.read(buffer, start + 1, end, base);
-    return reader.unknown === undefined ? value : new Unreadable(reader.unknown, value);
+    return this.#reader.read(buffer, start + 1, end, base);
   }
 
   #encode(value: unknown): Uint8Array {
@@ -64,14 +57,18 @@ export class MsgpackPayload implements PayloadCodec {
   }
 }
 
-/** Copies a message for the library. In the copy, an extension replaces each value for which MessagePack has no format. */
+/**
+ * Copies a message for the library. In the copy, an extension replaces each value for which MessagePack has
+ * no format.
+ */
 class Preparation implements Preparer {
   readonly #encoder: Encoder<undefined>;
   /** The objects and arrays that contain the current value. Their number is the depth of the value. */
   readonly #around = new Set<object>();
   /**
-   * The errors that are already encoded, with their depth. Without this map, errors that refer to each other would be encoded in every
-   * possible order. An error that occurs again at a greater depth is encoded again, because there it may contain fewer levels.
+   * The errors that are already encoded, with their depth. Without this map, errors that refer to each other
+   * would be encoded in every possible order. An error that occurs again at a greater depth is encoded again,
+   * because there it may contain fewer levels.
    */
   readonly #errors = new Map<Error, { readonly depth: number; readonly written: ExtData }>();
 

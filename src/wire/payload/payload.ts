@@ -1,11 +1,10 @@
 /**
- * The payload of a control message: a message, an exit reason, or the arguments of a spawn request. Erlang nodes use the
- * external term format (`term/etf/`). Beamish nodes use MessagePack (`MsgpackPayload`), which also carries values that
- * are not Erlang terms. The first byte shows which format it is.
+ * The payload of a control message: a message, an exit reason, or the arguments of a spawn request. Erlang
+ * nodes use the external term format (`term/etf/`). Beamish nodes use MessagePack (`MsgpackPayload`), which
+ * also carries values that are not Erlang terms, such as a `Map` or a `Date`. The first byte shows which
+ * format it is.
  */
-import { ByteWriter } from '../../term/bytes/writer.ts';
-import { TermDecoder, type TermDecoderOptions } from '../../term/etf/decode.ts';
-import { encodeInto } from '../../term/etf/encode.ts';
+import { ByteWriter, encodeInto, TermDecoder, type TermDecoderOptions } from '../../term/index.ts';
 
 export interface PayloadCodec {
   /** If it throws an `EncodeError`, it has appended nothing. */
@@ -14,7 +13,10 @@ export interface PayloadCodec {
   read(buffer: Buffer, start: number, end: number, base?: number): unknown;
 }
 
-/** Encodes and decodes external terms without a version byte. `DistEncoder` and `DistDecoder` handle external terms without this class. */
+/**
+ * Encodes and decodes external terms without a version byte. `DistEncoder` and `DistDecoder` handle external
+ * terms without this class.
+ */
 export class EtfPayload implements PayloadCodec {
   readonly #decoder: TermDecoder;
 
@@ -35,8 +37,8 @@ export class EtfPayload implements PayloadCodec {
 }
 
 /**
- * A message as MessagePack, without its first byte 0xC1. It was encoded when it had to wait for a connection, so that later changes of the
- * value do not reach the receiver. @internal
+ * A message as MessagePack, without its first byte 0xC1. It was encoded when it had to wait for a connection,
+ * so that later changes of the value do not reach the receiver. @internal
  */
 export class PackedMessage {
   readonly wire: Uint8Array;

@@ -1,22 +1,20 @@
 /**
- * Decodes MessagePack from peers that may send wrong bytes. We do not use the decoder of the library `@msgpack/msgpack`, because it
- * allocates memory for as many elements as the peer announces, and returns views into its input. Here each number of elements is
- * compared with the remaining bytes first, nesting is limited, and results are copies.
+ * Decodes MessagePack from peers that may send wrong bytes. We do not use the decoder of the library
+ * `@msgpack/msgpack`, because it allocates memory for as many elements as the peer announces, and returns
+ * views into its input. Here each number of elements is compared with the remaining bytes first, nesting is
+ * limited, and results are copies.
  */
 import { DecodeError, isError } from '../../errors.ts';
 import type { Atom } from '../../term/atom.ts';
 import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
-import { isAtomTag, type TermDecoder } from '../../term/etf/decode.ts';
-import { NEW_PID_EXT, NEWER_REFERENCE_EXT } from '../../term/etf/tags.ts';
-import { textOf } from '../../term/etf/text.ts';
 import { float } from '../../term/float.ts';
+import { NEW_PID_EXT, NEWER_REFERENCE_EXT, type TermDecoder, textOf } from '../../term/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { toError } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
 import { toBigInt, toFloat, toImproperList, toTypedArray } from './extensions.ts';
 import * as head from './heads.ts';
-import { UnknownPart } from './unreadable.ts';
 
 const EMPTY = Buffer.alloc(0);
 const NO_REFS: readonly Atom[] = [];
@@ -29,8 +27,6 @@ export class PackedReader {
   #base = 0;
   #position = 0;
   #end = 0;
-  /** The first part of the last message that has a type which this release does not know. Undefined if there is no such part. */
-  unknown: UnknownPart | undefined;
 
   /** No other code may use `terms` while `read` runs. */
   constructor(maxDepth: number, terms: TermDecoder) {
@@ -38,27 +34,30 @@ export class PackedReader {
     this.#maxDepth = maxDepth;
   }
 
-  /**
-   * Unknown parts become an `UnknownPart`, and so do terms after them, except atoms, pids and references. Properties of objects are left
-   * out if their key is unknown.
-   */
+  /** @throws DecodeError if the bytes are malformed, or a part has a type that this release does not know */
   read(buffer: Buffer, start: number, end: number, base: number): unknown {
     this.#buffer = buffer;
     this.#base = base;
     this.#position = start;
     this.#end = end;
-    this.unknown = undefined;
     this.#terms.begin(buffer, base, end);
     this.#terms.atomRefs = NO_REFS;
-    const value = this.#value(this.#maxDepth);
-    if (this.#position !== end) this.#fail(`${end - this.#position} bytes follow the value`);
-    // An idle connection must not keep its last message in memory.
-    this.#buffer = EMPTY;
-    return value;
+    try {
+      const value = this.#value(this.#maxDepth);
+      if (this.#position !== end) this.#fail(`${end - this.#position} bytes follow the value`);
+      return value;
+    } finally {
+      // An idle connection must not keep its last message in memory.
+      this.#buffer = EMPTY;
+    }
   }
 
   #fail(message: string): never {
     throw new DecodeError(message, this.#position - this.#base);
+  }
+
+  #unknown(what: string): never {
+    this.#fail(`unknown ${what}; the sender may be a newer version`);
   }
 
   #value(depth: number): unknown {
@@ -166,7 +165,8 @@ export class PackedReader {
   }
 
   /**
-   * Returns a bigint if the value is too large to be exact as a number. Beamish nodes never send such values in this format.
+   * Returns a bigint if the value is too large to be exact as a number. Beamish nodes never send such values
+   * in this format.
    */
   #integer64(high: number): number | bigint {
     const low = this.#u32();
@@ -193,6 +193,7 @@ export class PackedReader {
   #list(count: number, depth: number): unknown[] {
     this.#enter(count, depth);
     const elements: unknown[] = [];
+    if (depth === this.#maxDepth) this.#terms.outermost ??= elements;
     for (let i = 0; i < count; i++) elements.push(this.#value(depth - 1));
     return elements;
   }
@@ -203,17 +204,14 @@ export class PackedReader {
     for (let i = 0; i < count; i++) {
       const key = this.#key(this.#value(0));
       const value = this.#value(depth - 1);
-      if (key === undefined) continue;
       if (key === '__proto__') setOwn(record, key, value);
       else record[key] = value;
     }
     return record;
   }
 
-  #key(key: unknown): string | undefined {
-    if (typeof key === 'string') return key;
-    if (key instanceof UnknownPart) return undefined;
-    return this.#fail('a key of a map is not text');
+  #key(key: unknown): string {
+    return typeof key === 'string' ? key : this.#fail('a key of a map is not text');
   }
 
   #sequence(depth: number): unknown[] {
@@ -232,13 +230,13 @@ export class PackedReader {
 
   #extension(length: number, depth: number): unknown {
     const type = this.#u8();
-    const start = this.#skip(length);
-    const stop = this.#position;
+    const stop = this.#position + length;
     const end = this.#end;
-    this.#position = start;
-    this.#end = stop;
+    // Of a message that is too long, only the beginning is here. Its first elements must still be read.
+    this.#end = Math.min(stop, end);
     const value = this.#inside(type, depth);
-    if (this.#position !== stop) this.#fail('an extension has more bytes than its value');
+    if (this.#position !== stop)
+      this.#fail(`an extension announces ${length} bytes, but its value has another length`);
     this.#end = end;
     return value;
   }
@@ -278,10 +276,7 @@ export class PackedReader {
 
   #fill<T extends object>(target: T, depth: number): T {
     const flat = this.#pairs(depth);
-    for (let i = 0; i < flat.length; i += 2) {
-      const key = this.#key(flat[i]);
-      if (key !== undefined) setOwn(target, key, flat[i + 1]);
-    }
+    for (let i = 0; i < flat.length; i += 2) setOwn(target, this.#key(flat[i]), flat[i + 1]);
     return target;
   }
 
@@ -294,26 +289,9 @@ export class PackedReader {
     let value: unknown;
     if (tag === NEW_PID_EXT) value = terms.readPid();
     else if (tag === NEWER_REFERENCE_EXT) value = terms.readRef();
-    else {
-      // After an unknown part, the message cannot be delivered. But its pids and references show which processes must be informed. We skip
-      // other terms, because a peer could send millions of wrong terms, and each error takes time.
-      if (this.unknown !== undefined && !isAtomTag(tag)) return this.#unknownPart(EXTENSION.TERM, tag);
-      try {
-        value = terms.readTerm();
-      } catch (error) {
-        if (terms.unknownTag === undefined || this.unknown !== undefined) throw error;
-        return this.#unknownPart(EXTENSION.TERM, terms.unknownTag);
-      }
-    }
+    else value = terms.readTerm();
     this.#position = terms.position;
     return value;
-  }
-
-  /** All unknown parts become the same object, because a peer could send millions of them. */
-  #unknownPart(type: number, kind?: number): UnknownPart {
-    this.#position = this.#end;
-    this.unknown ??= new UnknownPart(type, kind);
-    return this.unknown;
   }
 
   #rest(): Buffer {
@@ -330,27 +308,20 @@ export class PackedReader {
         return toBigInt(this.#rest().toString('latin1'));
       case EXTENSION.TYPED_ARRAY: {
         const bytes = this.#rest();
-        return toTypedArray(bytes) ?? this.#unknownPart(type, bytes[0]);
+        return toTypedArray(bytes) ?? this.#unknown(`kind ${bytes[0]} of typed array`);
       }
-      case EXTENSION.ERROR: {
-        const parts = this.#sequence(depth);
-        return unknownAmong(parts, 3) ?? toError(parts);
-      }
+      case EXTENSION.ERROR:
+        return toError(this.#sequence(depth));
       case EXTENSION.ERROR_REASON: {
         const [error] = this.#sequence(depth);
-        if (isError(error)) return new ErrorReason(error);
-        return error instanceof UnknownPart ? error : this.#fail('expected the error of an exit reason');
+        return isError(error) ? new ErrorReason(error) : this.#fail('expected the error of an exit reason');
       }
       case EXTENSION.FLOAT_MINUS_ZERO:
         return float(-0);
       case EXTENSION.IMPROPER_LIST:
         return toImproperList(this.#sequence(depth));
       default:
-        return this.#unknownPart(type);
+        return this.#unknown(`MessagePack extension type ${type}`);
     }
   }
-}
-
-function unknownAmong(parts: readonly unknown[], count: number): unknown {
-  return parts.slice(0, count).find((part) => part instanceof UnknownPart);
 }

@@ -1,15 +1,14 @@
 /**
- * Encodes the most common values as MessagePack, directly into the frame. For messages with other values, `MsgpackPayload` uses
- * the library `@msgpack/msgpack`. The library takes several times as long, because it needs a converted copy of the message and
- * a buffer of its own.
+ * Encodes the most common values as MessagePack, directly into the frame. For messages with other values,
+ * `MsgpackPayload` uses the library `@msgpack/msgpack`. The library takes several times as long, because it
+ * needs a converted copy of the message and a buffer of its own.
  */
 
 import { Atom } from '../../term/atom.ts';
 import { AtomMap } from '../../term/atom-map.ts';
-import type { ByteWriter } from '../../term/bytes/writer.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
-import { writeAtom, writePid, writeRef } from '../../term/etf/identifier-writer.ts';
 import { Pid, Ref } from '../../term/identifiers.ts';
+import { type ByteWriter, writeAtom, writePid, writeRef } from '../../term/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { EXTENSION } from './extension-types.ts';
 import * as head from './heads.ts';
@@ -27,7 +26,8 @@ const BUFFER = Buffer.prototype;
 const SHORT_TEXT = 31;
 
 /**
- * Returns false if the value contains a rare or unsendable value, or is nested too deeply. The caller must then remove the appended bytes.
+ * Returns false if the value contains a rare or unsendable value, or is nested too deeply. The caller must
+ * then remove the appended bytes.
  */
 export function writePacked(w: ByteWriter, value: unknown, maxDepth: number): boolean {
   switch (typeof value) {
@@ -135,8 +135,8 @@ function writeText(w: ByteWriter, text: string): boolean {
 }
 
 /**
- * Chooses the size of the length field before the text is encoded, so that the text is written only once. UTF-8 has at
- * most three bytes for each UTF-16 unit.
+ * Chooses the size of the length field before the text is encoded, so that the text is written only once.
+ * UTF-8 has at most three bytes for each UTF-16 unit.
  */
 function writeLongText(w: ByteWriter, text: string): boolean {
   if (!text.isWellFormed()) return false;
@@ -248,7 +248,10 @@ function writeBytes(w: ByteWriter, bytes: Uint8Array): true {
   return true;
 }
 
-/** `fix` is the format for up to 15 elements, `wide` the format with a 16-bit count, and `wide + 1` the format with a 32-bit count. */
+/**
+ * `fix` is the format for up to 15 elements, `wide` the format with a 16-bit count, and `wide + 1` the format
+ * with a 32-bit count.
+ */
 function writeCount(w: ByteWriter, fix: number, wide: number, count: number): void {
   if (w.position + 5 > w.buffer.length) w.reserve(5);
   const b = w.buffer;
@@ -306,7 +309,10 @@ function bytesIn(elements: readonly unknown[]): number {
   return bytes;
 }
 
-/** Writes a head that is long enough for a content of `atLeast` bytes, so that long byte arrays need not be moved. Returns its position. */
+/**
+ * Writes a head that is long enough for a content of `atLeast` bytes, so that long byte arrays need not be
+ * moved. Returns its position.
+ */
 function openExtension(w: ByteWriter, type: number, atLeast = 0): number {
   const bytes = extensionHead(atLeast);
   if (w.position + bytes > w.buffer.length) w.reserve(bytes);

@@ -3,7 +3,7 @@ defmodule Beamish.Caller do
   # What a calling Elixir process does itself: it chooses a worker, writes the call to the port of the worker, and waits for the answer.
   # A worker is an Elixir process that owns one Node.js process. Its port is the pipe to the Node.js process. The manager of the pool starts
   # the workers, and keeps the calls that wait for one.
-  alias Beamish.{Error, Frame, Pool, Worker}
+  alias Beamish.{Error, Frame, Pool, Telemetry, Worker}
 
   # After this time, the caller and the worker monitor each other, so that each notices the end of the other. Before that, they neither
   # monitor each other nor read the clock, because this would slow down short calls.
@@ -15,45 +15,60 @@ defmodule Beamish.Caller do
   If the Node.js process ends during the call, another Node.js process repeats the call, up to `repeats` times.
   """
   def run(pool, function, args, flags, timeout, repeats) do
-    case pool |> Pool.get(timeout) |> attempt(pool, function, args, flags) do
+    run(pool, function, Frame.call(function, args, flags), timeout, repeats)
+  end
+
+  defp run(pool, function, call, timeout, repeats) do
+    case pool |> Pool.get(timeout) |> attempt(pool, call) do
       {:ok, _} = ok -> ok
       {:error, term} -> {:error, thrown(term)}
       :timeout -> {:error, late(function, timeout)}
-      {:down, _, left} when repeats > 0 -> repeat(pool, function, args, flags, timeout, left, repeats - 1)
+      {:refused, error} -> {:error, error}
+      {:down, _, left} when repeats > 0 -> repeat(pool, function, call, timeout, left, repeats - 1)
       {:down, reason, _} -> {:error, ended(pool, function, reason)}
     end
   end
 
-  defp repeat(pool, function, args, flags, timeout, left, repeats) do
-    case run(pool, function, args, flags, left, repeats) do
+  defp repeat(pool, function, call, timeout, left, repeats) do
+    case run(pool, function, call, left, repeats) do
       {:error, %Error{reason: :timeout}} -> {:error, late(function, timeout)}
       result -> result
     end
   end
 
-  defp attempt(:timeout, _, _, _, _), do: :timeout
+  defp attempt(:timeout, _, _), do: :timeout
 
-  defp attempt({{workers, waiting, concurrency, manager}, timeout}, pool, function, args, flags) do
+  defp attempt({{workers, waiting, concurrency, _} = places, timeout}, pool, call) do
     # A worker has a place for each call that it may run at the same time. Callers that already wait for a place come first.
-    case :atomics.get(waiting, 1) == 0 && take(workers, concurrency) do
+    place = :atomics.get(waiting, 1) == 0 && take(workers, concurrency)
+
+    # A call to JavaScript waits for this process. It keeps its place until then, so we must not wait for a place.
+    case place || (nested?(pool) && take(workers, :infinity)) do
       {pid, port, _running} ->
         ref = :erlang.alias([:reply])
 
         # `write` returns false if this worker has just ended. It takes no more calls, so the next attempt finds another worker.
-        if write(port, Frame.call(ref, function, args, flags)),
+        if write(port, Frame.call(ref, call)),
           do: await(ref, pid, timeout),
-          else: pool |> Pool.get(timeout) |> attempt(pool, function, args, flags)
+          else: pool |> Pool.get(timeout) |> attempt(pool, call)
 
       _none ->
-        wait(manager, function, args, flags, deadline(timeout))
+        wait(pool, places, call, deadline(timeout))
     end
+  end
+
+  # Whether JavaScript has called the Elixir function that runs in this process, or in the process that has started this one.
+  defp nested?(pool) do
+    supervisor = Module.concat(pool, Requests)
+    # Some releases of Elixir write the name of a supervisor to this list, others write its pid.
+    Enum.any?([supervisor, Process.whereis(supervisor)], &(&1 in Process.get(:"$ancestors", [])))
   end
 
   def cast(pool, function, args, flags) do
     {workers, waiting, concurrency, manager} = Pool.get(pool)
     # This reference is not the address of a process, so the answer of the worker is dropped.
     ref = make_ref()
-    frame = Frame.call(ref, function, args, flags)
+    frame = Frame.call(ref, Frame.call(function, args, flags))
 
     case :atomics.get(waiting, 1) == 0 && take(workers, concurrency) do
       {pid, port, _} ->
@@ -66,6 +81,21 @@ defmodule Beamish.Caller do
 
     :ok
   end
+
+  @doc """
+  Lets the current process work on behalf of a caller, as a `Task` does. Mox and the sandbox of Ecto find the caller in `$callers`, and
+  `Logger` uses its metadata.
+  """
+  def represent(caller) when node(caller) == node() do
+    with {:dictionary, values} <- Process.info(caller, :dictionary) do
+      values = Map.new(values)
+      Process.put(:"$callers", [caller | Map.get(values, :"$callers", [])])
+      Process.put(:"$logger_metadata$", Map.get(values, :"$logger_metadata$", %{}))
+    end
+  end
+
+  # The JavaScript code does not belong to a call, or the program has got a node name during the call.
+  def represent(_), do: nil
 
   # How many parts of a stream JavaScript may send before the reader has taken them.
   @window 8
@@ -80,42 +110,48 @@ defmodule Beamish.Caller do
   end
 
   defp open(pool, function, args, flags, timeout) do
-    {_, _, _, manager} = Pool.get(pool)
+    started = System.monotonic_time()
 
     # For a stream, the caller never chooses a worker itself. It asks the manager, which sends the call when there is a place.
-    ref = :erlang.monitor(:process, manager, alias: :explicit_unalias)
-    send(manager, {:wait, ref, self(), Frame.call(ref, function, args, flags)})
+    case enqueue(pool, Pool.get(pool), Frame.call(function, args, flags), timeout) do
+      {:sent, ref, pid} ->
+        Worker.more(pid, ref, @window)
+        {ref, pid, Process.monitor(pid), started}
 
-    receive do
-      {^ref, :sent, pid} ->
-        {ref, pid, Process.monitor(pid), Worker.more(pid, ref, @window)}
+      {:refused, error} ->
+        fail(pool, function, started, error)
 
-      {:DOWN, ^ref, _, _, reason} ->
-        raise ended(pool, function, reason)
-    after
-      timeout ->
-        leave(manager, ref)
-        raise late(function, timeout)
+      {:down, reason} ->
+        fail(pool, function, started, ended(pool, function, reason))
+
+      :timeout ->
+        fail(pool, function, started, late(function, timeout))
     end
   end
 
-  defp next({ref, pid, monitor, _} = state, pool, function, timeout) do
+  defp next({ref, pid, monitor, started} = state, pool, function, timeout) do
     receive do
       {^ref, :chunk, term} ->
         Worker.more(pid, ref, 1)
         {[term], state}
 
       {^ref, :ok, _} ->
-        {:halt, {ref, nil, monitor, :ended}}
+        Telemetry.call(pool, function, started, :ok)
+        {:halt, {ref, nil, monitor, started}}
 
       {^ref, :error, term} ->
-        raise thrown(term)
+        fail(pool, function, started, thrown(term))
 
       {:DOWN, ^monitor, _, _, reason} ->
-        raise ended(pool, function, {pid, reason})
+        fail(pool, function, started, ended(pool, function, {pid, reason}))
     after
-      timeout -> raise late(function, timeout)
+      timeout -> fail(pool, function, started, late(function, timeout))
     end
+  end
+
+  defp fail(pool, function, started, error) do
+    Telemetry.call(pool, function, started, {:error, error})
+    raise error
   end
 
   defp close({ref, pid, monitor, _}) do
@@ -136,7 +172,10 @@ defmodule Beamish.Caller do
     end
   end
 
-  @doc "Reserves a place at the worker with the fewest running calls. Returns nil if all places are taken."
+  @doc """
+  Reserves a place at the worker with the fewest running calls. Returns nil if all places are taken. Without a limit (`:infinity`), it also
+  chooses a worker that takes no other calls now.
+  """
   def take(workers, concurrency) do
     case least(workers, concurrency, nil) do
       nil ->
@@ -201,20 +240,38 @@ defmodule Beamish.Caller do
     end
   end
 
-  # All places are taken. The manager sends the call as soon as one is free.
-  defp wait(manager, function, args, flags, deadline) do
+  # All places are taken, so the manager sends the call.
+  defp wait(pool, places, call, deadline) do
+    case enqueue(pool, places, call, left(deadline)) do
+      {:sent, ref, pid} ->
+        result = await_long(ref, pid, deadline)
+        Process.demonitor(ref, [:flush])
+        result
+
+      {:down, reason} ->
+        {:down, reason, left(deadline)}
+
+      result ->
+        result
+    end
+  end
+
+  # Asks the manager to send the call as soon as there is a free place, and waits until then.
+  defp enqueue(pool, {_, waiting, _, manager}, call, timeout) do
+    started = System.monotonic_time()
     ref = :erlang.monitor(:process, manager, alias: :explicit_unalias)
-    send(manager, {:wait, ref, self(), Frame.call(ref, function, args, flags)})
+    send(manager, {:wait, ref, self(), Frame.call(ref, call)})
 
     result =
       receive do
-        {^ref, :sent, pid} -> await_long(ref, pid, deadline)
-        {:DOWN, ^ref, _, _, reason} -> {:down, reason, left(deadline)}
+        {^ref, :sent, pid} -> {:sent, ref, pid}
+        {^ref, :refused, error} -> {:refused, error}
+        {:DOWN, ^ref, _, _, reason} -> {:down, reason}
       after
-        left(deadline) -> leave(manager, ref)
+        timeout -> leave(manager, ref)
       end
 
-    Process.demonitor(ref, [:flush])
+    Telemetry.queue(pool, started, :atomics.get(waiting, 1))
     result
   end
 

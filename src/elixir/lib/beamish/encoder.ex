@@ -16,7 +16,7 @@ defprotocol Beamish.Encoder do
         def encode(money), do: Money.to_string(money)
       end
 
-  A struct that has an implementation of `Jason.Encoder` but none of this protocol is sent as Jason encodes it.
+  A struct that has no implementation of this protocol, but one of `Jason.Encoder` or `JSON.Encoder`, is sent as Jason or Elixir encodes it.
   """
   @fallback_to_any true
 
@@ -63,15 +63,21 @@ defimpl Beamish.Encoder, for: Any do
   def encode(%{__struct__: Decimal} = value), do: apply(Decimal, :to_string, [value, :normal])
 
   def encode(%module{} = struct) do
-    # Jason is no dependency of this package. With direct calls, the compiler would warn if Jason is not installed.
-    if Code.ensure_loaded?(Jason.Encoder) and apply(Jason.Encoder, :impl_for, [struct]) != Jason.Encoder.Any do
-      apply(Jason, :decode!, [apply(Jason, :encode!, [struct])])
-    else
-      raise Protocol.UndefinedError,
-        protocol: @protocol,
-        value: struct,
-        description:
-          "JavaScript cannot get a #{inspect(module)}. Choose its fields with @derive {Beamish.Encoder, only: [...]}, or pass a map"
+    case Enum.find([{Jason, Jason.Encoder}, {JSON, JSON.Encoder}], fn {_, encoder} -> encodes?(encoder, struct) end) do
+      {json, _} ->
+        struct |> json.encode!() |> json.decode!()
+
+      nil ->
+        raise Protocol.UndefinedError,
+          protocol: @protocol,
+          value: struct,
+          description:
+            "JavaScript cannot get a #{inspect(module)}. Choose its fields with @derive {Beamish.Encoder, only: [...]}, or pass a map"
     end
+  end
+
+  # Jason is no dependency of this package, and Elixir has its own JSON since version 1.18. `Beamish.Pool` has loaded what exists.
+  defp encodes?(encoder, struct) do
+    function_exported?(encoder, :impl_for, 1) and encoder.impl_for(struct) not in [nil, Jason.Encoder.Any]
   end
 end

@@ -9,11 +9,12 @@ defmodule Beamish.Error do
       For a syntax error, the first line of `stack` names the file and the line with the error.
     * `:timeout` - there was no answer in time
     * `:exit` - the Node.js process has ended during the call, or was stopped because it did not answer any more
+    * `:busy` - as many calls already wait as the option `:max_waiting` of the pool allows
   """
   defexception [:reason, :name, :message, stack: []]
 
   @type t :: %__MODULE__{
-          reason: :error | :timeout | :exit,
+          reason: :error | :timeout | :exit | :busy,
           name: String.t(),
           message: String.t(),
           stack: [String.t()]

@@ -6,24 +6,37 @@ defmodule Beamish.Files do
   # younger than this, we compare the content, too.
   @young_s 2
 
+  # Code, and the templates and data that it often reads at its start. Other files do not count, because the folder may also have databases,
+  # uploads or logs, which change often.
+  @loaded ~w(.js .mjs .cjs .jsx .ts .mts .cts .tsx .vue .svelte .node .wasm .json .yml .yaml .toml .xml .graphql) ++
+            ~w(.html .ejs .hbs .liquid .mjml .mustache .pug .md .mdx .txt)
+
   @doc """
-  Reads the state of all files in a folder, except for hidden files and installed packages.
+  Reads the state of all files in a folder that JavaScript may have loaded, except for hidden files and installed packages. Returns it with
+  the number of all files.
 
-  `known` is the result of the previous call. If no file has changed since then, the new result equals it.
+  `known` is the state that the previous call has returned. If no file has changed since then, the new state equals it.
   """
-  def read(dir, known \\ %{}), do: add(dir, %{}, known, System.os_time(:second))
+  def read(dir, known \\ %{}), do: add(dir, {%{}, 0}, known, System.os_time(:second))
 
-  defp add(dir, files, known, now) do
-    for name <- list(dir), name != "node_modules", not String.starts_with?(name, "."), reduce: files do
-      files ->
+  defp add(dir, read, known, now) do
+    for name <- list(dir), name != "node_modules", not String.starts_with?(name, "."), reduce: read do
+      {files, count} ->
         path = dir <> "/" <> name
 
         # Without `:raw`, Erlang would ask another process to read this, which takes much longer.
         case :file.read_file_info(path, [:raw, time: :posix]) do
-          {:ok, info} when elem(info, 2) == :directory -> add(path, files, known, now)
-          {:ok, info} -> Map.put(files, path, state(path, File.Stat.from_record(info), known[path], now))
+          {:ok, info} when elem(info, 2) == :directory ->
+            add(path, {files, count + 1}, known, now)
+
+          {:ok, info} ->
+            if Path.extname(name) in @loaded,
+              do: {Map.put(files, path, state(path, File.Stat.from_record(info), known[path], now)), count + 1},
+              else: {files, count + 1}
+
           # The file was removed after `list` had found it.
-          _ -> files
+          _ ->
+            {files, count}
         end
     end
   end

@@ -8,17 +8,23 @@ defmodule Beamish.Frame do
   @cast 4
 
   @doc "Returns the first frame: the folder of the modules, and the files that the Node.js process loads before its first call."
-  def config(dir, files), do: frame(0, <<>>, {dir, files})
+  def config(dir, files), do: frame(0, {dir, files})
 
-  def call(ref, function, args, flags) do
-    case trace() do
-      [] ->
-        frame(1, ref, {function, args, flags})
+  @doc """
+  Encodes a call. With large arguments, this takes long. So a caller does it before it chooses a Node.js process, and adds the reference
+  with `call/2`.
+  """
+  def call(function, args, flags) do
+    head =
+      case trace() do
+        [] -> {function, flags, self()}
+        trace -> {function, flags, self(), Enum.map_join(trace, "\n", fn {name, value} -> "#{name}:#{value}" end)}
+      end
 
-      trace ->
-        frame(1, ref, {function, args, flags, Enum.map_join(trace, "\n", fn {name, value} -> "#{name}:#{value}" end)})
-    end
+    [:erlang.term_to_binary(head) | :erlang.term_to_binary(args)]
   end
+
+  def call(ref, call), do: [header(1, ref) | call]
 
   # Returns the current span of the caller, if the program uses OpenTelemetry.
   defp trace do
@@ -27,21 +33,29 @@ defmodule Beamish.Frame do
       else: []
   end
 
-  def cancel(ref), do: frame(2, ref, nil)
-  def more(ref, chunks), do: frame(3, ref, chunks)
-  def answer(id, ok?, value), do: frame(4, <<>>, {id, ok?, value})
-  def ping(number), do: frame(5, <<>>, number)
-  def load(file), do: frame(6, <<>>, file)
+  def cancel(ref), do: header(2, ref)
+  def more(ref, chunks), do: [header(3, ref) | :erlang.term_to_binary(chunks)]
+  def answer(id, ok?, value), do: [frame(4, {id, ok?}) | :erlang.term_to_binary(value)]
+  def ping(number), do: frame(5, number)
+  def load(file), do: frame(6, file)
 
   def flags(terms?, kind) do
     if(terms?, do: @terms, else: 0) + %{call: 0, stream: @stream, cast: @cast}[kind]
   end
 
-  defp frame(kind, <<>>, term), do: [<<kind, 0>> | :erlang.term_to_binary(term)]
+  defp frame(kind, term), do: [<<kind, 0>> | :erlang.term_to_binary(term)]
 
-  defp frame(kind, ref, term) do
-    ref = :erlang.term_to_binary(ref)
-    [<<kind, byte_size(ref)>>, ref | :erlang.term_to_binary(term)]
+  # Only the numbers of a reference travel. In the external term format, the name of the node is before them. It changes when the program
+  # starts Erlang's distribution, and the answer to an earlier call must still reach its caller.
+  defp header(kind, ref) do
+    <<131, 90, count::16, rest::binary>> = :erlang.term_to_binary(ref)
+    [<<kind, 4 * count>> | binary_part(rest, byte_size(rest), -4 * count)]
+  end
+
+  defp ref(numbers) do
+    <<131, node::binary>> = :erlang.term_to_binary(node())
+    count = div(byte_size(numbers), 4)
+    :erlang.binary_to_term(<<131, 90, count::16, node::binary, :erlang.system_info(:creation)::32, numbers::binary>>)
   end
 
   @doc "Reads a frame. Does not decode the result of a call: the caller does that, so that `Beamish.Worker` stays fast."
@@ -56,6 +70,6 @@ defmodule Beamish.Frame do
   def read(<<7, n, ref::binary-size(n), _::binary>>), do: {:abandoned, ref(ref)}
   def read(<<8, 0, term::binary>>), do: {:loaded, :erlang.binary_to_term(term)}
   def read(<<9, n, ref::binary-size(n), _::binary>>), do: {:long, ref(ref)}
-
-  defp ref(binary), do: :erlang.binary_to_term(binary)
+  def read(<<10, _::binary>>), do: :failed
+  def read(<<11, 0, term::binary>>), do: {:loading, :erlang.binary_to_term(term)}
 end

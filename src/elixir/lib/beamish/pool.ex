@@ -14,6 +14,8 @@ defmodule Beamish.Pool do
 
   def closed, do: @closed
 
+  @required "Node.js 20.19 or later"
+
   @doc """
   Returns what a caller needs, `{workers, waiting, concurrency, manager}`: the workers that take calls, the number of waiting calls, how
   many calls a worker may run at the same time, and the pid of the manager.
@@ -45,6 +47,8 @@ defmodule Beamish.Pool do
 
   def start_link(options) do
     pool = config(options)
+    # For `Beamish.Encoder`. If one does not exist, a search for each struct would take long.
+    Enum.each([Jason.Encoder, JSON.Encoder], &Code.ensure_loaded/1)
     Supervisor.start_link(__MODULE__, pool, name: pool.name)
   end
 
@@ -73,6 +77,7 @@ defmodule Beamish.Pool do
         name: Beamish,
         size: 2,
         concurrency: 32,
+        max_waiting: :infinity,
         allow: [],
         reload: development?(),
         node: "node",
@@ -83,6 +88,7 @@ defmodule Beamish.Pool do
       ])
 
     name = options[:name]
+    env = for {key, value} <- node_env() ++ options[:env], do: {"#{key}", to_string(value)}
 
     %{
       name: name,
@@ -91,11 +97,12 @@ defmodule Beamish.Pool do
       dir: dir(options[:otp_app], options[:path]),
       size: positive(options, :size),
       concurrency: positive(options, :concurrency),
+      max_waiting: if(options[:max_waiting] == :infinity, do: :infinity, else: positive(options, :max_waiting)),
       reload: options[:reload],
       allow: Enum.map(options[:allow], &allowed/1),
-      node: executable(options[:node]),
+      node: executable(options[:node], options[:node_args], env),
       node_args: options[:node_args],
-      env: for({key, value} <- node_env() ++ options[:env], do: {to_charlist("#{key}"), to_charlist(value)}),
+      env: for({key, value} <- env, do: {to_charlist(key), to_charlist(value)}),
       program: program(),
       waiting: :atomics.new(1, [])
     }
@@ -140,12 +147,42 @@ defmodule Beamish.Pool do
     if development?() or System.get_env("NODE_ENV") != nil, do: [], else: [{"NODE_ENV", "production"}]
   end
 
-  # A released program does not contain Mix, so this is false there.
-  defp development?, do: Code.ensure_loaded?(Mix) and function_exported?(Mix, :env, 0) and apply(Mix, :env, []) == :dev
+  # Only if Mix runs this program, its environment is the one of the program. In a release that contains Mix, it would always be :dev. When
+  # Beamish is compiled, the environment is not known: Mix compiles dependencies in the environment :prod.
+  defp development? do
+    List.keymember?(Application.started_applications(), :mix, 0) and
+      (apply(Mix.Project, :get, []) != nil or apply(Mix, :installed?, [])) and
+      apply(Mix, :env, []) == :dev
+  end
 
-  defp executable(node) do
-    System.find_executable(node) ||
-      raise ArgumentError,
-            "Beamish cannot find the program #{inspect(node)}; install Node.js 20.19 or later, or set the option :node to its path"
+  defp executable(name, args, env) do
+    node =
+      System.find_executable(name) ||
+        raise ArgumentError,
+              "Beamish cannot find the program #{inspect(name)}; install #{@required}, or set the option :node to its path"
+
+    # A Node.js that is too old does not know our arguments, so we first ask for its version without them.
+    for args <- [[], args] do
+      {printed, status} = run(node, args ++ ["--version"], env)
+
+      if status != 0 do
+        raise ArgumentError,
+              "Beamish cannot start #{node}: #{String.trim(printed)}. Correct NODE_OPTIONS or the option :node_args"
+      end
+
+      with [version, major, minor] <- Regex.run(~r/^v(\d+)\.(\d+)\S*/m, printed),
+           true <- {String.to_integer(major), String.to_integer(minor)} < {20, 19} do
+        raise ArgumentError,
+              "Beamish cannot use #{node}, because Node.js #{version} is too old; install #{@required}, or set the option :node to its path"
+      end
+    end
+
+    node
+  end
+
+  # Runs the program in an Elixir process of its own. Otherwise, a caller that traps exits would get a message when the program ends.
+  defp run(program, args, env) do
+    {_, ref} = spawn_monitor(fn -> exit(System.cmd(program, args, env: env, stderr_to_stdout: true)) end)
+    receive do: ({:DOWN, ^ref, _, _, result} -> result)
   end
 end

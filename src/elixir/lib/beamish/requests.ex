@@ -1,13 +1,14 @@
 defmodule Beamish.Requests do
   @moduledoc false
   # Runs the Elixir functions that JavaScript calls, if the option `:allow` lists them.
-  alias Beamish.{Frame, Values}
+  alias Beamish.{Caller, Frame, Values}
 
   @doc "Runs a function in an Elixir process of its own, and sends the result to the Node.js process."
-  def run(pool, port, {id, module, function, args}) do
+  def run(pool, port, {id, module, function, args, caller}) do
     Task.Supervisor.start_child(pool.requests, fn ->
+      Caller.represent(caller)
       {ok?, value} = result(pool.allow, module, function, args)
-      Beamish.Caller.write(port, Frame.answer(id, ok?, value))
+      Caller.write(port, Frame.answer(id, ok?, value))
     end)
   end
 

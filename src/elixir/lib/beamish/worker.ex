@@ -12,8 +12,12 @@ defmodule Beamish.Worker do
   @suspend_ms 10
   # After this time without an answer, another Node.js process takes its place.
   @blocked_ms 80
+  # After this time without an answer, the worker stops the Node.js process if no caller waits for it.
+  @unwatched_stop_ms 300
   # After this time without an answer, the worker stops the Node.js process, even if callers still wait for it.
   @stop_ms 30_000
+  # After an uncaught error, the running calls have this time to end.
+  @finish_ms 300_000
 
   def child_spec(options) do
     %{id: __MODULE__, start: {__MODULE__, :start_link, [options]}, restart: :temporary}
@@ -50,7 +54,9 @@ defmodule Beamish.Worker do
   def describe({:status, status}), do: "has ended with status #{status}"
   def describe(:ended), do: "has ended"
   def describe(:hung), do: "did not answer any more and was stopped"
+  def describe(:retired), do: "has ended after an uncaught error"
   def describe(:aborted), do: "was stopped, because a call went on after it was aborted"
+  def describe(:failed), do: "was stopped #{div(@finish_ms, 60_000)} minutes after an uncaught error"
   def describe(reason), do: "has ended: #{inspect(reason)}"
 
   def init(parent, %{pool: pool} = options) do
@@ -67,7 +73,8 @@ defmodule Beamish.Worker do
       pool: pool,
       manager: options.manager,
       os_pid: nil,
-      running: :atomics.new(1, []),
+      # The number of running calls, and whether a call has ended here.
+      running: :atomics.new(2, []),
       # The calls that `watch` has announced, with the monitors of their callers. A cast has nil instead of a monitor.
       watched: %{},
       # The number of the last ping, and the number of the ping that has no answer yet.
@@ -77,6 +84,8 @@ defmodule Beamish.Worker do
       suspended: false,
       # The time when the Node.js process was found to be blocked, in milliseconds.
       blocked: nil,
+      # Since when the Node.js process loads modules, in milliseconds. This may block it for long, and is no reason to replace it.
+      loading: nil,
       retiring: false
     })
   end
@@ -84,7 +93,18 @@ defmodule Beamish.Worker do
   defp open_port(%{node: node, node_args: args, program: program, env: env}) do
     # The frames travel through the file descriptors 3 and 4, and not through stdin and stdout, because programs that the user's code starts
     # may print to stdout. What they print goes to the stderr of the Elixir program.
-    script = ~s(exec "$@" </dev/null >&2)
+    #
+    # The shell stays as the leader of a group of processes. The programs that the user's code starts join this group, except for those with
+    # `detached: true`. When the Node.js process ends, for whatever reason, the shell ends the others. It has no stderr of its own, because it would
+    # only print words such as `Killed` there.
+    script = ~S"""
+    exec 5>&2 2>/dev/null
+    trap : TERM
+    (exec "$@" </dev/null >&5 2>&5 5>&-)
+    status=$?
+    kill -TERM 0
+    exit $status
+    """
 
     Port.open({:spawn_executable, "/bin/sh"}, [
       :binary,
@@ -142,10 +162,17 @@ defmodule Beamish.Worker do
     state
   end
 
+  # After an uncaught error, which may come from this module, other processes must not load it.
+  defp frame({:loaded, _}, %{retiring: true} = state), do: state
+
   defp frame({:loaded, file}, state) do
     send(state.manager, {:loaded, file})
     state
   end
+
+  # The main thread of the Node.js process has sent these frames. So they also count as answers to a ping.
+  defp frame({:loading, true}, state), do: handle(:probe, %{answered(state) | loading: now()})
+  defp frame({:loading, false}, state), do: %{answered(state) | loading: nil}
 
   defp frame({:ready, os_pid}, state) do
     send(state.manager, {:ready, self(), state.port, state.running})
@@ -163,6 +190,14 @@ defmodule Beamish.Worker do
     ref |> forget(state) |> end_if_idle()
   end
 
+  defp frame(:failed, %{retiring: true} = state), do: state
+
+  defp frame(:failed, state) do
+    send(state.manager, {:failed, self()})
+    Process.send_after(self(), :stop_failed, @finish_ms)
+    handle(:retire, state)
+  end
+
   defp handle({:watch, ref, _}, state) when is_map_key(state.watched, ref), do: state
 
   defp handle({:watch, ref, nil}, state), do: put_in(state.watched[ref], nil)
@@ -173,13 +208,11 @@ defmodule Beamish.Worker do
     put_in(state.watched[ref], :erlang.monitor(:process, caller, tag: {:caller_down, ref}))
   end
 
-  defp handle({:unwatch, ref}, state), do: ref |> forget(state) |> stop_if_hung()
+  defp handle({:unwatch, ref}, state), do: forget(ref, state)
 
-  defp handle({{:caller_down, ref}, _, _, _, _}, state) when is_map_key(state.watched, ref) do
-    state |> abort(ref) |> stop_if_hung()
-  end
+  defp handle({{:caller_down, ref}, _, _, _, _}, state) when is_map_key(state.watched, ref), do: abort(state, ref)
 
-  defp handle({:leave, ref}, state) when is_map_key(state.watched, ref), do: state |> abort(ref) |> stop_if_hung()
+  defp handle({:leave, ref}, state) when is_map_key(state.watched, ref), do: abort(state, ref)
 
   defp handle({:more, ref, parts}, state) do
     Port.command(state.port, Frame.more(ref, parts))
@@ -194,8 +227,19 @@ defmodule Beamish.Worker do
   defp handle({:suspend, number}, %{unanswered: number} = state), do: suspend(state)
 
   defp handle({:blocked, number}, %{unanswered: number, blocked: nil} = state) do
-    send(state.manager, {:blocked, self()})
-    stop_if_hung(%{state | blocked: now()})
+    if state.loading && now() - state.loading < @stop_ms do
+      Process.send_after(self(), {:blocked, number}, @blocked_ms)
+      state
+    else
+      send(state.manager, {:blocked, self()})
+      %{state | blocked: now()}
+    end
+  end
+
+  # While modules are loaded, we ask often, so that no new calls go to a blocked process.
+  defp handle(:probe, %{loading: since} = state) when since != nil do
+    Process.send_after(self(), :probe, @suspend_ms)
+    ask(state)
   end
 
   # The manager has taken this worker out of the pool. The worker ends when its last call has ended.
@@ -204,11 +248,13 @@ defmodule Beamish.Worker do
     end_if_idle(%{state | retiring: true})
   end
 
+  defp handle(:stop_failed, state), do: stop(:failed, state)
+
   defp handle(_other, state), do: state
 
   defp abandoned(state, ref, from) do
     GenServer.reply(from, :ok)
-    state |> abort(ref) |> suspend() |> ask() |> stop_if_hung()
+    state |> abort(ref) |> suspend() |> ask()
   end
 
   defp abort(state, ref) do
@@ -218,6 +264,7 @@ defmodule Beamish.Worker do
 
   defp release(state) do
     :atomics.sub(state.running, 1, 1)
+    :atomics.put(state.running, 2, 1)
     dispatch(state)
   end
 
@@ -230,7 +277,11 @@ defmodule Beamish.Worker do
   end
 
   defp check(%{blocked: nil} = state), do: if(running(state) > 0, do: ask(state), else: state)
-  defp check(%{blocked: since} = state), do: if(now() - since > @stop_ms, do: stop(:hung, state), else: state)
+
+  defp check(%{blocked: since} = state) do
+    limit = if state.watched == %{}, do: @unwatched_stop_ms, else: @stop_ms
+    if now() - since > limit, do: stop(:hung, state), else: state
+  end
 
   defp ask(%{unanswered: nil, pings: last} = state) do
     number = last + 1
@@ -267,16 +318,13 @@ defmodule Beamish.Worker do
 
   defp dispatch(state), do: if(:atomics.get(state.pool.waiting, 1) > 0, do: send(state.manager, :free))
 
+  @doc "Whether the Node.js process has had a call."
+  def used?(running), do: :atomics.get(running, 2) == 1 or running(%{running: running}) > 0
+
   defp running(%{running: running}), do: rem(:atomics.get(running, 1), Beamish.Pool.closed())
 
   defp end_if_idle(%{retiring: true} = state), do: if(running(state) == 0, do: exit({:shutdown, :retired}), else: state)
   defp end_if_idle(state), do: state
-
-  # A blocked Node.js process is of no use if nobody waits for its calls, so we stop it.
-  defp stop_if_hung(%{blocked: since, watched: watched} = state) when since != nil and watched == %{},
-    do: stop(:hung, state)
-
-  defp stop_if_hung(state), do: state
 
   defp stop(why, state) do
     close(state)

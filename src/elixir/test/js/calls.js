@@ -42,6 +42,9 @@ export const print = (...values) => {
   console.log(...values);
   return 'printed';
 };
+export const write = (chunks) => {
+  for (const chunk of chunks) process.stdout.write(chunk);
+};
 export const warn = (text) => console.warn(text);
 export const loose = () => {
   Promise.reject(new Error('nobody handles this'));
@@ -51,11 +54,12 @@ export default (name) => `hello ${name}`;
 let waiting = 0;
 let aborted = 0;
 /** Ends only when its call is aborted. */
-export const untilAborted = () =>
+export const untilAborted = (file) =>
   new Promise((_, reject) => {
     waiting++;
     signal().addEventListener('abort', () => {
       aborted++;
+      if (file) writeFileSync(file, '');
       reject(signal().reason);
     });
   });
@@ -99,16 +103,14 @@ export const exitOnce = async (file) => {
 };
 
 let made = 0;
-let closed = 0;
-export async function* numbers() {
+export async function* numbers(file) {
   try {
     for (;;) yield ++made;
   } finally {
-    closed++;
+    if (file) writeFileSync(file, '');
   }
 }
 export const madeCount = () => made;
-export const closedCount = () => closed;
 
 export const parts = (kind) => {
   const bytes = Buffer.from('<b>ä</b>');

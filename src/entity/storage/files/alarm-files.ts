@@ -1,33 +1,54 @@
 /**
- * An index of the next alarms, because hosts ask for them once a minute: `alarms/17/1767222000000_HASH` contains a key of shard 17. The alarm
- * itself is in the file of the key, so entries without such an alarm are ignored.
+ * An index of the next alarms, because hosts ask for them once a minute: `alarms/17/1767222000000_HASH`
+ * contains a key of shard 17. The alarm itself is in the file of the key, so entries without such an alarm
+ * are ignored.
  *
- * After somebody has restored a copy of the keys, entries can be missing. Then the index is made again from the files of the keys. A copy
- * is recognised by `keys/.origin`: in a copy, this file has another identity than the one that `alarms/complete` contains. The file is
- * written once an hour, because some programs do not copy a file that has the same time as the copy.
+ * After somebody has restored a copy of the keys, entries can be missing. Then this index and the list of
+ * removed keys are made again from the files of the keys. A copy is recognised by `keys/.origin`: in a copy,
+ * this file has another identity than the one that `alarms/complete` and `removed/complete` contain. The file
+ * is written once an hour, because some programs do not copy a file that has the same time as the copy.
  */
 import { stat, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { SaveDetails } from '../../storage.ts';
+import { setTimeout } from 'node:timers/promises';
+import type { SaveDetails } from '../index.ts';
 import { collect, isCode, isDone, list, makeFolder, readIfThere, sync, write } from './disk.ts';
 import { hash } from './names.ts';
-import { detailsOf, eachAlarm } from './saved-keys.ts';
+import type { RemovedKeys } from './removed-keys.ts';
+import { detailsOf, eachKey } from './saved-keys.ts';
 
-/** An entry is written before the state. So a new entry without a state can belong to a save that has not ended yet. */
+/**
+ * An entry is written before the state. So a new entry without a state can belong to a save that has not
+ * ended yet.
+ */
 const NEW_MS = 3_600_000;
 const REFRESH_MS = 3_600_000;
+/** How long `due` waits for a new index. With a million keys, this takes minutes. */
+const WAIT_MS = 10_000;
 const ORIGIN = '.origin';
+
+interface Origin {
+  readonly identity: string;
+  readonly ageMs: number;
+}
 
 export class AlarmFiles {
   readonly #at: string;
   readonly #keysAt: string;
+  readonly #marks: readonly string[];
+  readonly #removed: RemovedKeys;
   /** The identity of `keys/.origin` when the index was complete. */
   #known: string | undefined;
-  #checking: Promise<void> | undefined;
+  #checking: { readonly ended: Promise<void>; readonly late: Promise<void> } | undefined;
+  /** Why the last check has failed. The next call of `due` throws it. */
+  #error: unknown;
+  #closed = new AbortController();
 
-  constructor(root: string) {
+  constructor(root: string, removed: RemovedKeys) {
     this.#at = join(root, 'alarms');
     this.#keysAt = join(root, 'keys');
+    this.#marks = [join(root, 'alarms', 'complete'), join(root, 'removed', 'complete')];
+    this.#removed = removed;
   }
 
   #fileOf(key: string, { shard, alarm }: SaveDetails): string {
@@ -47,14 +68,11 @@ export class AlarmFiles {
     if (details.alarm !== undefined) await isDone(unlink(this.#fileOf(key, details)), 'ENOENT');
   }
 
+  /** While the index is made again, the result may lack alarms. A later call returns them. */
   async due(shard: number, until: number): Promise<string[]> {
     const origin = await this.#readOrigin();
-    if (origin?.identity !== this.#known || origin === undefined || origin.ageMs > REFRESH_MS) {
-      this.#checking ??= this.#complete().finally(() => {
-        this.#checking = undefined;
-      });
-      await this.#checking;
-    }
+    if (origin?.identity !== this.#known || origin === undefined || origin.ageMs > REFRESH_MS)
+      await this.#check();
     const folder = join(this.#at, String(shard));
     const names = (await list(folder)).filter((name) => Number.parseFloat(name) < until);
     return await collect(names, (name) => this.#read(join(folder, name)));
@@ -77,10 +95,46 @@ export class AlarmFiles {
     return undefined;
   }
 
-  async #complete(): Promise<void> {
-    const file = join(this.#at, 'complete');
+  /** Whether the index of alarms and the list of removed keys belong to the files of the keys. */
+  async isComplete(): Promise<boolean> {
+    return await this.#isComplete(await this.#readOrigin());
+  }
+
+  /** Ends a check, so that it does not keep the program running. */
+  close(): void {
+    this.#closed.abort();
+    this.#closed = new AbortController();
+  }
+
+  async #check(): Promise<void> {
+    if (this.#checking === undefined) {
+      const closed = this.#closed.signal;
+      const ended = this.#complete(closed).then(
+        () => {
+          this.#checking = undefined;
+        },
+        (error: unknown) => {
+          this.#checking = undefined;
+          if (!closed.aborted) this.#error = error;
+        },
+      );
+      this.#checking = { ended, late: setTimeout(WAIT_MS, undefined, { ref: false }) };
+    }
+    await Promise.race([this.#checking.ended, this.#checking.late]);
+    const error = this.#error;
+    this.#error = undefined;
+    if (error !== undefined) throw error;
+  }
+
+  async #isComplete(origin: Origin | undefined): Promise<boolean> {
+    if (origin === undefined) return false;
+    const marks = await Promise.all(this.#marks.map(readIfThere));
+    return marks.every((mark) => mark?.toString() === origin.identity);
+  }
+
+  async #complete(closed: AbortSignal): Promise<void> {
     let origin = await this.#readOrigin();
-    const isComplete = origin !== undefined && origin.identity === (await readIfThere(file))?.toString();
+    const isComplete = await this.#isComplete(origin);
     if (origin === undefined || origin.ageMs > REFRESH_MS) {
       await makeFolder(this.#keysAt);
       await write(join(this.#keysAt, ORIGIN), '');
@@ -89,16 +143,24 @@ export class AlarmFiles {
       this.#known = origin.identity;
       return;
     }
-    if (!isComplete)
-      await eachAlarm(this.#keysAt, async (key, details) => {
-        if ((await readIfThere(this.#fileOf(key, details))) === undefined) await this.add(key, details);
+    if (!isComplete) {
+      const removed: string[] = [];
+      await eachKey(this.#keysAt, async (key, details) => {
+        closed.throwIfAborted();
+        if (details === undefined) removed.push(key);
+        else if (details.alarm === undefined) return;
+        else if ((await readIfThere(this.#fileOf(key, details))) === undefined) await this.add(key, details);
       });
-    await makeFolder(this.#at);
-    await write(file, origin.identity);
+      await this.#removed.add(removed);
+    }
+    for (const mark of this.#marks) {
+      await makeFolder(dirname(mark));
+      await write(mark, origin.identity);
+    }
     this.#known = origin.identity;
   }
 
-  async #readOrigin(): Promise<{ readonly identity: string; readonly ageMs: number } | undefined> {
+  async #readOrigin(): Promise<Origin | undefined> {
     try {
       const { ino, ctimeNs, mtimeMs } = await stat(join(this.#keysAt, ORIGIN), { bigint: true });
       return { identity: `${ino} ${ctimeNs}`, ageMs: Date.now() - Number(mtimeMs) };

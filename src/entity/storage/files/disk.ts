@@ -1,4 +1,7 @@
-/** Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several programs use them. */
+/**
+ * Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several
+ * programs use them.
+ */
 import { mkdir, open, readdir, readFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -35,6 +38,17 @@ export async function list(folder: string): Promise<string[]> {
   }
 }
 
+/** Returns each name in a folder, and whether it surely is a file. */
+export async function listFiles(folder: string): Promise<(readonly [name: string, isFile: boolean])[]> {
+  try {
+    const entries = await readdir(folder, { withFileTypes: true });
+    return entries.map((entry) => [entry.name, entry.isFile()] as const);
+  } catch (error) {
+    if (isCode(error, 'ENOENT', 'ENOTDIR')) return [];
+    throw error;
+  }
+}
+
 /** Returns undefined if there is no such file. */
 export async function readIfThere(file: string): Promise<Buffer | undefined> {
   try {
@@ -48,7 +62,7 @@ export async function readIfThere(file: string): Promise<Buffer | undefined> {
 /** Resolves when the folder exists and, unless `isLasting` is false, is on the disk. */
 export async function makeFolder(folder: string, isLasting = true): Promise<void> {
   const first = await mkdir(folder, { recursive: true }).catch((cause: unknown) => {
-    const why = `${messageOf(cause)}. Check that the program may write there`;
+    const why = `${messageOf(cause)}. Check that the program may write there, and that the disk is not read-only`;
     throw new Error(`the storage files() cannot create the folder ${folder}: ${why}`, { cause });
   });
   for (let at = folder; isLasting && first !== undefined && at.length >= first.length; at = dirname(at))
@@ -79,8 +93,8 @@ export async function replaceFile(made: string, file: string): Promise<void> {
 }
 
 /**
- * Resolves when the names in a folder are on the disk. Some file systems cannot do this, and need not: Windows refuses with `EPERM`, and
- * shared folders of virtual machines with `EINVAL`.
+ * Resolves when the names in a folder are on the disk. Some file systems cannot do this, and need not:
+ * Windows refuses with `EPERM`, and shared folders of virtual machines with `EINVAL`.
  */
 export async function sync(folder: string): Promise<void> {
   const refused = ['EPERM', 'EACCES', 'EISDIR', 'EINVAL', 'EBADF', 'ENOTSUP', 'ENOSYS'] as const;

@@ -1,7 +1,8 @@
 /**
- * The right to change a key. For each call of `open` there is a folder, `open/room/42/8_ID_PROCESS_HOST`, in which `save` writes its file
- * before it renames it. A later `open` empties and removes the folder, and only then reads the state. So an earlier caller can change
- * nothing after that moment, and the later caller knows all that was saved before. No folder is ever renamed.
+ * The right to change a key. For each call of `open` there is a folder, `open/room/42/8_ID_PROCESS_HOST`, in
+ * which `save` writes its file before it renames it. A later `open` empties and removes the folder, and only
+ * then reads the state. So an earlier caller can change nothing after that moment, and the later caller knows
+ * all that was saved before. No folder is ever renamed.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdir, rm, rmdir } from 'node:fs/promises';
@@ -13,14 +14,17 @@ import { nameOf, textOf } from './names.ts';
 
 /** The number grows with each `open`. The other parts are a random id, and the program. */
 const FENCE = /^(\d+)_([0-9a-f]{16})_(\d+)_(.+)$/;
-const PROGRAM = `${globalThis.process.pid}_${nameOf(hostname())}`;
-/** Another program may still write its last file into a folder that must be removed. Then the removal is tried again. */
+export const PROGRAM = `${globalThis.process.pid}_${nameOf(hostname())}`;
+/**
+ * Another program may still write its last file into a folder that must be removed. Then the removal is tried
+ * again.
+ */
 const TRIES = 500;
 const PAUSE_MS = 10;
 
 /**
- * Takes the right to change a key from all earlier callers. If several programs do this at the same time, the one with the greatest name
- * keeps the right.
+ * Takes the right to change a key from all earlier callers. If several programs do this at the same time, the
+ * one with the greatest name keeps the right.
  *
  * @param folder - the folder of the key in `open`
  * @returns the folder of this caller

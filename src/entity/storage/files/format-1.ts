@@ -1,16 +1,18 @@
 /**
- * Format 1, in which each key has a folder instead of a file: `keys/room/42/OPEN_STATE_17_1767222000000/STATE`. The name of the inner folder
- * contains an id of the last `open`, the name of the file with the state, the shard, and the next alarm. Programs with format 1 rename
+ * Format 1, in which each key has a folder instead of a file:
+ * `keys/room/42/OPEN_STATE_17_1767222000000/STATE`. The name of the inner folder contains an id of the last
+ * `open`, the name of the file with the state, the shard, and the next alarm. Programs with format 1 rename
  * the inner folder whenever they open or save the key.
  *
- * The first `open` of such a key replaces the folder by a file of the current format. Programs with format 1 then fail, because they expect a
- * folder. The new file waits in `migrating/room/42` until the folder is gone, so a later `open` can finish what a killed program has begun.
+ * The first `open` of such a key replaces the folder by a file of the current format. Programs with format 1
+ * then fail, because they expect a folder. The new file waits in `migrating/room/42` until the folder is
+ * gone, so a later `open` can finish what a killed program has begun.
  */
 import { randomBytes } from 'node:crypto';
 import { renameSync, rmdirSync } from 'node:fs';
-import { access, rename, unlink } from 'node:fs/promises';
+import { access, rename, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import type { SaveDetails } from '../../storage.ts';
+import type { SaveDetails } from '../index.ts';
 import { isCode, isDone, list, makeFolder, readIfThere, sync, write } from './disk.ts';
 import { pathOf } from './names.ts';
 import { damaged, headOf } from './state-file.ts';
@@ -20,6 +22,8 @@ const INNER = /^[0-9a-f]{24}_([0-9a-f]{24}|)_(\d+)_(|[\d.e+-]+|Infinity)$/;
 const KEY_FILE = 'key';
 const MISSING = ['ENOENT', 'ENOTDIR'];
 const FULL = ['ENOTEMPTY', 'EEXIST'];
+/** The errors of file systems that cannot rename a folder. Programs with format 1 cannot open keys there. */
+const FIXED = ['EXDEV', 'EPERM', 'EACCES', 'EINVAL'];
 
 interface Inner {
   readonly path: string;
@@ -91,14 +95,36 @@ export async function migrate(
       throw new Error(
         `the state of ${key} is missing: ${join(inner, old.state)}. Restore it, or delete ${outer}`,
       );
-    for (const name of [old.state, KEY_FILE]) await isDone(unlink(join(inner, name)), 'ENOENT', 'ENOTDIR');
+    // If the state is gone, a program with format 1 has opened the key meanwhile.
+    const isTaken = !(await isDone(unlink(join(inner, old.state)), ...MISSING));
+    if (isTaken && state !== undefined) return true;
+    await isDone(unlink(join(inner, KEY_FILE)), ...MISSING);
   }
-  const isThere = async (path: string): Promise<boolean> => await isDone(access(path), ...MISSING);
-  if (!(await isThere(outer)) && !(await isThere(made))) return false;
-  const emptied = (await innerFolders(outer)).map(({ path }) => path);
-  const isReplaced = replace(outer, emptied, made);
-  if (isReplaced) await sync(dirname(outer));
-  return isReplaced;
+  return await replace(outer, made);
+}
+
+/**
+ * Puts the new file in the place of the folder.
+ * @returns whether there is a file now
+ */
+async function replace(outer: string, made: string): Promise<boolean> {
+  const old = `${outer}.old`;
+  const foldersIn = async (folder: string) => [
+    ...(await innerFolders(folder)).map(({ path }) => path),
+    folder,
+  ];
+  const emptied = await foldersIn(outer);
+  // A program with format 1 would take a missing folder for a new key. So no step comes between moving the
+  // folder away and moving the file there. The slash makes the first step do nothing if another program has
+  // already put a file there.
+  if (!isDoneSync(() => renameSync(`${outer}/`, old), ...MISSING, ...FIXED))
+    for (const folder of emptied) isDoneSync(() => rmdirSync(folder), ...MISSING, ...FULL);
+  isDoneSync(() => renameSync(made, outer), 'ENOENT');
+  // Files that do not belong to the storage stay in the old folder.
+  for (const folder of await foldersIn(old)) await isDone(rmdir(folder), ...MISSING, ...FULL);
+  if (!(await isDone(access(outer), ...MISSING))) return false;
+  await sync(dirname(outer));
+  return true;
 }
 
 /**
@@ -112,28 +138,9 @@ async function fence(outer: string, inner: string): Promise<string | undefined> 
     return fenced;
   } catch (error) {
     if (isCode(error, 'ENOENT', 'ENOTDIR')) return undefined;
-    // Where folders cannot be renamed, programs with format 1 cannot open keys.
-    if (isCode(error, 'EXDEV', 'EPERM', 'EACCES', 'EINVAL')) return inner;
+    if (isCode(error, ...FIXED)) return inner;
     throw error;
   }
-}
-
-/**
- * Puts the new file in the place of the folder. The steps are synchronous, so that hardly any time passes between them: a program with
- * format 1 would take a missing folder for a new key.
- *
- * @param inner - the inner folders, which are empty, except for files that do not belong to the storage
- */
-function replace(outer: string, inner: readonly string[], made: string): boolean {
-  for (const folder of inner) isDoneSync(() => rmdirSync(folder), ...MISSING, ...FULL);
-  // Other files stay in a folder whose name does not belong to the storage. The slash makes the step fail if another program has already put a file there.
-  try {
-    rmdirSync(outer);
-  } catch (error) {
-    if (isCode(error, ...FULL)) isDoneSync(() => renameSync(`${outer}/`, `${outer}.old`), ...MISSING);
-    else if (!isCode(error, ...MISSING)) throw error;
-  }
-  return isDoneSync(() => renameSync(made, outer), 'ENOENT');
 }
 
 function isDoneSync(step: () => void, ...codes: readonly string[]): boolean {

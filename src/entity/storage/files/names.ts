@@ -6,7 +6,10 @@ import { join } from 'node:path';
 const MAX_NAME = 200;
 /** The name for a singleton, which has no key. No key has this name. */
 export const SINGLETON = '~';
-/** All names that `nameOf` returns. Other files, such as `.DS_Store` or `42.bak`, do not belong to the storage. */
+/**
+ * All names that `nameOf` returns. Other files, such as `.DS_Store` or `42.bak`, do not belong to the
+ * storage.
+ */
 const NAME = /^(?:~(?:[0-9a-f]{64})?|%|(?:[a-z0-9_-]|%[0-9a-f]{2}|\+[0-9a-f]{4})+)$/;
 
 /** Returns the path of a key, such as `room/42`, below a folder of the storage. */
@@ -21,7 +24,9 @@ export function isHashed(key: string): boolean {
   return /~./.test(pathOf('', key));
 }
 
-/** Returns a name that every file system can keep, even a file system that does not distinguish `a` and `A`. */
+/**
+ * Returns a name that every file system can keep, even a file system that does not distinguish `a` and `A`.
+ */
 export function nameOf(text: string): string {
   const name = text.replace(/[^a-z0-9_-]/g, (unit) => {
     const code = unit.charCodeAt(0).toString(16);

@@ -1,16 +1,22 @@
 /**
- * Deletes the short files of removed keys after 30 days, so that they do not fill the disk. Until then, a copy of the folder over an older
- * copy removes these keys there too. `removed/2026-12-24` lists the keys that were removed on that day.
+ * Lists the removed keys, so that `keys` need not look at each file. `removed/2026-12-24_PROCESS_HOST`
+ * contains those that a program has removed on that day. Keys in the list may have a state again.
+ *
+ * The short files of removed keys are deleted after 30 days, so that they do not fill the disk. Until then, a
+ * copy of the folder over an older copy removes these keys there too.
  */
 import { appendFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isDone, list, makeFolder, readIfThere } from './disk.ts';
-import { dropFence, takeFence } from './fence.ts';
+import { collect, isDone, list, makeFolder, readIfThere } from './disk.ts';
+import { dropFence, PROGRAM, takeFence } from './fence.ts';
 import { pathOf } from './names.ts';
 import { REMOVED, readLine } from './state-file.ts';
 
 const DAY_MS = 86_400_000;
 const KEEP_MS = 30 * DAY_MS;
+
+/** The name of a list. It begins with the day. */
+const LIST = /^\d{4}-\d\d-\d\d/;
 
 const dayOf = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 
@@ -25,24 +31,36 @@ export class RemovedKeys {
     this.#at = join(root, 'removed');
   }
 
-  async add(key: string): Promise<void> {
+  /** Resolves when the keys are on the disk. */
+  async add(keys: readonly string[]): Promise<void> {
+    if (keys.length === 0) return;
     const today = dayOf(Date.now());
-    await makeFolder(this.#at, false);
-    await appendFile(join(this.#at, today), `${JSON.stringify(key)}\n`);
+    await makeFolder(this.#at);
+    const lines = keys.map((key) => `${JSON.stringify(key)}\n`).join('');
+    await appendFile(join(this.#at, `${today}_${PROGRAM}`), lines, { flush: true });
     if (this.#sweptOn === today) return;
     this.#sweptOn = today;
     // The caller does not wait, and a file that cannot be deleted now is found again on another day.
     void this.#sweep().catch(() => {});
   }
 
+  async all(): Promise<ReadonlySet<string>> {
+    const lists = (await list(this.#at)).filter((name) => LIST.test(name));
+    return new Set((await collect(lists, (name) => this.#read(name))).flat());
+  }
+
+  async #read(name: string): Promise<string[]> {
+    const lines = (await readIfThere(join(this.#at, name)))?.toString().split('\n') ?? [];
+    // A program that was killed may have left half a line.
+    return lines.filter((line) => /^".*"$/.test(line)).map((line) => JSON.parse(line) as string);
+  }
+
   async #sweep(): Promise<void> {
     const last = dayOf(Date.now() - KEEP_MS);
-    for (const day of await list(this.#at)) {
-      if (!/^\d{4}-\d\d-\d\d$/.test(day) || day >= last) continue;
-      const lines = (await readIfThere(join(this.#at, day)))?.toString().split('\n') ?? [];
-      // A program that was killed may have left half a line.
-      for (const line of lines) if (/^".*"$/.test(line)) await this.#delete(JSON.parse(line) as string);
-      await rm(join(this.#at, day), { force: true });
+    for (const name of await list(this.#at)) {
+      if (!LIST.test(name) || name >= last) continue;
+      for (const key of await this.#read(name)) await this.#delete(key);
+      await rm(join(this.#at, name), { force: true });
     }
   }
 
@@ -52,7 +70,7 @@ export class RemovedKeys {
     const open = pathOf(join(this.#root, 'open'), key);
     const { mtimeMs } = await stat(file);
     // A process may be using the key again, or it was removed a second time, or restored from a copy.
-    if ((await list(open)).length > 0 || mtimeMs > Date.now() - KEEP_MS) return await this.add(key);
+    if ((await list(open)).length > 0 || mtimeMs > Date.now() - KEEP_MS) return await this.add([key]);
     const own = await takeFence(open);
     // This step fails if another process has opened the key meanwhile. So it never deletes a new state.
     if ((await readLine(file)) === REMOVED) await isDone(rename(file, join(own, 'next')), 'ENOENT');

@@ -1,8 +1,8 @@
 /** Finds saved keys without opening them. */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { SaveDetails } from '../../storage.ts';
-import { collect, isCode, list } from './disk.ts';
+import type { SaveDetails } from '../index.ts';
+import { collect, isCode, list, listFiles } from './disk.ts';
 import { peek, readKey } from './format-1.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
 import { parseHead, REMOVED, readLine } from './state-file.ts';
@@ -17,18 +17,36 @@ async function detailsAt(path: string): Promise<SaveDetails | undefined> {
   return line === undefined ? await peek(path) : parseHead(path, line)?.details;
 }
 
-/** Returns the keys of one entity, without its name. */
-export async function keysOf(keysAt: string, entity: string): Promise<string[]> {
+/**
+ * Returns the keys of one entity, without its name. There may be a million files, so it looks only at those
+ * that may have no state.
+ *
+ * @param removed - contains all removed keys, and perhaps others. Undefined if they are not known
+ */
+export async function keysOf(
+  keysAt: string,
+  entity: string,
+  removed: ReadonlySet<string> | undefined,
+): Promise<string[]> {
   const folder = join(keysAt, nameOf(entity));
-  const names = (await list(folder)).filter((name) => isName(name) && name !== SINGLETON);
-  return await collect(names, async (name) => {
+  const keys: string[] = [];
+  const uncertain: string[] = [];
+  for (const [name, isFile] of await listFiles(folder)) {
+    if (!isName(name) || name === SINGLETON) continue;
+    const key = textOf(name);
+    const isSaved = isFile && key !== undefined && removed?.has(`${entity}/${key}`) === false;
+    if (isSaved) keys.push(key);
+    else uncertain.push(name);
+  }
+  const others = await collect(uncertain, async (name) => {
     const path = join(folder, name);
     const isSaved = await hasState(path);
     return isSaved ? (textOf(name) ?? (await hashedKey(path))?.slice(entity.length + 1)) : undefined;
   });
+  return keys.concat(others);
 }
 
-/** Looks only at the size of the file, because there may be a million files. */
+/** Looks only at the size of a file, because this is faster. */
 async function hasState(path: string): Promise<boolean> {
   try {
     const found = await stat(path);
@@ -49,17 +67,21 @@ async function hashedKey(path: string): Promise<string | undefined> {
   }
 }
 
-/** Calls `see` for each key that has an alarm. Skips damaged files, whose keys report the damage when they are opened. */
-export async function eachAlarm(
+/**
+ * Calls `see` for each key. Skips damaged files, whose keys report the damage when they are opened.
+ *
+ * @param see - gets no details if the key has no state
+ */
+export async function eachKey(
   keysAt: string,
-  see: (key: string, details: SaveDetails) => Promise<void>,
+  see: (key: string, details: SaveDetails | undefined) => Promise<void>,
 ): Promise<void> {
   for (const entity of (await list(keysAt)).filter(isName)) {
     const folder = join(keysAt, entity);
     await collect((await list(folder)).filter(isName), async (name) => {
       const path = join(folder, name);
-      const details = await detailsAt(path).catch(() => undefined);
-      if (details?.alarm === undefined) return;
+      const details = await detailsAt(path).catch(() => null);
+      if (details === null) return;
       const [first, last] = [textOf(entity), name === SINGLETON ? '' : textOf(name)];
       const isWhole = first !== undefined && last !== undefined;
       const key = isWhole ? (name === SINGLETON ? first : `${first}/${last}`) : await hashedKey(path);

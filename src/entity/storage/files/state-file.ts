@@ -6,18 +6,21 @@
  * beamish-files 2 removed                      the whole file of a removed key
  * ```
  *
- * If the name of the file is a hash, the line ends with the key, in quotes. Programs compare this line to notice that somebody has replaced
- * the file.
+ * If the name of the file is a hash, the line ends with the key, in quotes. Programs compare this line to
+ * notice that somebody has replaced the file.
  */
 import { createHash } from 'node:crypto';
 import { open } from 'node:fs/promises';
-import type { SaveDetails } from '../../storage.ts';
+import type { SaveDetails } from '../index.ts';
 import { isCode } from './disk.ts';
 import { isHashed } from './names.ts';
 
 export const FORMAT = 2;
 const BEGIN = 'beamish-files';
-/** A file that contains only this line stays when a key is removed. So a copy of the folder over an older copy removes the key there too. */
+/**
+ * A file that contains only this line stays when a key is removed. So a copy of the folder over an older copy
+ * removes the key there too.
+ */
 export const REMOVED = `${BEGIN} ${FORMAT} removed\n`;
 /** The first line is rarely longer. */
 const HEAD_BYTES = 256;

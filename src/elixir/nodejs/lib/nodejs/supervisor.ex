@@ -63,6 +63,6 @@ defmodule NodeJS.Supervisor do
   end
 
   defp text(%{reason: :timeout}), do: "Call timed out."
-  defp text(%{reason: :exit, message: message}), do: message
-  defp text(%{message: message} = error), do: "#{message}\n#{Exception.message(error)}"
+  defp text(%{reason: :error, message: message} = error), do: "#{message}\n#{Exception.message(error)}"
+  defp text(%{message: message}), do: message
 end

@@ -1,0 +1,595 @@
+/**
+ * A small world for `search.ts`: three hosts and one key. Each host runs the real `HostMachine`. The network, the storage and the processes are
+ * short models of the rest, without clocks or randomness.
+ */
+import type { Reply, Report } from '../../../src/entity/coordinator.ts';
+import { BEAT_MS, type Beat, LEASE_MS, type MissingHost } from '../../../src/entity/hearing.ts';
+import { Holdings } from '../../../src/entity/holdings.ts';
+import type { Around, Group, HostAction, HostEvent } from '../../../src/entity/host-events.ts';
+import { ANSWER_MS, HostMachine } from '../../../src/entity/host-machine.ts';
+
+export const NAMES = ['a', 'b', 'c'] as const;
+type Name = (typeof NAMES)[number];
+const ENTITY = 'key';
+/** Far from 0, so that `search.ts` can tell times from other numbers. */
+const START_MS = 1_000_000_000;
+/** A host that has found no other one by then starts alone. */
+const FOUND_MS = 2_000;
+
+interface Call {
+  readonly number: number;
+  readonly from: Name;
+}
+
+type Message =
+  | { readonly type: 'beat'; readonly beat: Beat }
+  | { readonly type: 'report now' | 'ask' | 'hosts' | 'left' }
+  | { readonly type: 'report'; readonly report: Report; readonly hops: number; readonly id: number }
+  | { readonly type: 'reply'; readonly reply: Reply | undefined; readonly id: number }
+  | { readonly type: 'take'; readonly group: Group; readonly runs: boolean; readonly heardMs: number }
+  | { readonly type: 'taken'; readonly group: Group; readonly shards: readonly number[] }
+  | { readonly type: 'state'; readonly state: readonly number[] | undefined }
+  | { readonly type: 'call'; readonly call: Call }
+  | { readonly type: 'moved'; readonly call: Call; readonly to: Name | undefined }
+  | { readonly type: 'answer'; readonly call: Call };
+
+interface Packet {
+  readonly atMs: number;
+  readonly from: Name;
+  readonly to: Name;
+  readonly message: Message;
+}
+
+interface Run {
+  state: number[];
+  readonly token: number;
+  /** The host that will send the state. */
+  waitsFor: Name | undefined;
+}
+
+interface Host {
+  readonly name: Name;
+  readonly creation: number;
+  readonly holdings: Holdings;
+  readonly machine: HostMachine;
+  readonly connected: Name[];
+  readonly startedMs: number;
+  tickMs: number;
+  settleMs: number;
+  isPaused: boolean;
+  run: Run | undefined;
+  owner: Name | undefined;
+  waiting: Call[];
+  /** Questions to other hosts that are not answered yet. */
+  asked: { readonly to: string; readonly untilMs: number; readonly about: number | Group }[];
+  /** Where the answers to other hosts' reports go, by the numbers that this host has given them. */
+  readonly passed: Map<number, { readonly to: Name; readonly id: number }>;
+  reports: number;
+}
+
+const port = (): number => 1;
+
+export class World {
+  nowMs = START_MS;
+  readonly latencyMs: number;
+  readonly hasStorage: boolean;
+  hosts: Host[] = [];
+  packets: Packet[] = [];
+  /** The host that is cut off from the others. */
+  cut: Name | undefined;
+  /** Until then, these two hosts may both run the key, because a cut or a pause has kept them apart. */
+  readonly excusedMs = new Map<string, number>();
+  readonly storage = { state: [] as readonly number[], token: 0 };
+  calls = 0;
+  starts = 0;
+  /** The numbers of answered calls that must never be lost. */
+  kept: number[] = [];
+  readonly answered: number[] = [];
+  problem: string | undefined;
+
+  constructor(latencyMs: number, hasStorage: boolean) {
+    this.latencyMs = latencyMs;
+    this.hasStorage = hasStorage;
+  }
+
+  // ---- What can happen ----
+
+  /** The names of all steps that are possible now. `do` takes one of them. */
+  steps(): string[] {
+    const steps = ['wait 1500', 'wait 12000'];
+    for (const name of NAMES) {
+      const host = this.host(name);
+      if (host === undefined) steps.push(`start ${name}`);
+      else if (host.isPaused) steps.push(`resume ${name}`);
+      else steps.push(`call ${name}`, `pause ${name}`, `kill ${name}`, `drain ${name}`);
+      if (this.cut === undefined) steps.push(`cut ${name}`);
+    }
+    if (this.cut !== undefined) steps.push('heal');
+    return steps;
+  }
+
+  do(step: string): void {
+    const [what, whom] = step.split(' ') as [string, Name];
+    const host = this.host(whom);
+    if (what === 'wait') this.advance(Number(whom));
+    else if (what === 'start') this.start(whom);
+    else if (what === 'cut') this.separate(whom);
+    else if (what === 'heal') this.heal();
+    else if (what === 'call') this.call(host!);
+    else if (what === 'kill') this.kill(host!);
+    else if (what === 'drain') this.drain(host!);
+    else if (what === 'pause') {
+      host!.isPaused = true;
+      this.excuse(whom, Number.POSITIVE_INFINITY);
+    } else if (what === 'resume') {
+      host!.isPaused = false;
+      if (this.cut !== whom) this.excuse(whom, this.nowMs + LEASE_MS);
+    } else throw new Error(`unknown step: ${step}`);
+    if (what !== 'wait') this.advance(3 * this.latencyMs);
+  }
+
+  private start(name: Name): void {
+    this.starts += 1;
+    const holdings = new Holdings({ shards: 1, version: 1, members: undefined });
+    const options = { node: name, creation: this.starts, weight: 1, nowMs: this.nowMs, port };
+    this.hosts.push({
+      name,
+      creation: this.starts,
+      holdings,
+      machine: new HostMachine({ ...options, entities: new Map([[ENTITY, holdings]]) }),
+      connected: [],
+      startedMs: this.nowMs,
+      tickMs: Number.POSITIVE_INFINITY,
+      settleMs: Number.POSITIVE_INFINITY,
+      isPaused: false,
+      run: undefined,
+      owner: undefined,
+      waiting: [],
+      asked: [],
+      passed: new Map(),
+      reports: 0,
+    });
+    if (this.cut === name) this.excuse(name, Number.POSITIVE_INFINITY);
+  }
+
+  private separate(name: Name): void {
+    this.cut = name;
+    if (this.host(name) !== undefined) this.excuse(name, Number.POSITIVE_INFINITY);
+  }
+
+  private heal(): void {
+    const name = this.cut!;
+    this.cut = undefined;
+    if (this.host(name)?.isPaused === false) this.excuse(name, this.nowMs + LEASE_MS);
+  }
+
+  /** Without a storage, a host that was a member of the cluster can lose states now. */
+  private excuse(name: Name, untilMs: number): void {
+    for (const other of NAMES) {
+      const isApart = !this.canReach(name, other) || this.host(other)?.isPaused === true;
+      if (other !== name)
+        this.excusedMs.set([name, other].sort().join(), isApart ? Number.POSITIVE_INFINITY : untilMs);
+    }
+    if (!this.hasStorage && (this.host(name)?.connected.length ?? 0) > 0) this.kept = [];
+  }
+
+  private kill(host: Host): void {
+    this.hosts = this.hosts.filter((one) => one !== host);
+    const isMoving = this.packets.some(({ from, message }) => from === host.name && message.type === 'state');
+    if (!this.hasStorage && (host.run !== undefined || isMoving)) this.kept = [];
+    for (const other of this.hosts) this.disconnect(other, host.name);
+  }
+
+  private drain(host: Host): void {
+    const hadOthers = host.connected.length > 0;
+    this.step(host, { type: 'leave' });
+    for (let i = 0; i < 40 && (host.holdings.owned.size > 0 || host.run !== undefined); i += 1)
+      this.advance(500);
+    // The last host takes its states with it.
+    if (!this.hasStorage && !hadOthers) this.kept = [];
+    for (const to of host.connected) this.send(host, to, { type: 'left' });
+    this.advance(2 * this.latencyMs);
+    if (this.hosts.includes(host)) this.kill(host);
+  }
+
+  private call(host: Host): void {
+    this.calls += 1;
+    this.route(host, { number: this.calls, from: host.name });
+  }
+
+  // ---- Time and network ----
+
+  private host(name: Name): Host | undefined {
+    return this.hosts.find((host) => host.name === name);
+  }
+
+  private canReach(one: Name, other: Name): boolean {
+    return this.cut !== one && this.cut !== other;
+  }
+
+  advance(ms: number): void {
+    const endMs = this.nowMs + ms;
+    while (this.problem === undefined) {
+      const awake = this.hosts.filter((host) => !host.isPaused);
+      let atMs = endMs;
+      for (const { tickMs, settleMs } of awake) atMs = Math.min(atMs, tickMs, settleMs);
+      const packet = this.packets.find(
+        ({ from, to }) => this.canReach(from, to) && this.host(to)?.isPaused !== true,
+      );
+      if (packet !== undefined && packet.atMs <= atMs) {
+        this.packets.splice(this.packets.indexOf(packet), 1);
+        this.nowMs = Math.max(this.nowMs, packet.atMs);
+        const to = this.host(packet.to);
+        if (to?.connected.includes(packet.from) === true) this.receive(to, packet.from, packet.message);
+      } else {
+        this.nowMs = Math.max(this.nowMs, atMs);
+        for (const host of awake) this.checkTime(host);
+        if (atMs >= endMs) return;
+      }
+      this.check();
+    }
+  }
+
+  private checkTime(host: Host): void {
+    if (!host.machine.isOpen) this.find(host);
+    if (this.nowMs >= host.settleMs) {
+      host.settleMs = Number.POSITIVE_INFINITY;
+      this.step(host, { type: 'report all' });
+    }
+    if (this.nowMs < host.tickMs) return;
+    host.tickMs = this.nowMs + (host.machine.isOpen ? BEAT_MS : this.latencyMs);
+    this.connect(host);
+    if (!host.machine.isOpen) return;
+    for (const question of host.asked) if (this.nowMs >= question.untilMs) this.fail(host, question);
+    this.step(host, { type: 'tick' });
+    this.step(host, { type: 'report' });
+    this.retry(host);
+  }
+
+  /** Discovery: a new host sends a datagram, and gets answers after twice the latency. */
+  private find(host: Host): void {
+    if (host.tickMs === Number.POSITIVE_INFINITY) host.tickMs = this.nowMs;
+    const ageMs = this.nowMs - host.startedMs;
+    const hasFound = ageMs >= 2 * this.latencyMs && this.missing(host).length + host.connected.length > 0;
+    if (!hasFound && ageMs < FOUND_MS) return;
+    this.step(host, { type: 'open' });
+    host.tickMs = this.nowMs;
+  }
+
+  /** To connect takes three times the latency. */
+  private connect(host: Host): void {
+    for (const other of this.hosts) {
+      const youngestMs = Math.max(host.startedMs, other.startedMs);
+      if (other === host || host.connected.includes(other.name) || other.isPaused) continue;
+      if (!this.canReach(host.name, other.name) || this.nowMs - youngestMs < 3 * this.latencyMs) continue;
+      for (const [one, two] of [
+        [host, other],
+        [other, host],
+      ] as const) {
+        one.connected.push(two.name);
+        this.step(one, { type: 'nodeup', node: two.name });
+      }
+    }
+  }
+
+  private disconnect(host: Host, node: Name): void {
+    const at = host.connected.indexOf(node);
+    if (at < 0) return;
+    host.connected.splice(at, 1);
+    this.packets = this.packets.filter(
+      ({ from, to }) => !(from === node && to === host.name) && !(from === host.name && to === node),
+    );
+    if (host.run?.waitsFor === node) host.run.waitsFor = undefined;
+    this.step(host, { type: 'nodedown', node });
+    for (const question of host.asked) if (question.to === node) this.fail(host, question);
+  }
+
+  private ask(host: Host, to: string, about: number | Group): void {
+    host.asked.push({ to, untilMs: this.nowMs + ANSWER_MS, about });
+  }
+
+  /** Returns false if the answer comes too late. */
+  private isAsked(host: Host, about: number | Group): boolean {
+    const { length } = host.asked;
+    host.asked = host.asked.filter((question) => question.about !== about);
+    return host.asked.length < length;
+  }
+
+  private fail(host: Host, { about }: Host['asked'][number]): void {
+    if (!this.isAsked(host, about)) return;
+    if (typeof about === 'number') this.step(host, { type: 'replied', reply: undefined });
+    else this.moved(host, about, []);
+  }
+
+  private missing(host: Host): MissingHost[] {
+    return this.hosts.flatMap(({ name }) =>
+      name === host.name || host.connected.includes(name) || !this.canReach(host.name, name)
+        ? []
+        : [{ name, isAlive: true }],
+    );
+  }
+
+  private send(from: Host, to: string, message: Message): void {
+    const packet = { atMs: this.nowMs + this.latencyMs, from: from.name, to: to as Name, message };
+    this.packets.push(packet);
+  }
+
+  private around(host: Host): Around {
+    return {
+      nowMs: this.nowMs,
+      peers: () => [...host.connected],
+      missing: () => this.missing(host),
+      table: () => '',
+    };
+  }
+
+  // ---- The driver of a host ----
+
+  private step(host: Host, event: HostEvent): readonly HostAction[] {
+    const actions = host.machine.step(event, this.around(host));
+    for (const action of actions) this.perform(host, action);
+    return actions;
+  }
+
+  private perform(host: Host, action: HostAction): void {
+    switch (action.type) {
+      case 'beat':
+        for (const to of action.to) this.send(host, to, { type: 'beat', beat: action.beat });
+        break;
+      case 'report now':
+        for (const to of action.to) this.send(host, to, { type: 'report now' });
+        break;
+      case 'ask':
+        this.send(host, action.node, { type: 'ask' });
+        break;
+      case 'probe': {
+        const { node, creation } = action;
+        const other = this.host(node as Name);
+        const hasEnded = this.canReach(host.name, node as Name) && other?.creation !== creation;
+        this.step(host, { type: 'probed', node, creation, hasEnded });
+        break;
+      }
+      case 'renew connection':
+        // In this world, a connection that works again delivers what was sent meanwhile.
+        break;
+      case 'send report': {
+        const { to, report, hops, id } = action;
+        // A negative number means our own report.
+        if (id === undefined) this.ask(host, to, -report.number);
+        this.send(host, to, { type: 'report', report, hops, id: id ?? -report.number });
+        break;
+      }
+      case 'answer': {
+        const back = host.passed.get(action.id)!;
+        host.passed.delete(action.id);
+        this.send(host, back.to, { type: 'reply', reply: action.reply, id: back.id });
+        break;
+      }
+      case 'settle':
+        host.settleMs = this.nowMs + action.afterMs;
+        break;
+      case 'lease':
+        if (action.wasOver) this.checkState(host);
+        this.retry(host);
+        break;
+      case 'check states':
+        this.checkState(host);
+        break;
+      case 'order moves': {
+        const actions = this.step(host, { type: 'move', orders: action.orders });
+        if (actions.length === 0) this.step(host, { type: 'moves over', hasMoved: true });
+        break;
+      }
+      case 'give': {
+        const { group } = action;
+        const heardMs = host.machine.hearing.lastBeat(group.to)?.sentMs ?? 0;
+        this.ask(host, group.to, group);
+        this.send(host, group.to, { type: 'take', group, runs: host.run !== undefined, heardMs });
+        break;
+      }
+      case 'table': {
+        const { hosts, owners } = action.table.entities[ENTITY]!;
+        host.owner = hosts[owners[0]!] as Name | undefined;
+        break;
+      }
+      case 'drop owner':
+        if (host.owner === action.node) host.owner = undefined;
+        break;
+      case 'retry messages':
+      case 'got':
+        this.retry(host);
+        break;
+      case 'taken':
+      case 'check end':
+      case 'stop processes':
+      case 'too few':
+      case 'coordinator':
+        break;
+      default:
+        action satisfies never;
+    }
+  }
+
+  private receive(host: Host, from: Name, message: Message): void {
+    switch (message.type) {
+      case 'beat':
+        this.step(host, { type: 'beat', beat: message.beat });
+        break;
+      case 'report now':
+        this.step(host, { type: 'report' });
+        break;
+      case 'ask':
+        this.send(host, from, { type: 'hosts' });
+        break;
+      case 'hosts':
+        break;
+      case 'report': {
+        host.reports += 1;
+        host.passed.set(host.reports, { to: from, id: message.id });
+        const { report, hops } = message;
+        this.step(host, { type: 'reported', report, hops, id: host.reports });
+        break;
+      }
+      case 'reply':
+        if (message.id < 0) {
+          if (this.isAsked(host, message.id)) this.step(host, { type: 'replied', reply: message.reply });
+        } else if (host.passed.has(message.id)) {
+          const back = host.passed.get(message.id)!;
+          host.passed.delete(message.id);
+          this.send(host, back.to, { ...message, id: back.id });
+        }
+        break;
+      case 'take':
+        this.take(host, from, message);
+        break;
+      case 'taken':
+        if (this.isAsked(host, message.group)) this.moved(host, message.group, message.shards);
+        break;
+      case 'state':
+        if (host.run?.waitsFor === from) {
+          host.run.waitsFor = undefined;
+          if (message.state !== undefined) host.run.state = [...message.state];
+        }
+        this.retry(host);
+        break;
+      case 'left':
+        this.step(host, { type: 'left', node: from });
+        break;
+      case 'call':
+        this.route(host, message.call);
+        break;
+      case 'moved':
+        host.owner = message.to;
+        host.waiting.push(message.call);
+        break;
+      case 'answer':
+        this.answer(message.call);
+        break;
+      default:
+        message satisfies never;
+    }
+  }
+
+  private take(host: Host, from: Name, { group, runs, heardMs }: Extract<Message, { type: 'take' }>): void {
+    const [answer] = this.step(host, { type: 'take', group, heardMs });
+    const shards = answer?.type === 'taken' ? answer.shards : [];
+    this.send(host, from, { type: 'taken', group, shards });
+    if (shards.length === 0) return;
+    host.owner = host.name;
+    if (host.run !== undefined) {
+      if (group.isConflict) this.checkState(host);
+    } else if (runs) this.begin(host, from);
+  }
+
+  private moved(host: Host, group: Group, taken: readonly number[]): void {
+    this.step(host, { type: 'moved', group, taken });
+    if (taken.length > 0) {
+      host.owner = group.to as Name;
+      if (host.run !== undefined) {
+        // With a storage, the next process loads the state.
+        const state = this.hasStorage ? undefined : host.run.state;
+        host.run = undefined;
+        this.send(host, group.to, { type: 'state', state });
+      }
+    }
+    this.step(host, { type: 'moves over', hasMoved: true });
+  }
+
+  // ---- The process of the key ----
+
+  private begin(host: Host, waitsFor?: Name): void {
+    const { storage } = this;
+    storage.token += 1;
+    const state = this.hasStorage ? [...storage.state] : [];
+    host.run = { state, token: storage.token, waitsFor };
+  }
+
+  /** If another process has saved a newer state, the next call starts a process that loads it. */
+  private checkState(host: Host): void {
+    if (this.hasStorage && host.run !== undefined && host.run.token !== this.storage.token)
+      host.run = undefined;
+  }
+
+  private route(host: Host, call: Call): void {
+    const { holdings, owner } = host;
+    if (host.run === undefined && holdings.owned.size > 0) this.begin(host);
+    const { run } = host;
+    if (run !== undefined) {
+      if (run.waitsFor !== undefined || this.nowMs >= holdings.leaseMs) host.waiting.push(call);
+      else this.handle(host, run, call);
+    } else if (call.from !== host.name)
+      this.send(host, call.from, { type: 'moved', call, to: owner === host.name ? undefined : owner });
+    else if (owner === undefined || owner === host.name || host.machine.hearing.isSilent(owner, this.nowMs))
+      host.waiting.push(call);
+    else this.send(host, owner, { type: 'call', call });
+  }
+
+  private handle(host: Host, run: Run, call: Call): void {
+    if (this.hasStorage) {
+      if (run.token !== this.storage.token) {
+        // The call fails, and the next one loads the newer state.
+        host.run = undefined;
+        return;
+      }
+      if (run.waitsFor === undefined) run.state = [...new Set([...run.state, call.number])];
+      this.storage.state = run.state;
+    } else run.state.push(call.number);
+    if (call.from === host.name) this.answer(call);
+    else this.send(host, call.from, { type: 'answer', call });
+  }
+
+  private answer({ number }: Call): void {
+    this.answered.push(number);
+    // Without a storage, a split can cost what was answered during it.
+    if (this.hasStorage || [...this.excusedMs.values()].every((ms) => ms < this.nowMs))
+      this.kept.push(number);
+  }
+
+  private retry(host: Host): void {
+    const { waiting } = host;
+    host.waiting = [];
+    for (const call of waiting) this.route(host, call);
+  }
+
+  // ---- Promises ----
+
+  private check(): void {
+    const running = this.hosts.filter(
+      ({ run, holdings, isPaused }) =>
+        run !== undefined && run.waitsFor === undefined && !isPaused && this.nowMs < holdings.leaseMs,
+    );
+    for (const one of running)
+      for (const other of running)
+        if (one.name < other.name && (this.excusedMs.get(`${one.name},${other.name}`) ?? 0) < this.nowMs)
+          this.problem ??= `the key runs on ${one.name} and ${other.name}`;
+  }
+
+  /** While a host is alone, it cannot know what the others have saved. */
+  private findOldStates(): void {
+    if (!this.hasStorage || this.hosts.length < 2) return;
+    for (const { name, run } of this.hosts)
+      if (run !== undefined && this.kept.some((number) => !run.state.includes(number)))
+        this.problem ??= `a read on ${name} gives an old state`;
+  }
+
+  /** All faults end. Then a call from each host must be answered, and no state may be lost. */
+  finish(): void {
+    if (this.cut !== undefined) this.do('heal');
+    for (const { name, isPaused } of this.hosts) if (isPaused) this.do(`resume ${name}`);
+    if (this.hosts.length === 0) return;
+    this.advance(30_000);
+    this.findOldStates();
+    for (const host of this.hosts) {
+      const { length } = this.answered;
+      // After a split, the first call to an old process fails, if another process has saved a newer state.
+      for (let tries = 0; tries < 2 && this.answered.length === length; tries += 1) {
+        this.call(host);
+        this.advance(8_000);
+      }
+      if (this.answered.length === length) this.problem ??= `a call from ${host.name} is not answered`;
+    }
+    const [run] = this.hosts.flatMap((host) => host.run ?? []);
+    const lost = this.kept.filter((number) => run?.state.includes(number) !== true);
+    if (lost.length > 0) this.problem ??= `the answered calls ${lost.join()} are lost`;
+  }
+}

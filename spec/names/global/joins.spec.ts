@@ -1,0 +1,179 @@
+import { describe, expect, it } from 'vitest';
+import { atom } from '../../../src/term/atom.ts';
+import { internPid } from '../../../src/term/identifiers.ts';
+import { tuple } from '../../../src/term/tuple.ts';
+import { pid, SingleServer } from './single-server.ts';
+
+const locker = (node: string) => internPid(node, 2, 0, 1);
+const initConnect = (node: string, tag: number) =>
+  tuple(atom('init_connect'), tuple(8, tag), atom(node), tuple(atom('locker'), 0, 0, locker(node)));
+
+/**
+ * When two nodes connect, their name servers join: they exchange their names. Each side chooses a number for this join, its tag.
+ * Returns the name server of a@h, which already shares names with b@h and has begun to join with n@h. The tag of a@h is 2, and that
+ * of n@h is -7.
+ */
+function joining(): SingleServer {
+  const a = new SingleServer('b@h');
+  a.sent();
+  a.step({ type: 'nodeup', node: 'n@h' });
+  a.step({ type: 'message', message: initConnect('n@h', -7) });
+  expect(a.sent()).toEqual(['init_connect to n@h', 'init_connect_ack to n@h']);
+  return a;
+}
+
+describe('a name server that joins with a node', () => {
+  it('starts again if the answer of the node has the tag of another join', () => {
+    const a = joining();
+    const ack = (myTag: number, peerTag: number) =>
+      tuple(atom('init_connect_ack'), atom('n@h'), myTag, peerTag);
+    a.step({ type: 'message', message: ack(1, -6) });
+    expect(a.sent()).toEqual([]);
+    a.step({ type: 'message', message: ack(2, -7) });
+    expect(a.sent()).toEqual([]);
+    a.step({ type: 'message', message: ack(2, -6) });
+    expect(a.sent()).toEqual(['cancel_connect to n@h', 'cancel_connect to n@h', 'init_connect to n@h']);
+  });
+
+  it('disconnects and connects again if the node starts a new join after both nodes have set the lock', () => {
+    const a = joining();
+    a.wait();
+    expect(a.call()).toBe('set_lock on b@h');
+    a.answer();
+    expect(a.call()).toBe('set_lock on n@h');
+    a.answer();
+    expect(a.sent()).toEqual(['lock_set to n@h']);
+    a.step({ type: 'message', message: tuple(atom('lock_set'), locker('n@h'), true, [], 2) });
+    expect(a.sent()).toEqual(['exchange to n@h']);
+    a.step({ type: 'message', message: initConnect('n@h', -8) });
+    expect(a.sent()).toEqual(['disconnect n@h']);
+    a.step({ type: 'nodedown', node: 'n@h' });
+    expect(a.sent()).toContain('connect n@h');
+  });
+
+  it('repeats the message init_connect if no answer arrives, but only a few times', () => {
+    const a = new SingleServer('b@h');
+    a.sent();
+    a.step({ type: 'nodeup', node: 'n@h' });
+    for (let i = 0; i < 10; i++) a.wait(100_000);
+    expect(a.sent()).toEqual(new Array(6).fill('init_connect to n@h'));
+    a.step({ type: 'message', message: initConnect('n@h', -7) });
+    expect(a.sent()).toEqual(['init_connect_ack to n@h']);
+  });
+
+  it('disconnects if the join takes too long, and tells the other members that it has lost the node', () => {
+    const a = joining();
+    a.wait(60_000);
+    expect(a.sent()).toEqual([]);
+    a.wait(100_000);
+    expect(a.sent()).toEqual(['disconnect n@h']);
+    a.step({ type: 'nodedown', node: 'n@h' });
+    expect(a.sent()).toContain('lost_connection to b@h');
+  });
+});
+
+describe('a name server', () => {
+  it('joins again with a member that asks to join, unless it is soon in sync. If it is an Erlang node, they disconnect first', () => {
+    for (const [isInSync, isBeamish, sent] of [
+      [true, true, []],
+      [false, true, ['init_connect to z@h', 'init_connect_ack to z@h']],
+      [false, false, ['disconnect z@h']],
+    ] as const) {
+      const a = new SingleServer('b@h', 'z@h');
+      a.isBeamish = () => isBeamish;
+      a.sent();
+      a.step({ type: 'message', message: initConnect('z@h', -7) });
+      if (isInSync) a.step({ type: 'message', message: tuple(atom('in_sync'), atom('z@h'), true) });
+      a.wait();
+      expect(a.sent()).toEqual(sent);
+    }
+  });
+
+  it('joins with a node that already counts this node as a member, unless another member soon reports that node as a member', () => {
+    for (const [isMember, isReported, isBeamish, sent] of [
+      [true, false, true, ['init_connect to z@h']],
+      [true, false, false, ['disconnect z@h']],
+      [true, true, true, ['in_sync to z@h']],
+      [false, false, true, []],
+    ] as const) {
+      const a = new SingleServer('b@h');
+      a.isBeamish = () => isBeamish;
+      a.step({ type: 'nodeup', node: 'z@h' });
+      a.sent();
+      a.step({ type: 'message', message: tuple(atom('in_sync'), atom('z@h'), isMember) });
+      if (isReported) a.addMembers('b@h', ['z@h']);
+      a.wait();
+      expect(a.sent()).toEqual(sent);
+    }
+  });
+
+  it('keeps a lock until the last of its holders frees it', () => {
+    const a = new SingleServer('b@h');
+    const lock = tuple(atom('global'), [locker('b@h'), pid(2)]);
+    const other = tuple(atom('global'), pid(99));
+    expect(a.serve(atom('set_lock'), lock)).toBe(true);
+    expect(a.serveFrom(locker('z@h'), atom('set_lock'), lock)).toBe(true);
+    a.serve(atom('del_lock'), lock);
+    expect(a.serve(atom('set_lock'), other)).toBe(false);
+    a.serveFrom(locker('z@h'), atom('del_lock'), lock);
+    expect(a.serve(atom('set_lock'), other)).toBe(true);
+  });
+});
+
+describe('the loss of a member', () => {
+  it('is reported to the other members, even if an attempt to connect to it failed before', () => {
+    const a = new SingleServer('b@h', 'z@h');
+    a.step({ type: 'unreachable', node: 'z@h' });
+    expect(a.known).toEqual(['b@h', 'z@h']);
+    a.sent();
+    a.step({ type: 'nodedown', node: 'z@h' });
+    expect(a.known).toEqual(['b@h']);
+    expect(a.sent()).toEqual(['lost_connection to b@h']);
+  });
+
+  it('is not reported if a new connection has replaced the old one', () => {
+    const a = new SingleServer('b@h', 'z@h');
+    a.sent();
+    a.step({ type: 'nodedown', node: 'z@h', replaced: true });
+    expect([a.known, a.sent()]).toEqual([['b@h'], []]);
+  });
+
+  it('is passed on once, also if reports from before and after a restart of the reporting node arrive in turn', () => {
+    const a = new SingleServer('b@h', 'z@h');
+    a.sent();
+    const report = (incarnation: number, counter: number): string[] => {
+      a.step({
+        type: 'message',
+        message: tuple(atom('lost_connection'), atom('y@h'), incarnation, counter, atom('x@h')),
+      });
+      return a.sent();
+    };
+    const passedOn = ['lost_connection to b@h', 'lost_connection to z@h'];
+    expect([report(1, 5), report(2, 1)]).toEqual([passedOn, passedOn]);
+    expect([report(1, 5), report(2, 1), report(1, 4)]).toEqual([[], [], []]);
+    expect(report(2, 2)).toEqual(passedOn);
+  });
+
+  it('is reported even if this node asked the member to disconnect before they were connected', () => {
+    const a = new SingleServer('b@h');
+    a.addMembers('b@h', ['z@h']);
+    const lost = tuple(atom('lost_connection'), atom('b@h'), 1, 1, atom('z@h'));
+    a.step({ type: 'message', message: lost });
+    expect(a.known).toEqual(['b@h']);
+    a.step({ type: 'nodeup', node: 'z@h' });
+    a.addMembers('b@h', ['z@h']);
+    a.sent();
+    a.step({ type: 'nodedown', node: 'z@h' });
+    expect(a.sent()).toEqual(['lost_connection to b@h']);
+  });
+
+  it('is reported even if this node asked the member to disconnect, but the member joined again before the connection ended', () => {
+    const a = new SingleServer('b@h', 'z@h');
+    a.step({ type: 'message', message: tuple(atom('lost_connection'), atom('z@h'), 1, 1, atom('a@h')) });
+    expect(a.known).toEqual(['b@h']);
+    a.addMembers('b@h', ['z@h']);
+    a.sent();
+    a.step({ type: 'nodedown', node: 'z@h' });
+    expect(a.sent()).toEqual(['lost_connection to b@h']);
+  });
+});

@@ -1,0 +1,2 @@
+let count = 10;
+export const later = () => ++count;

@@ -1,0 +1,16 @@
+import { build, type Plugin } from 'esbuild';
+
+/** Bundles a module with the source of the package into one file for Node.js. The file must be inside `node_modules`, to find its packages. */
+export async function bundleInto(outfile: string, entry: string, plugins: Plugin[] = []): Promise<void> {
+  await build({
+    entryPoints: [entry],
+    outfile,
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    target: 'node20',
+    format: 'esm',
+    logLevel: 'silent',
+    plugins,
+  });
+}

@@ -1,0 +1,21 @@
+/** Run by a test: `explore` in a program that no test runner has started. */
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { explore } from '../../../src/testing/index.ts';
+
+const folder = process.argv[2]!;
+let runs = 0;
+const scenario = {
+  programs: async () => {
+    writeFileSync(join(folder, String(process.pid)), '');
+    runs += 1;
+    // After the first run of the second call, this process waits until another one works, too.
+    while (runs > 2 && readdirSync(folder).length < 2) await sleep(10);
+    return { 'one@one.sim': () => {} };
+  },
+  client: () => {},
+};
+await explore(scenario, { seeds: 1, processes: 1 });
+await explore(scenario, { seeds: 300, processes: 2, recoverMs: 0 });
+console.log(`${readdirSync(folder).length} processes`);

@@ -1,0 +1,34 @@
+/**
+ * Finds the methods of the object that the `setup` of an actor returned. It may be an instance of a class.
+ */
+
+/** Returns the object itself and the prototypes of its classes, but not `Object.prototype`. */
+function holdersOf(handlers: object): object[] {
+  const holders = [handlers];
+  for (;;) {
+    const next: object | null = Object.getPrototypeOf(holders.at(-1)!);
+    // The root is not compared with `Object.prototype`, because the object may come from another realm, such
+    // as a `vm` context.
+    if (next === null || Object.getPrototypeOf(next) === null) return holders;
+    holders.push(next);
+  }
+}
+
+export function methodNames(handlers: object): readonly string[] {
+  const names = new Set<string>();
+  for (const holder of holdersOf(handlers)) {
+    // This calls no getters, because they may throw.
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(holder)))
+      if (typeof value === 'function' && name !== 'constructor') names.add(name);
+  }
+  return [...names];
+}
+
+/**
+ * Returns a method that an instance has from its class. Callers cannot reach `constructor` and the methods of
+ * every object.
+ */
+export function inheritedMethod(handlers: Readonly<Record<string, unknown>>, method: string): unknown {
+  if (method === 'constructor') return undefined;
+  return holdersOf(handlers).some((holder) => Object.hasOwn(holder, method)) ? handlers[method] : undefined;
+}

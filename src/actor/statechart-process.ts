@@ -1,0 +1,286 @@
+/**
+ * A process that runs XState logic, with one XState actor system:
+ *
+ * - messages to the process become events of the root actor, one at a time
+ * - delays run on the node's clock
+ * - `sendTo(actorRef(...))` sends a message from the process to another process
+ *
+ * XState handles each event synchronously, so a message or a delay never interrupts a transition. It hides
+ * errors of code that it calls. So the process keeps the first one, and throws it when XState has returned.
+ *
+ * When the root actor is done, the process ends with the reason `normal`, unless it belongs to an entity.
+ * When the root actor fails, the process crashes with that error. When the process ends for any reason, the
+ * machine stops, with its children and timers.
+ *
+ * The process of an entity saves the state after each event that changes something: `statechart-state.ts`.
+ */
+import { format } from 'node:util';
+import {
+  type AnyActor,
+  type AnyActorLogic,
+  type AnyActorRef,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  createActor,
+  type InspectionEvent,
+  type SnapshotFrom,
+} from 'xstate';
+import { FencedError } from '../errors.ts';
+import type { AnyDestination } from '../process/destination.ts';
+import type { Process } from '../process/process.ts';
+import { NORMAL } from '../process/reasons.ts';
+import type { Keeper } from '../process/types.ts';
+import { atom } from '../term/atom.ts';
+import { Pid } from '../term/identifiers.ts';
+import { Tuple, tuple } from '../term/tuple.ts';
+import { ProcessRef } from './actor-ref.ts';
+import type { ActorSelf } from './actor-self.ts';
+import { eventOf } from './statechart-event.ts';
+import { hideRefs } from './statechart-refs.ts';
+import { snapshotData } from './statechart-snapshot.ts';
+import { MachineState, type StatechartState } from './statechart-state.ts';
+import { machineOf } from './statechart-states.ts';
+import { Subscribers } from './statechart-subscribers.ts';
+
+const BADARG = atom('badarg');
+
+export interface StatechartParts {
+  readonly process: Process;
+  readonly self: ActorSelf;
+  readonly logic: AnyActorLogic;
+  readonly input: unknown;
+  readonly inspect: ((event: InspectionEvent) => void) | undefined;
+  /** Loads and saves the state of an entity. */
+  readonly keeper: Keeper | undefined;
+}
+
+export class StatechartProcess {
+  readonly #parts: StatechartParts;
+  readonly #saved: StatechartState | undefined;
+  readonly #state: MachineState | undefined;
+  readonly #root: AnyActor;
+  readonly #subscribers: Subscribers;
+  /** The first error while XState handles a message. */
+  #failure: { readonly error: unknown } | undefined;
+  #isHandling = false;
+  #isDone = false;
+  /**
+   * Whether something has changed since the last save. The first state of a key was never saved, so it counts
+   * as changed.
+   */
+  #isUnsaved: boolean;
+  /** The state of a machine that has failed or was stopped must not replace the last good state. */
+  #isStopped = false;
+
+  constructor(parts: StatechartParts) {
+    const { self, keeper } = parts;
+    this.#parts = parts;
+    this.#saved = keeper?.saved as StatechartState | undefined;
+    this.#isUnsaved = this.#saved === undefined;
+    this.#state = keeper && this.#makeState(keeper);
+    this.#root = this.#makeRoot();
+    this.#subscribers = new Subscribers(self, this.#snapshot);
+  }
+
+  /** Returns the methods of the process, for an entity when its first state is saved. */
+  start(): object | Promise<object> {
+    const { keeper } = this.#parts;
+    this.#watchRoot();
+    this.#stopWithProcess();
+    this.#receive();
+    const methods = this.#methods();
+    const state = this.#state;
+    if (keeper === undefined || state === undefined) {
+      this.#runXState(() => this.#root.start());
+      return methods;
+    }
+    keeper.onSave({
+      read: () => state.read(),
+      wakeMs: () => state.wakeMs(),
+      isBusy: () => state.isWorking() || this.#subscribers.size > 0,
+    });
+    this.#runXState(() => state.start(this.#root, this.#saved));
+    return this.#save().then(() => methods);
+  }
+
+  readonly #snapshot = (): unknown => snapshotData(this.#root.getSnapshot());
+
+  #makeState(keeper: Keeper): MachineState {
+    const { system, label } = this.#parts.process;
+    return new MachineState({
+      keeper,
+      label,
+      lost: (id, src) =>
+        system.logger.oncePerMinute(
+          'process',
+          `lost ${src}`,
+          `${label} has lost its child actor ${id}: the machine has no actor "${src}" any more. Add it to setup({ actors }) again`,
+        ),
+      wallMs: () => system.clock.wallMs(),
+      run: (work) => this.#handle(work),
+      changed: () => {
+        this.#isUnsaved = true;
+        // A child actor has sent an event by itself, for example because its promise is settled. So no
+        // message handler will save the state.
+        if (!this.#isHandling) queueMicrotask(() => void this.#saveAlone());
+      },
+    });
+  }
+
+  #makeRoot(): AnyActor {
+    const { process, logic, input } = this.#parts;
+    const { clock, logger } = process.system;
+    return createActor(logic, {
+      input,
+      ...(this.#saved && { snapshot: hideRefs(this.#saved.snapshot) as SnapshotFrom<AnyActorLogic> }),
+      clock: this.#state?.clock ?? clock,
+      logger: (...line: unknown[]) => logger.info('process', `${process.label}: ${format(...line)}`),
+      inspect: (event) => this.#inspect(event),
+    });
+  }
+
+  #inspect(inspected: InspectionEvent): void {
+    const { inspect } = this.#parts;
+    // XState reports an event right before it passes it to the target, but does not tell the target who sends
+    // it. Here we know that this process is the sender.
+    const target: unknown = inspected.type === '@xstate.event' ? inspected.actorRef : undefined;
+    if (target instanceof ProcessRef) target.routeNext(this.#route);
+    if (inspected.type === '@xstate.actor') this.#state?.created(inspected.actorRef as AnyActorRef);
+    if (inspected.type === '@xstate.snapshot') this.#state?.seen(inspected.actorRef, inspected.snapshot);
+    if (inspect !== undefined) this.#guarded(() => inspect(inspected));
+  }
+
+  readonly #route = (to: AnyDestination, event: AnyEventObject): void =>
+    this.#guarded(() => this.#parts.self.send(to, event));
+
+  /** Reports each new snapshot to the subscribers, and ends the process with the root actor. */
+  #watchRoot(): void {
+    const { process, self, logic, keeper } = this.#parts;
+    const root = this.#root;
+    self.onGetState(this.#snapshot);
+    process.extra.readMachine = () => machineOf(logic, root.getSnapshot());
+    let last: unknown = root.getSnapshot();
+    root.subscribe({
+      next: (snapshot: AnyMachineSnapshot) => {
+        if (snapshot === last || !process.alive) return;
+        last = snapshot;
+        this.#guarded(() => this.#subscribers.changed(snapshot.status === 'done'));
+      },
+      error: (error) => this.#fail(error),
+      complete: () => {
+        if (root.getSnapshot().status !== 'done') return;
+        this.#isDone = true;
+        // The process of an entity does not end, because it must still answer calls.
+        if (keeper !== undefined) return;
+        // End the process later, because the call that sent the last event must get its answer first.
+        queueMicrotask(() => process.system.terminate(process, NORMAL, undefined));
+      },
+    });
+  }
+
+  #stopWithProcess(): void {
+    const { process, self } = this.#parts;
+    const stop = (): void => {
+      this.#isStopped = true;
+      this.#root.stop();
+    };
+    self.onStop(stop);
+    // `onStop` does not run when the process is killed.
+    process.system.whenEnded(process, stop);
+  }
+
+  #receive(): void {
+    const { process, self } = this.#parts;
+    self.onMessage((message) => {
+      const event = eventOf(message);
+      if (event !== undefined) return this.#accept(event);
+      process.system.telemetry.count('actor.unhandled_message');
+      return undefined;
+    });
+    self.onDown((down) => this.#subscribers.down(down.ref));
+  }
+
+  #methods(): object {
+    const { self } = this.#parts;
+    const subscribers = this.#subscribers;
+    const refuse = (term: unknown): void => self.deferReply().fail(tuple(BADARG, term));
+    return {
+      snapshot: this.#snapshot,
+      send: (message: unknown) => {
+        const event = eventOf(message);
+        return event === undefined ? refuse(message) : this.#accept(event);
+      },
+      watch: (pid: unknown): Tuple | undefined => {
+        if (!(pid instanceof Pid)) {
+          refuse(pid);
+          return undefined;
+        }
+        subscribers.add(pid);
+        return new Tuple([self.pid, this.#snapshot()]);
+      },
+      next: (pid: unknown): void => {
+        if (pid instanceof Pid) subscribers.ask(pid);
+      },
+      unwatch: (pid: unknown): void => {
+        if (pid instanceof Pid) subscribers.remove(pid);
+      },
+    };
+  }
+
+  #accept(event: AnyEventObject): Promise<void> | undefined {
+    const { self, keeper } = this.#parts;
+    if (!this.#isDone) return this.#handle(() => this.#root.send(event));
+    if (keeper === undefined) self.exit(NORMAL);
+    return undefined;
+  }
+
+  #handle(work: () => void): Promise<void> | undefined {
+    this.#runXState(work);
+    return this.#parts.keeper && this.#save();
+  }
+
+  #runXState(work: () => void): void {
+    this.#isHandling = true;
+    try {
+      work();
+    } finally {
+      this.#isHandling = false;
+    }
+    const failed = this.#failure;
+    this.#failure = undefined;
+    if (failed !== undefined) throw failed.error;
+  }
+
+  /** Runs code that XState calls. XState would hide an error, so this passes it to `#fail`. */
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #fail(error: unknown): void {
+    const { process } = this.#parts;
+    this.#isStopped = true;
+    if (this.#isHandling) this.#failure ??= { error };
+    // XState is not handling a message now. For example, a delay has fired.
+    else if (process.alive) process.system.fail(process, error);
+    else process.system.reportCrash(process, error);
+  }
+
+  async #save(): Promise<void> {
+    const { process, keeper } = this.#parts;
+    if (!this.#isUnsaved || this.#isStopped || !process.alive) return;
+    this.#isUnsaved = false;
+    await keeper!.save();
+  }
+
+  async #saveAlone(): Promise<void> {
+    try {
+      await this.#save();
+    } catch (error) {
+      if (!(error instanceof FencedError)) this.#fail(error);
+    }
+  }
+}

@@ -1,0 +1,299 @@
+/**
+ * Decides how this node and one peer get connected, and which connection they keep. It does no I/O and reads no clock: `step` takes an event
+ * and returns actions, and `connections.ts` carries them out.
+ *
+ * | State | What happens | What comes next |
+ * |---|---|---|
+ * | apart | Nothing. | `connecting` when this node needs the peer, or `waiting` if the peer is just connecting to this node |
+ * | connecting | This node looks for the address of the peer, and opens a stream to it. | `in handshake` |
+ * | in handshake | Both nodes prove the cookie on this stream. | `flushing`, or `waiting` if the peer refuses because it connects itself |
+ * | waiting | This node gives the peer time to connect. | `flushing`, or after the time `connecting` or `apart` |
+ * | flushing | The cookie is proven. The signals that have waited are sent. | `connected`, or `apart` if the connection closes |
+ * | connected | The nodes exchange messages. | `apart`, or `renewing` if nothing arrives any more |
+ * | renewing | Beside the silent connection, this node tries to open another one. | `connected` with either connection |
+ *
+ * An attempt to connect is in one of the states `connecting`, `in handshake` and `waiting`. It ends in two ways only: a connection is up,
+ * whichever node has opened it, or the action `unreachable` reports an error. (While renewing, the failed attempt is just forgotten.)
+ *
+ * If two nodes connect to each other at the same time, both must keep the same connection. As in OTP, they keep the connection that the
+ * node with the greater name ("the greater node") opens. The greater node answers `nok` to the connection of the smaller node. The smaller
+ * node answers `ok_simultaneous`, and closes its own connection when the greater node has proven the cookie. (OTP closes it earlier, so an
+ * attacker can end it by claiming the name of the greater node.) The greater node may already have accepted a connection of the smaller
+ * node. It reads nothing from that connection until its own connection has succeeded or failed.
+ */
+import { ConnectionError } from '../errors.ts';
+
+/** How long an attempt whose own connection has failed, or was refused with `nok`, waits for the connection of the peer. */
+const WAIT_FOR_PEER_MS = 1_000;
+/**
+ * An incoming connection may already claim to come from the peer. The real peer proves the cookie within a round trip, and no second
+ * connection is needed. The time is short, because an attacker can claim any name.
+ */
+const WAIT_FOR_CLAIM_MS = 250;
+/**
+ * A handshake is repeated if the challenge (a random number) of an Erlang node looks like a challenge of a Beamish node. One in 256
+ * challenges does.
+ */
+const MAX_REPEATS = 2;
+/**
+ * The pause before the handshake is repeated. If the Erlang node has not yet noticed the end of the first connection when the second one is
+ * up, it drops messages that it sends then.
+ */
+const REPEAT_MS = 50;
+
+export interface PeerConnection {
+  /** Whether this node has opened it. */
+  readonly outgoing: boolean;
+  /** Whether the peer has said that it replaces the earlier connection. */
+  readonly replacesOld: boolean;
+  /** How many chunks have arrived. */
+  readonly reads: number;
+}
+
+type Attempt<C> =
+  | { readonly name: 'connecting' }
+  | { readonly name: 'in handshake'; readonly connection: C }
+  /** `failure` ends the attempt after the time. Undefined: this node then connects. */
+  | { readonly name: 'waiting'; readonly failure: unknown };
+
+export type PeerState<C> =
+  | { readonly name: 'apart' }
+  | Attempt<C>
+  | { readonly name: 'flushing'; readonly connection: C }
+  | { readonly name: 'connected'; readonly connection: C }
+  /** `reads` is the number of chunks that had arrived on the silent connection when the attempt began. */
+  | {
+      readonly name: 'renewing';
+      readonly connection: C;
+      readonly reads: number;
+      readonly attempt: Attempt<C>;
+    };
+
+interface Closed<C> {
+  readonly connection: C;
+  readonly error: Error | undefined;
+  readonly reason: string;
+}
+
+export type PeerEvent<C> =
+  /** This node needs a connection, or another one if the peer is connected but silent. */
+  | { readonly type: 'connect' }
+  /** A stream to the peer is open, and its handshake has begun. */
+  | { readonly type: 'opened'; readonly connection: C }
+  /** No stream could be opened. */
+  | { readonly type: 'failed'; readonly error: unknown }
+  /** The time of the action `wait` is over. */
+  | { readonly type: 'waited' }
+  /** The attempt must end now. */
+  | { readonly type: 'give up'; readonly error: unknown }
+  /** Both nodes have proven the cookie on a connection that either of them has opened. */
+  | { readonly type: 'up'; readonly connection: C }
+  | { readonly type: 'flushed'; readonly isUp: boolean }
+  | ({ readonly type: 'closed' } & Closed<C>)
+  /** An incoming connection has closed that has claimed to come from the peer. */
+  | { readonly type: 'claim ended' };
+
+export type PeerAction<C> =
+  /** Open a stream, then report `opened` or `failed`. */
+  | { readonly type: 'dial' }
+  | { readonly type: 'wait'; readonly forMs: number }
+  /** Read nothing from connections that the peer has opened, until the state of the attempt changes. */
+  | { readonly type: 'hold incoming' }
+  | {
+      readonly type: 'close';
+      readonly connection: C;
+      readonly reason: 'abandoned' | 'duplicate' | 'replaced';
+    }
+  | { readonly type: 'count'; readonly counter: 'handshake.again' }
+  | ({ readonly type: 'nodedown' } & Closed<C>)
+  | { readonly type: 'unreachable'; readonly error: unknown };
+
+export interface Around {
+  readonly nowMs: number;
+  /** Whether an incoming connection claims to come from the peer, and has not proven it yet. */
+  readonly isPeerConnecting: boolean;
+}
+
+export interface PeerMachineOptions {
+  readonly peer: string;
+  /** The name of this node changes once if another node gives it a name. */
+  readonly self: { readonly name: string };
+  /** After this time, the peer must have connected if it refuses the connections of this node. */
+  readonly setupMs: number;
+}
+
+export class PeerMachine<C extends PeerConnection> {
+  state: PeerState<C> = { name: 'apart' };
+  private readonly options: PeerMachineOptions;
+  /** How often the current attempt has repeated the handshake. */
+  private repeats = 0;
+  /** When the peer has first refused the current attempt because the peer connects itself. */
+  private refusedMs: number | undefined;
+
+  constructor(options: PeerMachineOptions) {
+    this.options = options;
+  }
+
+  get attempt(): Attempt<C> | undefined {
+    const { state } = this;
+    switch (state.name) {
+      case 'connecting':
+      case 'in handshake':
+      case 'waiting':
+        return state;
+      case 'renewing':
+        return state.attempt;
+      default:
+        return undefined;
+    }
+  }
+
+  /** The answer to a connection that the peer opens. The same rules as `accept_pending` in OTP's net_kernel. */
+  get answer(): 'ok' | 'ok_simultaneous' | 'nok' | 'alive' {
+    const { attempt } = this;
+    if (attempt !== undefined && attempt.name !== 'waiting') {
+      if (this.isGreater) return 'nok';
+      return 'ok_simultaneous';
+    }
+    return this.used === undefined ? 'ok' : 'alive';
+  }
+
+  /** The connection on which messages are exchanged. */
+  private get used(): C | undefined {
+    const { state } = this;
+    return state.name === 'connected' || state.name === 'renewing' ? state.connection : undefined;
+  }
+
+  private get isGreater(): boolean {
+    return this.options.self.name > this.options.peer;
+  }
+
+  step(event: PeerEvent<C>, around: Around): readonly PeerAction<C>[] {
+    const { state, attempt } = this;
+    switch (event.type) {
+      case 'connect':
+        if (state.name !== 'apart' && state.name !== 'connected') return [];
+        this.repeats = 0;
+        this.refusedMs = undefined;
+        return around.isPeerConnecting ? this.wait(WAIT_FOR_CLAIM_MS) : this.dial();
+      case 'opened':
+        this.try({ name: 'in handshake', connection: event.connection });
+        return this.isGreater ? [{ type: 'hold incoming' }] : [];
+      case 'failed':
+        return this.failed(event.error, around);
+      case 'waited':
+        return this.waited();
+      case 'claim ended':
+        return around.isPeerConnecting ? [] : this.waited();
+      case 'give up': {
+        if (state.name === 'flushing') return [close(state.connection, 'abandoned')];
+        if (attempt === undefined) return [];
+        const own = attempt.name === 'in handshake' ? [close(attempt.connection, 'abandoned')] : [];
+        return [...own, ...this.giveUp(event.error)];
+      }
+      case 'up':
+        return this.up(event.connection);
+      case 'flushed':
+        if (state.name !== 'flushing') return [];
+        if (!event.isUp)
+          return this.giveUp(
+            new ConnectionError(
+              `the connection to ${this.options.peer} was closed while waiting messages were sent`,
+            ),
+          );
+        this.state = { ...state, name: 'connected' };
+        return [];
+      case 'closed': {
+        const { connection, error, reason } = event;
+        if (attempt?.name === 'in handshake' && attempt.connection === connection)
+          return this.handshakeFailed(error, reason, around);
+        if (this.used !== connection) return [];
+        this.state = attempt ?? { name: 'apart' };
+        return [{ type: 'nodedown', connection, error, reason }];
+      }
+      default:
+        return event satisfies never;
+    }
+  }
+
+  private try(attempt: Attempt<C>): void {
+    const { state } = this;
+    if (state.name === 'renewing') this.state = { ...state, attempt };
+    else if (state.name === 'connected')
+      this.state = { name: 'renewing', connection: state.connection, reads: state.connection.reads, attempt };
+    else this.state = attempt;
+  }
+
+  private dial(): readonly PeerAction<C>[] {
+    this.try({ name: 'connecting' });
+    return [{ type: 'dial' }];
+  }
+
+  private wait(forMs: number, failure?: unknown): readonly PeerAction<C>[] {
+    this.try({ name: 'waiting', failure });
+    return [{ type: 'wait', forMs }];
+  }
+
+  private waited(): readonly PeerAction<C>[] {
+    const { attempt } = this;
+    if (attempt?.name !== 'waiting') return [];
+    return attempt.failure === undefined ? this.dial() : this.giveUp(attempt.failure);
+  }
+
+  /** The connection that the peer opens may still succeed. */
+  private failed(error: unknown, { isPeerConnecting }: Around): readonly PeerAction<C>[] {
+    return isPeerConnecting ? this.wait(WAIT_FOR_PEER_MS, error) : this.giveUp(error);
+  }
+
+  private giveUp(error: unknown): readonly PeerAction<C>[] {
+    const { state } = this;
+    if (state.name === 'renewing') {
+      this.state = { name: 'connected', connection: state.connection };
+      return [];
+    }
+    this.state = { name: 'apart' };
+    return [{ type: 'unreachable', error }];
+  }
+
+  private handshakeFailed(
+    error: Error | undefined,
+    reason: string,
+    around: Around,
+  ): readonly PeerAction<C>[] {
+    const { peer, setupMs } = this.options;
+    if (reason === 'nok') {
+      this.refusedMs ??= around.nowMs;
+      const isOver = around.nowMs - this.refusedMs >= setupMs;
+      const message = `${peer} refuses the connection of this node, and has not connected to this node either`;
+      return this.wait(WAIT_FOR_PEER_MS, isOver ? new ConnectionError(message) : undefined);
+    }
+    if (reason === 'retry' && this.repeats < MAX_REPEATS) {
+      this.repeats++;
+      return [{ type: 'count', counter: 'handshake.again' }, ...this.wait(REPEAT_MS)];
+    }
+    return this.failed(error ?? new ConnectionError(`${peer} closed the connection`), around);
+  }
+
+  private up(connection: C): readonly PeerAction<C>[] {
+    const { state, attempt, used } = this;
+    const actions: PeerAction<C>[] = [];
+    if (used !== undefined) {
+      // If the same node has opened both connections, the later connection stays. Otherwise the connection of the greater node stays, unless
+      // the later connection was opened to replace the earlier one.
+      const isCrossed = used.outgoing !== connection.outgoing;
+      const replacesOld = connection.replacesOld || state.name === 'renewing';
+      if (isCrossed && connection.outgoing !== this.isGreater && !replacesOld)
+        return [close(connection, 'duplicate')];
+      const reason = 'replaced';
+      actions.push(close(used, reason), { type: 'nodedown', connection: used, error: undefined, reason });
+    }
+    if (attempt?.name === 'in handshake' && attempt.connection !== connection)
+      actions.push(close(attempt.connection, 'abandoned'));
+    this.state = { name: 'flushing', connection };
+    return actions;
+  }
+}
+
+function close<C>(connection: C, reason: 'abandoned' | 'duplicate' | 'replaced'): PeerAction<C> {
+  return { type: 'close', connection, reason };
+}

@@ -1,0 +1,97 @@
+/** What happens to a host, and what it does: the events and actions of `host-machine.ts`. */
+import type { Give, Reply, Report, TableData } from './coordinator.ts';
+import type { Beat, MissingHost } from './hearing.ts';
+
+/** What the machine can ask during a step. */
+export interface Around {
+  readonly nowMs: number;
+  /** The connected Beamish nodes. */
+  peers(): readonly string[];
+  /** Nodes that discovery has found and that are not connected. */
+  missing(): readonly MissingHost[];
+  /** The version of the table of owners that this node has. */
+  table(): string;
+}
+
+/** Shards that go to another host together. `isConflict`: the other host has run them too. */
+export interface Group {
+  readonly entity: string;
+  readonly shards: readonly number[];
+  readonly to: string;
+  readonly isConflict: boolean;
+}
+
+export type HostEvent =
+  /** Discovery has had time to find other nodes. */
+  | { readonly type: 'open' }
+  /** Comes once a second. */
+  | { readonly type: 'tick' }
+  | { readonly type: 'nodeup' | 'nodedown'; readonly node: string }
+  /** The answer to the action `probe`. */
+  | { readonly type: 'probed'; readonly node: string; readonly creation: number; readonly hasEnded: boolean }
+  | { readonly type: 'beat'; readonly beat: Beat }
+  /** A node has answered the action `ask`: it hosts no entities. */
+  | { readonly type: 'hosts nothing'; readonly node: string }
+  | { readonly type: 'report' }
+  | { readonly type: 'report all' }
+  /**
+   * Another host reports, or a node passes its report on. The action `answer` with the same number answers
+   * it.
+   */
+  | { readonly type: 'reported'; readonly report: Report; readonly hops: number; readonly id: number }
+  /** The coordinator has answered our own report, or has not. */
+  | { readonly type: 'replied'; readonly reply: Reply | undefined }
+  /** The driver has found out which of the ordered moves would lose no state. */
+  | { readonly type: 'move'; readonly orders: readonly Give[] }
+  /** The other host has taken some of the shards. */
+  | { readonly type: 'moved'; readonly group: Group; readonly taken: readonly number[] }
+  /** All ordered moves have ended. */
+  | { readonly type: 'moves over'; readonly hasMoved: boolean }
+  /** Another host gives shards to this one. The action `taken` answers it. */
+  | { readonly type: 'take'; readonly group: Omit<Group, 'to'>; readonly heardMs: number }
+  /** Another host has given all its shards away, and stops. */
+  | { readonly type: 'left'; readonly node: string }
+  | { readonly type: 'leave' | 'stop' };
+
+export type HostAction =
+  | { readonly type: 'beat'; readonly to: readonly string[]; readonly beat: Beat }
+  | { readonly type: 'report now'; readonly to: readonly string[] }
+  /** Asks a node whether it hosts entities. */
+  | { readonly type: 'ask'; readonly node: string }
+  /** Asks whether the program of a lost node has ended. */
+  | { readonly type: 'probe'; readonly node: string; readonly creation: number; readonly port: number }
+  /** Replaces a connection through which nothing arrives. */
+  | { readonly type: 'renew connection'; readonly node: string }
+  /** Sends a report to the coordinator, or towards it. `id` is undefined for our own report. */
+  | {
+      readonly type: 'send report';
+      readonly to: string;
+      readonly report: Report;
+      readonly hops: number;
+      readonly id: number | undefined;
+    }
+  | { readonly type: 'answer'; readonly id: number; readonly reply: Reply | undefined }
+  /** Sends the event `report all` after this time. */
+  | { readonly type: 'settle'; readonly afterMs: number }
+  /** Shards that had no owner belong to this host. */
+  | { readonly type: 'got'; readonly entity: string; readonly shards: readonly number[] }
+  /** `wasOver`: other hosts may have run the shards since the last lease. */
+  | { readonly type: 'lease'; readonly entity: string; readonly wasOver: boolean }
+  /**
+   * This part of the cluster is too small for the entity, so its processes must end before their lease does.
+   */
+  | { readonly type: 'stop processes'; readonly entity: string }
+  /** For longer than a lease, too few hosts have been connected for the entity. */
+  | { readonly type: 'too few'; readonly entity: string }
+  | { readonly type: 'order moves'; readonly orders: readonly Give[] }
+  /** If this host leaves, it may have given all its shards away by now. */
+  | { readonly type: 'check end' }
+  | { readonly type: 'give'; readonly group: Group }
+  | { readonly type: 'taken'; readonly shards: readonly number[] }
+  /** After a split, other hosts may have saved newer states. */
+  | { readonly type: 'check states' }
+  | { readonly type: 'table'; readonly table: TableData }
+  | { readonly type: 'drop owner'; readonly node: string }
+  /** Messages that wait for an owner may have one now. */
+  | { readonly type: 'retry messages' }
+  | { readonly type: 'coordinator'; readonly name: string };

@@ -1,0 +1,485 @@
+/**
+ * Decides what one host does, so that each key has one process in the cluster. `index.ts` tells the whole
+ * protocol.
+ *
+ * It does no I/O and reads no clock: `step` takes an event and returns actions, and `host.ts` carries them
+ * out. All of its state is in plain fields, so that a test can copy it, and try every order of events
+ * (`spec/entity/search.spec.ts`).
+ */
+import { Coordinator, type Give, type Reply, type Report, SETTLE_MS } from './coordinator.ts';
+import { BEAT_MS, type Beat, HEARD_MS, Hearing, LEASE_MS, mayJoin, type View } from './hearing.ts';
+import type { Holdings } from './holdings.ts';
+import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
+
+/** How long a node waits for the answer of another one. */
+export const ANSWER_MS = 2_000;
+/** Two parts of a cluster that meet have agreed on all shards after this time. */
+const MEETING_MS = LEASE_MS;
+/** How often a host asks whether the programs of lost nodes have ended. */
+const PROBE_MS = 10_000;
+/**
+ * A report that was passed on more often than this is dropped, because the nodes do not agree on the
+ * coordinator.
+ */
+const MAX_HOPS = 8;
+
+type Phase =
+  /** Only follows the coordinator. A node without entities stays in this phase. */
+  | 'watching'
+  | 'running'
+  /** Gives all shards to other hosts. */
+  | 'leaving'
+  | 'stopped';
+
+type Reporting =
+  | 'idle'
+  | 'asked'
+  /** Something has changed since the report was sent. */
+  | 'must repeat'
+  /** As `must repeat`, but the moves that the answer has ordered are still under way. */
+  | 'repeats after moves';
+
+export class HostMachine {
+  readonly hearing: Hearing;
+  /** Until then, this host may run processes. */
+  leaseMs = Number.NEGATIVE_INFINITY;
+  /** Entities that no other host can take over. */
+  stay: readonly string[] = [];
+  private readonly node: string;
+  private readonly creation: number;
+  private readonly weight: number;
+  private readonly entities: ReadonlyMap<string, Holdings>;
+  private phase: Phase = 'watching';
+  private reporting: Reporting = 'idle';
+  private asked: { readonly report: Report; readonly atMs: number } | undefined;
+  private reports = 0;
+  private coordinator: Coordinator | undefined;
+  private coordinatorName: string | undefined;
+  private partSize = 1;
+  /** The part of the cluster to which this host belongs, with its start on our clock. */
+  private part: { readonly id: string; readonly startMs: number } | undefined;
+  /** How long this host has run. A pause of its program counts little, because it hears no node meanwhile. */
+  private ageMs = 0;
+  private awakeMs: number;
+  /** When this host last heard another one for the first time, or again after a silence. */
+  private metMs = Number.NEGATIVE_INFINITY;
+  private probedMs = Number.NEGATIVE_INFINITY;
+  /** When this host last checked the states after a split. */
+  private checkedMs = Number.NEGATIVE_INFINITY;
+  /** Entities without a lease because too few hosts are connected, each with the time when this began. */
+  private readonly refusedMs = new Map<string, number>();
+  private actions: HostAction[] = [];
+
+  constructor(options: {
+    readonly node: string;
+    readonly creation: number;
+    readonly weight: number;
+    readonly entities: ReadonlyMap<string, Holdings>;
+    readonly nowMs: number;
+    port(): number | undefined;
+  }) {
+    const { node, creation, weight, entities, nowMs, port } = options;
+    this.node = node;
+    this.creation = creation;
+    this.weight = weight;
+    this.entities = entities;
+    this.awakeMs = nowMs;
+    this.hearing = new Hearing(node, creation, port);
+  }
+
+  get isHost(): boolean {
+    return this.entities.size > 0;
+  }
+
+  get isOpen(): boolean {
+    return this.phase !== 'watching';
+  }
+
+  /** Whether this host takes no new shards, because it will stop. */
+  get isLeaving(): boolean {
+    return this.phase === 'leaving' || this.phase === 'stopped';
+  }
+
+  get isCoordinator(): boolean {
+    return this.coordinator !== undefined;
+  }
+
+  step(event: HostEvent, around: Around): readonly HostAction[] {
+    this.actions = [];
+    this.handle(event, around);
+    return this.actions;
+  }
+
+  private handle(event: HostEvent, around: Around): void {
+    const { nowMs } = around;
+    switch (event.type) {
+      case 'open':
+        this.phase = 'running';
+        this.ageMs = 0;
+        this.part = { id: `${this.node} ${this.creation}`, startMs: nowMs };
+        break;
+      case 'tick':
+        this.tick(around);
+        break;
+      case 'nodeup':
+        this.hearing.connected(event.node, nowMs);
+        if (!this.isOpen) break;
+        this.beat([event.node], nowMs);
+        this.do({ type: 'ask', node: event.node });
+        break;
+      case 'nodedown':
+        this.lost(event.node);
+        break;
+      case 'probed':
+        this.probed(event.node, event.creation, event.hasEnded, around);
+        break;
+      case 'beat':
+        this.heard(event.beat, around);
+        break;
+      case 'hosts nothing':
+        this.hearing.hostsNothing(event.node);
+        this.report(around);
+        break;
+      case 'report':
+        this.report(around);
+        break;
+      case 'report all':
+        this.reportAll(around);
+        break;
+      case 'reported': {
+        const { report, hops, id } = event;
+        const reply = this.serve(report, hops, id, around);
+        if (reply !== 'passed on') this.do({ type: 'answer', id, reply });
+        break;
+      }
+      case 'replied':
+        this.replied(event.reply, around);
+        break;
+      case 'move':
+        this.move(event.orders);
+        break;
+      case 'moved':
+        this.moved(event.group, event.taken);
+        break;
+      case 'moves over':
+        if (event.hasMoved || this.reporting === 'repeats after moves') this.report(around);
+        break;
+      case 'take':
+        this.take(event.group, event.heardMs, nowMs);
+        break;
+      case 'left':
+        this.forget(event.node, nowMs);
+        if (this.isOpen) this.beat(around.peers(), nowMs);
+        this.do({ type: 'retry messages' });
+        this.report(around);
+        break;
+      case 'leave':
+        this.phase = 'leaving';
+        this.report(around);
+        break;
+      case 'stop':
+        this.phase = 'stopped';
+        break;
+      default:
+        event satisfies never;
+    }
+  }
+
+  private do(action: HostAction): void {
+    this.actions.push(action);
+  }
+
+  // ---- Heartbeats ----
+
+  private tick(around: Around): void {
+    const nowMs = this.wake(around);
+    this.hearing.expire(nowMs);
+    if (!this.isHost) return;
+    this.beat(around.peers(), nowMs);
+    for (const node of this.hearing.unanswered(nowMs)) this.do({ type: 'ask', node });
+    for (const node of this.hearing.quiet(nowMs)) this.do({ type: 'renew connection', node });
+    for (const [entity, { leaseMs }] of this.entities) {
+      // The coordinator has extended the lease of this node, but not the lease of the entity. That ends
+      // before the next tick.
+      const isRefused = leaseMs < this.leaseMs && nowMs < this.leaseMs;
+      if (isRefused && nowMs + BEAT_MS >= leaseMs) this.do({ type: 'stop processes', entity });
+    }
+    if (nowMs - this.probedMs >= PROBE_MS) {
+      this.probedMs = nowMs;
+      for (const { from: node, creation, port } of this.hearing.lostBeats())
+        if (port !== undefined) this.do({ type: 'probe', node, creation, port });
+    }
+    // Most keys with two processes are noticed after a split. But a host that has saved a key may have ended
+    // before the split was over.
+    const { reunitedMs } = this.hearing;
+    if (reunitedMs <= this.checkedMs || nowMs - reunitedMs < LEASE_MS) return;
+    this.checkedMs = nowMs;
+    this.do({ type: 'check states' });
+  }
+
+  /**
+   * After a pause of this program, it forgets what it has heard, because other hosts may have taken over its
+   * keys.
+   */
+  private wake({ nowMs }: Around): number {
+    this.ageMs += Math.min(nowMs - this.awakeMs, BEAT_MS);
+    if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
+      this.hearing.clear(nowMs);
+      this.coordinator = undefined;
+    }
+    this.awakeMs = nowMs;
+    return nowMs;
+  }
+
+  private beat(to: readonly string[], nowMs: number): void {
+    this.do({ type: 'beat', to, beat: this.hearing.beat(nowMs) });
+  }
+
+  private heard(beat: Beat, around: Around): void {
+    // If this program was paused, a heartbeat may arrive before the tick that notices the pause.
+    const nowMs = this.wake(around);
+    const isNew = !this.hearing.hears(beat.from);
+    const wasSilent = this.hearing.isSilent(beat.from, nowMs);
+    const hasAnswered = this.hearing.receive(beat, nowMs);
+    if (wasSilent) this.do({ type: 'retry messages' });
+    if (!this.isOpen) return;
+    if (isNew) {
+      this.metMs = nowMs;
+      // The answer tells the other node at once that its heartbeat has arrived.
+      this.beat([beat.from], nowMs);
+    }
+    if (isNew || hasAnswered) this.report(around);
+  }
+
+  /** The connection is lost. The program may still run. */
+  private lost(node: string): void {
+    const beat = this.hearing.lastBeat(node);
+    this.hearing.disconnected(node);
+    if (this.phase === 'stopped' || beat?.port === undefined) return;
+    this.do({ type: 'probe', node, creation: beat.creation, port: beat.port });
+  }
+
+  private probed(node: string, creation: number, hasEnded: boolean, around: Around): void {
+    // The node may have started again meanwhile.
+    const isSame = (this.hearing.lastBeat(node)?.creation ?? creation) === creation;
+    if (this.phase === 'stopped' || !isSame) return;
+    if (!hasEnded) {
+      // Sending the heartbeat connects the nodes again.
+      if (this.isOpen) this.beat([node], around.nowMs);
+      return;
+    }
+    // Other hosts can take over its keys at once.
+    this.forget(node, around.nowMs);
+    this.do({ type: 'drop owner', node });
+    // If the ended node was the coordinator, all hosts must learn at once which node coordinates now.
+    if (this.isOpen) this.beat(around.peers(), around.nowMs);
+    this.reportAll(around);
+  }
+
+  private forget(node: string, nowMs: number): void {
+    this.hearing.forget(node, nowMs);
+    this.coordinator?.forget(node, nowMs);
+  }
+
+  // ---- Reports ----
+
+  private view({ nowMs }: Around): View | undefined {
+    const view = this.hearing.view(nowMs, this.isOpen);
+    const name = view?.coordinator;
+    if (name !== undefined && name !== this.coordinatorName) {
+      this.coordinatorName = name;
+      this.do({ type: 'coordinator', name });
+    }
+    if (name !== this.node) this.coordinator = undefined;
+    else if (this.coordinator === undefined) {
+      this.coordinator = new Coordinator(`${this.node} ${this.creation} ${nowMs}`, nowMs);
+      this.do({ type: 'settle', afterMs: SETTLE_MS });
+    }
+    return view;
+  }
+
+  /** Reports because something has changed. The coordinator also asks all other hosts to report. */
+  private reportAll(around: Around): void {
+    this.report(around);
+    if (this.coordinator !== undefined) this.do({ type: 'report now', to: this.hearing.mutual() });
+  }
+
+  private report(around: Around): void {
+    if (this.phase === 'stopped') return;
+    if (this.reporting === 'asked' || this.reporting === 'must repeat') {
+      this.reporting = 'must repeat';
+      return;
+    }
+    this.reporting = 'asked';
+    const { nowMs } = around;
+    this.reports += 1;
+    const { coordinator = '', coordinatorMs = 0 } = this.view(around) ?? {};
+    const report: Report = {
+      host: this.node,
+      creation: this.creation,
+      coordinator,
+      coordinatorMs,
+      number: this.reports,
+      weight: this.weight,
+      isLeaving: this.isLeaving,
+      isExpired: nowMs >= this.leaseMs && [...this.entities.values()].some(({ owned }) => owned.size > 0),
+      partSize: this.partSize,
+      part: this.part && { id: this.part.id, ageMs: nowMs - this.part.startMs },
+      neighbours: this.hearing.mutual(),
+      entities: Object.fromEntries([...this.entities].map(([name, holdings]) => [name, holdings.report()])),
+      table: around.table(),
+    };
+    this.asked = { report, atMs: nowMs };
+    const reply = this.serve(report, 0, undefined, around);
+    if (reply !== 'passed on') this.replied(reply, around);
+  }
+
+  /** Answers a report if this node is the coordinator. Otherwise it passes the report on. */
+  private serve(
+    report: Report,
+    hops: number,
+    id: number | undefined,
+    around: Around,
+  ): Reply | undefined | 'passed on' {
+    const nowMs = this.wake(around);
+    const view = this.view(around);
+    if (view === undefined || hops > MAX_HOPS) return undefined;
+    const { coordinator } = this;
+    if (coordinator === undefined) {
+      this.do({ type: 'send report', to: view.via, report, hops: hops + 1, id });
+      return 'passed on';
+    }
+    if (report.coordinator !== this.node || this.isStale(report.coordinatorMs, nowMs)) return undefined;
+    const { isSettled } = coordinator;
+    const reply = coordinator.renew(report, {
+      nowMs,
+      heard: this.hearing.mutual(),
+      lostAtMs: this.hearing.lostAtMs,
+      mayGrow: this.mayGrow(around),
+    });
+    if (coordinator.isSettled !== isSettled) this.reportAll(around);
+    return reply;
+  }
+
+  /** Whether a node may run keys of which this host does not know yet. */
+  private mayGrow(around: Around): boolean {
+    return (
+      this.hearing.unanswered(around.nowMs).length > 0 ||
+      around.missing().some(({ name, isAlive }) => !this.hearing.knows(name) && mayJoin(isAlive, this.ageMs))
+    );
+  }
+
+  /**
+   * `heardMs` is the time of our last heartbeat that the sender of a message had received. If it is long ago,
+   * the message is too old to use.
+   */
+  private isStale(heardMs: number, nowMs: number): boolean {
+    return nowMs - heardMs > HEARD_MS + ANSWER_MS;
+  }
+
+  private replied(reply: Reply | undefined, around: Around): void {
+    const { report, atMs } = this.asked!;
+    this.reporting = this.reporting === 'must repeat' ? 'repeats after moves' : 'idle';
+    if (this.phase === 'stopped') return;
+    const isInTime = reply !== undefined && around.nowMs < atMs + LEASE_MS;
+    if (isInTime) this.apply(reply, report, atMs, around.nowMs);
+    if (isInTime && reply.give.length > 0) {
+      this.do({ type: 'order moves', orders: reply.give });
+      return;
+    }
+    if (isInTime) this.do({ type: 'check end' });
+    if (this.reporting === 'repeats after moves') this.report(around);
+  }
+
+  private apply(reply: Reply, report: Report, askedMs: number, nowMs: number): void {
+    const all = [...this.entities.values()];
+    // After a pause, other hosts may have taken over some keys. Our processes of those keys must end before
+    // our other processes go on.
+    const mustWait = all.some(({ leaseMs, giving }) => nowMs >= leaseMs && giving.size > 0);
+    if (reply.isAnswer && !mustWait) this.leaseMs = askedMs + LEASE_MS;
+    // When two parts meet, some hosts report later than others. Until all have reported, each host speaks for
+    // its former part, so that one part keeps all shards.
+    if (nowMs - this.metMs >= MEETING_MS) {
+      this.partSize = reply.partSize;
+      if (reply.part !== undefined) this.part = { id: reply.part.id, startMs: askedMs - reply.part.ageMs };
+    }
+    this.stay = reply.stay;
+    for (const [entity, holdings] of this.entities) {
+      holdings.given = holdings.given.slice(report.entities[entity]!.given.length);
+      const shards = reply.take[entity] ?? [];
+      for (const shard of shards) holdings.owned.add(shard);
+      this.do({ type: 'got', entity, shards });
+      const leaseMs = reply.leases[entity];
+      if (leaseMs !== undefined && !mustWait) {
+        const wasOver = holdings.leaseMs <= nowMs;
+        holdings.leaseMs = askedMs + leaseMs;
+        this.do({ type: 'lease', entity, wasOver });
+      }
+      this.noteRefusal(entity, report.entities[entity]!.members, reply, askedMs);
+    }
+    if (reply.table !== undefined) this.do({ type: 'table', table: reply.table });
+    this.do({ type: 'retry messages' });
+  }
+
+  /** A short time without a lease is normal while nodes start or reconnect. */
+  private noteRefusal(
+    entity: string,
+    members: number | undefined,
+    { leases, partSize }: Reply,
+    nowMs: number,
+  ): void {
+    // If another entity gets a lease and this entity does not, too few hosts are connected.
+    const isRefused =
+      members !== undefined &&
+      leases[entity] === undefined &&
+      (Object.keys(leases).length > 0 || 2 * partSize <= members);
+    if (!isRefused) this.refusedMs.delete(entity);
+    else if (!this.refusedMs.has(entity)) this.refusedMs.set(entity, nowMs);
+    else if (nowMs - this.refusedMs.get(entity)! > LEASE_MS) this.do({ type: 'too few', entity });
+  }
+
+  // ---- Moves ----
+
+  private move(orders: readonly Give[]): void {
+    const groups = new Map<string, { readonly order: Give; readonly shards: number[] }>();
+    for (const order of orders) {
+      const { entity, shard, to, isConflict } = order;
+      const holdings = this.entities.get(entity);
+      if (holdings?.owned.delete(shard) !== true) continue;
+      holdings.giving.set(shard, to);
+      const id = `${entity} ${to} ${isConflict}`;
+      const group = groups.get(id) ?? { order, shards: [] };
+      groups.set(id, group);
+      group.shards.push(shard);
+    }
+    for (const { order, shards } of groups.values()) {
+      const { entity, to, isConflict } = order;
+      this.do({ type: 'give', group: { entity, to, isConflict, shards } });
+    }
+  }
+
+  private moved({ entity, shards, to }: Group, taken: readonly number[]): void {
+    const holdings = this.entities.get(entity)!;
+    const isTaken = new Set(taken);
+    for (const shard of shards) {
+      holdings.giving.delete(shard);
+      if (isTaken.has(shard)) holdings.given.push([shard, to]);
+      else holdings.owned.add(shard);
+    }
+  }
+
+  private take({ entity, shards, isConflict }: Omit<Group, 'to'>, heardMs: number, nowMs: number): void {
+    const holdings = this.entities.get(entity);
+    // In a conflict, a host that leaves keeps its own processes, and then gives them to another host.
+    const accepts = this.phase !== 'stopped' && (isConflict || this.phase !== 'leaving');
+    if (holdings === undefined || !accepts || this.isStale(heardMs, nowMs)) {
+      this.do({ type: 'taken', shards: [] });
+      return;
+    }
+    // After the coordinator noticed the conflict, this host may have given the shard to a third host. Then
+    // that host must take it.
+    const taken = isConflict ? shards.filter((shard) => holdings.owned.has(shard)) : shards;
+    for (const shard of taken) holdings.owned.add(shard);
+    this.do({ type: 'taken', shards: taken });
+  }
+}

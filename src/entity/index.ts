@@ -1,0 +1,61 @@
+/**
+ * Entities: objects with a key, of which each has one process in the whole cluster. This folder finds the
+ * process for each call, on any node, and saves and moves its state.
+ *
+ * # One key, one process
+ *
+ * **Who knows what.** Keys are owned in groups, called shards. Each host (a node that runs entities) knows
+ * which shards it owns, and until when it may run their processes: its lease. The coordinator is the host
+ * with the smallest name. It knows which host owns which shard, and stores nothing: another host that takes
+ * its place learns everything from the next reports. All nodes have a table of owners. If the table is out of
+ * date, the former owner refuses a call, and the caller sends it again.
+ *
+ * **Normal operation.** Each host sends a heartbeat to all nodes each second (`hearing.ts`), and a report to
+ * the coordinator. The answer extends its lease to 10 s from the time of the report, gives it free shards,
+ * and orders it to give shards to other hosts (`coordinator.ts`).
+ *
+ * **A host joins.** A new host waits until discovery has found others, or for 2 s. A new coordinator gives
+ * out free shards only when each connected node has answered: with a heartbeat, or that it hosts no entities.
+ * It waits for an answer for up to 11 s. Then it orders the others to give the new host its share.
+ *
+ * **A shard moves.** The owner asks the new host to take the shard. Calls to its keys wait meanwhile, except
+ * to keys whose process still runs. When the new host has accepted, each process finishes its running method,
+ * and its state and waiting calls go there. If the new host refuses, the shard stays. A host that leaves
+ * moves all its shards in this way, and then stops. If there is no other host, it first waits until each
+ * connected node has answered.
+ *
+ * **A host crashes.** The other nodes lose their connections to it. If its port refuses connections, its
+ * program has ended, and its shards are free at once. Otherwise it may still run, and its shards are free
+ * after 11 s: its lease is over by then, also if its clock is slower by a tenth.
+ *
+ * **A host is frozen for 20 s.** After 11 s, its shards belong to other hosts, and their processes start from
+ * the saved states. When it wakes up, its lease is over, so its processes start no method. It forgets what it
+ * has heard, and reports. The coordinator orders it to give up the shards that others own now, and `merge`
+ * gets both states of their keys. Only then it gets a lease again.
+ *
+ * **The network is split.** Each part has its own coordinator. After 11 s, each part runs all keys, unless
+ * the entity has `onPartition: 'stop'` and the part is too small: then its hosts get no lease for the entity.
+ *
+ * **The two parts meet again.** Heartbeats arrive again, and the hosts agree on one coordinator. For each
+ * shard that both parts run, it decides which host keeps it. A host whose lease is over gives it up.
+ * Otherwise the part that has run longer keeps it if the parts were never one cluster, then the larger part,
+ * then the host with the smaller name. The other host gives its processes up, and `merge` gets both states.
+ * After 10 s, each process also checks whether the storage has a newer state, because the host that has saved
+ * it may have ended before.
+ *
+ * # Why the promises hold
+ *
+ * - *At most one process runs among connected nodes*: only the owner of a shard starts processes, only with a
+ *   lease, and a free shard gets an owner only when the lease of the former one is over or its program has
+ *   ended.
+ * - *No acknowledged save is overwritten*: a process gets a token when it opens a state, and a storage
+ *   accepts only the latest token (`storage/index.ts`).
+ * - *Each key is answered in the end*: shards of lost hosts become free, and calls wait for the new owner.
+ *
+ * Entities do not use global names, because registering a global name waits while any node of the cluster is
+ * silent.
+ *
+ * `host-machine.ts` decides what a host does, without I/O, and `host.ts` carries it out. `hosted-entity.ts`
+ * runs the processes of one entity, `router.ts` brings calls to them, and `transfers.ts` moves shards.
+ */
+export { Entities } from './host.ts';

@@ -1,0 +1,36 @@
+/**
+ * Sends many long messages to other nodes, no faster than these read. Otherwise the node would refuse some
+ * (`limits.unsentBytes`).
+ */
+export class Outbox {
+  readonly #drained: (node: string) => Promise<void>;
+  readonly #waiting = new Map<string, (() => boolean)[]>();
+
+  /** @param drained - resolves when a node has read what was sent, or cannot be reached */
+  constructor(drained: (node: string) => Promise<void>) {
+    this.#drained = drained;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /** @param send - returns false if the next message should wait */
+  add(node: string, send: () => boolean): void {
+    const waiting = this.#waiting.get(node);
+    if (waiting !== undefined) waiting.push(send);
+    else if (!send()) void this.#sendLater(node);
+  }
+
+  async #sendLater(node: string): Promise<void> {
+    const waiting: (() => boolean)[] = [];
+    this.#waiting.set(node, waiting);
+    let hasRoom: boolean;
+    do {
+      await this.#drained(node);
+      hasRoom = true;
+      while (hasRoom && waiting.length > 0) hasRoom = waiting.shift()!();
+    } while (!hasRoom);
+    this.#waiting.delete(node);
+  }
+}

@@ -1,0 +1,123 @@
+/** Where entities keep their state. Users can write their own storage, for any database. */
+import { FencedError } from '../../errors.ts';
+import { AlarmIndex } from './alarm-index.ts';
+import { StateCodec } from './state-codec.ts';
+
+/** A saved state, and the token with which it can be changed. */
+export interface Opened {
+  /** The state that was saved last. Undefined if none was saved. */
+  readonly state: unknown;
+  /** Any value by which `save` and `remove` recognise this call of `open`. */
+  readonly token: unknown;
+}
+
+/** What a storage needs to know about a state, besides the state itself. */
+export interface SaveDetails {
+  /** The shard of the key: the number of a group of keys. `due` asks for the keys of one shard. */
+  readonly shard: number;
+  /** When the next alarm of the key is due, in milliseconds since 1970. Undefined if it has none. */
+  readonly alarm: number | undefined;
+}
+
+/**
+ * Keeps the states of entities. Here, a key is the name of the entity and the key in it, as in `room/42`, or
+ * the name of a singleton.
+ *
+ * Each `open` gives a new token and makes earlier tokens invalid. So a process that was replaced, but does
+ * not know it yet, cannot overwrite the state of its successor.
+ *
+ * A call that has no result after 30 s fails. If it was a `save` or `remove`, the next one of this token
+ * waits until it has ended. So an older state never replaces a newer one.
+ */
+export interface Storage {
+  /** Names the place of the states in log lines, such as a folder or a server. */
+  readonly place?: string;
+  /** Returns the state of a key, and makes all earlier tokens of the key invalid, in one atomic step. */
+  open(key: string): Promise<Opened>;
+  /** Resolves when the state is written. @throws FencedError if the token is invalid */
+  save(key: string, state: unknown, token: unknown, details: SaveDetails): Promise<void>;
+  /** Removes the state, and makes the token invalid. @throws FencedError if the token is invalid */
+  remove(key: string, token: unknown): Promise<void>;
+  /** Returns the keys of a shard that have an alarm before `until`, in milliseconds since 1970. */
+  due(shard: number, until: number): Promise<readonly string[]>;
+  /** Returns the keys of one entity that have a state, without the name of the entity. */
+  keys(name: string): Promise<readonly string[]>;
+  /**
+   * Closes files and connections. A node that has stopped calls this. Other nodes of the program may still
+   * use the storage, so a later call of another method opens them again.
+   */
+  close?(): Promise<void>;
+}
+
+export const REAL: unique symbol = Symbol.for('beamish.storage.real') as never;
+
+/** A storage on the real disk, so simulations refuse it. */
+export interface RealStorage extends Storage {
+  /** How errors name the storage. */
+  readonly [REAL]: string;
+  /** The number of the format in which it writes. @default 1 */
+  readonly format?: number;
+}
+
+/**
+ * What `memory()` keeps for one key. One object without inner objects, and text instead of bytes, take less
+ * memory for millions of keys.
+ */
+class Entry implements SaveDetails {
+  token = 0;
+  /** The encoded state, with one character per byte. Undefined if nothing is saved. */
+  text: string | undefined = undefined;
+  shard = 0;
+  alarm: number | undefined = undefined;
+}
+
+/**
+ * Keeps states in the memory of this program, for tests and for programs with several nodes. The states
+ * survive crashes and moves of processes, and the end of a node. They are gone when the program ends.
+ *
+ * ```js
+ * const node = await startNode({ entities: [Stock.with({ storage: memory() })] });
+ * ```
+ */
+export function memory(): Storage {
+  const entries = new Map<string, Entry>();
+  const alarms = new AlarmIndex();
+  // States are encoded, as in every other storage. So a program cannot change a saved state by mistake, and
+  // can save only the values that other storages accept too.
+  const codec = new StateCodec();
+  let tokens = 0;
+  const entryOf = (key: string, token: unknown): Entry => {
+    const entry = entries.get(key);
+    if (entry === undefined || entry.token !== token) throw new FencedError(key);
+    return entry;
+  };
+  return {
+    place: 'memory() of one program',
+    open: async (key) => {
+      const entry = entries.get(key) ?? new Entry();
+      entries.set(key, entry);
+      tokens += 1;
+      entry.token = tokens;
+      return { state: entry.text && codec.decode(Buffer.from(entry.text, 'latin1')), token: tokens };
+    },
+    save: async (key, state, token, { shard, alarm }) => {
+      const entry = entryOf(key, token);
+      entry.text = codec.encode(state).toString('latin1');
+      alarms.replace(key, entry, { shard, alarm });
+      entry.shard = shard;
+      entry.alarm = alarm;
+    },
+    remove: async (key, token) => {
+      alarms.replace(key, entryOf(key, token), undefined);
+      entries.delete(key);
+    },
+    due: async (shard, until) => alarms.due(shard, until),
+    keys: async (name) => {
+      const prefix = `${name}/`;
+      const keys: string[] = [];
+      for (const [key, { text }] of entries)
+        if (text !== undefined && key.startsWith(prefix)) keys.push(key.slice(prefix.length));
+      return keys;
+    },
+  };
+}

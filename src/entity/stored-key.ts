@@ -1,0 +1,81 @@
+/**
+ * One key in its storage. Its writes reach the storage one after the other, so that an older state never
+ * overwrites a newer one, also if a write takes long.
+ */
+import { FencedError } from '../errors.ts';
+import { isUnsendable } from '../process/reasons.ts';
+import { firstAlarm } from './alarms.ts';
+import { type Envelope, open, pack } from './envelope.ts';
+import type { Storage } from './storage/index.ts';
+
+export interface StoredKeyOptions {
+  readonly storage: Storage;
+  readonly fullKey: string;
+  readonly shard: number;
+  /** Called after each save, before the next write begins. `alarmMs` is the time of the key's first alarm. */
+  readonly saved: (alarmMs: number | undefined) => void;
+}
+
+export class StoredKey {
+  readonly #options: StoredKeyOptions;
+  #token: unknown;
+  /** Whether `#token` is valid. `remove` makes it invalid. */
+  #isOpen = false;
+  #lastWrite: Promise<void> = Promise.resolve();
+
+  constructor(options: StoredKeyOptions) {
+    this.#options = options;
+  }
+
+  async open(): Promise<Envelope | undefined> {
+    return open(await this.#open());
+  }
+
+  async #open(): Promise<unknown> {
+    const { storage, fullKey } = this.#options;
+    const { state, token } = await storage.open(fullKey);
+    this.#token = token;
+    this.#isOpen = true;
+    return state;
+  }
+
+  /** @throws FencedError if another process has opened the key */
+  save(envelope: Envelope): Promise<void> {
+    const { storage, fullKey, shard, saved } = this.#options;
+    const alarm = firstAlarm(envelope);
+    return this.#afterWrites(async () => {
+      if (!this.#isOpen) await this.#openAgain();
+      try {
+        await storage.save(fullKey, pack(envelope), this.#token, { shard, alarm });
+      } catch (error) {
+        if (isUnsendable(error)) error.message = `the state of ${fullKey} cannot be saved: ${error.message}`;
+        throw error;
+      }
+      saved(alarm);
+    });
+  }
+
+  /** Called when the key is saved after it was removed. */
+  async #openAgain(): Promise<void> {
+    const state = await this.#open();
+    if (state === undefined || state === null) return;
+    // Another process has started with this key since.
+    this.#isOpen = false;
+    throw new FencedError(this.#options.fullKey);
+  }
+
+  /** @param removed - called before the next write begins */
+  remove(removed: () => void): Promise<void> {
+    return this.#afterWrites(async () => {
+      if (this.#isOpen) await this.#options.storage.remove(this.#options.fullKey, this.#token);
+      this.#isOpen = false;
+      removed();
+    });
+  }
+
+  /** A failed write does not stop the next one. */
+  #afterWrites(write: () => Promise<void>): Promise<void> {
+    this.#lastWrite = this.#lastWrite.then(write, write);
+    return this.#lastWrite;
+  }
+}

@@ -1,0 +1,165 @@
+import { actor } from '../actor/actor.ts';
+import { show } from '../checks.ts';
+import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
+import { addressOf } from '../process/destination.ts';
+import { isOfProgram } from '../process/drain.ts';
+import { workOf } from '../process/late-calls.ts';
+import { Self } from '../process/self.ts';
+import type { ProcessSystem } from '../process/system.ts';
+import { Atom, atom } from '../term/atom.ts';
+import type { Pid } from '../term/identifiers.ts';
+import { inspectTerm } from '../term/print.ts';
+import { type Tuple, tuple } from '../term/tuple.ts';
+import { type LinkBytes, measureLinks } from './links.ts';
+import { findProcess, listProcesses, processDetails, shortPid, titleOf } from './process-list.ts';
+import { traceProcess } from './process-trace.ts';
+
+export interface NodeView {
+  nodes(): string[];
+  registered(): string[];
+  info(): unknown;
+  readonly processes: ProcessSystem;
+  /** The state of the node in a few numbers, and the nodes that discovery has found but cannot connect to. */
+  summary(): unknown;
+  links(): readonly LinkBytes[];
+  /** How busy the node was in the last ten minutes: see `NodeRecord`. */
+  record(): unknown;
+  /** @param afterMs - in milliseconds since 1970. Only later log lines are returned */
+  log(afterMs: number): readonly RecentLine[];
+  globalNames(): readonly (readonly [name: unknown, pid: Pid])[];
+  groups(): readonly { readonly scope: string; readonly group: unknown; readonly members: readonly Pid[] }[];
+  /** Stops the node. @param drainMs - how long the node may take to finish its work before it stops */
+  stop(drainMs: number): void;
+  debug(area: LogArea, on: boolean): void;
+  entities(): Promise<unknown>;
+  /**
+   * One page of the keys of an entity that contain `search`. @param after - the last key of the previous page
+   */
+  entityKeys(name: string, after: string, limit: number, search: string): Promise<unknown>;
+  /** `key` is empty for a singleton. */
+  locate(name: string, key: string): Promise<unknown>;
+}
+
+/**
+ * The functions of the module `beamish`, which every other node may call with `rpc`, as the command line
+ * does. `rpc` runs each call in a process of its own, so these functions may wait for other nodes.
+ */
+export function beamishModule(view: NodeView) {
+  return {
+    ...quickFunctions(view),
+    entities: () => view.entities(),
+    entityKeys: (name: unknown, after: unknown, limit: unknown, search: unknown = '') =>
+      view.entityKeys(String(name), String(after), Number(limit), String(search)),
+    locate: (name: unknown, key: unknown) => view.locate(String(name), String(key)),
+    ...processFunctions(view),
+    /** The node stops after this call has been answered. */
+    stop: (drainMs: unknown) => {
+      view.processes.clock.setImmediate(() => view.stop(Number(drainMs)));
+      return atom('ok');
+    },
+  };
+}
+
+/** The argument `text` is the name of a process, or its short pid, such as `0.12.0`. */
+function processFunctions(view: NodeView) {
+  const { processes } = view;
+  return {
+    summary: () => view.summary(),
+    record: () => view.record(),
+    methods: () => processes.measureMethods(),
+    log: (afterMs: unknown) => view.log(Number(afterMs)),
+    links(this: unknown) {
+      return measureLinks(processes, () => view.links(), (this as Self).signal);
+    },
+    processes(this: unknown, all: unknown, sort: unknown, limit: unknown, search: unknown = '') {
+      const asking = this instanceof Self ? this.pid : undefined;
+      return listProcesses(processes, {
+        all: all === true,
+        sort: String(sort),
+        limit: Number(limit),
+        search: String(search),
+        except: asking,
+      });
+    },
+    /** @param brief - whether only the running method is wanted. Reading the state may take long */
+    process: (text: unknown, brief: unknown) => {
+      if (brief !== true) return processDetails(processes, String(text));
+      const process = findProcess(processes, String(text));
+      return process && { work: workOf(process) };
+    },
+    pid: (text: unknown) => findProcess(processes, String(text))?.pid,
+    titles: (pids: unknown) =>
+      (pids as readonly unknown[]).map((text) => titleOf(findProcess(processes, String(text)))),
+    restart(this: unknown, text: unknown) {
+      return restartChild(processes, String(text), this as Self);
+    },
+    trace: (text: unknown, receiver: unknown) => traceProcess(processes, String(text), receiver as Pid),
+    names: (all: unknown) => [
+      ...globalNames(view),
+      ...processes
+        .registered()
+        .map((name) => ({ name, process: processes.named(name)! }))
+        .filter(({ process }) => all === true || isOfProgram(process))
+        .map(({ name, process }) => ({ name, scope: 'local', ...place(process.pid) })),
+    ],
+    groups: () => groups(view),
+  };
+}
+
+/**
+ * Lets the supervisor of a process stop it and start it again. The answers are those of `restart` in
+ * `inspect/erlang.ts`.
+ */
+async function restartChild(
+  system: ProcessSystem,
+  text: string,
+  self: Self,
+): Promise<{ readonly pid: string } | { readonly problem: string }> {
+  const process = findProcess(system, text);
+  if (process !== undefined && system.router?.find(addressOf(process.label)) === process)
+    return { problem: 'entity' };
+  const supervisor = process?.supervised ? process.extras?.parent : undefined;
+  if (supervisor === undefined || !system.lookup(supervisor)?.extras?.supervises)
+    return { problem: 'unsupervised' };
+  const request = tuple(atom('replace_child'), process!.pid);
+  const [status, result] = (await self.request(supervisor, request)) as Tuple;
+  return status === atom('ok') ? { pid: shortPid(result as Pid) } : { problem: inspectTerm(result) };
+}
+
+export const globalNames = (view: NodeView) =>
+  view
+    .globalNames()
+    .map(([name, pid]) => ({ name: nameText(name), scope: 'global' as const, ...place(pid) }));
+
+export const groups = (view: NodeView) =>
+  view
+    .groups()
+    .map(({ scope, group, members }) => ({ scope, group: nameText(group), members: members.map(place) }));
+
+const place = (pid: Pid) => ({ pid: shortPid(pid), node: pid.node });
+
+function nameText(name: unknown): string {
+  return typeof name === 'string' ? name : name instanceof Atom ? name.name : inspectTerm(name);
+}
+
+/** The functions that answer at once. They are also methods of the process `beamish`. */
+function quickFunctions(view: NodeView) {
+  return {
+    nodes: () => view.nodes(),
+    registered: () => view.registered(),
+    info: () => view.info(),
+    debug: (area: unknown, on: unknown) => {
+      const name = area instanceof Atom ? area.name : area;
+      const known = LOG_AREAS.find((candidate) => candidate === name);
+      if (known === undefined || typeof on !== 'boolean')
+        return tuple(
+          atom('error'),
+          `expected an area (${LOG_AREAS.join(', ')}) and true or false (on or off), got ${show(name)} and ${show(on)}`,
+        );
+      view.debug(known, on);
+      return atom('ok');
+    },
+  };
+}
+
+export const beamishProcess = actor('beamish', (_self, view: NodeView) => quickFunctions(view));

@@ -1,0 +1,314 @@
+/**
+ * Handles the messages SPAWN_REQUEST and SPAWN_REPLY in both directions.
+ *
+ * Other nodes can spawn an actor of the option `actors` by `Module:start` or `Module:start_link`, with its
+ * name as the module. They can also spawn the functions of the option `exports`, directly or through `erpc`.
+ * For any other function they get a process that ends with `undef`, Erlang's reason for a function that does
+ * not exist.
+ */
+import type { Connection } from '../cluster/connection.ts';
+import type { Connections } from '../cluster/connections.ts';
+import type { SpawnHandler, SpawnRequest } from '../cluster/inbound.ts';
+import type { Outbound } from '../cluster/outbound.ts';
+import {
+  ConnectionError,
+  ExitError,
+  HandshakeError,
+  NameTakenError,
+  NotSpawnableError,
+  OptionsError,
+} from '../errors.ts';
+import { waitFor } from '../platform/wait.ts';
+import { Mfa } from '../process/destination.ts';
+import { deadError } from '../process/exits.ts';
+import { argsToJson } from '../process/json-messages.ts';
+import type { Process } from '../process/process.ts';
+import { DRAINING, NOPROC, UNDEF, unreachableError } from '../process/reasons.ts';
+import type { Self } from '../process/self.ts';
+import type { RemoteSpawner, RemoteSpawnOptions, SpawnTies } from '../process/services.ts';
+import type { ProcessSystem } from '../process/system.ts';
+import type { AnyActor } from '../process/types.ts';
+import { Atom, atom } from '../term/atom.ts';
+import { OpaqueFun } from '../term/fun.ts';
+import { Pid, type Ref } from '../term/identifiers.ts';
+import { inspectTerm } from '../term/print.ts';
+import { type Tuple, tuple } from '../term/tuple.ts';
+import { erpcFunction, reportFailedCast, spawnedFunction } from './erpc.ts';
+import type { Exports } from './exports.ts';
+import { BEAMISH_ACTOR, BEAMISH_NAME, LINK, MONITOR, readSpawnOptions } from './spawn-options.ts';
+
+const BADARG = atom('badarg');
+const BADOPT = atom('badopt');
+const NOTSUP = atom('notsup');
+const NAME_TAKEN = atom('name_taken');
+const ABANDONED = atom('abandoned');
+const SYSTEM_LIMIT = atom('system_limit');
+const DBG = atom('dbg');
+const DO_RELAY = atom('do_relay');
+const START = atom('start');
+const START_LINK = atom('start_link');
+
+/**
+ * The process that runs `code`. Its exit reason is the answer to the caller, so it must not be logged as a
+ * crash.
+ */
+async function rpc(
+  self: Self,
+  code: (self: Self) => Promise<unknown>,
+  processes: ProcessSystem,
+): Promise<void> {
+  processes.exit(self.pid, await code(self));
+}
+
+/**
+ * Whether a request to spawn comes from `dbg:n/1`, which adds a node to Erlang's tracer `dbg`. We refuse the
+ * request if the new process would end at once, because `dbg` waits for a message of this process without a
+ * time limit. The last argument must be a pid: any other value describes a port (a file or a socket of
+ * Erlang), which cannot exist here. OTP 23 sends a closure instead of the name of the function.
+ */
+function isRelayOfDbg(module: Atom, fn: Atom, args: readonly unknown[]): boolean {
+  const [first] = args;
+  return (module === DBG && fn === DO_RELAY) || (first instanceof OpaqueFun && first.module === DBG);
+}
+
+/**
+ * Flags of SPAWN_REPLY: the other node has linked the new process to the caller, or monitors it for the
+ * caller.
+ */
+const LINKED = 1;
+const MONITORED = 2;
+
+const REFUSALS: Readonly<Record<string, string>> = {
+  notsup: 'it does not support requests to spawn',
+  badarg: 'the module, the function or the arguments have a wrong type',
+  badopt: 'it is not a Beamish node and can only run functions: use mfa(...) instead of an actor',
+  undef: 'start it with the option `actors`, which must list this actor',
+  system_limit: 'it has reached its limit of processes',
+  shutdown: 'it is stopping',
+  draining: 'it stops soon. Use another node, or retry later',
+};
+
+/** Earlier versions of Beamish do not know the option `name`, and refuse it as an Erlang node does. */
+const REFUSED_NAME =
+  'it is no Beamish node, or too old for the option `name`. Leave the option out, and call self.register() in the actor';
+
+interface Pending {
+  readonly node: string;
+  readonly ties: SpawnTies | undefined;
+  /** The caller has stopped waiting. The link and the monitor are removed when the reply arrives. */
+  abandoned: boolean;
+  resolve(pid: Pid): void;
+  reject(error: unknown): void;
+}
+
+export class Spawner implements RemoteSpawner, SpawnHandler {
+  readonly #processes: ProcessSystem;
+  readonly #connections: Connections;
+  readonly #outbound: Outbound;
+  readonly #actors: ReadonlyMap<string, AnyActor>;
+  readonly #exports: Exports;
+  readonly #pending = new Map<string, Pending>();
+
+  constructor(
+    processes: ProcessSystem,
+    connections: Connections,
+    outbound: Outbound,
+    actors: readonly AnyActor[],
+    exports: Exports,
+  ) {
+    this.#processes = processes;
+    this.#connections = connections;
+    this.#outbound = outbound;
+    this.#exports = exports;
+    this.#actors = new Map(actors.map((actor) => [actor.name, actor]));
+  }
+
+  // ---- requests of other nodes ----
+
+  requested(connection: Connection, spawnRequest: SpawnRequest): void {
+    const processes = this.#processes;
+    const { request, from, groupLeader, mfa, options, args } = spawnRequest;
+    const reply = (flags: number, result: Pid | Atom) =>
+      connection.signal(({ encoder, writer }) => encoder.spawnReply(writer, request, from, flags, result));
+    const [module, fn] = mfa;
+    if (!(module instanceof Atom && fn instanceof Atom && Array.isArray(args))) {
+      reply(0, BADARG);
+      return;
+    }
+    if (processes.draining) {
+      reply(0, DRAINING);
+      return;
+    }
+    const known = readSpawnOptions(options);
+    if (known === undefined) {
+      reply(0, BADOPT);
+      return;
+    }
+    const { linked, monitored, fromBeamish, name } = known;
+    const actor = fn === START || fn === START_LINK ? this.listed(module.name) : undefined;
+    if (actor === undefined && fromBeamish) {
+      reply(0, UNDEF);
+      return;
+    }
+    if (
+      isRelayOfDbg(module, fn, args) &&
+      !(this.#exports.has(module, fn, args.length) && args.at(-1) instanceof Pid)
+    ) {
+      reply(0, UNDEF);
+      return;
+    }
+    const failed = (what: Tuple, reason: unknown) => reportFailedCast(processes, what, reason);
+    const functions = connection.isBeamish ? this.#exports : this.#exports.forBeam;
+    const code =
+      erpcFunction(functions, module, fn, args, failed) ??
+      // A link or a monitor tells the caller the reason. So we log the failure only if the caller has
+      // neither.
+      spawnedFunction(functions, [module, fn, args], linked || monitored ? () => {} : failed);
+    let process: Process;
+    try {
+      process =
+        actor !== undefined
+          ? processes.start(
+              actor,
+              fromBeamish ? args : argsToJson(actor, args),
+              name === undefined ? undefined : { name },
+            )
+          : processes.start(rpc, [code, processes]);
+    } catch (error) {
+      if (error instanceof NameTakenError || error instanceof OptionsError) {
+        reply(0, error instanceof NameTakenError ? NAME_TAKEN : BADARG);
+        return;
+      }
+      // This node is stopping.
+      if (!(error instanceof ExitError)) throw error;
+      reply(0, error.reason instanceof Atom ? error.reason : SYSTEM_LIMIT);
+      return;
+    }
+    if (linked) process.extra.parent = from;
+    process.extra.groupLeader = groupLeader;
+    // The reply must arrive before any signal from the new process.
+    reply((linked ? LINKED : 0) | (monitored ? MONITORED : 0), process.pid);
+    if (linked) processes.signals.linkFrom(from, process.pid);
+    if (monitored) processes.signals.monitorFrom(from, process.pid, request);
+  }
+
+  // ---- requests to other nodes ----
+
+  listed(name: string): AnyActor | undefined {
+    return this.#actors.get(name);
+  }
+
+  async spawnOn(
+    nodeName: string,
+    what: AnyActor | Mfa,
+    args: readonly unknown[],
+    options: RemoteSpawnOptions = {},
+  ): Promise<Pid> {
+    try {
+      return await this.#spawnOn(nodeName, what, args, options);
+    } catch (error) {
+      if (options.signal?.aborted || !(error instanceof ConnectionError || error instanceof HandshakeError))
+        throw error;
+      const name = what instanceof Mfa ? inspectTerm(what.function) : what.name;
+      throw unreachableError(`cannot spawn ${name} on ${nodeName}`, nodeName, error);
+    }
+  }
+
+  async #spawnOn(
+    nodeName: string,
+    what: AnyActor | Mfa,
+    args: readonly unknown[],
+    { signal, ties, name }: RemoteSpawnOptions,
+  ): Promise<Pid> {
+    const isActor = !(what instanceof Mfa);
+    const module = isActor ? atom(what.name) : what.module;
+    const fn = isActor ? START : what.function;
+    const list = isActor ? args : what.args;
+    await this.#connections.connect(nodeName, signal);
+    const connection = this.#connections.up(nodeName);
+    if (connection === undefined) throw new ConnectionError(`the connection to ${nodeName} was lost`);
+    if (ties !== undefined && !ties.parent.alive) throw deadError(ties.parent);
+    const processes = this.#processes;
+    const from = ties?.parent.pid ?? processes.outside.pid;
+    const leader = (ties && processes.groupLeaderOf(ties.parent)) ?? processes.whereis('user') ?? from;
+    const request = processes.makeRef();
+    const mfa = tuple(module, fn, list.length);
+    const spawnOptions: unknown[] = isActor ? [BEAMISH_ACTOR] : [];
+    if (ties?.link === true) spawnOptions.push(LINK);
+    if (ties?.monitor === true) spawnOptions.push(MONITOR);
+    if (name !== undefined) spawnOptions.push(tuple(BEAMISH_NAME, name));
+    const refused = (reason: Atom): NotSpawnableError | NameTakenError | ExitError => {
+      if (reason === NAME_TAKEN) return new NameTakenError(name, `the name ${name} is taken on ${nodeName}`);
+      const why = reason === BADOPT && name !== undefined ? REFUSED_NAME : REFUSALS[reason.name];
+      const target = `${inspectTerm(module)}:${inspectTerm(fn)}/${list.length}`;
+      const text = `${nodeName} refuses to spawn ${target} (${reason.name})${why === undefined ? '' : `: ${why}`}`;
+      return reason === DRAINING ? new ExitError(reason, nodeName, text) : new NotSpawnableError(text);
+    };
+    return await waitFor<Pid>([signal], (resolve, reject) => {
+      let sent = false;
+      this.#outbound.write(connection, () => {
+        sent = connection.encoder.spawnRequest(
+          connection.writer,
+          request,
+          from,
+          leader,
+          mfa,
+          spawnOptions,
+          list,
+        );
+      });
+      if (!sent) throw refused(NOTSUP);
+      const pending: Pending = {
+        node: nodeName,
+        ties,
+        abandoned: false,
+        resolve,
+        reject: (error) => reject(error instanceof Atom ? refused(error) : error),
+      };
+      this.#pending.set(request.key, pending);
+      return (error) => {
+        pending.abandoned = error !== undefined;
+      };
+    });
+  }
+
+  /** Makes the link and the monitor at once, because the next message may be the exit of the new process. */
+  replied(request: Ref, flags: number, result: Pid | Atom): void {
+    const pending = this.#pending.get(request.key);
+    if (pending === undefined) return;
+    this.#pending.delete(request.key);
+    if (!(result instanceof Pid)) {
+      pending.reject(result);
+      return;
+    }
+    if (pending.ties !== undefined) this.#tie(pending.ties, pending.abandoned, request, flags, result);
+    pending.resolve(result);
+  }
+
+  #tie(ties: SpawnTies, abandoned: boolean, request: Ref, flags: number, child: Pid): void {
+    const { parent } = ties;
+    const { signals, sink } = this.#processes;
+    if (parent.alive && !abandoned) {
+      if ((flags & LINKED) !== 0) signals.linked(parent, child);
+      if ((flags & MONITORED) !== 0) {
+        signals.monitored(parent, child, request);
+        ties.monitored?.(request);
+      }
+      return;
+    }
+    // As in Erlang, a linked child gets an exit signal if its parent has ended or no longer waits for it.
+    const reason = parent.alive ? ABANDONED : (parent.exit?.reason ?? NOPROC);
+    if ((flags & LINKED) !== 0) sink.exit(parent.pid, child, reason);
+    if ((flags & MONITORED) !== 0) sink.demonitor(parent.pid, child, request);
+  }
+
+  nodeDown(nodeName: string): void {
+    for (const [key, pending] of [...this.#pending]) {
+      if (pending.node !== nodeName) continue;
+      this.#pending.delete(key);
+      pending.reject(
+        new ConnectionError(`the connection to ${nodeName} was lost before it answered the spawn`),
+      );
+    }
+  }
+}

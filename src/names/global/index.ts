@@ -1,0 +1,348 @@
+/**
+ * Global names, `node.global`: one table of process names that all nodes of a cluster share. Erlang's module
+ * `global` speaks the same protocol, so Erlang and Elixir nodes share the table.
+ *
+ * Each node has a *name server*, the process `global_name_server`, with a copy of the table. A lookup only
+ * reads this copy. To change a name, the name server sets a *lock* on all nodes, sends them the change, and
+ * frees the lock. So two nodes cannot give the same name to different processes.
+ *
+ * Nodes with the same table form a *partition*, and all of them are connected to each other. When nodes of
+ * two partitions connect, their name servers *join* the partitions: they lock both, exchange their names, and
+ * send the result to all nodes of both. If both partitions have the same name for different processes, a
+ * *resolver* decides which process keeps it: the function that the name was registered with.
+ *
+ * This file is the API. `server.ts` is the name server, and `machine.ts` decides what the name server does.
+ * Connections belong to `cluster/`: the name server only asks for them (`Net`). `runtime.ts` creates the one
+ * `GlobalRegistry` of a node.
+ */
+
+import { checkMs, checkOneOf, checkOptions } from '../../checks.ts';
+import { CallTimeoutError, ExitError, NameTakenError, OptionsError } from '../../errors.ts';
+import { tellEach } from '../../platform/listeners.ts';
+import type { Logger } from '../../platform/logger.ts';
+import { waitFor } from '../../platform/wait.ts';
+import { type AnyPid, At, type GlobalName, type GlobalNames } from '../../process/destination.ts';
+import { stoppedError } from '../../process/exits.ts';
+import type * as api from '../../process/global-registry.ts';
+import type {
+  ChangeOptions,
+  GlobalEvents,
+  LockOptions,
+  RegisterOptions,
+  Resolve,
+  WaitOptions,
+} from '../../process/global-registry.ts';
+import { describePid, NOPROC } from '../../process/reasons.ts';
+import type { GlobalResolver } from '../../process/services.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import type { AnyActor } from '../../process/types.ts';
+import { atom } from '../../term/atom.ts';
+import { Pid } from '../../term/identifiers.ts';
+import { copyTerm } from '../../term/index.ts';
+import { equalTerms } from '../../term/order.ts';
+import { inspectTerm } from '../../term/print.ts';
+import { type Tuple, tuple } from '../../term/tuple.ts';
+import type { Outcome } from './actions.ts';
+import type { GlobalMachine } from './machine.ts';
+import { GLOBAL_NAME_SERVER } from './messages.ts';
+import { NameTable } from './names.ts';
+import type { Change } from './registrar.ts';
+import { Resolvers } from './resolvers.ts';
+import { absentNameServer, GLOBAL_ABSENCE, globalNameServer, type Net } from './server.ts';
+import { checkNodes, UserLocks } from './user-locks.ts';
+
+export type { Net };
+export { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER };
+
+const CHANGE_OPTIONS = ['timeout', 'signal'] as const;
+/** If a node takes longer to join, we assume that it has no global names. */
+const JOIN_WAIT_MS = 5_000;
+/** A join can keep the lock on names for half a minute. */
+const DEFAULT_CHANGE_TIMEOUT_MS = 60_000;
+
+export interface GlobalRegistryOptions {
+  readonly processes: ProcessSystem;
+  readonly logger: Logger;
+  readonly net: Net;
+  readonly preventOverlappingPartitions: boolean;
+  readonly answerLimitMs: number;
+  /** Why this node has no global names. Undefined if it has them. */
+  readonly absence: string | undefined;
+}
+
+export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
+  readonly #o: GlobalRegistryOptions;
+  readonly #table = new NameTable();
+  readonly #resolvers: Resolvers;
+  readonly #locks: UserLocks;
+  readonly #listeners: { readonly [E in keyof GlobalEvents]: Set<GlobalEvents[E]> } = {
+    registered: new Set(),
+    unregistered: new Set(),
+    conflict: new Set(),
+  };
+  /** Visible nodes that did not join in time. Later changes of names do not wait for them. */
+  readonly #notJoining = new Set<string>();
+  /** Rejects the promises of `whenRegistered` when the node stops. */
+  readonly #waiting = new Set<(error: unknown) => void>();
+  #machine: Pick<GlobalMachine, 'known' | 'unsynced'> | undefined;
+  #lastRequest = 0;
+
+  /** @internal */
+  constructor(options: GlobalRegistryOptions) {
+    this.#o = options;
+    this.#resolvers = new Resolvers(options.processes, options.logger);
+    this.#locks = new UserLocks(options.processes, options.net.visible, options.answerLimitMs);
+  }
+
+  /** @internal */
+  get isPresent(): boolean {
+    return this.#o.absence === undefined;
+  }
+
+  // ---- names
+
+  async register(name: GlobalName | unknown, pid: AnyPid, options: RegisterOptions = {}): Promise<boolean> {
+    checkOptions('', options, ['resolve', 'ifTaken', ...CHANGE_OPTIONS]);
+    const { resolve = 'random_exit', ifTaken = 'throw' } = options;
+    checkOneOf('ifTaken', ifTaken, ['throw', 'false']);
+    const { done, holder } = await this.#register('register', name, pid, resolve, options);
+    if (done || ifTaken === 'false') return done;
+    const by = holder === undefined ? '' : ` by ${describePid(holder)}`;
+    throw new NameTakenError(name, `the global name ${inspectTerm(name)} is taken${by}`);
+  }
+
+  async reRegister(
+    name: GlobalName | unknown,
+    pid: AnyPid,
+    options: Omit<RegisterOptions, 'ifTaken'> = {},
+  ): Promise<true> {
+    checkOptions('', options, ['resolve', ...CHANGE_OPTIONS]);
+    await this.#register('re_register', name, pid, options.resolve ?? 'random_exit', options);
+    return true;
+  }
+
+  async unregister(name: GlobalName | unknown, options: ChangeOptions = {}): Promise<boolean> {
+    this.#requirePresence();
+    checkOptions('', options, CHANGE_OPTIONS);
+    const kept = copyTerm(name);
+    if (this.#table.get(kept) === undefined) return false;
+    const { done } = await this.#change({ kind: 'unregister', name: kept }, options);
+    return done;
+  }
+
+  whereis<N extends keyof GlobalNames>(name: N): Pid<GlobalNames[N]> | undefined;
+  whereis<T = unknown>(name: GlobalName | unknown): Pid<T> | undefined;
+  whereis(name: unknown): Pid | undefined {
+    const pid = this.#table.get(name)?.pid;
+    const { processes } = this.#o;
+    return pid?.node === processes.node && !processes.isAlive(pid) ? undefined : pid;
+  }
+
+  send(name: GlobalName | unknown, message: unknown): Pid {
+    const pid = this.whereis(name);
+    if (pid === undefined) {
+      const text = inspectTerm(name);
+      throw new ExitError(NOPROC, `global ${text}`, `no process has the global name ${text}`);
+    }
+    this.#o.processes.send(pid, message);
+    return pid;
+  }
+
+  registered(): unknown[] {
+    return Array.from(this.#table.all(), ({ name }) => name);
+  }
+
+  members(): string[] {
+    return this.#machine?.known ?? [];
+  }
+
+  async sync(options: ChangeOptions & { readonly nodes?: readonly string[] } = {}): Promise<void> {
+    this.#requirePresence();
+    checkOptions('', options, ['nodes', ...CHANGE_OPTIONS]);
+    const nodes = options.nodes === undefined ? this.#o.net.visible() : checkNodes(options.nodes, 0);
+    await this.#request('beamish_sync', [nodes.map(atom)], options);
+  }
+
+  // ---- events
+
+  on<E extends keyof GlobalEvents>(event: E, listener: GlobalEvents[E]): () => void {
+    checkOneOf('event', event, Object.keys(this.#listeners));
+    const listeners = this.#listeners[event];
+    listeners.add(listener);
+    return () => listeners.delete(listener);
+  }
+
+  whenRegistered<N extends keyof GlobalNames>(name: N, options?: WaitOptions): Promise<Pid<GlobalNames[N]>>;
+  whenRegistered<T = unknown>(name: GlobalName | unknown, options?: WaitOptions): Promise<Pid<T>>;
+  async whenRegistered(name: unknown, options: WaitOptions = {}): Promise<Pid> {
+    checkOptions('', options, CHANGE_OPTIONS);
+    const { timeout = Number.POSITIVE_INFINITY, signal } = options;
+    checkMs('timeout', timeout, Number.POSITIVE_INFINITY);
+    signal?.throwIfAborted();
+    const holder = this.whereis(name);
+    if (holder !== undefined) return holder;
+    const { clock, stopping, node } = this.#o.processes;
+    if (stopping) throw stoppedError(node);
+    const begin = (resolve: (pid: Pid) => void, reject: (error: unknown) => void) => {
+      this.#waiting.add(reject);
+      const unlisten = this.on('registered', (other, pid) => {
+        if (equalTerms(other, name)) resolve(pid);
+      });
+      return () => {
+        this.#waiting.delete(reject);
+        unlisten();
+      };
+    };
+    const text = `no process has the global name ${inspectTerm(name)} after ${timeout} ms`;
+    const late = () => new CallTimeoutError(text, timeout);
+    return await waitFor([signal], begin, { clock, timeoutMs: timeout, late });
+  }
+
+  // ---- locks
+
+  async setLock(id: unknown, options: LockOptions = {}): Promise<boolean> {
+    this.#requirePresence();
+    return await this.#locks.set(id, options);
+  }
+
+  async delLock(id: unknown, options: LockOptions = {}): Promise<void> {
+    this.#requirePresence();
+    await this.#locks.delete(id, options);
+  }
+
+  async trans<T>(
+    id: unknown,
+    fn: (signal: AbortSignal) => T | Promise<T>,
+    options: LockOptions = {},
+  ): Promise<T> {
+    this.#requirePresence();
+    return await this.#locks.trans(id, fn, options);
+  }
+
+  // ---- for the runtime
+
+  /** @internal */
+  server(): AnyActor {
+    const { processes, logger, net, preventOverlappingPartitions, answerLimitMs } = this.#o;
+    return globalNameServer({
+      processes,
+      logger,
+      net,
+      table: this.#table,
+      resolvers: this.#resolvers,
+      preventOverlappingPartitions,
+      answerLimitMs,
+      listener: {
+        registered: (name, pid) => this.#emit('registered', name, pid),
+        unregistered: (name, pid) => {
+          if (pid.node === processes.node) this.#resolvers.unregistered(name);
+          this.#emit('unregistered', name, pid);
+        },
+        conflict: (conflict) => {
+          processes.telemetry.emit('global.conflict', () => ({ ...conflict }));
+          this.#emit('conflict', conflict);
+        },
+        started: (machine) => {
+          this.#machine = machine;
+        },
+      },
+    });
+  }
+
+  /** Runs instead of the name server on a visible node without global names. @internal */
+  absence(): AnyActor {
+    return absentNameServer(this.#o.net);
+  }
+
+  /** @internal */
+  stop(): void {
+    for (const reject of [...this.#waiting]) reject(stoppedError(this.#o.processes.node));
+  }
+
+  /** Functions that Erlang and Elixir nodes call on this node. @internal */
+  exports() {
+    return {
+      global: {
+        resolve_it: (resolver: unknown, name: unknown, pid1: unknown, pid2: unknown) =>
+          this.#resolvers.run(resolver, name, pid1, pid2),
+      },
+    };
+  }
+
+  // ---- requests to the name server
+
+  async #register(
+    kind: 'register' | 're_register',
+    name: unknown,
+    given: AnyPid,
+    resolve: Resolve,
+    options: ChangeOptions,
+  ): Promise<Outcome> {
+    this.#requirePresence();
+    const kept = copyTerm(name);
+    const { processes } = this.#o;
+    const pid = processes.genuine(given);
+    const isLocal = pid.node === processes.node;
+    if (isLocal && !processes.isAlive(pid)) {
+      const text = describePid(pid);
+      throw new ExitError(NOPROC, text, `cannot register ${text}: the process has ended`);
+    }
+    const resolver = this.#resolvers.toTerm(resolve, pid);
+    const outcome = await this.#change({ kind, name: kept, pid, resolver }, options);
+    if (outcome.done && isLocal) this.#resolvers.registered(kept, pid, resolve);
+    return outcome;
+  }
+
+  #requirePresence(): void {
+    const { absence, processes } = this.#o;
+    if (absence !== undefined)
+      throw new OptionsError('global', `${processes.node} has no global names: ${absence}`);
+  }
+
+  async #change(change: Change, options: ChangeOptions): Promise<Outcome> {
+    await this.#joined(options.signal);
+    const { pid, resolver } = change.kind === 'unregister' ? {} : change;
+    return await this.#request('beamish_change', [atom(change.kind), change.name, pid, resolver], options);
+  }
+
+  /** Connected nodes must join first, so that they also get the next change of a name. */
+  async #joined(signal: AbortSignal | undefined): Promise<void> {
+    const unsynced = this.#machine?.unsynced ?? [];
+    for (const node of this.#notJoining) if (!unsynced.includes(node)) this.#notJoining.delete(node);
+    const joining = unsynced.filter((node) => !this.#notJoining.has(node));
+    if (joining.length === 0) return;
+    try {
+      await this.sync({ nodes: joining, timeout: JOIN_WAIT_MS, ...(signal === undefined ? {} : { signal }) });
+    } catch (error) {
+      if (!(error instanceof CallTimeoutError)) throw error;
+      for (const node of this.#machine?.unsynced ?? [])
+        if (joining.includes(node)) this.#notJoining.add(node);
+    }
+  }
+
+  async #request(method: string, args: readonly unknown[], options: ChangeOptions): Promise<Outcome> {
+    const { processes } = this.#o;
+    const { timeout = DEFAULT_CHANGE_TIMEOUT_MS, signal } = options;
+    this.#lastRequest += 1;
+    const request = this.#lastRequest;
+    const to = new At(processes.node, atom(GLOBAL_NAME_SERVER));
+    const message: Tuple = tuple(atom(method), request, ...args);
+    try {
+      const answer = await processes.askTerm(to, message, {
+        timeout,
+        ...(signal === undefined ? {} : { signal }),
+      });
+      const [done, holder] = (answer as Tuple).elements;
+      return { done: done === true, holder: holder instanceof Pid ? holder : undefined };
+    } catch (error) {
+      // If the name server has already begun to change the name, it still finishes the change.
+      processes.tellTerm(to, tuple(atom('beamish_withdraw'), request));
+      throw error;
+    }
+  }
+
+  #emit<E extends keyof GlobalEvents>(event: E, ...args: Parameters<GlobalEvents[E]>): void {
+    const listeners = this.#listeners[event] as ReadonlySet<(...args: unknown[]) => unknown>;
+    tellEach(this.#o.logger, 'registry', `a listener for ${event} global names`, listeners, ...args);
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * The registrar changes global names on all members: this node, and the connected nodes that have the same
+ * names. It locks the names on all members, checks the change, sends it to each member, and frees the lock.
+ * Requests that arrive meanwhile use the same lock.
+ *
+ * @see OTP, global.erl, trans_all_known/1
+ */
+import type { Random } from '../../platform/index.ts';
+import type { Pid } from '../../term/identifiers.ts';
+import { tuple } from '../../term/tuple.ts';
+import type { Outcome } from './actions.ts';
+import { bossOf, ClusterLock, type LockContext, retryPauseMs } from './locks.ts';
+import { GLOBAL, type Lock, type NameEntry, register, unregister } from './messages.ts';
+import type { NameTable } from './names.ts';
+import type { Members } from './partitions.ts';
+
+/** `repair` waits for a random time, so that members that send the same name do so one after the other. */
+const REPAIR_DELAY_MS = [20, 200] as const;
+const BATCH_SIZE = 256;
+/**
+ * How many batches can share one lock. After them, the lock is freed, so that other nodes can change names
+ * too.
+ */
+const MAX_BATCHES = 33;
+
+/** A change that this node's program asks for. */
+export type Change =
+  | {
+      readonly kind: 'register' | 're_register';
+      readonly name: unknown;
+      readonly pid: Pid;
+      readonly resolver: unknown;
+    }
+  | { readonly kind: 'unregister'; readonly name: unknown };
+
+interface Repair {
+  readonly kind: 'repair';
+  readonly name: unknown;
+  readonly entry: NameEntry | undefined;
+}
+
+interface Waiting {
+  readonly request: number;
+  readonly change: Change | Repair;
+}
+
+export interface RegistrarOptions extends LockContext {
+  readonly members: Members;
+  readonly table: NameTable;
+  readonly requester: Pid;
+  readonly random: Random;
+  readonly isAlive: (pid: Pid) => boolean;
+}
+
+export class Registrar {
+  readonly #o: RegistrarOptions;
+  readonly #lock: Lock;
+  /**
+   * The nodes on which the current lock is set. A node that is lost meanwhile gets no changes, even if it is
+   * connected again.
+   */
+  #locked = new Set<string>();
+  #waiting: Waiting[] = [];
+  #isBusy = false;
+  #refusals = 0;
+
+  constructor(options: RegistrarOptions) {
+    this.#o = options;
+    this.#lock = tuple(GLOBAL, options.requester);
+  }
+
+  /** @param request - the number of the `settle` action that will report the outcome */
+  change(request: number, change: Change): void {
+    // If the name is taken in this node's table, it is taken everywhere, and the request is refused without a
+    // lock.
+    const holder = change.kind === 'register' ? this.#holderOf(change.name) : undefined;
+    if (holder !== undefined) this.#settle(request, { done: false, holder });
+    else {
+      this.#waiting.push({ request, change });
+      this.#next();
+    }
+  }
+
+  /**
+   * Sends a name to all members again, because the process that changed it ended before all members had the
+   * change. Nothing is sent if the name has changed again meanwhile.
+   */
+  repair(name: unknown, entry: NameEntry | undefined): void {
+    if (this.#o.members.known.size === 0) return;
+    // After the delay, this node also knows which other members are lost.
+    this.#o.actions.startTimer(this.#o.random.between(...REPAIR_DELAY_MS), () => {
+      this.#waiting.push({ request: 0, change: { kind: 'repair', name, entry } });
+      this.#next();
+    });
+  }
+
+  withdraw(request: number): void {
+    this.#waiting = this.#waiting.filter((one) => one.request !== request);
+  }
+
+  forget(node: string): void {
+    this.#locked.delete(node);
+  }
+
+  #holderOf(name: unknown): Pid | undefined {
+    const pid = this.#o.table.get(name)?.pid;
+    return pid?.node === this.#o.self && !this.#o.isAlive(pid) ? undefined : pid;
+  }
+
+  #next(): void {
+    if (this.#isBusy || this.#waiting.length === 0) return;
+    this.#isBusy = true;
+    const { self, members } = this.#o;
+    const known = [...members.known.keys()];
+    const nodes = [self, ...known];
+    this.#locked = new Set(nodes);
+    const lock = new ClusterLock(this.#o, this.#lock);
+    lock.set([bossOf(nodes)], (isBossSet) => {
+      if (!isBossSet) {
+        this.#retry(lock);
+        return;
+      }
+      lock.set(nodes, (isSet) => {
+        const hasNewMember = [...members.known.keys()].some((node) => !known.includes(node));
+        if (!isSet || hasNewMember) this.#retry(lock);
+        else {
+          this.#refusals = 0;
+          this.#perform(lock, 1);
+        }
+      });
+    });
+  }
+
+  #retry(lock: ClusterLock): void {
+    lock.release();
+    this.#refusals += 1;
+    this.#o.actions.startTimer(retryPauseMs(this.#refusals, this.#o.random), () => this.#continue());
+  }
+
+  #continue(): void {
+    this.#isBusy = false;
+    this.#next();
+  }
+
+  /** @param round - the number of this batch under the same lock, from 1 */
+  #perform(lock: ClusterLock, round: number): void {
+    const batch = this.#waiting.splice(0, BATCH_SIZE);
+    let left = batch.length;
+    if (left === 0) {
+      lock.release(() => this.#continue());
+      return;
+    }
+    const done = (): void => {
+      left -= 1;
+      if (left > 0) return;
+      // A program that registers many names in a row sends its next request as soon as it has the answer. The
+      // same lock can serve that request too.
+      if (round < MAX_BATCHES) this.#o.actions.startTimer(0, () => this.#perform(lock, round + 1));
+      else lock.release(() => this.#continue());
+    };
+    for (const { request, change } of batch)
+      if (change.kind === 'repair') this.#sendRepair(lock, change, done);
+      else this.#sendChange(lock, request, change, done);
+  }
+
+  #sendChange(lock: ClusterLock, request: number, change: Change, done: () => void): void {
+    const { kind, name } = change;
+    const holder = this.#holderOf(name);
+    const isRefused =
+      kind === 'register' ? holder !== undefined : kind === 'unregister' && holder === undefined;
+    if (isRefused) {
+      this.#settle(request, { done: false, holder });
+      done();
+      return;
+    }
+    const message = kind === 'unregister' ? unregister(name) : register(name, change.pid, change.resolver);
+    this.#o.actions.call(lock.holder, [...this.#locked], message, () => {
+      this.#settle(request, { done: true, holder });
+      done();
+    });
+  }
+
+  #sendRepair(lock: ClusterLock, { name, entry }: Repair, done: () => void): void {
+    const { table, actions, self } = this.#o;
+    if (table.get(name) !== entry) {
+      done();
+      return;
+    }
+    const message = entry === undefined ? unregister(name) : register(name, entry.pid, entry.resolver);
+    const others = [...this.#locked].filter((node) => node !== self);
+    actions.call(lock.holder, others, message, done);
+  }
+
+  #settle(request: number, outcome: Outcome): void {
+    this.#o.actions.add({ type: 'settle', request, outcome });
+  }
+}

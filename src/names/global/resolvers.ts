@@ -1,0 +1,150 @@
+import { show, wrongOption } from '../../checks.ts';
+import { messageOf } from '../../errors.ts';
+import type { Logger } from '../../platform/logger.ts';
+import { within } from '../../platform/wait.ts';
+import type { Resolve, ResolverFunction } from '../../process/global-registry.ts';
+import { KILL } from '../../process/reasons.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import { atom } from '../../term/atom.ts';
+import { ExternalFun, OpaqueFun } from '../../term/fun.ts';
+import { Pid } from '../../term/identifiers.ts';
+import { compareTerms } from '../../term/order.ts';
+import { inspectTerm } from '../../term/print.ts';
+import { TermMap } from '../../term/term-map.ts';
+import { tuple } from '../../term/tuple.ts';
+
+const GLOBAL = atom('global');
+const BEAMISH = atom('beamish');
+const RESOLVE = atom('resolve');
+const NONE = atom('none');
+const EXIT = atom('EXIT');
+const CONFLICT = atom('global_name_conflict');
+
+export const RESOLVE_LIMIT_MS = 10_000;
+
+const STANDARD: Readonly<Record<string, ExternalFun>> = {
+  random_exit: new ExternalFun(GLOBAL, atom('random_exit_name'), 3),
+  random_notify: new ExternalFun(GLOBAL, atom('random_notify_name'), 3),
+  notify_all: new ExternalFun(GLOBAL, atom('notify_all_name'), 3),
+};
+
+interface Registration {
+  readonly name: unknown;
+  readonly pid: Pid;
+  readonly decide: ResolverFunction;
+}
+
+/**
+ * When two different processes have the same global name, a resolver decides which of them keeps it. This
+ * class runs resolvers, and converts them to terms that other nodes can store. A function of this program is
+ * sent as `fun beamish:resolve/3`, which only this node can run. The name server stores resolvers of other
+ * nodes, and sends them on, without changes.
+ */
+export class Resolvers {
+  readonly #processes: ProcessSystem;
+  readonly #logger: Logger;
+  /** Names that were registered with a function of this program. */
+  readonly #functions = new TermMap<Registration>();
+
+  constructor(processes: ProcessSystem, logger: Logger) {
+    this.#processes = processes;
+    this.#logger = logger;
+  }
+
+  /**
+   * @throws OptionsError for an unknown resolver, and for a function if the process belongs to another node
+   */
+  toTerm(resolve: Resolve, pid: Pid): ExternalFun {
+    const names = Object.keys(STANDARD).join(', ');
+    if (typeof resolve === 'function') {
+      if (pid.node === this.#processes.node) return new ExternalFun(BEAMISH, RESOLVE, 3);
+      throw wrongOption('resolve', `one of ${names} for a process of another node`, 'a function');
+    }
+    const standard = Object.hasOwn(STANDARD, resolve) ? STANDARD[resolve] : undefined;
+    if (standard === undefined) throw wrongOption('resolve', `${names} or a function`, show(resolve));
+    return standard;
+  }
+
+  registered(name: unknown, pid: Pid, resolve: Resolve): void {
+    if (typeof resolve === 'function') this.#functions.set(name, { name, pid, decide: resolve });
+    else this.#functions.delete(name);
+  }
+
+  unregistered(name: unknown): void {
+    this.#functions.delete(name);
+  }
+
+  /**
+   * Runs a resolver. Erlang nodes call this method as the function `global:resolve_it/4`.
+   * @returns the process that keeps the name, `none`, or `{'EXIT', Reason}`. In the last two cases the name
+   *   is deleted.
+   */
+  async run(resolver: unknown, name: unknown, pid1: unknown, pid2: unknown): Promise<unknown> {
+    if (!(pid1 instanceof Pid) || !(pid2 instanceof Pid)) return tuple(EXIT, atom('badarg'));
+    // OTP sends its default resolver as a closure, and the other resolvers as names of functions.
+    if (resolver instanceof OpaqueFun && resolver.module === GLOBAL)
+      return this.#randomExit(name, pid1, pid2);
+    if (!(resolver instanceof ExternalFun) || resolver.arity !== 3) return tuple(EXIT, atom('badfun'));
+    switch (`${resolver.module.name}:${resolver.function.name}`) {
+      case 'global:random_exit_name':
+        return this.#randomExit(name, pid1, pid2);
+      case 'global:random_notify_name': {
+        const [winner, loser] = byNode(pid1, pid2);
+        this.#processes.send(loser, tuple(CONFLICT, name));
+        return winner;
+      }
+      case 'global:notify_all_name':
+        this.#processes.send(pid1, tuple(CONFLICT, name, pid2));
+        this.#processes.send(pid2, tuple(CONFLICT, name, pid1));
+        return NONE;
+      case 'beamish:resolve':
+        return await this.#runFunction(name, pid1, pid2);
+      default:
+        return tuple(EXIT, atom('undef'));
+    }
+  }
+
+  #randomExit(name: unknown, pid1: Pid, pid2: Pid): Pid {
+    const [winner, loser] = byNode(pid1, pid2);
+    const text = inspectTerm(name);
+    this.#logger.info(
+      'registry',
+      `killing ${loser}: ${winner} has the same global name ${text} and keeps it`,
+    );
+    this.#processes.exit(loser, KILL);
+    return winner;
+  }
+
+  async #runFunction(asked: unknown, pid1: Pid, pid2: Pid): Promise<unknown> {
+    const registration = this.#find(asked, pid1, pid2);
+    if (registration === undefined) return tuple(EXIT, atom('undef'));
+    const { name, decide } = registration;
+    const { clock } = this.#processes;
+    const late = () => new Error(`no answer after ${RESOLVE_LIMIT_MS} ms`);
+    try {
+      const limit = { clock, timeoutMs: RESOLVE_LIMIT_MS, late };
+      return (await within([], async () => decide(name, pid1, pid2), limit)) ?? NONE;
+    } catch (error) {
+      const text = messageOf(error);
+      this.#logger.error('registry', `the resolver of the global name ${inspectTerm(name)} failed: ${text}`);
+      return tuple(EXIT, text);
+    }
+  }
+
+  /**
+   * If another node calls `resolve_it` for the name 1.0, the name arrives here as 1. So this method also
+   * searches by process.
+   */
+  #find(name: unknown, pid1: Pid, pid2: Pid): Registration | undefined {
+    const found = this.#functions.get(name);
+    if (found?.pid === pid1 || found?.pid === pid2) return found;
+    for (const one of this.#functions.values())
+      if ((one.pid === pid1 || one.pid === pid2) && compareTerms(one.name, name) === 0) return one;
+    return found;
+  }
+}
+
+/** Returns the process on the node with the smaller name first. */
+function byNode(pid1: Pid, pid2: Pid): readonly [Pid, Pid] {
+  return compareTerms(atom(pid1.node), atom(pid2.node)) < 0 ? [pid1, pid2] : [pid2, pid1];
+}

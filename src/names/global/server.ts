@@ -1,0 +1,426 @@
+/**
+ * The process `global_name_server`. It passes events to the state machine (`machine.ts`) and performs the
+ * actions that the machine returns.
+ *
+ * The locker is a second process, because messages of the protocol contain its pid. Each lock has a holder
+ * process, whose end frees the lock even on nodes that `del_lock` does not reach. All these processes are
+ * linked to the name server.
+ *
+ * If the name server ends, its supervisor starts a new name server. The new name server disconnects from all
+ * nodes, connects again, and joins them again. The names of this node's own processes are still in the table.
+ */
+import { actor } from '../../actor/actor.ts';
+import type { ActorSelf } from '../../actor/actor-self.ts';
+import { CallTimeoutError, messageOf } from '../../errors.ts';
+import type { Logger } from '../../platform/logger.ts';
+import { At, mfa } from '../../process/destination.ts';
+import type { GlobalConflict } from '../../process/global-registry.ts';
+import { GEN_CAST } from '../../process/pending-calls.ts';
+import type { Process } from '../../process/process.ts';
+import { NORMAL } from '../../process/reasons.ts';
+import type { Self } from '../../process/self.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import { Down, NodeDown, NodeUp } from '../../process/system-messages.ts';
+import type { AnyActor, Deferred } from '../../process/types.ts';
+import { type Atom, atom } from '../../term/atom.ts';
+import { Pid, type Ref } from '../../term/identifiers.ts';
+import { inspectTerm } from '../../term/print.ts';
+import { Tuple, tuple } from '../../term/tuple.ts';
+import type { Action, Clash, Role } from './actions.ts';
+import { NO_ANSWER } from './joins.ts';
+import { hold } from './locks.ts';
+import { type GlobalEvent, GlobalMachine, MALFORMED, MS_PER_NAME } from './machine.ts';
+import { GLOBAL_NAME_SERVER, inSync } from './messages.ts';
+import type { NameTable } from './names.ts';
+import type { Change } from './registrar.ts';
+import { RESOLVE_LIMIT_MS, type Resolvers } from './resolvers.ts';
+
+export interface Net {
+  connect(node: string): Promise<void>;
+  disconnect(node: string): void;
+  isConnected(node: string): boolean;
+  isBeamish(node: string): boolean;
+  /** Connected nodes that are not hidden. */
+  visible(): readonly string[];
+}
+
+export interface ServerListener {
+  registered(name: unknown, pid: Pid): void;
+  unregistered(name: unknown, pid: Pid): void;
+  conflict(conflict: GlobalConflict): void;
+  /** `machine` belongs to the name server that has just started. */
+  started(machine: Pick<GlobalMachine, 'known' | 'unsynced'>): void;
+}
+
+export interface ServerOptions {
+  readonly processes: ProcessSystem;
+  readonly logger: Logger;
+  readonly net: Net;
+  readonly table: NameTable;
+  readonly resolvers: Resolvers;
+  readonly listener: ServerListener;
+  readonly preventOverlappingPartitions: boolean;
+  /** This node disconnects from a member that takes longer to answer a call or to join. */
+  readonly answerLimitMs: number;
+}
+
+/** The reason of a `NodeDown` if a new connection has replaced the old connection. */
+const REPLACED = atom('replaced');
+
+const CASTS = ['init_connect', 'exchange', 'resolved', 'new_nodes', 'in_sync', 'lock_set'] as const;
+const CALLS = [
+  'register',
+  'unregister',
+  'register_ext',
+  'set_lock',
+  'del_lock',
+  'get_known',
+  'get_synced',
+  'get_protocol_version',
+  'get_names_ext',
+] as const;
+
+export function globalNameServer(options: ServerOptions): AnyActor {
+  return actor(GLOBAL_NAME_SERVER, (self) => new NameServer(self, options).handlers());
+}
+
+class NameServer {
+  readonly #self: ActorSelf;
+  readonly #o: ServerOptions;
+  readonly #machine: GlobalMachine;
+  readonly #roles: Readonly<Record<Role, Process>>;
+  readonly #monitors = new Map<Pid, Ref>();
+  readonly #timers = new Map<number, unknown>();
+  readonly #requests = new Map<number, Deferred>();
+  /** Nodes that were connected when this name server started. It has to connect to them again. */
+  readonly #reconnect = new Set<string>();
+
+  constructor(self: ActorSelf, options: ServerOptions) {
+    this.#self = self;
+    this.#o = options;
+    const { processes, net, table, listener } = options;
+    const { random } = processes;
+    const server = processes.lookup(self.pid)!;
+    // This keeps the names 1 and 1.0 different.
+    server.extra.keepsFloats = true;
+    this.#roles = { server, locker: this.#spawn(forward) };
+    // The names of processes on other nodes come back when this node joins the other nodes again.
+    for (const { name, pid } of [...table.all()]) {
+      if (pid.node === self.node && processes.isAlive(pid)) continue;
+      table.delete(name);
+      listener.unregistered(name, pid);
+    }
+    this.#machine = new GlobalMachine({
+      self: self.node,
+      pids: { server: self.pid, locker: this.#roles.locker.pid },
+      startHolder: () => this.#spawn(hold).pid,
+      table,
+      random,
+      isBeamish: (node) => net.isBeamish(node),
+      isAlive: (pid) => processes.isAlive(pid),
+      preventOverlappingPartitions: options.preventOverlappingPartitions,
+      joinLimitMs: options.answerLimitMs,
+      // The lower 32 bits are the creation, and the 20 bits above them are random. Together they are a safe
+      // integer.
+      incarnation: (random.u32() & 0xfffff) * 2 ** 32 + processes.creation,
+    });
+    self.signal.addEventListener('abort', () => this.#stopTimers());
+    self.onDown((down) => this.#down(down));
+    self.onMessage((message) => this.#receive(message));
+    self.monitorNodes(true, { nodeType: 'visible' });
+    this.#perform(this.#machine.start());
+    for (const node of net.visible()) {
+      this.#reconnect.add(node);
+      net.disconnect(node);
+    }
+    listener.started(this.#machine);
+  }
+
+  /**
+   * The process counts as supervised, so that the node does not end it before the name server when the node
+   * stops.
+   */
+  #spawn(body: (self: Self, server: Pid) => Promise<void>): Process {
+    const { pid } = this.#self;
+    const process = this.#o.processes.lookup(this.#self.spawn(body, [pid], { link: true }))!;
+    process.supervised = true;
+    return process;
+  }
+
+  // ---- events
+
+  handlers(): Record<string, (...args: unknown[]) => unknown> {
+    const handlers: Record<string, (...args: unknown[]) => unknown> = {};
+    for (const name of CASTS) {
+      const tag = atom(name);
+      handlers[name] = (...args) => this.#step({ type: 'message', message: new Tuple([tag, ...args]) });
+    }
+    for (const name of CALLS) handlers[name] = (...args) => this.#serve(atom(name), args);
+    handlers.beamish_change = (request, kind, name, pid, resolver) => {
+      const change = { kind: (kind as Atom | undefined)?.name, name, pid, resolver } as Change;
+      return this.#request(request, () => ({ type: 'change', request: request as number, change }));
+    };
+    handlers.beamish_sync = (request, nodes) =>
+      this.#request(request, () => ({
+        type: 'sync',
+        request: request as number,
+        nodes: (nodes as Atom[]).map(({ name }) => name),
+      }));
+    handlers.beamish_withdraw = (request) => {
+      this.#requests.get(request as number)?.fail('withdrawn');
+      this.#requests.delete(request as number);
+      this.#step({ type: 'withdraw', request: request as number });
+    };
+    return handlers;
+  }
+
+  #serve(tag: Atom, args: readonly unknown[]): unknown {
+    const deferred = this.#self.deferReply();
+    if (deferred.from === undefined) {
+      this.#o.processes.telemetry.count('global.ignored.malformed');
+      return deferred;
+    }
+    const request = args.length === 0 ? tag : new Tuple([tag, ...args]);
+    const { reply, actions } = this.#machine.serve(request, deferred.from);
+    if (reply === MALFORMED) deferred.fail(tuple(atom('badarg'), request));
+    else deferred.reply(reply);
+    this.#perform(actions);
+    return deferred;
+  }
+
+  /** The action `settle` with the same number answers the request. */
+  #request(request: unknown, event: () => GlobalEvent): Deferred {
+    const deferred = this.#self.deferReply();
+    if (deferred.from?.node !== this.#self.node || typeof request !== 'number') deferred.fail('badarg');
+    else {
+      this.#requests.set(request, deferred);
+      this.#step(event());
+    }
+    return deferred;
+  }
+
+  #receive(message: unknown): void {
+    if (message instanceof NodeUp) this.#step({ type: 'nodeup', node: message.node });
+    else if (message instanceof NodeDown) {
+      this.#step({ type: 'nodedown', node: message.node, replaced: message.reason === REPLACED });
+      if (this.#reconnect.delete(message.node)) this.#o.net.connect(message.node).catch(() => {});
+    } else this.#step({ type: 'message', message });
+  }
+
+  #down({ pid, ref }: Down): void {
+    if (!(pid instanceof Pid) || this.#monitors.get(pid)?.key !== ref.key) return;
+    this.#monitors.delete(pid);
+    this.#step({ type: 'down', pid });
+  }
+
+  #step(event: GlobalEvent): void {
+    this.#perform(this.#machine.step(event));
+  }
+
+  /**
+   * For events outside of message handlers, such as the end of a timer. An error ends the name server, as in
+   * a handler.
+   */
+  #stepLater(event: GlobalEvent): void {
+    const { server } = this.#roles;
+    if (!server.alive) return;
+    try {
+      this.#step(event);
+    } catch (error) {
+      this.#o.processes.fail(server, error);
+    }
+  }
+
+  // ---- actions
+
+  #perform(actions: readonly Action[]): void {
+    for (const action of actions) this.#performOne(action);
+  }
+
+  #performOne(action: Action): void {
+    const { processes, logger, net, listener } = this.#o;
+    switch (action.type) {
+      case 'cast':
+        if (net.isConnected(action.node))
+          processes.send(
+            nameServerOf(action.node),
+            tuple(GEN_CAST, action.message),
+            this.#roles[action.from],
+          );
+        return;
+      case 'send':
+        if (net.isConnected(action.node))
+          processes.send(nameServerOf(action.node), action.message, this.#roles.server);
+        return;
+      case 'send_pid':
+        processes.send(action.to, action.message, this.#roles[action.from]);
+        return;
+      case 'call':
+        this.#call(action);
+        return;
+      case 'end_holder': {
+        const holder = processes.lookup(action.pid);
+        if (holder !== undefined) processes.end(holder, NORMAL, undefined);
+        return;
+      }
+      case 'start_timer':
+        this.#startTimer(action.timer, action.delayMs);
+        return;
+      case 'stop_timer':
+        processes.clock.clearTimeout(this.#timers.get(action.timer));
+        this.#timers.delete(action.timer);
+        return;
+      case 'monitor':
+        this.#monitors.set(action.pid, this.#self.monitor(action.pid));
+        return;
+      case 'demonitor': {
+        const ref = this.#monitors.get(action.pid);
+        this.#monitors.delete(action.pid);
+        if (ref !== undefined) this.#self.demonitor(ref);
+        return;
+      }
+      case 'connect':
+        net.connect(action.node).catch(() => this.#stepLater({ type: 'unreachable', node: action.node }));
+        return;
+      case 'disconnect':
+        net.disconnect(action.node);
+        return;
+      case 'resolve':
+        this.#self.spawn((self) => this.#resolve(self, action));
+        return;
+      case 'settle': {
+        const { done, holder } = action.outcome;
+        this.#requests.get(action.request)?.reply(tuple(done, holder));
+        this.#requests.delete(action.request);
+        return;
+      }
+      case 'registered':
+        listener.registered(action.name, action.pid);
+        return;
+      case 'unregistered':
+        listener.unregistered(action.name, action.pid);
+        return;
+      case 'conflict': {
+        const { name, pids, winner } = action;
+        logger.debug('registry', () => `name conflict name=${inspectTerm(name)} winner=${winner}`);
+        listener.conflict({ name, pids, winner });
+        return;
+      }
+      case 'count':
+        processes.telemetry.count(action.counter);
+        return;
+      case 'info':
+        logger.info('registry', action.text);
+        return;
+      case 'warn':
+        logger.warn('registry', action.text);
+        return;
+      default:
+        action satisfies never;
+    }
+  }
+
+  #call({ id, from, nodes, request }: Extract<Action, { type: 'call' }>): void {
+    const { processes, net, table, answerLimitMs } = this.#o;
+    const holder = processes.lookup(from)!;
+    // Without a monitor, a call wakes up the receiver once instead of twice. If the other node has no name
+    // server, the call ends with the time limit.
+    const options = { timeout: answerLimitMs + MS_PER_NAME * table.size, monitor: false };
+    const replies: [string, unknown][] = [];
+    const late: string[] = [];
+    const ask = async (node: string): Promise<void> => {
+      try {
+        // Without this wait, a request could be sent after its caller has given up.
+        if (!net.isConnected(node)) await net.connect(node);
+        replies.push([node, await processes.askTerm(nameServerOf(node), request, options, holder)]);
+      } catch (error) {
+        if (error instanceof CallTimeoutError) late.push(node);
+      }
+    };
+    void Promise.all(nodes.map(ask)).then(() => {
+      if (late.length > 0) this.#stepLater({ type: 'no_reply', nodes: late });
+      this.#stepLater({ type: 'replies', id, replies });
+    });
+  }
+
+  #startTimer(timer: number, delayMs: number): void {
+    const { clock } = this.#o.processes;
+    const fire = (): void => {
+      if (this.#timers.delete(timer)) this.#stepLater({ type: 'timeout', timer });
+    };
+    if (delayMs > 0) this.#timers.set(timer, clock.setTimeout(fire, delayMs));
+    else {
+      this.#timers.set(timer, undefined);
+      clock.setImmediate(fire);
+    }
+  }
+
+  #stopTimers(): void {
+    for (const handle of this.#timers.values()) this.#o.processes.clock.clearTimeout(handle);
+    this.#timers.clear();
+  }
+
+  async #resolve(self: Self, { node, tag, clashes }: Extract<Action, { type: 'resolve' }>): Promise<void> {
+    const answers: unknown[] = [];
+    for (const clash of clashes) answers.push(await this.#runResolver(self, clash));
+    this.#stepLater({ type: 'clashes_resolved', node, tag, answers });
+  }
+
+  /** Runs `ourResolver` on the node of the process `ours`. */
+  async #runResolver(self: Self, { name, ours, theirs, ourResolver }: Clash): Promise<unknown> {
+    const { resolvers, processes, logger } = this.#o;
+    const args = [ourResolver, name, theirs, ours] as const;
+    if (ours.node === self.node) return await resolvers.run(...args);
+    // As with Erlang's `erpc`, the process that runs the function ends with the answer as its exit reason.
+    const reference = processes.makeRef();
+    const call = [reference, atom('global'), atom('resolve_it'), [...args]];
+    try {
+      const pid = await self.spawnOn(ours.node, mfa('erpc', 'execute_call', call), [], { monitor: true });
+      const isEnd = (message: unknown): message is Down => message instanceof Down && message.pid === pid;
+      const { reason } = await self.receive(isEnd, { timeout: RESOLVE_LIMIT_MS });
+      const [ref, kind, value] = reason instanceof Tuple ? reason.elements : [];
+      const isAnswer = (ref as Partial<Ref> | undefined)?.key === reference.key && kind === atom('return');
+      return isAnswer ? value : NO_ANSWER;
+    } catch (error) {
+      const text = `${ours.node} cannot run the resolver of the global name ${inspectTerm(name)}`;
+      logger.warn('registry', `${text}, so ${theirs} gets the name: ${messageOf(error)}`);
+      return NO_ANSWER;
+    }
+  }
+}
+
+/** Runs in the locker's process, and passes its messages on to the name server. */
+async function forward(self: Self, server: Pid): Promise<void> {
+  for await (const message of self) self.send(server, message);
+}
+
+function nameServerOf(node: string): At {
+  return new At(node, atom(GLOBAL_NAME_SERVER));
+}
+
+/**
+ * The name is not `global_name_server`, because other nodes would treat a process of that name as a name
+ * server.
+ */
+export const GLOBAL_ABSENCE = 'global_absence';
+
+/**
+ * Runs instead of the name server on a visible node without global names (`registry: false`). It only sends
+ * `in_sync` to the other nodes. Without this message, `global:sync/0` on an Erlang node would wait for this
+ * node without end.
+ *
+ * @see OTP, global.erl, sync_loop/2
+ */
+export function absentNameServer(net: Net): AnyActor {
+  return actor(GLOBAL_ABSENCE, (self) => {
+    const greet = (node: string): void => {
+      self.send(nameServerOf(node), tuple(GEN_CAST, inSync(self.node, false)));
+    };
+    self.onMessage((message) => {
+      if (message instanceof NodeUp) greet(message.node);
+    });
+    self.monitorNodes(true, { nodeType: 'visible' });
+    for (const node of net.visible()) greet(node);
+    return {};
+  });
+}

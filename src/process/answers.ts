@@ -1,0 +1,172 @@
+/**
+ * The side of the called process: calls that arrive from other nodes, and the answers to all calls.
+ * `calls.ts` is the side of the caller.
+ *
+ * A call from a process of this node is a `PendingCall`. `answer` and `answerError` settle it directly. A
+ * call from another node is the term `{'$gen_call', {Pid, Tag}, Request}`. The methods whose names contain
+ * `Term` send its answer, `{Tag, Reply}`, to `Pid`.
+ */
+import type { ReplyError } from '../errors.ts';
+import type { TraceContext } from '../platform/tracing.ts';
+import { type Atom, atom } from '../term/atom.ts';
+import { Pid, Ref } from '../term/identifiers.ts';
+import { toTerm } from '../term/json.ts';
+import { ImproperList } from '../term/list.ts';
+import { Tuple, tuple } from '../term/tuple.ts';
+import { isOfProgram } from './drain.ts';
+import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall } from './pending-calls.ts';
+import type { Process } from './process.ts';
+import { DRAINING, replyErrorOf, replyReason } from './reasons.ts';
+import { isOfCall } from './refs.ts';
+import type { ProcessSystem } from './system.ts';
+
+const ERROR = atom('error');
+
+type Answering = Caller & Pick<Process, 'fromBeam'>;
+
+export class Answers {
+  readonly #system: ProcessSystem;
+  /** The key is the message of the call. */
+  readonly #traces = new WeakMap<Tuple, TraceContext>();
+
+  constructor(system: ProcessSystem) {
+    this.#system = system;
+  }
+
+  // ---- Calls that arrive ----
+
+  /** CALL from another Beamish node: a request together with the caller's monitor. */
+  callFrom(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): void {
+    if (this.#system.draining) {
+      const process = target instanceof Pid ? this.#system.lookup(target) : this.#system.named(target.name);
+      // A process that has ended may soon run on another node. The reason `draining` tells the caller to
+      // retry; `noproc` would not.
+      if (process === undefined || isOfProgram(process)) {
+        this.#system.sink.monitorExit(target, from, ref, DRAINING);
+        return;
+      }
+    }
+    this.#system.signals.monitorFrom(from, target, ref);
+    const message = tuple(GEN_CALL, tuple(from, ref), request);
+    if (target instanceof Pid) this.#system.messages.deliver(target, message, from);
+    else this.#system.messages.deliverName(target, message, from);
+  }
+
+  tracedFrom(message: unknown, trace: string): void {
+    const context = this.#system.tracing?.fromText(trace);
+    if (context !== undefined && message instanceof Tuple) this.#traces.set(message, context);
+  }
+
+  traceOf(message: Tuple): TraceContext | undefined {
+    return this.#system.tracing === undefined ? undefined : this.#traces.get(message);
+  }
+
+  /**
+   * Converts a call or cast of this node to the tuple that another node would have sent, because `receive`
+   * returns such tuples.
+   */
+  toMessage(process: Process, message: PendingCall | Cast): Tuple {
+    if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
+    const { calls, refs } = this.#system;
+    if (message.number === 0) {
+      const number = refs.next();
+      message.number = number;
+      if (!message.settled) {
+        calls.pending.setNumber(message, number);
+        const extra = process.extra;
+        extra.unanswered ??= new Set();
+        extra.unanswered.add(message);
+      }
+    }
+    return tuple(GEN_CALL, tuple(message.caller.pid, refs.callRef(message.number)), message.toTerm());
+  }
+
+  // ---- Answers to a process of this node ----
+
+  answer(call: PendingCall, value: unknown): void {
+    const { encodeLocal: copy, calls } = this.#system;
+    calls.pending.resolve(call, copy === undefined ? value : copy(value));
+  }
+
+  answerError(call: PendingCall, error: ReplyError): void {
+    const { encodeLocal: copy, calls } = this.#system;
+    calls.pending.fail(call, copy === undefined ? error : replyErrorOf(copy(replyReason(error)))!);
+  }
+
+  // ---- Answers to a term, which usually comes from another node ----
+
+  answerTerm(from: Answering, caller: Pid, tag: unknown, value: unknown): void {
+    this.sendAnswer(from, caller, tag, this.#valueFor(from, caller, value));
+  }
+
+  /** An actor with the option `values: 'json'` gives callers on Erlang nodes the JSON form of its results. */
+  #valueFor({ fromBeam }: Answering, caller: Pid, value: unknown): unknown {
+    return fromBeam !== undefined && this.#system.isBeam(caller) ? toTerm(value) : value;
+  }
+
+  /**
+   * `tag` tells the caller which of its calls is answered. It may contain an alias: an address of the caller
+   * that is valid only while this call waits. If the connection supports aliases, the answer goes to the
+   * alias, so that the other node drops a late answer. Otherwise the answer goes to the caller's pid.
+   */
+  sendAnswer(from: Caller, caller: Pid, tag: unknown, value: unknown): void {
+    const system = this.#system;
+    if (caller.node !== system.node) {
+      if (tag instanceof Ref && isOfCall(tag) && system.signals.reply(from.pid, caller, tag, value)) return;
+      const alias = aliasOf(tag);
+      if (alias !== undefined && system.sink.hasAlias?.(caller.node) === true) {
+        system.sink.sendAlias(from.pid, alias, tuple(tag, value));
+        return;
+      }
+    }
+    system.send(caller, tuple(tag, value), from);
+  }
+
+  /**
+   * A caller on an Erlang node gets `{error, What}`, because Erlang's functions return errors in this form.
+   */
+  answerTermError(from: Answering, caller: Pid, tag: unknown, error: ReplyError): void {
+    if (tag instanceof Ref && isOfCall(tag)) this.refuseTerm(from, caller, tag, replyReason(error));
+    else {
+      const what = error.data === undefined ? error.message : this.#valueFor(from, caller, error.data);
+      this.sendAnswer(from, caller, tag, tuple(ERROR, what));
+    }
+  }
+
+  /**
+   * Refuses a call by telling the caller's monitor that the target is down, although the target still runs.
+   * An Erlang caller without a monitor gets no answer, and waits for its timeout.
+   */
+  refuseTerm(from: Caller, caller: Pid, tag: unknown, reason: unknown): void {
+    const ref = aliasOf(tag) ?? tag;
+    if (!(ref instanceof Ref)) return;
+    const { calls, node, signals, sink, telemetry } = this.#system;
+    const call = calls.pendingCallOf(ref);
+    if (call !== undefined) calls.fail(call, 'refused', reason, undefined, node);
+    else if (signals.refuse(caller, ref, reason)) return;
+    // Another node has passed the call on to us. That node has the caller's monitor.
+    else if (isOfCall(ref) && caller.node !== node) sink.refuse(from.pid, caller, ref, reason);
+    else telemetry.count('call.refused_unheard');
+  }
+
+  /** Refuses a dropped message if it is a call, so that the caller does not wait for its timeout. */
+  refuseDropped(message: unknown, reason: unknown): void {
+    if (!(message instanceof Tuple) || message.elements[0] !== GEN_CALL) return;
+    const from = message.elements[1];
+    if (from instanceof Tuple && from.elements[0] instanceof Pid) {
+      this.refuseTerm(this.#system.outside, from.elements[0], from.elements[1], reason);
+    }
+  }
+}
+
+/**
+ * Returns the reference that an answer may be sent to (Erlang calls it an alias), or undefined. Erlang sends
+ * it in the tail of an improper list, `[alias | Ref]`. Since OTP 26, gen_server:multi_call puts this list
+ * into another one: `[[alias | Ref] | Ref2]`.
+ */
+function aliasOf(tag: unknown): Ref | undefined {
+  if (!(tag instanceof ImproperList)) return undefined;
+  const head = tag.elements[0];
+  if (head instanceof ImproperList) return aliasOf(head);
+  return tag.tail instanceof Ref ? tag.tail : undefined;
+}

@@ -1,0 +1,70 @@
+/**
+ * Makes the error that a caller gets when its call fails. `late-calls.ts` describes calls without an answer.
+ */
+import type { ExitError, ReplyError } from '../errors.ts';
+import { Pid } from '../term/identifiers.ts';
+import { Tuple } from '../term/tuple.ts';
+import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
+import { describeTarget } from './late-calls.ts';
+import type { CallFailure, PendingCall } from './pending-calls.ts';
+import {
+  DRAINING,
+  describeDeadlock,
+  describeReason,
+  exitError,
+  NOPROC,
+  replyErrorOf,
+  UNDEF,
+  unreachableError,
+} from './reasons.ts';
+
+export function noTargetText(to: AnyDestination, hasGlobalNames: boolean): string {
+  const why =
+    typeof to === 'string'
+      ? `: no process of this node has that name. For another node, use at(node, '${to}') or global('${to}')`
+      : to instanceof Global && !hasGlobalNames
+        ? ': this node keeps no global names'
+        : '';
+  return `no process answers at ${describeDestination(to)} (noproc)${why}`;
+}
+
+export const drainingText = (target: string): string =>
+  `the node of ${target} stops soon and takes no new calls. Call another node, or retry later`;
+
+/** @param advice - follows the text if the target has no such method */
+export function callError(
+  call: PendingCall,
+  how: CallFailure,
+  reason: unknown,
+  cause: unknown,
+  advice: string,
+): ExitError | ReplyError {
+  const answered = replyErrorOf(reason);
+  if (answered !== undefined) return answered;
+  const target = describeTarget(call);
+  const what = call.method === undefined ? 'request' : `call of ${call.method}`;
+  if (how === 'unreachable')
+    return unreachableError(`${what} failed: there is no connection to the node of ${target}`, target, cause);
+  const message = `${what} failed: ${whyFailed(call, target, how, reason)} (${describeReason(reason)})`;
+  return exitError(reason, target, isMissingMethod(reason) ? message + advice : message, cause);
+}
+
+/**
+ * When Erlang code crashes because it calls a missing function, the second element of the reason is a stack,
+ * which is a list.
+ */
+const isMissingMethod = (reason: unknown): boolean =>
+  reason instanceof Tuple && reason.elements[0] === UNDEF && !Array.isArray(reason.elements[1]);
+
+function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: unknown): string {
+  // A target on this node was found, so it existed. It can still exit with `noproc`, when a call that it made
+  // has failed.
+  if (reason === NOPROC && (call.target instanceof Pid || call.target instanceof At))
+    return `${target} does not exist`;
+  if (reason === DRAINING) return drainingText(target);
+  const deadlock = describeDeadlock(reason);
+  if (deadlock !== undefined) return deadlock;
+  if (isMissingMethod(reason))
+    return `${target} has no such method. If its node runs an older version of your program, update it first`;
+  return how === 'refused' ? `${target} refused it` : `${target} exited`;
+}

@@ -1,0 +1,92 @@
+import { type Destination, describeDestination, isDestination } from './destination.ts';
+import { type CallOptions, checkWaiting } from './options.ts';
+
+type CallMethod = (
+  to: Destination,
+  method: string,
+  args: readonly unknown[],
+  options: CallOptions | undefined,
+) => Promise<unknown>;
+
+/**
+ * `JSON.stringify`, loggers and database drivers call these methods of any object, and the methods of
+ * `Object.prototype`. They do not await the result.
+ */
+const CALLED_BY_LIBRARIES: ReadonlySet<string> = new Set(['toJSON', 'toBSON', 'toPostgres']);
+
+/** `console.log` reads this method from the target of the proxy, and calls it with the client. */
+const TARGET: object = Object.create(null, {
+  [Symbol.for('nodejs.util.inspect.custom')]: {
+    value(this: { readonly [Symbol.toPrimitive]?: unknown }) {
+      // With the option `showProxy`, `this` is the target.
+      return this[Symbol.toPrimitive] === undefined ? 'client' : String(this);
+    },
+  },
+});
+
+/**
+ * Makes an object whose methods call the methods of a process.
+ * @param args - `(to, options)` or `(actor, to, options)`
+ */
+export function makeClient(args: readonly unknown[], call: CallMethod): object {
+  const [to, options] = (isDestination(args[0]) ? args : args.slice(1)) as [
+    Destination,
+    CallOptions | undefined,
+  ];
+  if (options !== undefined) checkWaiting(options);
+  const methods = new Map<string, (...callArgs: unknown[]) => PromiseLike<unknown>>();
+  // A pool has no address.
+  const describe = (): string => `client of ${to === '' ? 'a pool' : describeDestination(to)}`;
+  return new Proxy(Object.create(TARGET), {
+    get(_target, key) {
+      if (key === Symbol.toPrimitive) return describe;
+      // A client has no `then`. So `await` does not take it for a promise, and an async function can return
+      // it. Jest compares any object with an `asymmetricMatch` by calling that.
+      if (typeof key !== 'string' || key === 'then' || key === 'asymmetricMatch') return undefined;
+      let method = methods.get(key);
+      if (method === undefined) {
+        method =
+          key in Object.prototype || CALLED_BY_LIBRARIES.has(key)
+            ? (...callArgs) => new CallOnAwait(describe(), () => call(to, key, callArgs, options))
+            : (...callArgs) => call(to, key, callArgs, options);
+        methods.set(key, method);
+      }
+      return method;
+    },
+  });
+}
+
+/**
+ * A call that begins when its result is awaited. Otherwise the object only describes the client, also as
+ * JSON.
+ */
+class CallOnAwait implements Promise<unknown> {
+  readonly beamish: string;
+  readonly #begin: () => Promise<unknown>;
+  #result: Promise<unknown> | undefined = undefined;
+
+  constructor(client: string, begin: () => Promise<unknown>) {
+    this.beamish = client;
+    this.#begin = begin;
+  }
+
+  get [Symbol.toStringTag](): string {
+    return 'Promise';
+  }
+
+  toString(): string {
+    return this.beamish;
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: `await` calls it
+  then: Promise<unknown>['then'] = (fulfilled, rejected) => this.#started().then(fulfilled, rejected);
+
+  catch: Promise<unknown>['catch'] = (rejected) => this.#started().catch(rejected);
+
+  finally: Promise<unknown>['finally'] = (settled) => this.#started().finally(settled);
+
+  #started(): Promise<unknown> {
+    this.#result ??= this.#begin();
+    return this.#result;
+  }
+}

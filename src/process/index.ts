@@ -1,0 +1,44 @@
+/**
+ * The processes (actors) of one node: mailboxes, calls, links, monitors, exits and local names. `runtime.ts`
+ * creates one `ProcessSystem` for each node. `node.ts` (for users) and `self.ts` (for code inside a process)
+ * use it.
+ *
+ * This folder does not use the network. `services.ts` declares what it needs from higher layers, such as the
+ * `SignalSink`, which takes messages and signals for other nodes. `cluster/inbound.ts` passes on what other
+ * nodes send, in order: messages to the `deliver…` methods of `messages.ts`, and everything else to the
+ * methods of `signals`, `calls` and `answers` whose names end with `From`. All of them ignore pids without a
+ * live process, except where Erlang answers `noproc`.
+ *
+ * # The path of a call
+ *
+ * Each layer has a verb of its own.
+ *
+ * 1. The user *calls* a method: with `node.call`, `self.call`, or a function of a `client()`.
+ * 2. `ProcessSystem.ask` takes the call. The worker of a pool replaces this method, because its node makes
+ *    some calls for it.
+ * 3. `Calls.begin` finds the target, makes a `PendingCall`, and returns its promise. `PendingCalls.add`
+ *    starts the timeout.
+ * 4. If the target is a process of this node, `Messages.post` puts the call into its mailbox. If only a
+ *    router knows where the process runs, `AddressRouter.dispatch` finds it, and goes on with `post` or
+ *    `transmit`.
+ * 5. If the target is on another node, `Calls.transmit` gives the call a reference, and `SignalSink.sendCall`
+ *    sends it. That is `Outbound` in `cluster/outbound.ts`: `Connection.writeCall` puts the frame into a
+ *    buffer, and `SendBuffer.flush` writes that to the socket at the end of the turn. If the node is not
+ *    connected yet, the call waits in `Connections.whenUp`.
+ * 6. On the other node, `Answers.callFrom` monitors the target for the caller, and `Messages.deliver` posts
+ *    the request to the mailbox.
+ * 7. The scheduler runs the process, and its `Behaviour` handles the call. `Answers` *answers* it, or
+ *    `Calls.fail` makes it fail.
+ * 8. `Calls.takeAnswer` or `Calls.replyFrom` receives the answer from another node. `PendingCalls` settles
+ *    the promise.
+ *
+ * A cast, which has no answer, goes from `ProcessSystem.tell` to `Calls.sendCast`. Any other message goes to
+ * `Messages.send`.
+ *
+ * # The path of an end
+ *
+ * When a process ends, `exits.ts` removes it from the table of processes, and fails its calls. Then
+ * `signals.ts` tells the linked and the monitoring processes. When the node stops, `drain.ts` first lets the
+ * processes finish their work, if the user wants that, and `shutdown.ts` ends them.
+ */
+export { ProcessSystem } from './system.ts';

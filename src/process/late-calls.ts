@@ -1,0 +1,172 @@
+/** Says in the error of a call without an answer what the called process has been doing, and since when. */
+import { Pid } from '../term/identifiers.ts';
+import { Tuple } from '../term/tuple.ts';
+import { At, describeDestination, isRouted } from './destination.ts';
+import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from './pending-calls.ts';
+import { BUSY, Process } from './process.ts';
+import { describePid } from './reasons.ts';
+import type { ProcessSystem } from './system.ts';
+
+/** At most this many processes on other nodes are asked about at the same time. */
+const MAX_QUESTIONS = 20;
+
+/** What a process does now. Nodes send it to each other. */
+export interface Work {
+  /** The running method, or what else runs. Undefined if the process is idle. */
+  readonly doing?: string | undefined;
+  /** How long it has done that. */
+  readonly forMs?: number | undefined;
+  /** The process from which it wants an answer. */
+  readonly waitsFor?: string | undefined;
+  /** Messages that it has not begun to handle. */
+  readonly waiting: number;
+  /** Whether it has received calls that it will answer later. */
+  readonly answersLater?: boolean;
+}
+
+export function workOf(process: Process): Work {
+  const { mailbox, extras, behaviour, pendingCalls } = process;
+  const waiting = mailbox?.length ?? 0;
+  const nowMs = process.system.clock.nowMs();
+  const inWorker = behaviour?.workInWorker?.();
+  if (inWorker !== undefined)
+    return { doing: inWorker.method, forMs: nowMs - inWorker.sinceMs, waiting: waiting + inWorker.waiting };
+  if (process.state !== BUSY || process.isReceiving) {
+    const answersLater = (extras?.unanswered?.size ?? 0) + (extras?.deferredReplies ?? 0) > 0;
+    return { waiting, answersLater };
+  }
+  return {
+    doing: mailbox?.handling === undefined ? startOf(behaviour) : nameOf(mailbox.handling),
+    forMs: nowMs - process.busySinceMs,
+    waitsFor: pendingCalls && describeTarget(pendingCalls),
+    waiting,
+  };
+}
+
+/** An actor has methods, also before its setup is done. Any other process runs one function. */
+const startOf = (behaviour: object | undefined): string =>
+  behaviour !== undefined && 'methods' in behaviour ? 'its setup' : 'its function';
+
+/** Names a message by its method, without the arguments, because they may be long or secret. */
+function nameOf(message: unknown): string {
+  if (message instanceof PendingCall || message instanceof Cast)
+    return message.method ?? methodOf((message as PendingCall).request) ?? 'a request';
+  const isRequest =
+    message instanceof Tuple && (message.elements[0] === GEN_CALL || message.elements[0] === GEN_CAST);
+  return (isRequest && methodOf(message.elements.at(-1))) || 'the handler of a message';
+}
+
+function describeWork({ doing, forMs, waitsFor, waiting, answersLater }: Work): string {
+  const behind = waiting === 0 ? '' : `${waiting} message${waiting === 1 ? ' waits' : 's wait'}`;
+  if (doing === undefined) {
+    const now = answersLater ? 'it has taken calls that it will answer later' : 'it is idle now';
+    return behind === '' ? now : `${now}, and ${behind}`;
+  }
+  const time = forMs === undefined ? '' : ` for ${(forMs / 1_000).toFixed(1)} s`;
+  const other = waitsFor === undefined ? '' : `, which waits for ${waitsFor}`;
+  return `it has been running ${doing}${time}${other}${behind === '' ? '' : `, and ${behind}`}`;
+}
+
+export function describeTarget({ target }: PendingCall): string {
+  if (isRouted(target) || target instanceof Pid || target instanceof At) return describeDestination(target);
+  return `${describePid(target.pid)} (${target.label})`;
+}
+
+interface Question {
+  readonly askedMs: number;
+  answeredMs?: number;
+  work?: Work | undefined;
+}
+
+export class LateCalls {
+  readonly #system: ProcessSystem;
+  readonly #questions = new Map<string, Question>();
+  readonly #asked = new WeakMap<PendingCall, Question>();
+
+  constructor(system: ProcessSystem) {
+    this.#system = system;
+  }
+
+  /** Returns the text for the error of a call whose time is up. */
+  describe(call: PendingCall): string {
+    const { target, routed } = call;
+    const isConnecting =
+      (target instanceof Pid || target instanceof At) &&
+      this.#system.sink.isConnecting?.(target.node) === true;
+    // Another node gets the key in the message, and not in the address.
+    const name =
+      routed !== undefined && target instanceof At
+        ? `${describeDestination(routed)} at ${target.node}`
+        : describeTarget(call);
+    const who = name + (isConnecting ? ', whose node is not connected yet,' : '');
+    const late = `no answer from ${who} within ${call.timeoutMs} ms`;
+    if (call.method === undefined) return late;
+    const why = isRouted(target)
+      ? this.#system.router!.whyWaiting(target)
+      : target instanceof Process && target.state === BUSY && call.owner === target
+        ? 'its own code has made this call, and it answers only when the running method has ended. Do not await the call in that method'
+        : `${this.#whatRuns(call)}. To wait longer, use client() with a timeout`;
+    return `call of ${call.method} failed: ${late}; ${why}`;
+  }
+
+  #whatRuns(call: PendingCall): string {
+    if (call.target instanceof Process) return describeWork(workOf(call.target));
+    const question = this.#asked.get(call);
+    const nowMs = this.#system.clock.nowMs();
+    if (question?.work !== undefined) {
+      const { work, answeredMs = nowMs } = question;
+      return describeWork({ ...work, forMs: work.forMs && work.forMs + nowMs - answeredMs });
+    }
+    if (question !== undefined && question.answeredMs === undefined)
+      return `its node has not answered for ${Math.round(nowMs - question.askedMs)} ms either`;
+    return 'the method may still run';
+  }
+
+  /**
+   * Asks the other node what the process does. Called shortly before the time of the call is up, so that the
+   * error need not wait for the answer.
+   */
+  ask(call: PendingCall): void {
+    const { target, routed } = call;
+    const { sink, remoteCaller, clock } = this.#system;
+    if (!(target instanceof Pid || target instanceof At) || this.#asked.has(call)) return;
+    if (remoteCaller === undefined || sink.isBeam?.(target.node) || sink.isConnecting?.(target.node)) return;
+    const name =
+      routed !== undefined
+        ? describeDestination(routed)
+        : target instanceof At
+          ? target.name.name
+          : `0.${target.id}.${target.serial}`;
+    const key = `${name} ${target.node}`;
+    let question = this.#questions.get(key);
+    if (question === undefined) {
+      if (this.#questions.size >= MAX_QUESTIONS) return;
+      const asked: Question = { askedMs: clock.nowMs() };
+      question = asked;
+      this.#questions.set(key, asked);
+      const done = (answer: unknown): void => {
+        this.#questions.delete(key);
+        asked.answeredMs = clock.nowMs();
+        asked.work = readWork(answer);
+      };
+      // Nodes of earlier releases ignore the second argument, and return more.
+      remoteCaller(target.node, 'beamish', 'process', [name, true], { timeout: call.timeoutMs }).then(
+        done,
+        () => done(undefined),
+      );
+    }
+    this.#asked.set(call, question);
+  }
+}
+
+/** Finds the method in `add(3) from <0.12.0>`, and in `{'$gen_call',{#Pid<…>,#Ref<…>},{add,3}}`. */
+const METHOD = /^(?:\{'\$gen_(?:call',\{[^}]*\}|cast'),\{?)?('[^']*'|[\w$]+)/;
+
+/** Earlier releases return the text of the running request as `handling`, and the length of the `mailbox`. */
+function readWork(answer: unknown): Work | undefined {
+  if (typeof answer !== 'object' || answer === null) return undefined;
+  const { work, handling, mailbox } = answer as Readonly<Record<string, unknown>>;
+  if (typeof work === 'object' && work !== null) return work as Work;
+  const doing = typeof handling === 'string' ? METHOD.exec(handling)?.[1] : undefined;
+  return doing === undefined || typeof mailbox !== 'number' ? undefined : { doing, waiting: mailbox };
+}

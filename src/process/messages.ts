@@ -1,0 +1,153 @@
+/**
+ * How a message reaches a mailbox. A message of this node begins in `send`, which knows every kind of
+ * destination. A message of another node begins in `deliver`, `deliverName` or `deliverAlias`. Both end in
+ * `post`, which adds it to a mailbox and checks the length of the mailbox.
+ *
+ * An answer to a call is a message too, but `calls.takeAnswer` takes it before it reaches a mailbox.
+ */
+import type { Atom } from '../term/atom.ts';
+import { Pid, Ref } from '../term/identifiers.ts';
+import { Tuple } from '../term/tuple.ts';
+import { type AnyDestination, At, checkGlobal, isRouted, type RoutedAddress } from './destination.ts';
+import { isOfProgram } from './drain.ts';
+import { FIRST_CHECK, type LongMailboxes } from './long-mailboxes.ts';
+import type { MailboxOptions } from './options.ts';
+import { type Caller, GEN_CALL } from './pending-calls.ts';
+import type { Process } from './process.ts';
+import { DRAINING, MAILBOX_FULL } from './reasons.ts';
+import type { ProcessSystem } from './system.ts';
+
+export class Messages {
+  readonly #system: ProcessSystem;
+  readonly #longMailboxes: LongMailboxes;
+
+  constructor(system: ProcessSystem, longMailboxes: LongMailboxes) {
+    this.#system = system;
+    this.#longMailboxes = longMailboxes;
+  }
+
+  // ---- From this node ----
+
+  /**
+   * Sends a message. Returns false if a full mailbox drops it, or if more than `limits.highWaterBytes` bytes
+   * are unsent on the connection. True does not mean that the message has arrived.
+   * @param to - a destination, or an alias: a reference that a process on another node uses as its address
+   * @throws EncodeError if the message cannot be sent to another node; OptionsError if `to` is not a
+   * destination
+   */
+  send(to: AnyDestination | Ref, message: unknown, from: Caller): boolean {
+    // These methods are short, so that the compiler of Node.js can inline them.
+    return to instanceof Pid ? this.#sendPid(from, to, message) : this.#sendElsewhere(from, to, message);
+  }
+
+  #sendPid(from: Caller, to: Pid, message: unknown): boolean {
+    const system = this.#system;
+    if (to.node !== system.node) return system.sink.send(from.pid, to, message);
+    const process = system.lookup(to);
+    // `outside` gets answers too, although it is no process.
+    if (message instanceof Tuple && system.calls.takeAnswer(message)) return true;
+    if (process === undefined) return true;
+    const { encodeLocal } = system;
+    return this.post(process, encodeLocal === undefined ? message : encodeLocal(message), from.pid);
+  }
+
+  #sendElsewhere(from: Caller, to: Exclude<AnyDestination, Pid> | Ref, message: unknown): boolean {
+    const system = this.#system;
+    if (typeof to === 'string') return this.#sendNamed(from, to, message);
+    if (to instanceof At) {
+      if (to.node === system.node) return this.#sendNamed(from, to.name.name, message);
+      return system.sink.sendName(from.pid, to.node, to.name, message);
+    }
+    if (to instanceof Ref) {
+      if (to.node !== system.node) return system.sink.sendAlias(from.pid, to, message);
+      this.deliverAlias(to, message);
+      return true;
+    }
+    if (isRouted(to)) {
+      system.router?.send(to, system.encodeLocal === undefined ? message : system.encodeLocal(message));
+      return true;
+    }
+    const { name } = checkGlobal(to);
+    const pid = system.globals?.whereis(name);
+    return pid === undefined ? true : this.#sendPid(from, pid, message);
+  }
+
+  #sendNamed(from: Caller, name: string, message: unknown): boolean {
+    const { encodeLocal } = this.#system;
+    const process = this.#system.named(name);
+    if (process === undefined) return true;
+    return this.post(process, encodeLocal === undefined ? message : encodeLocal(message), from.pid);
+  }
+
+  /**
+   * Returns the process of a destination, its address if it is on another node, or undefined if there is no
+   * such process. Returns a routed address unchanged if its process does not run on this node.
+   * @throws OptionsError if `to` is not a destination
+   */
+  resolve(to: AnyDestination): Process | Pid | At | RoutedAddress | undefined {
+    const system = this.#system;
+    if (to instanceof Pid) return to.node === system.node ? system.lookup(to) : to;
+    if (typeof to === 'string') return system.named(to);
+    if (to instanceof At) return to.node === system.node ? system.named(to.name.name) : to;
+    if (isRouted(to)) return system.router && (system.router.receiver(to) ?? to);
+    const { name } = checkGlobal(to);
+    const pid = system.globals?.whereis(name);
+    if (pid === undefined) return undefined;
+    return pid.node === system.node ? system.lookup(pid) : pid;
+  }
+
+  // ---- From another node ----
+
+  deliver(to: Pid, message: unknown, from?: Pid): void {
+    const system = this.#system;
+    if (message instanceof Tuple && system.isLocal(to) && system.calls.takeAnswer(message)) return;
+    this.#deliverTo(system.lookup(to), message, from);
+  }
+
+  deliverName(name: Atom, message: unknown, from?: Pid): void {
+    this.#deliverTo(this.#system.named(name.name), message, from);
+  }
+
+  #deliverTo(process: Process | undefined, message: unknown, from: Pid | undefined): void {
+    if (process === undefined) return;
+    const { answers, draining } = this.#system;
+    if (process.fromBeam !== undefined && (from === undefined || this.#system.isBeam(from)))
+      message = process.fromBeam(message);
+    if (draining && message instanceof Tuple && message.elements[0] === GEN_CALL && isOfProgram(process))
+      answers.refuseDropped(message, DRAINING);
+    else this.post(process, message, from);
+  }
+
+  /**
+   * An alias is a reference used as an address. On Beamish nodes, only the references of calls are aliases.
+   */
+  deliverAlias(alias: Ref, message: unknown): void {
+    const { calls, refs, telemetry } = this.#system;
+    if (message instanceof Tuple && calls.takeAnswer(message)) return;
+    telemetry.count(refs.callNumberOf(alias) === undefined ? 'alias.unknown' : 'call.late_answer');
+  }
+
+  // ---- Into the mailbox ----
+
+  /** Returns false if the mailbox is full. */
+  post(process: Process, message: unknown, from: Pid | undefined): boolean {
+    const length = process.mailbox?.length ?? 0;
+    const limit = process.extras?.limit;
+    if (limit !== undefined && length >= limit.max) {
+      this.#mailboxFull(process, length, limit, message);
+      return false;
+    }
+    process.post(message);
+    if ((length >= FIRST_CHECK && (length & (length - 1)) === 0) || process.extras?.backlog !== undefined)
+      this.#longMailboxes.grew(process, length, message, from);
+    return true;
+  }
+
+  /** This code is not in `post`, because its closure would make each call of `post` allocate memory. */
+  #mailboxFull(process: Process, length: number, limit: MailboxOptions, message: unknown): void {
+    const { answers, telemetry } = this.#system;
+    telemetry.emit('process.mailbox_full', () => ({ pid: process.pid, length }));
+    if (limit.onFull === 'exit') this.#system.end(process, MAILBOX_FULL, undefined);
+    else answers.refuseDropped(message, MAILBOX_FULL);
+  }
+}

@@ -1,0 +1,683 @@
+/**
+ * `SimCluster`: real nodes on a simulated clock, network and machines. A method injects each fault, and
+ * `until` runs the simulation until a statement about the cluster holds.
+ */
+import {
+  checkBoolean,
+  checkMs,
+  checkOneOf,
+  checkOptions,
+  checkPlain,
+  checkText,
+  show,
+  wrongOption,
+} from '../checks.ts';
+import { OptionsError } from '../errors.ts';
+import type { Node } from '../node.ts';
+import type { ServiceRecord } from '../platform/index.ts';
+import { ConvergenceError } from './convergence-error.ts';
+import { EscapeError } from './escapes.ts';
+import {
+  enter,
+  leave,
+  onStandstill,
+  outside,
+  releaseTest,
+  replaceFunctions,
+  tellOfStandstill,
+} from './functions/index.ts';
+import type { LinkSettings } from './links.ts';
+import { fullName } from './machine.ts';
+import { Member, type SimNodeOptions } from './member.ts';
+import { NETWORK_OPTIONS, SimNetwork, type SimNetworkOptions } from './network.ts';
+import { findReason, nameOf, type Predicate } from './predicates.ts';
+import type { ClockSkew } from './process.ts';
+import { Program, type ProgramOptions, type ProgramSource } from './program.ts';
+import { Recorder } from './recorder.ts';
+import { callersFile, replayCommand, replayedSeed, showIfItFails } from './replay.ts';
+import { writeReport } from './report.ts';
+import { SimEpmd } from './sim-epmd.ts';
+import type { Timeline } from './timeline.ts';
+import type { VirtualClock } from './virtual-clock.ts';
+
+/**
+ * Options of a simulated cluster: the seed, the settings of all network links, and how strict the simulation
+ * is.
+ */
+export interface SimClusterOptions extends SimNetworkOptions {
+  /**
+   * Encodes and decodes messages between processes of one node, as if they went over the network. A test then
+   * fails if it sends a value that cannot be encoded, such as a function. @default true
+   */
+  readonly encodeLocal?: boolean;
+  /**
+   * What happens when simulated code uses clocks, timers, randomness, files or the network of Node.js.
+   * `'virtual'`: these belong to the simulated node whose code runs, and the running `advance`, `run` or
+   * `until` rejects with an `EscapeError` if the code uses something that cannot be simulated. `'error'`: it
+   * rejects at each use. `'record'`: the timeline gets an event, and the code uses the real functions.
+   * `'ignore'`: it uses them. @default 'virtual'
+   */
+  readonly escapes?: 'virtual' | 'error' | 'record' | 'ignore';
+  /**
+   * The command that error messages show, to run the simulation again. @default a command that runs the file
+   * of the test again
+   */
+  readonly replay?: string;
+  /**
+   * Whether `report` can show the nodes at each moment of the run. Recording changes no event, and makes the
+   * run a few percent slower. It reads the state of your actors as the dashboard does, so it calls their
+   * `onGetState`. With more than 100 nodes, the report has only the events. @default true
+   */
+  readonly record?: boolean;
+}
+
+const KNOWN = ['encodeLocal', 'escapes', 'record', 'replay', ...NETWORK_OPTIONS];
+
+type Names = string | readonly string[];
+
+/** Longest virtual time for starting or stopping a node, and the default of `run`. */
+const DEFAULT_WITHIN_MS = 60_000;
+
+/**
+ * A cluster of real nodes on a virtual clock and a simulated network. The seed and your calls decide
+ * everything that happens: the same seed and the same calls give the same timeline, event for event.
+ *
+ * ```ts
+ * import { converged, SimCluster } from 'beamish/testing';
+ *
+ * await using cluster = new SimCluster({ seed: 42, latencyMs: [1, 20], loss: 0.1 });
+ * for (const name of ['a@a.sim', 'b@b.sim', 'c@c.sim']) await cluster.start(name);
+ * await cluster.until(converged, { withinMs: 30_000 });
+ *
+ * cluster.partition('a@a.sim', ['b@b.sim', 'c@c.sim']);
+ * await cluster.advance(90_000);
+ * cluster.heal();
+ * await cluster.until(converged, { withinMs: 120_000 });
+ * ```
+ *
+ * Virtual time moves only while you await a method of the cluster, such as `start`, `run`, `advance` or
+ * `until`. So wrap other promises of the simulation in `run`: `await cluster.run(node.call(pid, 'get'))`. A
+ * plain `await node.call(pid, 'get')` waits without end, because time stands still.
+ *
+ * **When a test fails**, its output contains a `replay:` line. It is a shell command that runs the same
+ * simulation again: it sets the environment variable `BEAMISH_SIM_SEED`, which replaces the seed of every
+ * cluster in the program. With Jest, only a `ConvergenceError` has this line, so print `cluster.replay`
+ * yourself. `report('story.html')` writes the run into a web page, which shows all nodes at each moment.
+ */
+export class SimCluster {
+  /** The simulated network. Its methods change single links and machines. */
+  readonly network: SimNetwork;
+  /** The command that runs this simulation again. */
+  readonly replay: string;
+  /** Whether error messages say how to write a report. `checkConvergence` says it itself. @internal */
+  tellsOfReport = true;
+  readonly #encodeLocal: boolean;
+  /** In the order of their first start. Stopped nodes stay in this list. */
+  readonly #members = new Map<string, Member>();
+  readonly #mappers = new Map<string, SimEpmd>();
+  readonly #always = new Set<Predicate>();
+  readonly #recorder: Recorder;
+  readonly #closed: () => void;
+  readonly #cache = new Map<unknown, { readonly version: number; readonly answer: unknown }>();
+
+  /** @throws OptionsError for unknown or invalid options */
+  constructor(options: SimClusterOptions = {}) {
+    const {
+      encodeLocal = true,
+      escapes = 'virtual',
+      record = true,
+      replay,
+      ...network
+    } = checkOptions('', options, KNOWN);
+    checkOneOf('escapes', escapes, ['virtual', 'error', 'record', 'ignore']);
+    const seed = replayedSeed() ?? network.seed;
+    this.network = new SimNetwork(seed === undefined ? network : { ...network, seed });
+    this.replay = replay ?? replayCommand(this.seed, callersFile());
+    showIfItFails(this.replay);
+    this.#encodeLocal = checkBoolean('encodeLocal', encodeLocal);
+    this.#recorder = new Recorder(this.#members, this.network, checkBoolean('record', record));
+    if (escapes !== 'ignore') this.#watch(escapes);
+    // The listener must not keep the cluster in memory if the test forgets to dispose it.
+    const self = new WeakRef(this);
+    this.#closed = onStandstill(() => {
+      const cluster = self.deref();
+      if (cluster?.names().some((name) => cluster.isAlive(name))) tellOfStandstill(cluster.seed);
+    });
+  }
+
+  /** Decides what the functions of Node.js do for simulated code. */
+  #watch(escapes: Exclude<SimClusterOptions['escapes'], 'ignore'>): void {
+    const { network } = this;
+    let first: EscapeError | undefined;
+    const escaped = (what: string, where: string, why?: string): void => {
+      this.timeline.record(network.running, 'escape', `${what} at ${where}`);
+      first ??= new EscapeError(what, where, network.running, why);
+    };
+    const isVirtual = escapes === 'virtual';
+    // With virtual functions, only code of the test and of module loaders gets the real ones.
+    const called = isVirtual ? (): void => {} : escaped;
+    const simulation = {
+      guest: () => (isVirtual ? network.guest : undefined),
+      escaped: called,
+    };
+    network.refused = escaped;
+    this.clock.watch = {
+      moving: replaceFunctions,
+      begin: () => enter(simulation),
+      abandon: () => leave(simulation),
+      end: () => {
+        leave(simulation);
+        const error = first;
+        first = undefined;
+        if (error !== undefined && escapes !== 'record') throw error;
+      },
+      released: releaseTest,
+    };
+  }
+
+  /** The seed from which all random numbers of the simulation follow. */
+  get seed(): number {
+    return this.network.seed;
+  }
+
+  /** All events so far: starts, connections, faults, log lines, and what the programs did. */
+  get timeline(): Timeline {
+    return this.network.timeline;
+  }
+
+  /** The virtual clock, which all nodes share. */
+  get clock(): VirtualClock {
+    return this.network.clock;
+  }
+
+  /** Virtual milliseconds since the start of the simulation. */
+  get nowMs(): number {
+    return this.network.clock.nowMs();
+  }
+
+  // ---- nodes
+
+  /**
+   * Starts a node and moves time until it is up. By default it uses gossip and the cookie `simulation`. Nodes
+   * whose names have the same host part (`a@one.sim`, `b@one.sim`) share one machine and its port mapper, the
+   * program that tells other nodes on which port a node listens.
+   *
+   * You need not await it: the node then starts while other calls move time, and `until` waits for it.
+   *
+   * @throws OptionsError if a node of this name is running; otherwise what `startNode` throws
+   */
+  async start(name: string, options: SimNodeOptions = {}): Promise<Node> {
+    let member = this.#members.get(name);
+    if (member?.isAlive) throw new OptionsError('name', `${name} is already running`);
+    if (member === undefined) {
+      member = new Member(name, this.network, this.#encodeLocal);
+      this.#members.set(name, member);
+    }
+    member.options = options;
+    return this.#launch(member);
+  }
+
+  async #launch(member: Member): Promise<Node> {
+    await this.run(member.launch());
+    return member.node!;
+  }
+
+  /**
+   * Starts an ordinary program on a simulated machine, and moves time until its main module has run. Its
+   * clocks, timers, random numbers, files and connections are simulated, so it needs no changes. The host
+   * part of its name is its machine: other programs reach `shop@shop.sim` at `http://shop.sim`. All methods
+   * for faults work for programs too. An error that it does not handle ends it.
+   *
+   * ```ts
+   * import { createServer } from 'node:http';
+   * import { SimCluster } from 'beamish/testing';
+   *
+   * await using cluster = new SimCluster({ seed: 7, latencyMs: 20 });
+   * await cluster.program('shop@shop.sim', () => {
+   *   createServer((_request, response) => response.end('tea')).listen(80);
+   * });
+   * const answer = await cluster.as('customer', () => fetch('http://shop.sim/').then((found) => found.text()));
+   * console.log(answer, cluster.nowMs);
+   * ```
+   *
+   * @param given - its name. `shop` is short for `shop@shop.sim`, here and in all other methods
+   * @param source - the path of its main module, or a function that starts it. Modules get new instances in
+   *   each run; what a function uses from outside of itself stays
+   * @throws OptionsError if a program of this name is running, or a module cannot be found; the error that
+   *   ended the program while it started
+   */
+  async program(given: string, source: ProgramSource, options: ProgramOptions = {}): Promise<void> {
+    const name = fullName(given);
+    if (this.#members.get(name)?.isAlive) throw new OptionsError('name', `${name} is already running`);
+    if (typeof source !== 'string' && typeof source !== 'function')
+      throw wrongOption('source', 'the path of a module, or a function', show(source));
+    const { env = {}, restartAfterMs } = checkOptions('', options, ['env', 'restartAfterMs']);
+    if (restartAfterMs !== undefined) checkMs('restartAfterMs', restartAfterMs);
+    for (const [variable, value] of Object.entries(checkPlain('env', env)))
+      if (typeof value !== 'string') throw wrongOption(`env.${variable}`, 'a text', show(value));
+    const program = new Program(name, this.network, source, options);
+    const prepared = this.clock.work.begin(`the modules of ${name}`);
+    this.#members.set(program.name, program);
+    const launched = outside(() => program.prepare()).then(
+      () => new Promise<void>((resolve, reject) => prepared(() => program.launch().then(resolve, reject))),
+      (error) => {
+        prepared(() => {});
+        throw error;
+      },
+    );
+    await this.run(launched);
+  }
+
+  /**
+   * Runs code of the test on a machine of its own, and moves time until its promise settles:
+   * `await cluster.as('customer', () => fetch('http://shop.sim/'))`. What it uses of Node.js is simulated.
+   *
+   * @param options - `withinMs`: longest virtual time to wait. Default 60 000.
+   */
+  async as<T>(
+    name: string,
+    fn: () => T | Promise<T>,
+    options: { readonly withinMs?: number } = {},
+  ): Promise<T> {
+    const known = this.#members.get(fullName(name));
+    let program: Program;
+    if (known instanceof Program) program = known;
+    else {
+      program = new Program(fullName(name), this.network, undefined, {});
+      this.#members.set(program.name, program);
+    }
+    if (!program.isAlive) await this.run(program.launch());
+    return this.run(program.call(fn), options);
+  }
+
+  /** Stops a node with `node.stop()` and moves time until it is down. */
+  async stop(name: string): Promise<void> {
+    const member = this.#running(name);
+    if (member.isPaused) this.resume(name);
+    await this.run(member.stop());
+  }
+
+  /**
+   * Ends a node at once, as when its machine loses power. The other nodes keep their connections to it until
+   * they notice that it sends nothing any more (`netTickTime`). With `silently: false` only the program ends,
+   * and its machine closes the connections.
+   */
+  crash(name: string, { silently = true }: { readonly silently?: boolean } = {}): void {
+    this.#alive(name).crash(silently);
+  }
+
+  /**
+   * Starts a node again with the options of its last `start`, and moves time until it is up. If the node is
+   * still running, it crashes first.
+   */
+  async restart(name: string): Promise<Node> {
+    const member = this.#known(name);
+    if (member.isAlive) member.crash(true);
+    return this.#launch(member);
+  }
+
+  /**
+   * Pauses a node, as the signal SIGSTOP does: none of its code runs until `resume`, and its sockets stay
+   * open.
+   */
+  pause(name: string): void {
+    const member = this.#alive(name);
+    if (member.isPaused) return;
+    this.timeline.record(member.name, 'pause');
+    member.pause();
+  }
+
+  /** Ends a pause. The node now handles everything that arrived or became due during the pause. */
+  resume(name: string): void {
+    const member = this.#alive(name);
+    if (!member.isPaused) return;
+    this.timeline.record(member.name, 'resume');
+    member.resume();
+  }
+
+  /**
+   * Makes a node's clock wrong, also after restarts. A number moves the wall clock by that many milliseconds;
+   * `{ offsetMs, rate: 1.01 }` also makes the clock run 1 % too fast.
+   */
+  clockSkew(name: string, skew: number | ClockSkew): void {
+    const { offsetMs = 0, rate = 1 } = typeof skew === 'number' ? { offsetMs: skew } : skew;
+    if (!Number.isFinite(offsetMs)) throw wrongOption('offsetMs', 'a number of milliseconds', show(offsetMs));
+    if (!(Number.isFinite(rate) && rate > 0)) throw wrongOption('rate', 'a number above 0', show(rate));
+    this.timeline.record(fullName(name), 'clock_skew', `${offsetMs} ms, rate ${rate}`);
+    this.#known(name).skew({ offsetMs, rate });
+  }
+
+  /** Stops every running node, the last started first. `await using` does the same. */
+  async stopAll(): Promise<void> {
+    try {
+      for (const member of [...this.#members.values()].reverse()) {
+        if (member.state === 'up') await this.stop(member.name);
+        else if (member.isAlive) member.crash(true);
+      }
+    } finally {
+      this.#removeRest();
+    }
+  }
+
+  #removeRest(): void {
+    for (const mapper of this.#mappers.values()) mapper.kill();
+    for (const member of this.#members.values()) if (member instanceof Program) member.removeFolder();
+    this.#closed();
+  }
+
+  /** Ends all nodes at once without moving time. Faster than `stopAll` at the end of a test. */
+  dispose(): void {
+    this.#recorder.end();
+    this.#always.clear();
+    for (const member of this.#members.values()) if (member.isAlive) member.crash(true);
+    this.#removeRest();
+  }
+
+  /** Stops all nodes, so `await using` does it at the end of the block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#recorder.end();
+    this.#always.clear();
+    await this.stopAll();
+  }
+
+  /** Returns a running node. @throws OptionsError if it is not running */
+  node(name: string): Node {
+    const { node } = this.#running(name);
+    if (node === undefined) throw new OptionsError('name', `${name} has not started a node`);
+    return node;
+  }
+
+  /** Returns the running nodes, in the order of their first start. */
+  nodes(): Node[] {
+    return [...this.#members.values()].flatMap(({ node }) => (node === undefined ? [] : [node]));
+  }
+
+  /** Returns the names of all nodes that were ever started, in that order. */
+  names(): string[] {
+    return [...this.#members.keys()];
+  }
+
+  /** Whether the node is up. */
+  isRunning(name: string): boolean {
+    return this.#members.get(fullName(name))?.node !== undefined;
+  }
+
+  /** Whether the node is up, starting or stopping. */
+  isAlive(name: string): boolean {
+    return this.#members.get(fullName(name))?.isAlive === true;
+  }
+
+  /** Returns whether a node is paused. */
+  isPaused(name: string): boolean {
+    return this.#members.get(fullName(name))?.isPaused === true;
+  }
+
+  #known(name: string): Member {
+    const member = this.#members.get(fullName(name));
+    if (member === undefined) throw new OptionsError('name', `${name} was never started`);
+    return member;
+  }
+
+  #alive(name: string): Member {
+    const member = this.#members.get(fullName(name));
+    if (!member?.isAlive) throw new OptionsError('name', `${name} is not running`);
+    return member;
+  }
+
+  #running(name: string): Member {
+    const member = this.#alive(name);
+    if (member.state !== 'up') throw new OptionsError('name', `${name} is not running`);
+    return member;
+  }
+
+  // ---- machines
+
+  /** Starts a separate port mapper on a machine, as `epmd -daemon` does, and moves time until it listens. */
+  async startEpmd(host: string): Promise<void> {
+    if (this.#mappers.get(host)?.isAlive)
+      throw new OptionsError('host', `the port mapper of ${host} is already running`);
+    const mapper = new SimEpmd(this.network, host);
+    this.#mappers.set(host, mapper);
+    await this.run(mapper.start());
+  }
+
+  /** Ends a port mapper that `startEpmd` started. All its registered names are lost. */
+  crashEpmd(host: string): void {
+    const mapper = this.#mappers.get(host);
+    if (!mapper?.isAlive) throw new OptionsError('host', `no separate port mapper is running on ${host}`);
+    mapper.kill();
+  }
+
+  /** Sets the DNS records of a name. The host part of a node's name needs no records: it always resolves. */
+  dns(
+    name: string,
+    records: { readonly addresses?: readonly string[]; readonly services?: readonly ServiceRecord[] },
+  ): void {
+    this.timeline.record('network', 'dns', `${name} ${JSON.stringify(records)}`);
+    this.network.setAddresses(name, records.addresses ?? []);
+    this.network.setServices(name, records.services ?? []);
+  }
+
+  // ---- faults of the network
+
+  /**
+   * Cuts the network between two groups of nodes, in both directions, until `heal`. Links within a group
+   * stay.
+   */
+  partition(groupA: Names, groupB: Names): void {
+    this.#record('partition', groupA, groupB, ' | ');
+    this.#each(groupA, groupB, (one, other) => {
+      this.network.cut(one, other);
+      this.network.cut(other, one);
+    });
+  }
+
+  /** Cuts the network from the first group to the second until `heal`. The other direction stays open. */
+  partitionOneWay(from: Names, to: Names): void {
+    this.#record('partition', from, to, ' -x-> ');
+    this.#each(from, to, (one, other) => this.network.cut(one, other));
+  }
+
+  /** Delays everything between two groups until `release` or `heal`. Nothing is lost, not even datagrams. */
+  hold(groupA: Names, groupB: Names): void {
+    this.#record('hold', groupA, groupB, ' | ');
+    this.#each(groupA, groupB, (one, other) => {
+      this.network.holdBack(one, other);
+      this.network.holdBack(other, one);
+    });
+  }
+
+  /**
+   * Ends a `hold` between two groups and delivers what was held, in order. Without arguments: between all
+   * nodes.
+   */
+  release(groupA: Names = this.names(), groupB: Names = this.names()): void {
+    this.#record('release', groupA, groupB, ' | ');
+    this.#each(groupA, groupB, (one, other) => {
+      this.network.release(one, other);
+      this.network.release(other, one);
+    });
+  }
+
+  /** Ends all partitions and holds. Link settings, pauses and clocks stay as they are. */
+  heal(): void {
+    this.timeline.record('network', 'heal');
+    this.network.heal();
+  }
+
+  /**
+   * Changes the settings of a link in one direction:
+   * `cluster.link('a@a.sim', 'b@b.sim', { latencyMs: 500 })`.
+   */
+  link(from: Names, to: Names, settings: Partial<LinkSettings>): void {
+    this.#record('link', from, to, ' -> ', ` ${JSON.stringify(settings)}`);
+    this.#each(from, to, (one, other) => this.network.setLink(one, other, settings));
+  }
+
+  /** Breaks the connections between two nodes. Both get an error, as when a firewall resets connections. */
+  reset(name: string, other: string): void {
+    const [one, two] = [fullName(name), fullName(other)];
+    this.timeline.record('network', 'reset', `${one} | ${two}`);
+    this.network.breakStreams(one, two);
+  }
+
+  /**
+   * Breaks the connections between two nodes at the first node only. The other node still sees a connection,
+   * and gets an error when it next sends something.
+   */
+  halfOpen(name: string, other: string): void {
+    const [one, two] = [fullName(name), fullName(other)];
+    this.timeline.record(
+      'network',
+      'half_open',
+      `${one} has lost its connections to ${two}, and ${two} does not know it`,
+    );
+    this.network.breakStreams(one, two, one);
+  }
+
+  /** Whether the network between two nodes is open in both directions: neither cut nor held. */
+  canReach(name: string, other: string): boolean {
+    const [one, two] = [fullName(name), fullName(other)];
+    return !this.network.isCut(one, two) && !this.network.isCut(two, one);
+  }
+
+  #record(event: string, from: Names, to: Names, sign: string, rest = ''): void {
+    this.timeline.record(
+      'network',
+      event,
+      `${toList(from).join(', ')}${sign}${toList(to).join(', ')}${rest}`,
+    );
+  }
+
+  #each(from: Names, to: Names, act: (one: string, other: string) => void): void {
+    for (const one of toList(from)) for (const other of toList(to)) if (one !== other) act(one, other);
+  }
+
+  // ---- time
+
+  /**
+   * Moves virtual time on by that many milliseconds. @throws any error that simulated code throws in a
+   * callback
+   */
+  async advance(ms: number): Promise<void> {
+    checkMs('ms', ms, Number.POSITIVE_INFINITY);
+    await this.clock.runUntil(() => this.#checkAlways(), { withinMs: ms });
+  }
+
+  /**
+   * Moves virtual time until a promise settles, and returns its result:
+   * `await cluster.run(node.call(pid, 'get'))`.
+   *
+   * @param options - `withinMs`: longest virtual time to wait. Default 60 000.
+   * @throws the promise's error; ConvergenceError if the promise is still pending after `withinMs`
+   */
+  async run<T>(promise: Promise<T>, options: { readonly withinMs?: number } = {}): Promise<T> {
+    const { withinMs = DEFAULT_WITHIN_MS } = options;
+    checkMs('withinMs', withinMs, Number.POSITIVE_INFINITY);
+    let isSettled = false;
+    const mark = (): void => {
+      isSettled = true;
+    };
+    promise.then(mark, mark);
+    if (await this.clock.runUntil(() => this.#checkAlways() || isSettled, { withinMs })) return promise;
+    throw new ConvergenceError(
+      this,
+      `the promise did not settle within ${withinMs} ms`,
+      'it is still pending',
+    );
+  }
+
+  /**
+   * Moves virtual time until a predicate holds. The predicate is checked after every step of the simulation,
+   * except while a node is starting or stopping.
+   *
+   * @throws ConvergenceError if the predicate does not hold within `withinMs` virtual milliseconds
+   */
+  async until(predicate: Predicate, options: { readonly withinMs: number }): Promise<void> {
+    const { withinMs } = options ?? {};
+    checkMs('withinMs', withinMs, Number.POSITIVE_INFINITY);
+    let reason = '';
+    const holds = (): boolean => {
+      this.#checkAlways();
+      reason = this.whileUnchanged('busy', () => this.#describeBusy()) || findReason(predicate, this);
+      return reason === '';
+    };
+    if (await this.clock.runUntil(holds, { withinMs })) return;
+    throw new ConvergenceError(this, `${nameOf(predicate)} did not hold within ${withinMs} ms`, reason);
+  }
+
+  #describeBusy(): string {
+    for (const { name, state } of this.#members.values())
+      if (state === 'starting' || state === 'stopping') return `${name} is still ${state}`;
+    return '';
+  }
+
+  /**
+   * Checks a predicate after every step from now on. If it does not hold, the call that moves time
+   * (`advance`, `run`, `until`) rejects with a `ConvergenceError`.
+   *
+   * @returns a function that ends the checks
+   */
+  always(predicate: Predicate): () => void {
+    this.#always.add(predicate);
+    return () => this.#always.delete(predicate);
+  }
+
+  /**
+   * Returns the result of `compute`, and keeps it until a node starts, ends, connects or disconnects, or a
+   * link is cut or opened. Without this, `converged` would do the same work after every step. @internal
+   */
+  whileUnchanged<T>(key: unknown, compute: () => T): T {
+    const { version } = this.network;
+    const known = this.#cache.get(key);
+    if (known !== undefined && known.version === version) return known.answer as T;
+    const answer = compute();
+    this.#cache.set(key, { version, answer });
+    return answer;
+  }
+
+  /**
+   * Throws if a predicate of `always` does not hold. Returns false, so callers can write
+   * `checkAlways() || isDone`.
+   */
+  #checkAlways(): false {
+    this.#recorder.look();
+    for (const predicate of this.#always) {
+      const reason = findReason(predicate, this);
+      if (reason === '') continue;
+      // Report a failed predicate once, not again after every further step.
+      this.#always.delete(predicate);
+      throw new ConvergenceError(
+        this,
+        `${nameOf(predicate)}, which must always hold, did not hold at ${this.nowMs} ms`,
+        reason,
+      );
+    }
+    return false;
+  }
+
+  // ---- reports
+
+  /**
+   * Writes the run into a file, and makes its folder if that is missing. The file is a web page that works
+   * without a server and without a network. It shows the same views as the dashboard of a running cluster, at
+   * each moment of the run. If the name ends in `.mmd` or `.md`, the file has the events as a Mermaid
+   * sequence diagram.
+   *
+   * The report ends at the present moment, or when the cluster was disposed. So it can also be written after
+   * a test has failed, in Vitest with `onTestFailed(() => cluster.report('story.html'))`.
+   *
+   * @throws the error of `node:fs` if the file cannot be written
+   */
+  report(file: string): void {
+    writeReport(this, checkText('file', file, 'the name of a file'));
+  }
+
+  /** What the recorder has recorded. @internal */
+  get recording(): ReturnType<Recorder['take']> {
+    return this.#recorder.take();
+  }
+}
+
+const toList = (names: Names): readonly string[] =>
+  (typeof names === 'string' ? [names] : names).map(fullName);

@@ -1,0 +1,61 @@
+/** Finds the line that has called a replaced function. */
+import { fileURLToPath } from 'node:url';
+import { OWN_FOLDER } from '../../platform/own-files.ts';
+
+/** Enough stack frames to reach the caller of a replaced function. */
+const FRAMES_TO_CALLER = 7;
+const OWN_PATH = fileURLToPath(OWN_FOLDER);
+
+const asSites = (_error: Error, sites: NodeJS.CallSite[]): NodeJS.CallSite[] => sites;
+
+/**
+ * This must be fast, because the state machine for gossip, which uses XState, calls `Date.now` at every
+ * heartbeat. So we read raw stack frames: for a stack as text, Node.js would load source maps.
+ */
+export function isCalledByXState(): boolean {
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  Error.stackTraceLimit = FRAMES_TO_CALLER;
+  Error.prepareStackTrace = asSites;
+  const sites = new Error().stack as unknown as NodeJS.CallSite[];
+  Error.stackTraceLimit = stackTraceLimit;
+  if (prepareStackTrace === undefined) delete (Error as Partial<ErrorConstructor>).prepareStackTrace;
+  else Error.prepareStackTrace = prepareStackTrace;
+  for (const site of sites) {
+    const file = site.getFileName();
+    if (file === null || file === undefined || file.startsWith('node:')) continue;
+    if (file.startsWith(OWN_FOLDER) || file.startsWith(OWN_PATH)) continue;
+    return file.includes('/node_modules/xstate/');
+  }
+  return false;
+}
+
+/**
+ * Returns the places of the stack frames that belong neither to Node.js nor to this package, the nearest
+ * first: `/shop/main.ts:3:14`.
+ */
+export function callingPlaces(stack = new Error().stack ?? ''): string[] {
+  return stack.split('\n').flatMap((line) => {
+    const place = /[ (]((?:file:\/\/|\/|[A-Za-z]:\\).*:\d+:\d+)\)?$/.exec(line)?.[1];
+    const path = place?.replace(/^file:\/\//, '');
+    return path === undefined || `file://${path}`.startsWith(OWN_FOLDER) ? [] : [path];
+  });
+}
+
+/** Returns undefined if Node.js itself was the caller, for example to load a module. */
+export function whereCalled(): string | undefined {
+  const stack = new Error().stack ?? '';
+  return isRealTimer(stack.split('\n')) ? undefined : callingPlaces(stack)[0];
+}
+
+/**
+ * Whether a real timer has called this code. Only code outside of the simulation sets such timers, for
+ * example a module loader.
+ */
+function isRealTimer(lines: readonly string[]): boolean {
+  const caller = lines.find(
+    (line) =>
+      line.includes('node:internal/') ||
+      (line.includes(OWN_PATH) && !line.includes('/simulation/functions/')),
+  );
+  return caller?.includes('(node:internal/timers:') === true;
+}

@@ -1,0 +1,134 @@
+/**
+ * Finds the simulated program whose code calls a function of Node.js.
+ *
+ * A callback of the virtual clock belongs to one program, and so does everything that runs until the next
+ * callback. Code that waits for other threads, or that shares connections with other programs, continues in
+ * callbacks of others. So programs also have a context, which each `await` restores.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Clock } from '../../platform/clock.ts';
+import type { Env, Random } from '../../platform/index.ts';
+import type { RealWork } from './real-work.ts';
+
+export interface GuestRandom extends Random {
+  /** Returns a number from 0 to 1, without 1 itself. */
+  fraction(): number;
+}
+
+export interface SharedClock extends Clock {
+  /** Whether a test waits for the clock. */
+  readonly isMoving: boolean;
+  needRealTurn(): void;
+}
+
+/** A simulated program, as the functions of Node.js see it. */
+export interface Guest {
+  readonly name: string;
+  /** For a node that the program starts. */
+  readonly env: Env;
+  /**
+   * For the code of the user. The node has random numbers of its own, which so stay the same if that code
+   * changes.
+   */
+  readonly random: GuestRandom;
+  /**
+   * For pools of random bytes that packages keep. They are filled at times that differ between runs, and so
+   * must not change `random`.
+   */
+  readonly pools: GuestRandom;
+  readonly work: RealWork;
+  /** Its timers stay when the program ends. */
+  readonly sharedClock: SharedClock;
+  /** What an operating system gives to a program. Undefined for a node that was started without one. */
+  readonly process: GuestProcess | undefined;
+  isAlive(): boolean;
+  /** Runs a callback now, or after a pause of the program. Drops it if the program has ended. */
+  run(fn: () => void): void;
+  /** The program uses streams of Node.js, which need turns of the real event loop. */
+  usesStreams(): void;
+  /** Writes into the timeline what the program has done: `tell('request', 'shop GET /: 200')`. */
+  tell(event: string, text: string): void;
+  /** Calls `close` when the program ends, unless the returned function was called before. */
+  onEnd(close: () => void): () => void;
+  /** The code of the program has called a function that cannot be simulated. */
+  refuse(what: string, why: string): never;
+}
+
+export interface GuestProcess {
+  readonly variables: Record<string, string | undefined>;
+  readonly pid: number;
+  readonly argv: readonly string[];
+  /** Its relative paths begin here. */
+  folder: string;
+  readonly events: NodeJS.EventEmitter;
+  /** An error that the program has not handled. */
+  failed(error: unknown, event: string): void;
+  output(text: string): void;
+  exit(code: number): never;
+  /** Sends a signal to a program of this machine. */
+  kill(pid: number, signal: string | number): true;
+}
+
+/** A simulation that moves time. */
+export interface Simulation {
+  /** The program whose callback runs. Undefined if the functions of Node.js are not simulated for it. */
+  guest(): Guest | undefined;
+  /** Simulated code has called a function that is not simulated. */
+  escaped(what: string, where: string): void;
+}
+
+const context = new AsyncLocalStorage<Guest | 'none'>();
+/** Simulations whose code runs now. The last entry started last. */
+const running: Simulation[] = [];
+/** While this is not 0, the code of a test runs. */
+let released = 0;
+
+export function within<T>(guest: Guest, fn: () => T): T {
+  return context.run(guest, fn);
+}
+
+/** Runs code of Node.js that must get the real functions, also later. */
+export function outside<T>(fn: () => T): T {
+  return context.run('none', fn);
+}
+
+export function currentGuest(): Guest | undefined {
+  const guest = context.getStore();
+  if (guest === 'none') return undefined;
+  return guest ?? currentSimulation()?.guest();
+}
+
+/** Returns false if the error belongs to the test. */
+export function reportToGuest(error: unknown, event: string): boolean {
+  const own = context.getStore();
+  const guest = own === 'none' ? undefined : (own ?? running.at(-1)?.guest());
+  if (guest === undefined) return false;
+  // Connections that end with a program may still report this to its code.
+  if (!guest.isAlive()) return true;
+  guest.process?.failed(error, event);
+  return guest.process !== undefined;
+}
+
+export function currentSimulation(): Simulation | undefined {
+  return released > 0 ? undefined : running.at(-1);
+}
+
+export function enter(simulation: Simulation): void {
+  running.push(simulation);
+}
+
+export function leave(simulation: Simulation): void {
+  const at = running.lastIndexOf(simulation);
+  if (at >= 0) running.splice(at, 1);
+}
+
+/**
+ * Must be called before the code of a test runs, which uses the real functions. Returns a function to call
+ * when it has finished.
+ */
+export function releaseTest(): () => void {
+  released += 1;
+  return () => {
+    released -= 1;
+  };
+}

@@ -1,0 +1,114 @@
+/**
+ * The built-in `fetch` and the package undici each have one timer for the time limits of all programs, and
+ * refresh it for ever. So it belongs to no program. It moves to the next simulation, and to the real clock
+ * for the requests of a test.
+ */
+import type { Clock, TimerHandle } from '../../platform/clock.ts';
+import { currentGuest, type Guest, outside, type SharedClock, within } from './guest.ts';
+import { type AnyFunction, put } from './replace.ts';
+
+const { setTimeout: startReal, clearTimeout: endReal } = globalThis;
+const MAX_TICKS = 100_000;
+
+export class SharedTimer {
+  static readonly #all = new Set<SharedTimer>();
+  readonly #tick: () => void;
+  readonly #ms: number;
+  #clock: SharedClock | undefined;
+  #handle: TimerHandle;
+  #isEnding = false;
+
+  constructor(tick: () => void, ms: number) {
+    this.#tick = tick;
+    this.#ms = ms;
+    SharedTimer.#all.add(this);
+    this.refresh();
+  }
+
+  /** Calls what waits for a simulation that has ended, so that the next simulation begins without it. */
+  static endOthers(clock: SharedClock): void {
+    for (const timer of SharedTimer.#all)
+      if (timer.#clock !== clock && timer.#clock?.isMoving === false) timer.#end();
+  }
+
+  #end(): void {
+    this.#isEnding = true;
+    for (let left = MAX_TICKS; left > 0 && this.#handle !== undefined; left--) {
+      this.close();
+      outside(this.#tick);
+    }
+    this.close();
+    this.#isEnding = false;
+  }
+
+  refresh(): this {
+    this.close();
+    const guest = currentGuest();
+    if (this.#isEnding) this.#handle = {};
+    else if (guest === undefined) {
+      this.#clock = undefined;
+      this.#handle = startReal(this.#tick, this.#ms).unref();
+    } else {
+      const { sharedClock } = guest;
+      this.#clock = sharedClock;
+      const shared: Guest = {
+        ...guest,
+        env: { ...guest.env, clock: withTurns(sharedClock) },
+        process: undefined,
+        isAlive: () => true,
+        run: (fn) => fn(),
+      };
+      this.#handle = shared.env.clock.setTimeout(() => {
+        this.#handle = undefined;
+        within(shared, this.#tick);
+      }, this.#ms);
+    }
+    return this;
+  }
+
+  close(): this {
+    if (this.#clock === undefined) endReal(this.#handle as NodeJS.Timeout);
+    else this.#clock.clearTimeout(this.#handle);
+    this.#handle = undefined;
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
+}
+
+/** Connections that end need a turn of the real event loop. */
+function withTurns(clock: SharedClock): Clock {
+  const turn = (fn: () => void) => (): void => {
+    clock.needRealTurn();
+    fn();
+  };
+  return {
+    nowMs: () => clock.nowMs(),
+    wallMs: () => clock.wallMs(),
+    setTimeout: (fn, ms) => clock.setTimeout(turn(fn), ms),
+    clearTimeout: (handle) => clock.clearTimeout(handle),
+    setImmediate: (fn) => clock.setImmediate(turn(fn)),
+  };
+}
+
+export const isSharedTimer = (fn: unknown): boolean => (fn as AnyFunction | null)?.name === 'onTick';
+
+const aTimer = startReal(() => {}, 1);
+endReal(aTimer);
+const Timeout: NodeJS.Timeout = Object.getPrototypeOf(aTimer);
+const moved = new WeakMap<object, SharedTimer>();
+
+/** A test may have used `fetch` before the simulation, so that its timer is a real one. */
+export function replaceRefresh(): () => void {
+  const { refresh } = Timeout;
+  return put(Timeout, 'refresh', function (this: { _onTimeout: () => void; _idleTimeout: number }) {
+    const { _onTimeout: tick, _idleTimeout: ms } = this;
+    if (!isSharedTimer(tick) || currentGuest() === undefined) return refresh.call(this as never);
+    const timer = moved.get(this);
+    if (timer === undefined) moved.set(this, new SharedTimer(tick, ms));
+    else timer.refresh();
+    return this;
+  });
+}

@@ -1,0 +1,30 @@
+/**
+ * Says why a test has ended too early. Virtual time stands still unless a method of the cluster is awaited.
+ * If a test then waits for a promise of the simulation, Node.js has nothing left to do, and ends without an
+ * error.
+ */
+import { outside } from './guest.ts';
+
+export const STANDSTILL =
+  'the test waits for a promise of the simulation, but virtual time stands still, because no method of the cluster is awaited. Write: await cluster.run(promise)';
+
+/** The last function belongs to the newest simulation. */
+const listeners = new Set<() => void>();
+const tellNewest = (): void => [...listeners].at(-1)?.();
+
+/** Says it on stderr, for a cluster that no test has disposed. */
+export function tellOfStandstill(seed: number): void {
+  process.stderr.write(
+    `The program ends, and the simulation with seed ${seed} is still open. If this is too early: ${STANDSTILL}\n`,
+  );
+}
+
+/** Calls `tell` if Node.js has nothing left to do, unless the returned function was called before. */
+export function onStandstill(tell: () => void): () => void {
+  if (listeners.size === 0) outside(() => process.on('beforeExit', tellNewest));
+  listeners.add(tell);
+  return () => {
+    listeners.delete(tell);
+    if (listeners.size === 0) outside(() => process.off('beforeExit', tellNewest));
+  };
+}

@@ -1,0 +1,153 @@
+import { gossip } from '../discovery/index.ts';
+import { messageOf } from '../errors.ts';
+import { type Node, runtimeOf, startNode } from '../node.ts';
+import type { NodeOptions } from '../options.ts';
+import type { NodeCondition } from '../tools/admin/dashboard/recorded-run.ts';
+import type { SimNetwork } from './network.ts';
+import type { ClockSkew } from './process.ts';
+import { type SimEnv, simEnv } from './sim-env.ts';
+
+/** Options of a simulated node: those of `startNode`, without `name` and `env`, which the simulation sets. */
+export type SimNodeOptions = Omit<NodeOptions, 'name' | 'env'>;
+
+type MemberState = Exclude<NodeCondition, 'paused'>;
+
+/**
+ * A node name of a simulated cluster, with the node that has this name now. A restart replaces the node, but
+ * not this object.
+ */
+export class Member {
+  readonly name: string;
+  options: SimNodeOptions = {};
+  node: Node | undefined;
+  state: MemberState = 'down';
+  /** Kept across restarts, because the clock belongs to the machine. */
+  #skew: ClockSkew = {};
+  protected readonly network: SimNetwork;
+  readonly #encodeLocal: boolean;
+  env: SimEnv | undefined;
+  #died: (error: Error) => void = () => {};
+
+  constructor(name: string, network: SimNetwork, encodeLocal: boolean) {
+    this.name = name;
+    this.network = network;
+    this.#encodeLocal = encodeLocal;
+  }
+
+  get isAlive(): boolean {
+    return this.env?.isAlive ?? false;
+  }
+
+  get isPaused(): boolean {
+    return this.isAlive && this.env!.isPaused;
+  }
+
+  get condition(): NodeCondition {
+    return this.isPaused ? 'paused' : this.state;
+  }
+
+  async launch(): Promise<void> {
+    const { name } = this;
+    const { timeline } = this.network;
+    const env = this.makeEnv();
+    env.skew(this.#skew);
+    this.env = env;
+    this.node = undefined;
+    this.#setState('starting');
+    timeline.record(name, 'start');
+    const died = new Promise<never>((_, reject) => {
+      this.#died = reject;
+    });
+    try {
+      await Promise.race([this.boot(env), died]);
+    } catch (error) {
+      timeline.record(name, 'start_failed', messageOf(error));
+      env.kill(false);
+      // The node may have been started again in the meantime.
+      if (this.env === env) this.#setState('down');
+      throw error;
+    }
+    this.#setState('up');
+  }
+
+  protected makeEnv(): SimEnv {
+    return simEnv(this.network, this.name);
+  }
+
+  /** Starts the code of this member. */
+  protected async boot(env: SimEnv): Promise<void> {
+    const defaults = { cookie: 'simulation', discovery: gossip(), encodeLocal: this.#encodeLocal };
+    this.nodeStarted(env, await startNode({ ...defaults, ...this.options, name: this.name, env }));
+  }
+
+  protected nodeStarted(env: SimEnv, node: Node): void {
+    if (!env.isAlive) return;
+    this.network.timeline.record(this.name, 'up', `creation ${node.creation}`);
+    this.network.story.follow(this.name, runtimeOf(node).processes);
+    node.on('nodeup', (peer, { creation }) => this.#record(env, 'nodeup', peer, `creation ${creation}`));
+    node.on('nodedown', (peer, reason) => this.#record(env, 'nodedown', peer, reason));
+    // The node may have connected to other nodes before these listeners were added.
+    for (const peer of node.inspect().connections)
+      this.#record(env, 'nodeup', peer.name, `creation ${peer.creation}`);
+    this.node = node;
+    this.network.changed();
+  }
+
+  #record(env: SimEnv, event: 'nodeup' | 'nodedown', peer: string, detail: string): void {
+    if (!env.isAlive) return;
+    this.network.changed();
+    const text = event === 'nodeup' ? `${peer}, ${detail}` : `${peer}: ${detail}`;
+    this.network.timeline.record(this.name, event, text, peer);
+  }
+
+  #setState(state: MemberState): void {
+    this.state = state;
+    this.network.changed();
+  }
+
+  async stop(): Promise<void> {
+    const { name } = this;
+    const env = this.env;
+    this.network.timeline.record(name, 'stop');
+    const stopped = this.end();
+    this.node = undefined;
+    this.#setState('stopping');
+    const died = new Promise<void>((resolve) => {
+      this.#died = () => resolve();
+    });
+    await Promise.race([stopped, died]);
+    if (this.env !== env || this.state !== 'stopping') return;
+    env!.kill(false);
+    this.#setState('down');
+    this.network.timeline.record(name, 'stopped');
+  }
+
+  /** Lets the code of this member stop. */
+  protected end(): Promise<void> {
+    return this.node!.stop();
+  }
+
+  /** With `silently`, the machine of the node does not close the connections. */
+  crash(silently: boolean, why = silently ? 'silently' : ''): void {
+    this.network.timeline.record(this.name, 'crash', why);
+    this.node = undefined;
+    this.env?.kill(silently);
+    this.#setState('crashed');
+    this.#died(new Error(`${this.name} crashed before it was up`));
+  }
+
+  pause(): void {
+    this.env!.pause();
+    this.network.changed();
+  }
+
+  resume(): void {
+    this.env!.resume();
+    this.network.changed();
+  }
+
+  skew(skew: ClockSkew): void {
+    this.#skew = skew;
+    this.env?.skew(skew);
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Writes into the timeline what the nodes do for the program: calls of actors and entities with their answers,
+ * casts, and saves of entities. `functions/requests.ts` finds the HTTP requests.
+ */
+import { isError, messageOf, nameOf } from '../errors.ts';
+import { At, describeDestination } from '../process/destination.ts';
+import { isOfProgram } from '../process/drain.ts';
+import type { Caller, CallListener, PendingCall } from '../process/pending-calls.ts';
+import { Process } from '../process/process.ts';
+import type { ProcessSystem } from '../process/system.ts';
+import { Pid } from '../term/identifiers.ts';
+import { cut, toText } from '../term/print.ts';
+import { shortName } from './machine.ts';
+import type { Timeline } from './timeline.ts';
+
+/** Characters of one argument, an answer or a state. */
+const MAX_VALUE = 100;
+/** The start of a longer value is not shown as JSON, because reading all of it would take too long. */
+const MAX_READ = 2_000;
+const MAX_ERROR = 300;
+const MAX_ARGS = 200;
+
+interface StoryNode {
+  /** The name of the program that runs the node. */
+  readonly member: string;
+  readonly system: ProcessSystem;
+}
+
+export class Story implements CallListener {
+  readonly #timeline: Timeline;
+  readonly #nodes = new Map<string, StoryNode>();
+  /** The texts of calls without an answer yet. A process may change the arguments, so these texts are early. */
+  readonly #calls = new WeakMap<PendingCall, string>();
+
+  constructor(timeline: Timeline) {
+    this.#timeline = timeline;
+  }
+
+  follow(member: string, system: ProcessSystem): void {
+    this.#nodes.set(system.node, { member, system });
+    system.calls.pending.listener = this;
+  }
+
+  began(call: PendingCall): void {
+    const { caller, target, method, args, request } = call;
+    if (!this.#isOfProgram(caller) || !this.#isOfProgram(target)) return;
+    const what = method === undefined ? valueText(request) : methodText(method, args);
+    this.#calls.set(call, `${this.#callerText(caller)} -> ${this.#targetText(target)} ${what}`);
+  }
+
+  ended(call: PendingCall, hasFailed: boolean, result: unknown): void {
+    const text = this.#calls.get(call);
+    if (text === undefined) return;
+    if (hasFailed) this.#record(call.caller.pid, 'call_failed', `${text}: ${errorText(result)}`);
+    else this.#record(call.caller.pid, 'call', `${text}: ${valueText(result)}`);
+  }
+
+  cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void {
+    if (!this.#isOfProgram(caller) || !this.#isOfProgram(target)) return;
+    const text = `${this.#callerText(caller)} -> ${this.#targetText(target)} ${methodText(method, args)}`;
+    this.#record(caller.pid, 'cast', text);
+  }
+
+  saved(process: Process, state: unknown): void {
+    this.#record(process.pid, 'save', `${process.label}: ${valueText(state)}`);
+  }
+
+  #record({ node }: Pid, event: string, detail: string): void {
+    this.#timeline.record(this.#nodes.get(node)?.member ?? node, event, detail);
+  }
+
+  /** The processes of Beamish call each other, too. */
+  #isOfProgram(one: Caller | PendingCall['target']): boolean {
+    if ('pendingCalls' in one && !(one instanceof Process))
+      return one === this.#nodes.get(one.pid.node)?.system.outside;
+    // These processes may have ended, together with their node.
+    if (one instanceof At && one.name.name.startsWith('beamish_')) return false;
+    const process = this.#processOf(one);
+    return process === undefined || isOfProgram(process);
+  }
+
+  #processOf(target: Process | PendingCall['target']): Process | undefined {
+    if (target instanceof Process) return target;
+    if (!(target instanceof Pid || target instanceof At)) return undefined;
+    const system = this.#nodes.get(target.node)?.system;
+    const pid = target instanceof Pid ? target : system?.whereis(target.name.name);
+    return pid && system?.lookup(pid);
+  }
+
+  #callerText(caller: Caller): string {
+    return caller instanceof Process
+      ? nameOfProcess(caller)
+      : shortName(this.#nodes.get(caller.pid.node)?.member ?? caller.pid.node);
+  }
+
+  #targetText(target: PendingCall['target']): string {
+    if (target instanceof Process) return nameOfProcess(target);
+    const process = target instanceof Pid ? this.#processOf(target) : undefined;
+    return process === undefined
+      ? describeDestination(target)
+      : `${nameOfProcess(process)} at ${process.pid.node}`;
+  }
+}
+
+const nameOfProcess = ({ extras, label }: Process): string => extras?.names?.[0] ?? label;
+
+const valueText = (value: unknown): string =>
+  cut(toText(typeof value === 'string' ? value.slice(0, MAX_READ) : value, MAX_READ), MAX_VALUE);
+
+const methodText = (method: string, args: readonly unknown[]): string =>
+  `${method}(${cut(args.map(valueText).join(', '), MAX_ARGS)})`;
+
+const errorText = (error: unknown): string =>
+  isError(error)
+    ? cut(`${nameOf(error)}: ${messageOf(error)}`.replace(/\s*\n\s*/g, ' '), MAX_ERROR)
+    : valueText(error);

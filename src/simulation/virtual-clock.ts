@@ -1,0 +1,357 @@
+/** The clock of a simulation, which jumps from one timer to the next. */
+import { nextTick } from 'node:process';
+import type { Clock, TimerHandle } from '../platform/clock.ts';
+import { RealWork } from './functions/real-work.ts';
+
+/** Wall clock at the start of every simulation: 1 January 2024, UTC. */
+export const EPOCH_MS = 1_704_067_200_000;
+/** If more callbacks than this run at the same virtual time, we assume an endless loop. */
+const MAX_CALLBACKS_PER_INSTANT = 1_000_000;
+/** After this many callbacks the real event loop gets a turn, so that signals and test timeouts work. */
+const CALLBACKS_PER_REAL_TURN = 250;
+
+interface Timer {
+  readonly atMs: number;
+  /** Timers for the same time fire in the order in which they were set. */
+  readonly order: number;
+  readonly fn: () => void;
+  cancelled: boolean;
+}
+
+interface Waiter {
+  /** The clock calls this after every callback. The wait ends when it returns true. */
+  readonly isDone: () => boolean;
+  /** The wait ends at this time at the latest. */
+  readonly untilMs: number;
+  readonly resolve: () => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The clock calls these methods when simulated code starts to run, and when it stops. */
+export interface ClockWatch {
+  /** The clock starts to move. The returned function is called when it stops. */
+  moving(): () => void;
+  /** Simulated code runs from now on: a callback, and the promises that settle after it. */
+  begin(): void;
+  /** The simulated code has finished. If this throws, all waits reject with the error. */
+  end(): void;
+  /** The simulated code has thrown an error. */
+  abandon(): void;
+  /** The code of a test runs from now on, until the returned function is called. */
+  released(): () => void;
+}
+
+/**
+ * A clock that moves only while `advance`, `run` or `runUntil` is awaited. It jumps from one timer to the
+ * next, so hours of virtual time take little real time. After each callback all promises settle before the
+ * next callback runs. So the same program gives the same run each time.
+ *
+ * ```ts
+ * import { VirtualClock } from 'beamish/testing';
+ *
+ * const clock = new VirtualClock();
+ * clock.setTimeout(() => console.log('one hour later'), 3_600_000);
+ * await clock.advance(3_600_000);
+ * ```
+ *
+ * Several calls may wait at the same time. Each call returns at its own virtual time.
+ */
+export class VirtualClock implements Clock {
+  readonly #timers: Timer[] = [];
+  readonly #immediates: (() => void)[] = [];
+  readonly #waiters: Waiter[] = [];
+  #nowMs = 0;
+  #order = 0;
+  #running = false;
+  #atThisInstant = 0;
+  #fired = 0;
+  /** @internal */
+  watch: ClockWatch | undefined;
+  /** @internal */
+  readonly work = new RealWork();
+  #endReleased: (() => void) | undefined;
+  #needsRealTurn = false;
+  #isCalling = false;
+
+  /** Virtual wall clock, in milliseconds since 1970. */
+  wallMs(): number {
+    return EPOCH_MS + this.#nowMs;
+  }
+
+  /** Virtual milliseconds since the start of the simulation. */
+  nowMs(): number {
+    return this.#nowMs;
+  }
+
+  /** Whether a callback runs, or the promises that settle after it. @internal */
+  get isCalling(): boolean {
+    return this.#isCalling;
+  }
+
+  /** Whether a method that moves time is awaited. @internal */
+  get isMoving(): boolean {
+    return this.#running;
+  }
+
+  /** Number of callbacks that have run. */
+  get fired(): number {
+    return this.#fired;
+  }
+
+  /** A delay below 1 ms counts as 1 ms, as in Node.js. */
+  setTimeout(fn: () => void, delayMs: number): TimerHandle {
+    return this.at(this.#nowMs + Math.max(delayMs || 1, 1), fn);
+  }
+
+  /** Runs `fn` when `nowMs()` reaches `atMs`, or in the next turn if that time has passed. */
+  at(atMs: number, fn: () => void): TimerHandle {
+    const timer: Timer = { atMs: Math.max(atMs, this.#nowMs), order: this.#order++, fn, cancelled: false };
+    push(this.#timers, timer);
+    return timer;
+  }
+
+  /** Cancels a timer. Has no effect if its function was called already. */
+  clearTimeout(handle: TimerHandle): void {
+    if (handle !== undefined) (handle as Timer).cancelled = true;
+  }
+
+  setImmediate(fn: () => void): void {
+    this.#immediates.push(fn);
+  }
+
+  /**
+   * Gives the real event loop a turn after the current callback, because Node.js reports unhandled rejections
+   * only there. A turn takes longer than most callbacks, so only callbacks that may run the user's code ask
+   * for a turn. @internal
+   */
+  needRealTurn(): void {
+    this.#needsRealTurn = true;
+  }
+
+  /** Moves time on. @throws the error of a callback, at the time of that callback */
+  advance(ms: number): Promise<void> {
+    return this.runUntil(() => false, { withinMs: ms }).then(() => {});
+  }
+
+  /**
+   * Moves time on until `isDone` returns true. The clock calls `isDone` after every callback.
+   * @returns false if `withinMs` passed first
+   * @throws Error if no `withinMs` is given and no timers are left
+   */
+  async runUntil(
+    isDone: () => boolean,
+    { withinMs = Number.POSITIVE_INFINITY }: { readonly withinMs?: number } = {},
+  ): Promise<boolean> {
+    await new Promise<void>((resolve, reject) => {
+      this.#waiters.push({ isDone, untilMs: this.#nowMs + withinMs, resolve, reject });
+      this.#endTestCode();
+      if (!this.#running) void this.#run();
+    });
+    return isDone();
+  }
+
+  /** Moves time on until the promise settles, and returns its result. */
+  async run<T>(promise: Promise<T>): Promise<T> {
+    let settled = false;
+    const mark = () => {
+      settled = true;
+    };
+    promise.then(mark, mark);
+    await this.runUntil(() => settled);
+    return promise;
+  }
+
+  /** Moves time as long as there are waiters. At most one such loop runs. */
+  async #run(): Promise<void> {
+    this.#running = true;
+    const { watch } = this;
+    const stopped = watch?.moving();
+    await this.#settle();
+    for (;;) {
+      if (this.#releaseOne() || this.#waiters.length === 0 || !(await this.#step())) {
+        // A wait has ended. The code of the test runs now, before anything else happens, until it waits
+        // again.
+        this.#endReleased = watch?.released();
+        await this.#settle();
+        this.#endTestCode();
+        if (this.#waiters.length === 0) break;
+      }
+    }
+    this.#running = false;
+    stopped?.();
+  }
+
+  async #settle(): Promise<void> {
+    const { watch } = this;
+    watch?.begin();
+    await settle();
+    try {
+      watch?.end();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #endTestCode(): void {
+    this.#endReleased?.();
+    this.#endReleased = undefined;
+  }
+
+  /** Runs the next callback. Returns false if a wait has ended instead. */
+  async #step(): Promise<boolean> {
+    const { watch } = this;
+    try {
+      const fn =
+        (this.work.isPending ? await this.#outside(() => this.work.next()) : undefined) ??
+        this.#immediates.shift() ??
+        this.#dueTimer();
+      if (fn === undefined) return false;
+      watch?.begin();
+      this.#count();
+      this.#isCalling = true;
+      fn();
+      await settle();
+      if (++this.#fired % CALLBACKS_PER_REAL_TURN === 0 || this.#needsRealTurn) {
+        this.#needsRealTurn = false;
+        await this.#outside(realTurn);
+      }
+      watch?.end();
+    } catch (error) {
+      watch?.abandon();
+      this.#fail(error);
+      return false;
+    } finally {
+      this.#isCalling = false;
+    }
+    return true;
+  }
+
+  /** Code outside of the simulation runs until the promise settles. */
+  async #outside<T>(wait: () => Promise<T>): Promise<T> {
+    const end = this.watch?.released();
+    try {
+      return await wait();
+    } finally {
+      end?.();
+    }
+  }
+
+  /**
+   * Moves time to the next timer and returns its callback. If a wait ends earlier, moves to that time and
+   * ends it.
+   */
+  #dueTimer(): (() => void) | undefined {
+    while (this.#timers[0]?.cancelled) pop(this.#timers);
+    const next = this.#timers[0];
+    let limitMs = Number.POSITIVE_INFINITY;
+    for (const { untilMs } of this.#waiters) if (untilMs < limitMs) limitMs = untilMs;
+    if (next !== undefined && next.atMs <= limitMs) {
+      pop(this.#timers);
+      if (next.atMs > this.#nowMs) this.#atThisInstant = 0;
+      this.#nowMs = next.atMs;
+      return next.fn;
+    }
+    if (limitMs === Number.POSITIVE_INFINITY) {
+      this.#fail(
+        new Error(
+          `the wait cannot end: no timer is left at ${this.#nowMs} ms, and the condition does not hold`,
+        ),
+      );
+      return undefined;
+    }
+    this.#nowMs = limitMs;
+    this.#atThisInstant = 0;
+    for (const waiter of this.#waiters.filter(({ untilMs }) => untilMs <= limitMs)) this.#resolve(waiter);
+    return undefined;
+  }
+
+  /** Rejects all waits: after an error in simulated code, no part of the test should continue. */
+  #fail(error: unknown): void {
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
+  }
+
+  #count(): void {
+    if (++this.#atThisInstant > MAX_CALLBACKS_PER_INSTANT)
+      throw new Error(
+        `time stands still at ${this.#nowMs} ms: simulated code ran ${MAX_CALLBACKS_PER_INSTANT} callbacks without waiting`,
+      );
+  }
+
+  /** Ends one wait whose condition holds. Returns false if no condition holds. */
+  #releaseOne(): boolean {
+    for (const waiter of this.#waiters) {
+      try {
+        if (!waiter.isDone()) continue;
+        this.#resolve(waiter);
+      } catch (error) {
+        this.#remove(waiter);
+        waiter.reject(error);
+      }
+      return true;
+    }
+    return false;
+  }
+
+  #resolve(waiter: Waiter): void {
+    this.#remove(waiter);
+    waiter.resolve();
+  }
+
+  #remove(waiter: Waiter): void {
+    const at = this.#waiters.indexOf(waiter);
+    if (at >= 0) this.#waiters.splice(at, 1);
+  }
+}
+
+/**
+ * Resolves when every promise that can settle has settled: `nextTick` runs after the whole queue of
+ * microtasks.
+ */
+async function settle(): Promise<void> {
+  // If a microtask calls `nextTick`, the callback runs after all microtasks. If other code calls it, the
+  // callback runs before them.
+  await undefined;
+  await new Promise<void>(toNextTick);
+}
+
+const toNextTick = (resolve: () => void): void => nextTick(resolve);
+
+/** Kept here, because tests and `escapes.ts` replace the global function. */
+const realImmediate = setImmediate;
+
+/** Waits for one turn of the real event loop, in which Node.js reports unhandled rejections. */
+function realTurn(): Promise<void> {
+  return new Promise((resolve) => {
+    realImmediate(resolve);
+  });
+}
+
+// ---- a binary heap with the earliest timer first
+
+const isBefore = (a: Timer, b: Timer): boolean => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
+
+function push(heap: Timer[], timer: Timer): void {
+  let at = heap.push(timer) - 1;
+  while (at > 0) {
+    const parent = (at - 1) >> 1;
+    if (!isBefore(timer, heap[parent]!)) break;
+    heap[at] = heap[parent]!;
+    at = parent;
+  }
+  heap[at] = timer;
+}
+
+function pop(heap: Timer[]): void {
+  const last = heap.pop();
+  if (last === undefined || heap.length === 0) return;
+  let at = 0;
+  for (;;) {
+    let child = 2 * at + 1;
+    if (child >= heap.length) break;
+    if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++;
+    if (!isBefore(heap[child]!, last)) break;
+    heap[at] = heap[child]!;
+    at = child;
+  }
+  heap[at] = last;
+}

@@ -1,0 +1,330 @@
+/**
+ * Checks whether calls that overlapped have answers that could also come from one call after the other.
+ *
+ * The search is that of Wing and Gong. It takes one call after the other that may come next, and asks the
+ * model whether the answer is right. Two rules keep it short:
+ *
+ * - Calls without an answer may come later or never, so it first tries all orders without them, then those
+ *   with one of them, and so on.
+ * - A call that only reads comes as soon as its answer is right: waiting would change nothing for the others.
+ *   The model does not say which calls only read. So the search assumes it of each call until it finds a
+ *   state that the call changes, and then begins again.
+ */
+import { inspect, isDeepStrictEqual } from 'node:util';
+import { checkInteger, checkOptions, show, wrongOption } from '../checks.ts';
+import { OptionsError } from '../errors.ts';
+
+/** A call that a client has made. */
+export interface RecordedCall<Input = unknown, Output = unknown> {
+  /**
+   * When the call began. Numbers of a counter tell more than times, because many things happen within one
+   * virtual millisecond.
+   */
+  readonly start: number;
+  /**
+   * When the answer came. Undefined if none came, because of a timeout or a lost connection. The call may
+   * then take effect at any later time, or never.
+   */
+  readonly end?: number | undefined;
+  /** What the client has asked for. */
+  readonly input: Input;
+  /** The answer. */
+  readonly output?: Output | undefined;
+}
+
+/** What a service should do if it handled one call after the other. */
+export interface SequentialModel<State, Input = unknown, Output = unknown> {
+  /** The state before the first call: plain data. */
+  readonly init: State;
+  /**
+   * Returns the state after a call, or undefined if the service must not give this answer in this state.
+   * `output` is undefined if no answer came: return the state that the call leaves behind.
+   */
+  step(state: State, input: Input, output: Output | undefined): State | undefined;
+}
+
+/** Options of `linearizable`. */
+export interface LinearizableOptions {
+  /** The check gives up after this many calls of `step`. @default 300_000 */
+  readonly maxSteps?: number;
+}
+
+/** A history of calls that no order of these calls explains. */
+export class LinearizableError extends Error {
+  /** The name of the class. It stays the same in all versions. */
+  readonly code = 'LinearizableError';
+  /** The smallest part of the history that cannot be explained. */
+  readonly calls: readonly RecordedCall[];
+
+  constructor(calls: readonly RecordedCall[], total: number) {
+    super(
+      [
+        `no order of these calls explains their answers (${calls.length} of ${total}, the others make no difference):`,
+        ...calls.map(
+          ({ start, end, input, output }) =>
+            `  ${start} to ${end}: ${inLine(input)} answered ${inLine(output)}`,
+        ),
+      ].join('\n'),
+    );
+    this.name = 'LinearizableError';
+    this.calls = calls;
+  }
+}
+
+const inLine = (value: unknown): string => inspect(value, { breakLength: Number.POSITIVE_INFINITY });
+
+type AnyCall = RecordedCall<unknown, unknown>;
+type AnyModel = SequentialModel<unknown, unknown, unknown>;
+
+const MAX_STEPS = 300_000;
+/** Looking for the smallest part may take this many times `maxSteps`. */
+const SHRINK_FACTOR = 3;
+
+/**
+ * Checks that a service with concurrent clients behaves as if it handled one call after the other, each
+ * between its start and its end.
+ *
+ * ```ts
+ * import { linearizable, type RecordedCall } from 'beamish/testing';
+ *
+ * const history: RecordedCall<{ set?: string }, string>[] = [
+ *   { start: 1, end: 2, input: { set: 'a' }, output: 'ok' },
+ *   { start: 3, input: { set: 'b' } }, // a timeout
+ *   { start: 4, end: 5, input: {}, output: 'b' },
+ * ];
+ * linearizable(history, {
+ *   init: '',
+ *   step: (value, input, output) =>
+ *     input.set ?? (output === undefined || output === value ? value : undefined),
+ * });
+ * ```
+ *
+ * Check independent parts, such as the keys of a store, one by one: that is much faster.
+ *
+ * @throws LinearizableError with the smallest part of the history that cannot be explained; Error if the
+ *   history is too long to decide; OptionsError for an invalid history or model
+ */
+export function linearizable<State, Input, Output>(
+  history: readonly RecordedCall<Input, Output>[],
+  model: SequentialModel<State, Input, Output>,
+  options: LinearizableOptions = {},
+): void {
+  const { maxSteps = MAX_STEPS } = checkOptions('', options, ['maxSteps']);
+  checkInteger('maxSteps', maxSteps, 1, Number.MAX_SAFE_INTEGER);
+  checkHistory(history);
+  if (typeof model?.step !== 'function' || !('init' in model))
+    throw wrongOption('model', 'an object with init and step', show(model));
+  const search = new Search(model as AnyModel, maxSteps);
+  const isExplained = search.explains(history);
+  if (isExplained === undefined)
+    throw new Error(
+      `cannot decide whether a history of ${history.length} calls is linearizable within ${maxSteps} steps. Check each key by itself, use fewer clients or calls, or raise maxSteps.`,
+    );
+  if (isExplained) return;
+  const smallest = search.shrink(history);
+  search.checkModel();
+  throw new LinearizableError(smallest, history.length);
+}
+
+function checkHistory(history: readonly AnyCall[]): void {
+  if (!Array.isArray(history)) throw wrongOption('history', 'a list of calls', show(history));
+  for (const [at, call] of history.entries()) {
+    const { start, end } = call ?? {};
+    if (!Number.isFinite(start)) throw wrongOption(`history[${at}].start`, 'a number', show(start));
+    if (end !== undefined && !(end >= start))
+      throw wrongOption(`history[${at}].end`, 'undefined or a number that is not before start', show(end));
+  }
+}
+
+/** Equal data gives equal texts. */
+const textOf = (value: unknown): string =>
+  typeof value === 'string'
+    ? `'${value}`
+    : inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true });
+
+const isAnswered = ({ end }: AnyCall): boolean => end !== undefined && end !== Number.POSITIVE_INFINITY;
+
+/** Forgets the answer of a call, so that the call may happen later or never. */
+const withoutAnswer = ({ start, input }: AnyCall): AnyCall => ({ start, input });
+
+/** A point of the search: some calls have happened. */
+interface Point {
+  /** All answered calls before this one have happened. */
+  readonly first: number;
+  /** The answered calls that have happened from `first` on, one bit for each. */
+  readonly later: bigint;
+  /** The calls without an answer that have happened, one bit for each. */
+  readonly lost: bigint;
+  readonly state: unknown;
+}
+
+const isSame = (a: unknown, b: unknown): boolean =>
+  typeof a === 'object' && typeof b === 'object' ? isDeepStrictEqual(a, b) : Object.is(a, b);
+
+class Search {
+  readonly #model: AnyModel;
+  readonly #maxSteps: number;
+  #steps = 0;
+  /** Calls that have changed a state, by their input and output. */
+  readonly #writers = new Map<string, { readonly input: unknown; readonly state: unknown }>();
+
+  constructor(model: AnyModel, maxSteps: number) {
+    this.#model = model;
+    this.#maxSteps = maxSteps;
+  }
+
+  #step(state: unknown, { input, output }: AnyCall): unknown {
+    this.#steps += 1;
+    // The model may change the state that it gets.
+    const own = typeof state === 'object' ? structuredClone(state) : state;
+    return this.#model.step(own, input, output);
+  }
+
+  /** Returns undefined if it cannot decide within the limit. */
+  explains(history: readonly AnyCall[]): boolean | undefined {
+    const lastStep = this.#steps + this.#maxSteps;
+    const answered = history.filter(isAnswered).sort((a, b) => a.start - b.start);
+    const lost = history.filter((call) => !isAnswered(call)).map(withoutAnswer);
+    for (;;) {
+      const reads = new Map<string, AnyCall>();
+      const states = new Map<string, unknown>();
+      const found = this.#search(answered, lost, lastStep, reads, states);
+      if (found !== false || !this.#findWriters(reads, states)) return found;
+    }
+  }
+
+  #search(
+    answered: readonly AnyCall[],
+    lost: readonly AnyCall[],
+    lastStep: number,
+    reads: Map<string, AnyCall>,
+    states: Map<string, unknown>,
+  ): boolean | undefined {
+    const seen = new Map<string, Point[]>();
+    /** The points to try, by the number of lost calls that have happened. */
+    const open: Point[][] = [[{ first: 0, later: 0n, lost: 0n, state: this.#model.init }]];
+    for (let used = 0; used < open.length; used++) {
+      for (let point = open[used]!.pop(); point !== undefined; point = open[used]!.pop()) {
+        if (point.first === answered.length) return true;
+        if (this.#steps > lastStep) return undefined;
+        if (isKnown(seen, point)) continue;
+        states.set(textOf(point.state), point.state);
+        const { next, beforeMs } = candidates(answered, point);
+        const later: Point[] = [];
+        let isRead = false;
+        for (const at of next) {
+          const call = answered[at]!;
+          const state = this.#step(point.state, call);
+          if (state === undefined) continue;
+          const id = textOf([call.input, call.output]);
+          isRead = isSame(state, point.state) && !this.#writers.has(id);
+          if (isRead) {
+            reads.set(id, call);
+            open[used]!.push({ ...after(point, at), state });
+            break;
+          }
+          if (!isSame(state, point.state)) this.#writers.set(id, { input: call.input, state: point.state });
+          later.push({ ...after(point, at), state });
+        }
+        if (isRead) continue;
+        open[used]!.push(...later);
+        for (const [at, call] of lost.entries()) {
+          const bit = 1n << BigInt(at);
+          if (call.start > beforeMs || (point.lost & bit) !== 0n) continue;
+          const state = this.#step(point.state, call);
+          if (state === undefined || isSame(state, point.state)) continue;
+          open[used + 1] ??= [];
+          open[used + 1]!.push({ ...point, lost: point.lost | bit, state });
+        }
+      }
+    }
+    return false;
+  }
+
+  /** Returns whether a call that the search took for a read changes one of the states. */
+  #findWriters(reads: ReadonlyMap<string, AnyCall>, states: ReadonlyMap<string, unknown>): boolean {
+    const known = this.#writers.size;
+    for (const [id, call] of reads)
+      for (const state of states.values()) {
+        const next = this.#step(state, call);
+        if (next === undefined || isSame(next, state)) continue;
+        this.#writers.set(id, { input: call.input, state });
+        break;
+      }
+    return this.#writers.size > known;
+  }
+
+  /**
+   * Returns the calls of a history that contradict each other. The answers of all others can be forgotten:
+   * whether and when these calls happened, the rest has no explanation.
+   */
+  shrink(history: readonly AnyCall[]): AnyCall[] {
+    const lastStep = this.#steps + SHRINK_FACTOR * this.#maxSteps;
+    let calls = [...history].sort((a, b) => (a.end ?? a.start) - (b.end ?? b.start));
+    const answers = (): number[] => [...calls.keys()].filter((at) => isAnswered(calls[at]!));
+    for (let size = answers().length; size >= 1; size = Math.floor(size / 2)) {
+      // The latest first, so that at the first contradiction the history ends.
+      for (let end = answers().length; end > 0; end -= size) {
+        if (this.#steps > lastStep) break;
+        const forgotten = new Set(answers().slice(Math.max(0, end - size), end));
+        const fewer = calls.map((call, at) => (forgotten.has(at) ? withoutAnswer(call) : call));
+        if (this.explains(fewer) === false) calls = fewer;
+      }
+    }
+    return calls.filter(isAnswered).sort((a, b) => a.start - b.start);
+  }
+
+  /**
+   * With a model that accepts no call without an answer, right histories look wrong.
+   * @throws OptionsError
+   */
+  checkModel(): void {
+    for (const { input, state } of this.#writers.values())
+      if (this.#step(state, { start: 0, input }) === undefined)
+        throw new OptionsError(
+          'model',
+          `no order of the calls explains the history, but step does not know calls without an answer: it returned undefined for ${inLine(input)}. If output is undefined, return the state that the call leaves behind`,
+        );
+  }
+}
+
+/**
+ * Whether the search has been at this state after the same answered calls, with no other lost calls than
+ * these. Then the lost calls that are left can do no more than they could there.
+ */
+function isKnown(seen: Map<string, Point[]>, point: Point): boolean {
+  const key = `${point.first} ${point.later.toString(36)}`;
+  const known = seen.get(key);
+  if (known === undefined) {
+    seen.set(key, [point]);
+    return false;
+  }
+  if (known.some(({ lost, state }) => (lost & ~point.lost) === 0n && isSame(state, point.state))) return true;
+  known.push(point);
+  return false;
+}
+
+/** Returns the answered calls that may come next: those that began before any other of them ended. */
+function candidates(
+  answered: readonly AnyCall[],
+  { first, later }: Point,
+): { readonly next: readonly number[]; readonly beforeMs: number } {
+  const next: number[] = [];
+  let beforeMs = Number.POSITIVE_INFINITY;
+  for (let at = first; at < answered.length && answered[at]!.start <= beforeMs; at++) {
+    if (((later >> BigInt(at - first)) & 1n) === 1n) continue;
+    next.push(at);
+    beforeMs = Math.min(beforeMs, answered[at]!.end!);
+  }
+  return { next, beforeMs };
+}
+
+function after({ first, later, lost }: Point, at: number): Omit<Point, 'state'> {
+  let bits = later | (1n << BigInt(at - first));
+  let next = first;
+  while ((bits & 1n) === 1n) {
+    bits >>= 1n;
+    next += 1;
+  }
+  return { first: next, later: bits, lost };
+}

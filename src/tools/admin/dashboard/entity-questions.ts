@@ -1,0 +1,112 @@
+import type { EntitiesSnapshot, EntityPlace } from '../../../index.ts';
+import { addressOf } from '../../inspect/actions.ts';
+import type { Inspector } from '../../inspect/index.ts';
+import { entityList } from './lists.ts';
+import type { EntityList, FoundKey, FoundKeys, KeyList } from './messages.ts';
+
+const KEYS = 100;
+/**
+ * The search returns at most this many keys of each entity, because the page shows other results below them.
+ */
+const FOUND_KEYS = 20;
+/** We read more keys of each entity than we return, because those that run are left out. */
+const READ_KEYS = 500;
+/** To find a process of an entity, we read at most this many processes. */
+const MAX_PROCESSES = 1_000;
+
+/** Answers the questions of the page about entities. It asks one Beamish node, which asks the others. */
+export class EntityQuestions {
+  readonly #inspector: Inspector;
+  readonly #members: () => Promise<readonly string[]>;
+  readonly #methods = new Map<string, readonly string[]>();
+
+  /** @param members - returns the names of all nodes of the cluster */
+  constructor(inspector: Inspector, members: () => Promise<readonly string[]>) {
+    this.#inspector = inspector;
+    this.#members = members;
+  }
+
+  async list(): Promise<EntityList> {
+    return entityList(await this.#ask<{ node: string; answer: EntitiesSnapshot | undefined }[]>('entities'));
+  }
+
+  keys(entity: string, after: string): Promise<KeyList> {
+    return this.#ask('entityKeys', entity, after, KEYS);
+  }
+
+  /** @param text - an entity and a key: `room/42` */
+  async locate(text: string): Promise<FoundKey> {
+    const { entity, key } = addressOf(text);
+    const { node, isRunning, unavailable } = await this.#ask<EntityPlace>('locate', entity, key);
+    return { entity, key, node, isRunning, problem: unavailable };
+  }
+
+  /**
+   * Returns the names of an entity's methods. Only a process knows them, so we ask any process of this
+   * entity.
+   * @returns an empty list if none has run since the page was opened
+   */
+  async methods(entity: string): Promise<readonly string[]> {
+    const known = this.#methods.get(entity);
+    if (known !== undefined) return known;
+    const { entities } = await this.list();
+    const host = entities
+      .find(({ name }) => name === entity)
+      ?.hosts.find(({ runningKeys }) => runningKeys > 0)?.node;
+    if (host === undefined) return [];
+    const { rows } = await this.#inspector.processes(host, false, '', MAX_PROCESSES);
+    const one = rows.find(({ actor }) => addressOf(actor).entity === entity);
+    const { methods = [] } = one === undefined ? {} : await this.#inspector.process(host, one.pid);
+    if (methods.length > 0) this.#methods.set(entity, methods);
+    return methods;
+  }
+
+  /**
+   * Finds out for each entity where exactly this key is. This reads no storage, so it is fast with any number
+   * of keys.
+   */
+  async exact(text: string): Promise<FoundKeys> {
+    const wanted = await this.#wanted(text);
+    const keys = wanted.filter(({ part }) => part !== '');
+    return {
+      keys: await Promise.all(keys.map(({ entity, part }) => this.locate(`${entity}/${part}`))),
+      hasMore: false,
+    };
+  }
+
+  /**
+   * Finds keys that have a saved state and no process, and contain the text. The search for processes finds
+   * the others.
+   */
+  async search(text: string): Promise<FoundKeys> {
+    const pages = await Promise.all(
+      (await this.#wanted(text)).map(async ({ entity, part }) => {
+        const { keys, hasMore } = await this.#ask<KeyList>('entityKeys', entity, '', READ_KEYS, part);
+        const asleep = keys.flatMap(({ key, node }) =>
+          node === undefined ? [{ entity, key, isRunning: false }] : [],
+        );
+        return { keys: asleep.slice(0, FOUND_KEYS), hasMore: hasMore || asleep.length > FOUND_KEYS };
+      }),
+    );
+    return { keys: pages.flatMap(({ keys }) => keys), hasMore: pages.some(({ hasMore }) => hasMore) };
+  }
+
+  /** The text is a part of a key, or an entity and a part of its key: `room/4`. */
+  async #wanted(text: string): Promise<readonly { readonly entity: string; readonly part: string }[]> {
+    const inspector = this.#inspector;
+    if ((await this.#members()).every((name) => inspector.isErlang(name))) return [];
+    const { entities } = await this.list();
+    const names = entities.filter(({ isSingleton }) => !isSingleton).map(({ name }) => name);
+    const { entity, key } = addressOf(text);
+    return names.includes(entity) && text.includes('/')
+      ? [{ entity, part: key }]
+      : names.map((name) => ({ entity: name, part: text }));
+  }
+
+  async #ask<T>(fn: string, ...args: readonly unknown[]): Promise<T> {
+    const { node, timeoutMs } = this.#inspector;
+    const peer = (await this.#members()).find((name) => !this.#inspector.isErlang(name));
+    if (peer === undefined) throw new Error('this cluster has only Erlang nodes, which have no entities');
+    return await node.rpc<T>(peer, 'beamish', fn, args, { timeout: timeoutMs });
+  }
+}

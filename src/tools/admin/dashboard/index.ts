@@ -1,0 +1,474 @@
+/**
+ * The dashboard: one page for a whole cluster, and its data below `/api/`. The option `admin` and the command
+ * `beamish dashboard` serve it. It asks the nodes the same questions as the command line does
+ * (`src/tools/inspect/`), so it also shows Erlang nodes. With the option `write`, it can also change them.
+ *
+ * `src/tools/admin/page/` is the program that runs in the browser.
+ */
+import { timingSafeEqual } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
+import { isPlain, show } from '../../../checks.ts';
+import { messageOf, OptionsError } from '../../../errors.ts';
+import type { Node } from '../../../node.ts';
+import type { Env } from '../../../platform/index.ts';
+import type { CheckingProgram, MissingNodes, NodeFinding } from '../../doctor/index.ts';
+import { type ClusterProcess, clusterOf, processesOf, SORTS } from '../../inspect/cluster.ts';
+import { type GroupRow, Inspector, type NameRow, type Place, sumMethods } from '../../inspect/index.ts';
+import { withoutBrackets } from '../../inspect/pid-text.ts';
+import { dashboardPage } from '../page-file.ts';
+import { type Answer, bodyOf, type HttpServer, type Page } from '../server.ts';
+import { actionsOf, type Wish } from './actions.ts';
+import { ClusterWatch } from './cluster-watch.ts';
+import { elixirText } from './elixir-text.ts';
+import { EntityQuestions } from './entity-questions.ts';
+import { groupList, MAX_ROWS, nameList, SHOWN_MEMBERS } from './lists.ts';
+import { feedMessages } from './message-feed.ts';
+import type {
+  FoundKey,
+  GroupList,
+  MeasuredMethods,
+  MessageBatch,
+  NameList,
+  Opening,
+  ProcessList,
+  ProcessView,
+  RecordView,
+} from './messages.ts';
+import { findProcesses, linesOf } from './process-lines.ts';
+
+const TIMEOUT_MS = 5_000;
+/** To search processes or to make a tree of them, we read at most this many of each node. */
+const MAX_PROCESSES = 20_000;
+/**
+ * The dashboard itself starts these processes: an `rpc` for each question, and two `messageTrace` to follow
+ * the messages of a process.
+ */
+const OWN_ACTORS = ['rpc', 'messageTrace'];
+/** How many people can check nodes at the same time. */
+const MAX_CHECKS = 4;
+const MAX_BODY_BYTES = 1_000_000;
+
+const NO_TOKEN =
+  'this page needs a token: open the address in node.adminUrl, or the one that beamish dashboard prints';
+const READ_ONLY =
+  'this dashboard changes nothing. Start its node with admin: { write: true }, or use: beamish dashboard --write';
+
+export interface DashboardOptions {
+  readonly node: Node;
+  readonly env: Pick<Env, 'clock' | 'random'>;
+  /** Further names of the machine that browsers may use in the address of the page. */
+  readonly hosts: readonly string[];
+  /** Whether the page can change the cluster. */
+  readonly write: boolean;
+  /** Gets a line before each change: `calls "add" of stock (0.12.0) on shop@10.0.0.5`. */
+  readonly log: (line: string) => void;
+  /** Gets errors that are not the fault of a request. */
+  readonly failed: (message: string) => void;
+  /** A node of the cluster. @default `node` */
+  readonly peer?: string;
+  /** Whether to watch the cluster also while no page is open. @default false */
+  readonly isAlwaysOn?: boolean;
+  /** The program that serves the page. It checks why nodes are missing. */
+  readonly program: CheckingProgram;
+}
+
+type Question = (query: URLSearchParams) => Promise<unknown>;
+
+export class Dashboard {
+  readonly pages: Readonly<Record<string, Page>>;
+  readonly #token: string;
+  readonly #hosts: ReadonlySet<string>;
+  readonly #peer: string;
+  readonly #inspector: Inspector;
+  readonly #watch: ClusterWatch;
+  readonly #entities: EntityQuestions;
+  readonly #write: boolean;
+  readonly #clock: Env['clock'];
+  readonly #program: CheckingProgram;
+  #missing: Promise<MissingNodes> | undefined;
+  #checks = 0;
+
+  constructor({
+    node,
+    env,
+    hosts,
+    write,
+    log,
+    failed,
+    peer = node.name,
+    isAlwaysOn = false,
+    program,
+  }: DashboardOptions) {
+    this.#token = Buffer.from(env.random.bytes(18)).toString('base64url');
+    this.#hosts = new Set(hosts.map((host) => host.toLowerCase()));
+    this.#peer = peer;
+    this.#write = write;
+    this.#clock = env.clock;
+    this.#inspector = new Inspector(node, TIMEOUT_MS);
+    this.#program = program;
+    this.#watch = new ClusterWatch({
+      inspector: this.#inspector,
+      clock: env.clock,
+      peer,
+      isAlwaysOn,
+      failed,
+      findAbsent: async (cluster) => (await this.#missingNodes()).find(cluster),
+    });
+    this.#entities = new EntityQuestions(this.#inspector, () => this.#watch.members());
+    const questions: Readonly<Record<string, Question>> = {
+      processes: (query) => this.#processes(query),
+      process: (query) => this.#process(query),
+      methods: () => this.#methods(),
+      names: (query) => this.#names(query),
+      groups: (query) => this.#groups(query),
+      record: (query) => this.#record(query.get('node') ?? ''),
+      entities: () => this.#entities.list(),
+      keys: (query) => this.#entities.keys(query.get('entity') ?? '', query.get('after') ?? ''),
+      'exact-keys': (query) => this.#entities.exact(query.get('search') ?? ''),
+      'found-keys': (query) => this.#entities.search(query.get('search') ?? ''),
+    };
+    this.pages = {
+      '/': this.#guarded(dashboardPage),
+      '/api/live': this.#guarded(() => ({ events: (write) => this.#live(write) })),
+      '/api/messages': this.#guarded((query) => ({ events: (write) => this.#messages(query, write) })),
+      '/api/check': this.#guarded((query) => ({ events: (write) => this.#check(query, write) })),
+      ...Object.fromEntries(
+        Object.entries(questions).map(([name, ask]) => [
+          `/api/${name}`,
+          this.#guarded((query) => json(this.#ask(ask, query))),
+        ]),
+      ),
+      ...Object.fromEntries(
+        Object.entries(actionsOf(this.#inspector, log)).map(([name, act]) => [
+          `POST /api/${name}`,
+          this.#changing(act),
+        ]),
+      ),
+    };
+  }
+
+  urlAt({ url }: HttpServer): string {
+    return `${url}/?token=${this.#token}`;
+  }
+
+  async stop(): Promise<void> {
+    this.#watch.stop();
+    await (await this.#missing)?.stop();
+  }
+
+  /**
+   * Refuses requests without the token, and requests that a page of another site makes. The check of `Host`
+   * stops a site that changes the address of its name to that of this machine (DNS rebinding).
+   */
+  #guarded(page: Page): Page {
+    return (query, request) => {
+      const refused = this.#refusal(request.headers);
+      if (refused !== undefined) return { status: 403, body: `${refused}\n` };
+      if (!isEqual(query.get('token') ?? '', this.#token)) return { status: 403, body: `${NO_TOKEN}\n` };
+      return page(query, request);
+    };
+  }
+
+  /**
+   * Requests for changes have the token in a header, because proxies write the addresses of requests to their
+   * logs.
+   */
+  #changing(act: (wish: Wish) => Promise<object>): Page {
+    return async (_query, request) => {
+      const token = String(request.headers['x-beamish-token']);
+      const refused =
+        this.#refusal(request.headers) ??
+        (isEqual(token, this.#token) ? undefined : NO_TOKEN) ??
+        (this.#write ? undefined : READ_ONLY);
+      if (refused !== undefined) return problem(403, refused);
+      const body = await bodyOf(request, MAX_BODY_BYTES);
+      if (body === undefined)
+        return problem(
+          413,
+          `the body of a request may have at most ${MAX_BODY_BYTES} bytes, and the request must have the header content-length`,
+        );
+      try {
+        const wish = wishOf(body);
+        // A call of an entity's key names no node.
+        if (wish.node !== '') await this.#watch.checkMember(wish.node);
+        return jsonAnswer(200, await act(wish));
+      } catch (error) {
+        return problem(error instanceof OptionsError ? 400 : 502, messageOf(error));
+      }
+    };
+  }
+
+  #refusal({ host = '', origin }: IncomingMessage['headers']): string | undefined {
+    const name = hostnameOf(`http://${host}`);
+    if (name === undefined || !this.#isOurs(name))
+      return `this page may not be opened as ${JSON.stringify(host)}: use an IP address or localhost, or add the name to admin.hosts`;
+    const from = origin === undefined ? name : hostnameOf(origin);
+    return from === name || (from !== undefined && this.#hosts.has(from))
+      ? undefined
+      : `pages of ${origin} may not read the dashboard. To allow it, add the name of that site to admin.hosts`;
+  }
+
+  #isOurs(name: string): boolean {
+    return /^[\d.]+$|^\[.*\]$|^localhost$|\.localhost$/.test(name) || this.#hosts.has(name);
+  }
+
+  #live(write: (event: string) => void): () => void {
+    const opening: Opening = {
+      ...this.#watch.history,
+      canWrite: this.#write,
+      server: this.#program.self,
+    };
+    write(eventOf(opening, 'history'));
+    return this.#watch.listen((snapshot) => write(`data: ${snapshot}\n\n`));
+  }
+
+  #messages(query: URLSearchParams, write: (event: string) => void): () => void {
+    const stop = new AbortController();
+    const process = { node: query.get('node') ?? '', pid: query.get('pid') ?? '' };
+    const host = { inspector: this.#inspector, clock: this.#clock };
+    const send = (batch: MessageBatch): void => write(eventOf(batch));
+    const ended = this.#watch
+      .checkMember(process.node)
+      .then(() => feedMessages(host, process, send, stop.signal), messageOf);
+    ended.then((why) => stop.signal.aborted || write(eventOf(why, 'end')));
+    return () => stop.abort();
+  }
+
+  /** Loaded on demand, because most nodes never need it. */
+  #missingNodes(): Promise<MissingNodes> {
+    this.#missing ??= import('../../doctor/missing-nodes.ts').then(
+      ({ MissingNodes }) => new MissingNodes(this.#program),
+    );
+    return this.#missing;
+  }
+
+  /**
+   * Sends each finding as soon as it is known. If the page is closed, the checks go on, because they cannot
+   * be stopped one by one.
+   */
+  #check(query: URLSearchParams, write: (event: string) => void): () => void {
+    let isOpen = true;
+    const send = (data: unknown, name?: string): void => {
+      if (isOpen) write(eventOf(data, name));
+    };
+    const text = (query.get('node') ?? '').trim();
+    void this.#runChecks(text, (finding) => send(finding)).then((why) => send(why, 'end'));
+    return () => {
+      isOpen = false;
+    };
+  }
+
+  /** @returns why the checks have ended early, as a text for the page. It is empty if they are complete */
+  async #runChecks(text: string, report: (finding: NodeFinding) => void): Promise<string> {
+    if (this.#checks >= MAX_CHECKS)
+      return `${MAX_CHECKS} other checks run now. Wait a few seconds, and try again.`;
+    this.#checks += 1;
+    try {
+      const missing = await this.#missingNodes();
+      const watched = this.#watch.cluster;
+      const cluster = watched.length > 0 ? watched : await clusterOf(this.#inspector, this.#peer);
+      await missing.check(text, cluster, this.#write, report);
+      return '';
+    } catch (error) {
+      return messageOf(error);
+    } finally {
+      this.#checks -= 1;
+    }
+  }
+
+  async #ask(question: Question, query: URLSearchParams): Promise<unknown> {
+    const node = query.get('node') ?? '';
+    if (node !== '') await this.#watch.checkMember(node);
+    return await question(query);
+  }
+
+  async #processes(query: URLSearchParams): Promise<ProcessList> {
+    const sort = SORTS.find((known) => known === query.get('sort'));
+    const search = query.get('search') ?? '';
+    const node = query.get('node') ?? '';
+    const nodes = node === '' ? [...(await this.#watch.members())].sort() : [node];
+    const needsAll = sort === undefined || search !== '';
+    const all = query.get('all') === 'true';
+    const { total, rows, failed } = await processesOf(this.#inspector, nodes, {
+      all,
+      sort,
+      limit: needsAll ? MAX_PROCESSES : MAX_ROWS,
+      search: withoutBrackets(search).toLowerCase(),
+    });
+    const lasting = all ? rows : rows.filter(({ actor }) => !OWN_ACTORS.includes(actor));
+    // In a very large cluster, the process of a key may not be among those that we have read.
+    const keys = search !== '' && rows.length < total ? await this.#runningKeys(search, nodes) : [];
+    const others = keys.filter(
+      (one) => !lasting.some(({ pid, node }) => pid === one.pid && node === one.node),
+    );
+    const found = search === '' ? lasting : findProcesses([...others, ...lasting], search);
+    return {
+      total: search === '' ? total - (rows.length - lasting.length) : found.length,
+      lines: linesOf(found, sort === undefined && search === ''),
+      failed,
+    };
+  }
+
+  async #runningKeys(search: string, nodes: readonly string[]): Promise<readonly ClusterProcess[]> {
+    const { keys } = await this.#entities.exact(search);
+    const asked = keys.map(async ({ entity, key, node = '', isRunning }) =>
+      isRunning && nodes.includes(node)
+        ? [{ ...(await this.#inspector.process(node, `${entity}/${key}`)), node }]
+        : [],
+    );
+    // A process may have ended in the meantime.
+    const answers = await Promise.allSettled(asked);
+    return answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
+  }
+
+  /**
+   * Without a node, `pid` is the address of an entity's key, such as `room/42`. Its process may run on any
+   * node, or on none.
+   */
+  async #process(query: URLSearchParams): Promise<ProcessView> {
+    const pid = query.get('pid') ?? '';
+    let node = query.get('node') ?? '';
+    if (node === '') {
+      const place = await this.#entities.locate(pid);
+      if (!place.isRunning)
+        return sleeping(
+          pid,
+          place,
+          this.#write ? await this.#entities.methods(place.entity).catch(() => []) : [],
+        );
+      node = place.node!;
+    }
+    const inspector = this.#inspector;
+    const found = await inspector.process(node, pid);
+    const language = inspector.isElixir(node) ? 'Elixir' : inspector.isErlang(node) ? 'Erlang' : 'JavaScript';
+    const text = (value: string): string => (language === 'Elixir' ? elixirText(value) : value);
+    return {
+      ...found,
+      node,
+      language,
+      state: found.state && text(found.state),
+      // The other processes belong to Beamish, Erlang or Elixir itself. Their messages may contain secrets,
+      // such as the cookie.
+      messages: found.isOfProgram ? found.messages.map(text) : [],
+      handling: found.isOfProgram ? found.handling && text(found.handling) : undefined,
+    };
+  }
+
+  async #record(node: string): Promise<RecordView> {
+    return { record: this.#watch.recordOf(node) ?? (await this.#inspector.record(node)) };
+  }
+
+  /** Adds up the numbers of all nodes. They begin with the first question, so nearly at the same time. */
+  async #methods(): Promise<MeasuredMethods> {
+    const nodes = await this.#watch.members();
+    // Nodes with an older release do not know this question.
+    const answers = await Promise.all(
+      nodes.map((node) => this.#inspector.methods(node).catch(() => undefined)),
+    );
+    const measured = answers.filter((answer) => answer !== undefined);
+    return {
+      forMs: Math.max(0, ...measured.map(({ forMs }) => forMs)),
+      methods: sumMethods(measured.flatMap(({ methods }) => methods)).slice(0, MAX_ROWS),
+    };
+  }
+
+  async #names(query: URLSearchParams): Promise<NameList> {
+    const all = query.get('all') === 'true';
+    const nodes = await this.#watch.members();
+    const answers = await Promise.allSettled(
+      nodes.map((node) => this.#inspector.ask<NameRow[]>(node, 'names', all)),
+    );
+    const rows = answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
+    return nameList(rows, query.get('search') ?? '', query.get('global') === 'true');
+  }
+
+  async #groups(query: URLSearchParams): Promise<GroupList> {
+    const search = query.get('search') ?? '';
+    const groups = await this.#inspector.ask<GroupRow[]>(this.#peer, 'groups');
+    // Without a search, the page shows only some members of each group, so it needs only their names.
+    const named = groups.flatMap(({ members }) =>
+      search === '' ? members.slice(0, SHOWN_MEMBERS) : members,
+    );
+    const titles = await this.#titles(named.slice(0, MAX_PROCESSES));
+    return groupList(groups, search, ({ pid, node }) => titles.get(`${pid} ${node}`));
+  }
+
+  /**
+   * Asks each node for the names of its processes. If a node does not answer, the list shows only their pids.
+   */
+  async #titles(places: readonly Place[]): Promise<ReadonlyMap<string, string | undefined>> {
+    const pids = new Map<string, Set<string>>();
+    for (const { node, pid } of places) pids.set(node, (pids.get(node) ?? new Set()).add(pid));
+    const titles = new Map<string, string | undefined>();
+    const ask = async ([node, pids]: [string, ReadonlySet<string>]): Promise<void> => {
+      const asked = [...pids];
+      const found = await this.#inspector.ask<(string | undefined)[]>(node, 'titles', asked);
+      for (const [index, pid] of asked.entries()) titles.set(`${pid} ${node}`, found[index]);
+    };
+    await Promise.allSettled([...pids].map(ask));
+    return titles;
+  }
+}
+
+const sleeping = (address: string, { node, problem }: FoundKey, methods: readonly string[]): ProcessView => ({
+  pid: '',
+  name: undefined,
+  actor: address,
+  status: 'asleep',
+  mailbox: 0,
+  memory: 0,
+  restarts: 0,
+  parent: undefined,
+  trapExit: false,
+  links: [],
+  monitors: [],
+  monitoredBy: [],
+  messages: [],
+  state: undefined,
+  methods,
+  node: node ?? '',
+  language: 'JavaScript',
+  isOfProgram: true,
+  asleep:
+    problem === undefined
+      ? `It sleeps. The next message starts its process on ${node}.`
+      : `It does not run: ${problem}.`,
+});
+
+/** An event for the page. Without a name, it is a `message`. */
+const eventOf = (data: unknown, name?: string): string =>
+  `${name === undefined ? '' : `event: ${name}\n`}data: ${JSON.stringify(data)}\n\n`;
+
+async function json(result: Promise<unknown>): Promise<Answer> {
+  try {
+    return jsonAnswer(200, await result);
+  } catch (error) {
+    // The asked node is gone, has no such process, or does not answer.
+    return { status: 502, body: messageOf(error) };
+  }
+}
+
+const jsonAnswer = (status: number, value: unknown): Answer => ({
+  status,
+  type: 'application/json; charset=utf-8',
+  body: JSON.stringify(value),
+});
+
+const problem = (status: number, error: string): Answer => jsonAnswer(status, { error });
+
+function wishOf(body: string): Wish {
+  try {
+    const wish: unknown = JSON.parse(body);
+    if (isPlain(wish)) return wish as Wish;
+  } catch {}
+  throw new OptionsError('body', `the request must be a JSON object, got ${show(body)}`);
+}
+
+function hostnameOf(url: string): string | undefined {
+  return URL.canParse(url) ? new URL(url).hostname : undefined;
+}
+
+function isEqual(given: string, expected: string): boolean {
+  const [a, b] = [Buffer.from(given), Buffer.from(expected)];
+  return a.length === b.length && timingSafeEqual(a, b);
+}

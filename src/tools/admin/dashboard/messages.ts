@@ -1,0 +1,347 @@
+/** What the server sends to the page of the dashboard. Both use these types. */
+
+import type { EntityMove } from '../../../index.ts';
+import type { NodeFinding } from '../../doctor/index.ts';
+import type { ClusterProcess } from '../../inspect/cluster.ts';
+import type {
+  GroupRow,
+  MeasuredMethods,
+  MethodNumbers,
+  NameRow,
+  NodeRecord,
+  Place,
+  PoolRow,
+  ProcessDetails,
+} from '../../inspect/index.ts';
+import type { NodeCondition } from './recorded-run.ts';
+
+export interface NodeState {
+  readonly name: string;
+  readonly isErlang: boolean;
+  /** This and the next four are undefined until the node has answered. */
+  readonly processes?: number | undefined;
+  readonly memoryBytes?: number | undefined;
+  readonly uptimeMs?: number | undefined;
+  /**
+   * What the node runs, with versions: `Beamish 0.1.0` and `Node.js 24.11.0`, or `Elixir 1.18.4` and
+   * `OTP 28`.
+   */
+  readonly software?: readonly string[] | undefined;
+  /** The slowest answer of the last ten seconds. */
+  readonly answerMs?: number | undefined;
+  /** The longest delay of a timer in the last ten seconds. Undefined on Erlang nodes. */
+  readonly delayMs?: number | undefined;
+  /** Messages in the longest mailboxes. */
+  readonly waiting: number;
+  readonly bytesPerSecond: number;
+  readonly isSlow: boolean;
+  /** Why the node does not answer. */
+  readonly error?: string | undefined;
+  /** Only in a recorded simulation. */
+  readonly condition?: NodeCondition;
+}
+
+export interface LinkState {
+  readonly from: string;
+  readonly to: string;
+  readonly roundTripMs?: number | undefined;
+  /** In both directions together. */
+  readonly bytesPerSecond: number;
+  readonly unsentBytes: number;
+  /** Only in a recorded simulation. `half`: only one of the two nodes sees the connection. */
+  readonly condition?: {
+    readonly kind: 'fine' | 'cut' | 'held' | 'half' | 'changed';
+    /** What is wrong, such as `cut to shop`. Empty if nothing is. */
+    readonly text: string;
+    readonly isConnected: boolean;
+  };
+}
+
+export interface PoolState extends Omit<PoolRow, 'url' | 'finished' | 'failed'> {
+  readonly node: string;
+  /** The file of the pool's actor, without its folder. */
+  readonly module: string;
+  readonly finishedPerSecond: number;
+  readonly failedPerSecond: number;
+  /** How fast the queue grows. Negative if it shrinks. */
+  readonly moreWaitingPerSecond: number;
+}
+
+export interface Problem {
+  readonly title: string;
+  /** Why it happens, or what to do. */
+  readonly text: string;
+  readonly process?: { readonly node: string; readonly pid: string };
+  /** The node that is missing. */
+  readonly missing?: string;
+  /** If this stands for many problems of the same kind: these problems, or the first of them. */
+  readonly more?: readonly Problem[];
+}
+
+/** A node has joined or left, or has written a log line. */
+export interface ClusterEvent {
+  readonly atMs: number;
+  readonly node: string;
+  readonly level: 'info' | 'warn' | 'error';
+  readonly text: string;
+  /**
+   * How many similar log lines this event stands for. It replaces an earlier event of the node with the same
+   * `sinceMs`.
+   */
+  readonly count?: number;
+  /** When the first of these lines was written. */
+  readonly sinceMs?: number;
+}
+
+export type { NodeFinding };
+
+export interface Absent {
+  /** `?@address` if only the address of its machine is known. */
+  readonly name: string;
+  readonly problem: string;
+}
+
+export interface LeftNode {
+  readonly name: string;
+  readonly atMs: number;
+}
+
+export interface Snapshot {
+  readonly atMs: number;
+  /** Undefined while the first measurement goes on. */
+  readonly sample?: Sample | undefined;
+  /** What the nodes have measured themselves before the first sample. */
+  readonly past?: readonly Sample[] | undefined;
+  /** Sorted by name, or in a recorded simulation by their first start. */
+  readonly nodes: readonly NodeState[];
+  /** The links with the most unsent bytes and the most traffic. */
+  readonly links: readonly LinkState[];
+  readonly linkCount: number;
+  /** Nodes that run but are not connected, with the reason. */
+  readonly absent: readonly Absent[];
+  /**
+   * Nodes on the machines of this cluster that probably belong to another one, with the reason. Undefined in
+   * a recorded simulation.
+   */
+  readonly strangers?: readonly Absent[];
+  /** Nodes that have ended or lost their connection in the last ten minutes. The latest is the first. */
+  readonly left?: readonly LeftNode[];
+  readonly problems: readonly Problem[];
+  /** The longest mailboxes of the cluster. */
+  readonly mailboxes: readonly ClusterProcess[];
+  /** Those with the longest queues come first. */
+  readonly pools: readonly PoolState[];
+  readonly poolCount: number;
+  /** What has happened since the previous snapshot. */
+  readonly events: readonly ClusterEvent[];
+}
+
+/**
+ * The numbers that the page draws over time. The history has one sample for every five seconds, with the
+ * worst numbers of that time.
+ */
+export interface Sample {
+  readonly atMs: number;
+  readonly slowestMs: number;
+  readonly waiting: number;
+  readonly bytesPerSecond: number;
+  readonly answering: number;
+  /**
+   * The delay of each node, by its name: its answer time or the delay of its event loop, whichever is longer.
+   * For the time before the page was opened, only the delay of the event loop is known.
+   */
+  readonly delaysMs: Readonly<Record<string, number>>;
+}
+
+/** What a page gets when it is opened. */
+export interface History {
+  readonly samples: readonly Sample[];
+  readonly events: readonly ClusterEvent[];
+}
+
+/** The first event of the live data. */
+export interface Opening extends History {
+  readonly canWrite: boolean;
+  /** The node that serves the page. Undefined if the command line serves it. */
+  readonly server?: string | undefined;
+}
+
+/** The history has one sample for each period. */
+export const PERIOD_MS = 5_000;
+export const HISTORY_SAMPLES = 120;
+const HISTORY_EVENTS = 200;
+
+export const longer = (
+  { samples, events }: History,
+  { past = [], sample, events: more }: Snapshot,
+): History => ({
+  samples: sample === undefined ? samples : withSample([...samples, ...past], sample),
+  events: more.length === 0 ? events : latestEvents([...events, ...more]),
+});
+
+interface Timed {
+  readonly atMs: number;
+}
+
+export const isSamePeriod = <T extends Timed>(last: T | undefined, next: Timed): last is T =>
+  last !== undefined && Math.floor(last.atMs / PERIOD_MS) === Math.floor(next.atMs / PERIOD_MS);
+
+function withSample(samples: readonly Sample[], sample: Sample): readonly Sample[] {
+  const last = samples.at(-1);
+  if (!isSamePeriod(last, sample)) return [...samples, sample].slice(-HISTORY_SAMPLES);
+  const worst: Sample = {
+    atMs: last.atMs,
+    slowestMs: Math.max(last.slowestMs, sample.slowestMs),
+    waiting: Math.max(last.waiting, sample.waiting),
+    bytesPerSecond: Math.max(last.bytesPerSecond, sample.bytesPerSecond),
+    answering: Math.min(last.answering, sample.answering),
+    delaysMs: Object.fromEntries(
+      Object.entries(sample.delaysMs).map(([node, ms]) => [node, Math.max(ms, last.delaysMs[node] ?? 0)]),
+    ),
+  };
+  return [...samples.slice(0, -1), worst];
+}
+
+/**
+ * The first answer of a node also has old log lines. They may be older than events that are already in the
+ * list.
+ */
+export function latestEvents(events: readonly ClusterEvent[]): readonly ClusterEvent[] {
+  const latest = new Map<string, ClusterEvent>();
+  for (const event of [...events].sort((a, b) => a.atMs - b.atMs))
+    latest.set(`${event.node} ${event.sinceMs ?? event.atMs}`, event);
+  return [...latest.values()].sort((a, b) => a.atMs - b.atMs).slice(-HISTORY_EVENTS);
+}
+
+/** A line of the process list. In a tree, `depth` says how far it is indented. */
+export type ProcessLine =
+  | { readonly depth: number; readonly process: ClusterProcess }
+  | { readonly depth: number; readonly node: string; readonly actor: string; readonly more: number };
+
+export interface ProcessList {
+  readonly total: number;
+  readonly lines: readonly ProcessLine[];
+  readonly failed: readonly { readonly node: string; readonly error: string }[];
+}
+
+export interface ProcessView extends ProcessDetails {
+  readonly node: string;
+  /** In which syntax the page shows values, and reads requests. Beamish nodes have JavaScript's. */
+  readonly language: 'JavaScript' | 'Erlang' | 'Elixir';
+  /**
+   * If this is a key of an entity that has no process: where the next message starts one, or why it cannot.
+   */
+  readonly asleep?: string;
+}
+
+/** A message that a process has received or sent. */
+export interface TracedMessage {
+  readonly atMs: number;
+  readonly kind: 'call' | 'cast' | 'message' | 'sent';
+  readonly text: string;
+  /** The caller or receiver, if it is known. */
+  readonly other: string | undefined;
+}
+
+export interface MessageBatch {
+  readonly messages: readonly TracedMessage[];
+  /** The number of later messages that are not in this batch, because there are too many. */
+  readonly skipped: number;
+}
+
+/** The most messages in a batch. The page also shows only this many. */
+export const SHOWN_MESSAGES = 100;
+
+export interface CallAnswer {
+  /**
+   * JSON, or Erlang syntax if JSON cannot express the answer. The answer of an Elixir node has Elixir syntax.
+   */
+  readonly answer: string;
+}
+
+export interface RestartAnswer {
+  readonly pid: string;
+}
+
+export type { MeasuredMethods, MethodNumbers };
+
+export interface NameList {
+  readonly total: number;
+  readonly names: readonly NameRow[];
+}
+
+export interface GroupList {
+  readonly total: number;
+  readonly groups: readonly GroupView[];
+}
+
+export interface GroupView extends Omit<GroupRow, 'members'> {
+  /**
+   * Only some of the members. If the search has found members, but not the name of the group, these are the
+   * found ones.
+   */
+  readonly members: readonly Member[];
+  /** The number of all members. */
+  readonly total: number;
+}
+
+export interface Member extends Place {
+  /** The name of the process, or its actor. Undefined if its node has not answered. */
+  readonly title?: string | undefined;
+}
+
+export interface EntityRow {
+  readonly name: string;
+  readonly isSingleton: boolean;
+  readonly hosts: readonly {
+    readonly node: string;
+    readonly shards: number;
+    readonly movingShards: number;
+    readonly runningKeys: number;
+    readonly hasLease: boolean;
+  }[];
+}
+
+/**
+ * What the server of the page has read from an Erlang node in the last ten minutes. The lists are those of
+ * `NodeRecord`.
+ */
+export interface ErlangRecord extends Omit<NodeRecord, 'delayMs' | 'peers'> {
+  /** Processes that could run, but waited for a free scheduler. */
+  readonly runQueue: readonly number[];
+}
+
+export interface RecordView {
+  /**
+   * What the node has measured in the last ten minutes. Undefined for an Erlang node that has not been asked
+   * yet.
+   */
+  readonly record: NodeRecord | ErlangRecord | undefined;
+}
+
+export interface EntityList {
+  readonly coordinators: readonly string[];
+  /** The latest move is the first. */
+  readonly moves: readonly EntityMove[];
+  readonly entities: readonly EntityRow[];
+}
+
+export interface FoundKey {
+  readonly entity: string;
+  readonly key: string;
+  /** Where the process runs or would start. Undefined if that is not known. */
+  readonly node?: string | undefined;
+  readonly isRunning: boolean;
+  /** Why no node can run the key now. */
+  readonly problem?: string | undefined;
+}
+
+export interface FoundKeys {
+  readonly keys: readonly FoundKey[];
+  readonly hasMore: boolean;
+}
+
+export interface KeyList {
+  readonly keys: readonly { readonly key: string; readonly node?: string | undefined }[];
+  readonly hasMore: boolean;
+}

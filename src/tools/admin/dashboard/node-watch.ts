@@ -1,0 +1,215 @@
+/** Asks one node again and again. A node that does not answer delays no other node. */
+import { CallTimeoutError, messageOf } from '../../../errors.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import { delay } from '../../../platform/wait.ts';
+import type { ClusterProcess } from '../../inspect/cluster.ts';
+import type { Inspector, LinkRow, LogLine, Summary } from '../../inspect/index.ts';
+import type { ErlangPast } from './erlang-past.ts';
+import type { PastNode } from './past.ts';
+
+const PAUSE_MS = 1_000;
+/** While no page is open. */
+const UNSEEN_PAUSE_MS = 5_000;
+/**
+ * Of the answers in this time, the page shows the slowest, because a blocked event loop delays only some
+ * answers.
+ */
+const KEPT_MS = 10_000;
+const LONGEST_MAILBOXES = 20;
+/** The nodes of a large cluster are asked less often, so that the node with the dashboard has little work. */
+const PAUSE_MS_PER_NODE = 20;
+/**
+ * To find the longest mailboxes, a node reads all of them. So nodes with very many processes are asked less
+ * often.
+ */
+const PAUSE_MS_PER_PROCESS = 0.025;
+const LONGEST_READING_PAUSE_MS = 4_000;
+/**
+ * The question about links comes even less often, because each node then measures its links to all others.
+ */
+const LINK_PAUSE_MS_PER_NODE = 100;
+
+const NO_ANSWER = 'Its program hangs, or its machine or the network has failed.';
+
+interface Measured {
+  readonly atMs: number;
+  readonly valueMs: number;
+}
+
+export interface Traffic extends LinkRow {
+  /** In both directions together. */
+  readonly bytesPerSecond: number;
+}
+
+export interface NodeWatchOptions {
+  readonly name: string;
+  readonly inspector: Inspector;
+  readonly clock: Clock;
+  /** Used if the node runs Erlang. */
+  readonly erlangPast: ErlangPast;
+  nodeCount(): number;
+  /** Whether a page is open. */
+  isSeen(): boolean;
+}
+
+export class NodeWatch {
+  readonly name: string;
+  readonly #inspector: Inspector;
+  readonly #clock: Clock;
+  readonly #erlangPast: ErlangPast;
+  readonly #nodeCount: () => number;
+  readonly #stop = new AbortController();
+  #answers: readonly Measured[] = [];
+  #delays: readonly Measured[] = [];
+  /** When we sent the first ping that has no answer yet. */
+  #askedAtMs: number | undefined;
+  #linksAtMs = 0;
+  #measurements = 0;
+  #logMs = 0;
+  #lines: readonly LogLine[] = [];
+  summary: Summary | undefined;
+  /** What the node measured before we asked it for the first time. Undefined on Erlang nodes. */
+  past: PastNode | undefined;
+  links: readonly Traffic[] = [];
+  mailboxes: readonly ClusterProcess[] = [];
+  /** Why the latest question has no answer. */
+  error: string | undefined;
+
+  constructor({ name, inspector, clock, erlangPast, nodeCount, isSeen }: NodeWatchOptions) {
+    this.#inspector = inspector;
+    this.#erlangPast = erlangPast;
+    this.#nodeCount = nodeCount;
+    this.#clock = clock;
+    this.name = name;
+    const pauseMs = (): number => (isSeen() ? PAUSE_MS : UNSEEN_PAUSE_MS);
+    void this.#repeat(() => this.#ping(), pauseMs);
+    void this.#repeat(
+      () => this.#ask(),
+      () => Math.max(pauseMs(), nodeCount() * PAUSE_MS_PER_NODE, this.#readingPauseMs),
+    );
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  /** The traffic of a link is the difference of two measurements. */
+  get hasTraffic(): boolean {
+    return this.#measurements >= 2;
+  }
+
+  /**
+   * Whether the charts can show this node. Before `hasTraffic`, its traffic comes from the record that the
+   * node keeps itself.
+   */
+  get isMeasured(): boolean {
+    const { agoMs = [] } = this.past?.record ?? {};
+    return this.hasTraffic || (this.#measurements === 1 && agoMs.length > 0);
+  }
+
+  get bytesPerSecond(): number {
+    return this.hasTraffic
+      ? this.links.reduce((sum, link) => sum + link.bytesPerSecond, 0)
+      : (this.past?.record.bytesPerSecond.at(-1) ?? 0);
+  }
+
+  takeLines(): readonly LogLine[] {
+    const lines = this.#lines;
+    this.#lines = [];
+    return lines;
+  }
+
+  get answerMs(): number | undefined {
+    const waitingMs = this.#askedAtMs === undefined ? 0 : this.#clock.nowMs() - this.#askedAtMs;
+    const slowestMs = this.#slowest(this.#answers);
+    return slowestMs === undefined && waitingMs < PAUSE_MS ? undefined : Math.max(waitingMs, slowestMs ?? 0);
+  }
+
+  get delayMs(): number | undefined {
+    return this.#slowest(this.#delays);
+  }
+
+  get #readingPauseMs(): number {
+    return Math.min((this.summary?.processes ?? 0) * PAUSE_MS_PER_PROCESS, LONGEST_READING_PAUSE_MS);
+  }
+
+  async #repeat(work: () => Promise<void>, pauseMs: () => number): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      await work().catch((error) => {
+        this.error = error instanceof CallTimeoutError ? NO_ANSWER : messageOf(error);
+        // The other nodes still report their links to this one, unless it has ended.
+        this.links = [];
+      });
+      await delay(this.#clock, pauseMs(), signal).catch(() => {});
+    }
+  }
+
+  /** Does not wait for the other questions, so that a frozen node is noticed within a second or two. */
+  async #ping(): Promise<void> {
+    const { node, timeoutMs } = this.#inspector;
+    const startMs = this.#clock.nowMs();
+    this.#askedAtMs ??= startMs;
+    if ((await node.ping(this.name, { timeout: timeoutMs })) === 'pang') return;
+    this.#answers = this.#add(this.#answers, this.#clock.nowMs() - startMs);
+    this.#askedAtMs = undefined;
+  }
+
+  async #ask(): Promise<void> {
+    const inspector = this.#inspector;
+    const { name } = this;
+    this.summary = await inspector.summary(name);
+    if (this.#measurements === 0) {
+      // Nodes with an older release do not know this question.
+      const record = await inspector.record(name).catch(() => undefined);
+      this.past = record && { name, record, atMs: this.#clock.wallMs() };
+      // A question measures only one moment, so it can miss that the event loop is blocked now and then. The
+      // record misses nothing.
+      const delayMs = record?.delayMs.at(-1);
+      if (delayMs !== undefined) this.#delays = this.#add(this.#delays, delayMs);
+    }
+    const rows = await inspector.mailboxes(name, LONGEST_MAILBOXES);
+    this.mailboxes = rows.map((row) => ({ ...row, node: name }));
+    const lines = await inspector.log(name, this.#logMs);
+    this.#lines = [...this.#lines, ...(inspector.isErlang(name) ? this.#erlangPast.join(lines) : lines)];
+    this.#logMs = lines.at(-1)?.atMs ?? this.#logMs;
+    const pauseMs = this.#nodeCount() * LINK_PAUSE_MS_PER_NODE;
+    if (!this.hasTraffic || this.#clock.nowMs() - this.#linksAtMs >= pauseMs) {
+      const { delayMs, links } = await inspector.links(name);
+      if (delayMs !== undefined) this.#delays = this.#add(this.#delays, delayMs);
+      this.#setLinks(links);
+    }
+    this.error = undefined;
+    const { runQueue, processes, memory: memoryBytes } = this.summary;
+    if (runQueue === undefined || !this.hasTraffic) return;
+    const waiting = rows.reduce((sum, { mailbox }) => sum + mailbox, 0);
+    const bytesPerSecond = Math.round(this.bytesPerSecond);
+    const atMs = this.#clock.nowMs();
+    this.#erlangPast.add({ atMs, runQueue, waiting, bytesPerSecond, processes, memoryBytes });
+  }
+
+  #setLinks(links: readonly LinkRow[]): void {
+    const nowMs = this.#clock.nowMs();
+    const seconds = (nowMs - this.#linksAtMs) / 1_000;
+    const before = new Map(this.links.map((link) => [link.node, link]));
+    this.#linksAtMs = nowMs;
+    this.#measurements += 1;
+    this.links = links.map((link) => {
+      const old = before.get(link.node);
+      const bytes = old === undefined ? 0 : bytesOf(link) - bytesOf(old);
+      // After a new connection, the counters begin again.
+      return { ...link, bytesPerSecond: Math.max(0, bytes / seconds) };
+    });
+  }
+
+  #add(all: readonly Measured[], valueMs: number): readonly Measured[] {
+    const atMs = this.#clock.nowMs();
+    return [...all.filter((one) => atMs - one.atMs < KEPT_MS), { atMs, valueMs }];
+  }
+
+  #slowest(all: readonly Measured[]): number | undefined {
+    return all.length === 0 ? undefined : Math.max(...all.map(({ valueMs }) => valueMs));
+  }
+}
+
+const bytesOf = ({ sentBytes = 0, receivedBytes = 0 }: LinkRow): number => sentBytes + receivedBytes;

@@ -1,0 +1,172 @@
+/** Says in words what is wrong in a cluster. */
+
+import { isUnnamed } from '../../../node-name.ts';
+import type { ClusterProcess } from '../../inspect/cluster.ts';
+import { sizeText } from '../../inspect/size-text.ts';
+import type { Absent, LinkState, NodeState, PoolState, Problem, Snapshot } from './messages.ts';
+
+/** A mailbox is a problem from this length on, if it grows. */
+const LONG_MAILBOX = 100;
+const GROWTH_MS = 5_000;
+/** The queue of a pool is a problem if it grows and has this many tasks for each worker. */
+const LONG_QUEUE = 10;
+/** A pool has a problem if its workers have crashed this often in the last two minutes. */
+const MANY_CRASHES = 3;
+/**
+ * If there are many problems of one kind, the page describes the first `SAME_KIND`, and only names up to
+ * `NAMED` others. A person can open up to `LISTED` others.
+ */
+const SAME_KIND = 3;
+const NAMED = 10;
+const LISTED = 100;
+const UNSENT_BYTES = 1_000_000;
+/** Shorter delays are normal, also on a machine with much work. */
+const SLOW_MS = 100;
+
+export interface GrowingMailbox {
+  readonly process: ClusterProcess;
+  readonly perSecond: number;
+}
+
+type Delays = Pick<NodeState, 'answerMs' | 'delayMs'>;
+
+interface Length {
+  readonly atMs: number;
+  readonly mailbox: number;
+}
+
+/**
+ * Compares the lengths of mailboxes over a few seconds, because one measurement cannot show whether a mailbox
+ * grows.
+ */
+export class MailboxGrowth {
+  #lengths = new Map<string, readonly Length[]>();
+
+  update(atMs: number, processes: readonly ClusterProcess[]): readonly GrowingMailbox[] {
+    const lengths = new Map<string, readonly Length[]>();
+    const growing: GrowingMailbox[] = [];
+    for (const process of processes) {
+      const { node, pid, mailbox } = process;
+      const key = `${node} ${pid}`;
+      const recent = (this.#lengths.get(key) ?? []).filter((one) => atMs - one.atMs <= GROWTH_MS);
+      lengths.set(key, [...recent, { atMs, mailbox }]);
+      const [first] = recent;
+      if (first === undefined || mailbox < LONG_MAILBOX || mailbox <= first.mailbox) continue;
+      growing.push({ process, perSecond: ((mailbox - first.mailbox) / (atMs - first.atMs)) * 1_000 });
+    }
+    this.#lengths = lengths;
+    return growing;
+  }
+}
+
+export function problemsOf({
+  nodes,
+  links,
+  absent,
+  growing,
+  pools,
+}: Pick<Snapshot, 'nodes' | 'links' | 'absent' | 'pools'> & {
+  readonly growing: readonly GrowingMailbox[];
+}): readonly Problem[] {
+  return [
+    ...shorten(nodes.flatMap((node) => nodeProblem(node) ?? [])),
+    ...shorten(absent.map(absentProblem)),
+    ...shorten([...growing].sort((a, b) => b.perSecond - a.perSecond).map(mailboxProblem)),
+    ...shorten(pools.filter(({ recentCrashes }) => recentCrashes >= MANY_CRASHES).map(crashProblem)),
+    ...shorten(pools.filter(isQueueGrowing).map(queueProblem)),
+    ...shorten(links.filter(({ unsentBytes }) => unsentBytes > UNSENT_BYTES).map(linkProblem)),
+  ];
+}
+
+/** Many problems of one kind often have the same cause, and must not hide the others. */
+function shorten(problems: readonly Problem[]): readonly Problem[] {
+  if (problems.length <= SAME_KIND + 1) return problems;
+  const more = problems.slice(SAME_KIND);
+  const text = withoutSameWords(more.map(({ title }) => title))
+    .slice(0, NAMED)
+    .join(', ');
+  const rest = more.length - NAMED;
+  return [
+    ...problems.slice(0, SAME_KIND),
+    {
+      title: `${more.length} more like this`,
+      text: `${text}${rest > 0 ? ` and ${rest} more` : ''}.`,
+      more: more.slice(0, LISTED),
+    },
+  ];
+}
+
+/**
+ * Leaves out the first and the last words of the titles if they are the same in all of them, as in
+ * `shop@a is slow`.
+ */
+function withoutSameWords(titles: readonly string[]): readonly string[] {
+  let words = titles.map((title) => title.split(' '));
+  for (const [place, rest] of [
+    [0, [1]],
+    [-1, [0, -1]],
+  ] as const)
+    while (words.every((one) => one.length > 1 && one.at(place) === words[0]!.at(place)))
+      words = words.map((one) => one.slice(...rest));
+  return words.map((one) => one.join(' '));
+}
+
+/** @param limitMs - a node whose answer takes longer is slow, compared with the other nodes */
+export const isSlow = ({ answerMs = 0, delayMs = 0 }: Delays, limitMs: number): boolean =>
+  answerMs > Math.max(limitMs, SLOW_MS) || delayMs > SLOW_MS;
+
+function nodeProblem({ name, error, isSlow, delayMs = 0, answerMs = 0 }: NodeState): Problem | undefined {
+  if (error !== undefined) return { title: `${name} does not answer`, text: error };
+  if (!isSlow) return undefined;
+  return delayMs > SLOW_MS
+    ? {
+        title: `${name} is slow`,
+        text: `Code blocks its event loop for up to ${Math.round(delayMs)} ms. The option watchdog of startNode() names the process.`,
+      }
+    : {
+        title: `${name} is slow`,
+        text: `It answers in up to ${Math.round(answerMs)} ms, more slowly than the other nodes. Its machine or the network may be busy.`,
+      };
+}
+
+function absentProblem({ name, problem }: Absent): Problem {
+  return isUnnamed(name)
+    ? { title: `A node at ${name.slice(2)} is not connected`, text: problem }
+    : { title: `${name} is not connected`, text: problem, missing: name };
+}
+
+function mailboxProblem({ process, perSecond }: GrowingMailbox): Problem {
+  const { node, pid, name, actor, mailbox } = process;
+  return {
+    title: `The mailbox of ${name ?? actor} grows`,
+    text: `${count(mailbox)} messages wait on ${node}, ${count(Math.ceil(perSecond))} more each second. They arrive faster than it handles them.`,
+    process: { node, pid },
+  };
+}
+
+function crashProblem({ module, node, crashes, lastError }: PoolState): Problem {
+  return {
+    title: `Workers of the pool ${module} crash again and again`,
+    text: `${count(crashes)} crashes on ${node} since the pool has started. The latest error: ${lastError}`,
+  };
+}
+
+const isQueueGrowing = ({ waiting, moreWaitingPerSecond, size }: PoolState): boolean =>
+  moreWaitingPerSecond > 0 && waiting >= LONG_QUEUE * size;
+
+function queueProblem({ module, node, waiting, moreWaitingPerSecond, ready, size }: PoolState): Problem {
+  const workers = ready < size ? `Only ${ready} of ${size} workers are ready.` : 'All workers are busy.';
+  return {
+    title: `The queue of the pool ${module} grows`,
+    text: `${count(waiting)} tasks wait on ${node}, ${count(Math.ceil(moreWaitingPerSecond))} more each second. ${workers}`,
+  };
+}
+
+function linkProblem({ from, to, unsentBytes }: LinkState): Problem {
+  return {
+    title: `${sizeText(unsentBytes)} wait between ${from} and ${to}`,
+    text: 'The receiver reads too slowly, or the network is too slow for the traffic.',
+  };
+}
+
+const count = (value: number): string => value.toLocaleString('en');

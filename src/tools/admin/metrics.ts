@@ -1,0 +1,287 @@
+/** The page `/metrics`, in the OpenMetrics format. `METRICS` lists each metric with its description. */
+import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import type { Connection } from '../../cluster/connection.ts';
+import type { EntityNumbers } from '../../index.ts';
+import { plainText } from '../../plain-text.ts';
+import type { Runtime } from '../../runtime.ts';
+
+/** Upper limits of the buckets for durations of calls, in seconds. */
+const BUCKETS_S = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+/** Time between two measurements of the event loop delay. */
+const RESOLUTION_MS = 20;
+const LONGEST_MAILBOXES = 10;
+
+interface Sample {
+  readonly value: number;
+  readonly suffix?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+interface Metric {
+  readonly name: string;
+  readonly type: 'counter' | 'gauge' | 'histogram';
+  readonly help: string;
+  readonly read: (runtime: Runtime, measured: Metrics) => number | readonly Sample[];
+}
+
+const perPeer =
+  (read: (connection: Connection, runtime: Runtime) => number): Metric['read'] =>
+  (runtime) =>
+    Array.from(runtime.connections.all(), (connection) => ({
+      labels: { peer: connection.peerName },
+      value: read(connection, runtime),
+    }));
+
+const perEntity =
+  (read: (numbers: EntityNumbers) => number): Metric['read'] =>
+  (_runtime, { hosted }) =>
+    Object.entries(hosted).map(([entity, numbers]) => ({
+      labels: { entity },
+      value: read(numbers),
+    }));
+
+const countedPerEntity =
+  (event: string): Metric['read'] =>
+  ({ telemetry }, { hosted }) => {
+    const counts = new Map(Object.keys(hosted).map((name) => [name, 0]));
+    const prefix = `entity.${event}.`;
+    for (const [counter, count] of Object.entries(telemetry.counters()))
+      if (counter.startsWith(prefix)) counts.set(counter.slice(prefix.length), count);
+    return [...counts].map(([entity, value]) => ({ labels: { entity }, value }));
+  };
+
+/** Every metric of a node. `examples/monitoring/README.md` has the same table. */
+export const METRICS: readonly Metric[] = [
+  {
+    name: 'beamish_connections',
+    type: 'gauge',
+    help: 'Connected nodes.',
+    read: ({ connections }) => [...connections.all()].length,
+  },
+  {
+    name: 'beamish_sent_bytes',
+    type: 'counter',
+    help: 'Bytes sent over the current connection, by peer.',
+    read: perPeer(({ stats }) => stats.writtenBytes),
+  },
+  {
+    name: 'beamish_received_bytes',
+    type: 'counter',
+    help: 'Bytes received over the current connection, by peer.',
+    read: perPeer(({ stats }) => stats.readBytes),
+  },
+  {
+    name: 'beamish_unsent_bytes',
+    type: 'gauge',
+    help: 'Bytes that wait to be sent, by peer. The number grows if the peer is slow.',
+    read: perPeer(({ stats }) => stats.unsentBytes),
+  },
+  {
+    name: 'beamish_received_messages',
+    type: 'counter',
+    help: 'Messages, calls and replies received over the current connection, by peer.',
+    read: perPeer((connection, { inbound }) => inbound.get(connection)?.received ?? 0),
+  },
+  {
+    name: 'beamish_processes',
+    type: 'gauge',
+    help: 'Processes (actors), including about 15 of the node itself.',
+    read: ({ processes }) => processes.count,
+  },
+  {
+    name: 'beamish_mailbox_messages',
+    type: 'gauge',
+    help: 'Messages in the ten longest mailboxes, by name of the process or of its actor.',
+    read: longestMailboxes,
+  },
+  {
+    name: 'beamish_call_duration_seconds',
+    type: 'histogram',
+    help: 'Time from a call on this node to its reply or failure.',
+    read: (_runtime, { callDurations }) => callDurations,
+  },
+  {
+    name: 'beamish_failed_calls',
+    type: 'counter',
+    help: 'Calls on this node that failed, time-outs included.',
+    read: (_runtime, { failedCalls }) => failedCalls,
+  },
+  {
+    name: 'beamish_restarts',
+    type: 'counter',
+    help: 'Restarts by supervisors.',
+    read: ({ telemetry }) => telemetry.counter('supervisor.restarted'),
+  },
+  {
+    name: 'beamish_names',
+    type: 'gauge',
+    help: 'Processes with a name on this node, including those of the node itself.',
+    read: ({ processes }) => processes.registered().length,
+  },
+  {
+    name: 'beamish_global_names',
+    type: 'gauge',
+    help: 'Global names in the cluster.',
+    read: ({ global }) => global.registered().length,
+  },
+  {
+    name: 'beamish_groups',
+    type: 'gauge',
+    help: 'Groups of the default scope with members on any node.',
+    read: ({ groups }) => groups?.which().length ?? 0,
+  },
+  {
+    name: 'beamish_entity_keys',
+    type: 'gauge',
+    help: 'Keys whose process runs on this node, by entity.',
+    read: perEntity(({ runningKeys }) => runningKeys),
+  },
+  {
+    name: 'beamish_entity_shards',
+    type: 'gauge',
+    help: 'Shards (groups of keys) that this node owns, by entity. All nodes together own 1,024, or 1 of a singleton.',
+    read: perEntity(({ shards }) => shards),
+  },
+  {
+    name: 'beamish_entity_starts',
+    type: 'counter',
+    help: 'Started processes, by entity.',
+    read: countedPerEntity('started'),
+  },
+  {
+    name: 'beamish_entity_moves',
+    type: 'counter',
+    help: 'Keys that moved from this node to another one while their process ran, by entity.',
+    read: countedPerEntity('moved'),
+  },
+  {
+    name: 'beamish_entity_conflicts',
+    type: 'counter',
+    help: 'Keys that ran here and on another node while the cluster was split, by entity.',
+    read: countedPerEntity('conflicts'),
+  },
+  {
+    name: 'beamish_entity_resent_calls',
+    type: 'counter',
+    help: 'Calls of this node that were sent again because the key had moved or its node was gone, by entity.',
+    read: countedPerEntity('resent'),
+  },
+  {
+    name: 'beamish_event_loop_delay_seconds',
+    type: 'gauge',
+    help: 'How late timers ran since the last request of these metrics, by quantile.',
+    read: (_runtime, measured) => measured.loopDelays(),
+  },
+  {
+    name: 'beamish_heap_bytes',
+    type: 'gauge',
+    help: 'Used memory of the JavaScript heap.',
+    read: ({ env }) => env.host.memory().heapUsedBytes,
+  },
+  {
+    name: 'beamish_resident_bytes',
+    type: 'gauge',
+    help: 'Memory of the whole program.',
+    read: ({ env }) => env.host.memory().residentBytes,
+  },
+  {
+    name: 'beamish_events',
+    type: 'counter',
+    help: 'The counters of node.inspect(), by event.',
+    read: ({ telemetry }) =>
+      Object.entries(telemetry.counters()).map(([event, value]) => ({ labels: { event }, value })),
+  },
+];
+
+/** Processes with the same name share one sample, which has the longest of their mailboxes. */
+function longestMailboxes({ processes }: Runtime): readonly Sample[] {
+  const longest = new Map<string, number>();
+  for (const { mailbox, extras, label } of processes.all()) {
+    const length = mailbox?.length ?? 0;
+    if (length === 0) continue;
+    const name = extras?.names?.[0] ?? label;
+    longest.set(name, Math.max(length, longest.get(name) ?? 0));
+  }
+  return [...longest]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, LONGEST_MAILBOXES)
+    .map(([process, value]) => ({ labels: { process }, value }));
+}
+
+/** Measures calls and the event loop from its creation on, and writes the page. */
+export class Metrics {
+  readonly #runtime: Runtime;
+  readonly #loopDelay: IntervalHistogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
+  /**
+   * The number of finished calls in each bucket. The last bucket has the calls that took longer than all
+   * limits.
+   */
+  readonly #calls = new Array<number>(BUCKETS_S.length + 1).fill(0);
+  #callSeconds = 0;
+  failedCalls = 0;
+  /** The entities of this node. Counting their keys takes time, so this is done once for each page. */
+  hosted: Readonly<Record<string, EntityNumbers>> = {};
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+    this.#loopDelay.enable();
+    runtime.processes.calls.pending.measure = (durationMs, failed) => {
+      const seconds = durationMs / 1_000;
+      const bucket = BUCKETS_S.findIndex((limit) => seconds <= limit);
+      this.#calls[bucket < 0 ? BUCKETS_S.length : bucket]! += 1;
+      this.#callSeconds += seconds;
+      if (failed) this.failedCalls += 1;
+    };
+  }
+
+  stop(): void {
+    this.#loopDelay.disable();
+  }
+
+  get callDurations(): readonly Sample[] {
+    let count = 0;
+    const buckets = this.#calls.map((inBucket, index): Sample => {
+      count += inBucket;
+      return { suffix: '_bucket', labels: { le: numberLabel(BUCKETS_S[index]) }, value: count };
+    });
+    return [...buckets, { suffix: '_count', value: count }, { suffix: '_sum', value: this.#callSeconds }];
+  }
+
+  loopDelays(): readonly Sample[] {
+    const histogram = this.#loopDelay;
+    // Node.js records the time between two measurements, Bun and Deno only the delay.
+    const pauseNs = histogram.min < (RESOLUTION_MS * 1e6) / 2 ? 0 : RESOLUTION_MS * 1e6;
+    const samples = [0.5, 0.99, 1].map((quantile) => ({
+      labels: { quantile: numberLabel(quantile) },
+      value: histogram.count === 0 ? 0 : Math.max(0, histogram.percentile(quantile * 100) - pauseNs) / 1e9,
+    }));
+    histogram.reset();
+    return samples;
+  }
+
+  text(): string {
+    this.hosted = this.#runtime.entities.view.snapshot().hosted;
+    const lines: string[] = [];
+    for (const { name, type, help, read } of METRICS) {
+      lines.push(`# TYPE ${name} ${type}`, `# HELP ${name} ${help}`);
+      const found = read(this.#runtime, this);
+      const samples: readonly Sample[] = typeof found === 'number' ? [{ value: found }] : found;
+      for (const { suffix = type === 'counter' ? '_total' : '', labels = {}, value } of samples)
+        lines.push(`${name}${suffix}${labelsText(labels)} ${value}`);
+    }
+    return `${lines.join('\n')}\n# EOF\n`;
+  }
+}
+
+/** OpenMetrics wants `1.0` as a label, not `1`. */
+function numberLabel(value = Number.POSITIVE_INFINITY): string {
+  if (value === Number.POSITIVE_INFINITY) return '+Inf';
+  return Number.isInteger(value) ? value.toFixed(1) : String(value);
+}
+
+function labelsText(labels: Readonly<Record<string, string>>): string {
+  const pairs = Object.entries(labels).map(
+    ([name, value]) => `${name}="${plainText(value).replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n')}"`,
+  );
+  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
+}

@@ -1,0 +1,281 @@
+/**
+ * Gets the data of the page, from the server or from a recorded run, and gives it to the components as hooks.
+ */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import {
+  type History,
+  longer,
+  type MessageBatch,
+  type NodeFinding,
+  type Opening,
+  SHOWN_MESSAGES,
+  type Snapshot,
+  type TracedMessage,
+} from '../dashboard/messages.ts';
+import type { Query, Source } from './source.ts';
+
+export type { Query };
+
+/** The server has put the token into the address of this page. */
+const TOKEN = new URLSearchParams(location.search).get('token') ?? '';
+
+let source: Source | undefined;
+
+/**
+ * Makes a recording answer the questions of the page, instead of the server. Must be called before the page
+ * is drawn.
+ */
+export function answerFrom(recording: Source): void {
+  source = recording;
+}
+
+export const isRecorded = (): boolean => source !== undefined;
+
+/** The address is relative, so that the page also works below a path of a proxy. */
+const addressOf = (path: string, query: Query = {}): string =>
+  `api/${path}?${new URLSearchParams({ ...query, token: TOKEN })}`;
+
+export interface Live {
+  readonly snapshot: Snapshot | undefined;
+  readonly history: History;
+  readonly isConnected: boolean;
+  /**
+   * Whether the server has refused the token, because it has restarted. Then the page cannot connect again.
+   */
+  readonly isRefused: boolean;
+  /** Whether the server lets this page change the cluster. */
+  readonly canWrite: boolean;
+  /** The node that serves this page. Undefined if the command line serves it. */
+  readonly server?: string | undefined;
+}
+
+const RETRY_MS = 3_000;
+
+/** Follows the cluster. A page in the background gets nothing, so that the nodes have no work with it. */
+export function useLive(): Live {
+  const [live, setLive] = useState<Live>({
+    snapshot: undefined,
+    history: { samples: [], events: [] },
+    isConnected: false,
+    isRefused: false,
+    canWrite: false,
+  });
+  useEffect(() => {
+    let source: EventSource | undefined;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const follow = (): void => {
+      source?.close();
+      clearTimeout(timer);
+      if (document.hidden) return;
+      const current = new EventSource(addressOf('live'));
+      source = current;
+      source.addEventListener('history', ({ data }) => {
+        const { canWrite, server, ...history } = JSON.parse(data as string) as Opening;
+        setLive((old) => ({ ...old, history, canWrite, server, isConnected: true }));
+      });
+      source.addEventListener('message', ({ data }) => {
+        const snapshot = JSON.parse(data as string) as Snapshot;
+        setLive((old) => ({ ...old, snapshot, history: longer(old.history, snapshot), isConnected: true }));
+      });
+      source.addEventListener('error', async () => {
+        setLive((old) => ({ ...old, isConnected: false }));
+        // The browser connects again itself, except after an answer such as 403, or 502 from a proxy.
+        if (current.readyState !== EventSource.CLOSED) return;
+        const isRefused = (await statusOf('live')) === 403;
+        if (source !== current) return;
+        if (isRefused) setLive((old) => ({ ...old, isRefused }));
+        else timer = setTimeout(follow, RETRY_MS);
+      });
+    };
+    follow();
+    document.addEventListener('visibilitychange', follow);
+    return () => {
+      source?.close();
+      source = undefined;
+      clearTimeout(timer);
+      document.removeEventListener('visibilitychange', follow);
+    };
+  }, []);
+  return live;
+}
+
+/** Returns undefined if there is no answer. */
+async function statusOf(path: string): Promise<number | undefined> {
+  const stop = new AbortController();
+  try {
+    return (await fetch(addressOf(path), { signal: stop.signal })).status;
+  } catch {
+    return undefined;
+  } finally {
+    stop.abort();
+  }
+}
+
+export interface Polled<T> {
+  readonly data: T | undefined;
+  readonly error: string | undefined;
+}
+
+const PAUSE_MS = 2_000;
+/**
+ * The page waits at least this many times as long as the last answer took, so it asks slow questions less
+ * often.
+ */
+const PAUSE_FACTOR = 10;
+
+/**
+ * Asks again and again while the page is visible. While an answer to a new query is missing, the old one
+ * stays.
+ */
+export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
+  const [polled, setPolled] = useState<Polled<T>>({ data: undefined, error: undefined });
+  const address = addressOf(path, query);
+  useEffect(() => {
+    if (source !== undefined)
+      return source.watch(path, query, (data, error) => setPolled({ data: data as T | undefined, error }));
+    const stop = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const ask = async (): Promise<void> => {
+      const startMs = performance.now();
+      if (!document.hidden) {
+        try {
+          const response = await fetch(address, { signal: stop.signal });
+          if (!response.ok) throw new Error(await response.text());
+          const data = (await response.json()) as T;
+          setPolled({ data, error: undefined });
+        } catch (error) {
+          if (stop.signal.aborted) return;
+          setPolled(({ data }) => ({ data, error: errorText(error) }));
+        }
+      }
+      timer = setTimeout(ask, Math.max(PAUSE_MS, (performance.now() - startMs) * PAUSE_FACTOR));
+    };
+    void ask();
+    return () => {
+      stop.abort();
+      clearTimeout(timer);
+    };
+  }, [address]);
+  return polled;
+}
+
+/** `fetch` throws a `TypeError` if it gets no answer. */
+const errorText = (error: unknown): string =>
+  error instanceof TypeError ? 'The server of this page does not answer.' : (error as Error).message;
+
+/**
+ * Asks the server for a change of the cluster. `dashboard/actions.ts` lists the actions. @throws Error with a
+ * sentence for the user
+ */
+export async function change<T>(action: string, wish: object): Promise<T> {
+  try {
+    const response = await fetch(`api/${action}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', 'x-beamish-token': TOKEN },
+      body: JSON.stringify(wish),
+    });
+    const answer = (await response.json()) as T & { readonly error?: string };
+    if (response.ok) return answer;
+    throw new Error(answer.error);
+  } catch (error) {
+    throw new Error(errorText(error));
+  }
+}
+
+export interface Followed {
+  /** The latest is the first. */
+  readonly messages: readonly TracedMessage[];
+  readonly skipped: number;
+  readonly isReady: boolean;
+  /** Why no more messages arrive. */
+  readonly end: string | undefined;
+}
+
+/** Follows the messages of a process for as long as the component is on the page. */
+export function useMessages({ node, pid }: { readonly node: string; readonly pid: string }): Followed {
+  const [followed, setFollowed] = useState<Followed>({
+    messages: [],
+    skipped: 0,
+    isReady: false,
+    end: undefined,
+  });
+  useEffect(() => {
+    const source = new EventSource(addressOf('messages', { node, pid }));
+    source.addEventListener('message', ({ data }) => {
+      const batch = JSON.parse(data as string) as MessageBatch;
+      setFollowed(({ messages, skipped }) => ({
+        messages: [...batch.messages.toReversed(), ...messages].slice(0, SHOWN_MESSAGES),
+        skipped: skipped + batch.skipped,
+        isReady: true,
+        end: undefined,
+      }));
+    });
+    source.addEventListener('end', ({ data }) => {
+      source.close();
+      setFollowed((old) => ({ ...old, end: JSON.parse(data as string) as string }));
+    });
+    return () => source.close();
+  }, [node, pid]);
+  return followed;
+}
+
+/** What a person wants to check: the name of a node, a host, or nothing for the machine of the server. */
+export interface Question {
+  readonly text: string;
+}
+
+export interface Checked {
+  readonly findings: readonly NodeFinding[];
+  readonly isRunning: boolean;
+  /** Why the checks have ended early. */
+  readonly error: string;
+}
+
+/** Runs the checks once for each new question. */
+export function useChecks(question: Question | undefined): Checked {
+  const [checked, setChecked] = useState<Checked>({ findings: [], isRunning: false, error: '' });
+  useEffect(() => {
+    if (question === undefined) return;
+    setChecked({ findings: [], isRunning: true, error: '' });
+    const source = new EventSource(addressOf('check', { node: question.text }));
+    const end = (error: string): void => {
+      source.close();
+      setChecked(({ findings }) => ({ findings, isRunning: false, error }));
+    };
+    source.addEventListener('message', ({ data }) => {
+      const finding = JSON.parse(data as string) as NodeFinding;
+      setChecked((old) => ({ ...old, findings: [...old.findings, finding] }));
+    });
+    source.addEventListener('end', ({ data }) => end(JSON.parse(data as string) as string));
+    // Without this, the browser would connect again and start all checks again.
+    source.addEventListener('error', () => end('The server of this page does not answer.'));
+    return () => source.close();
+  }, [question]);
+  return checked;
+}
+
+const SETTLED_MS = 200;
+
+/**
+ * Returns the value when it has not changed for a moment, so that the page does not ask the server after each
+ * typed letter.
+ */
+export function useSettled(value: string): string {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), SETTLED_MS);
+    return () => clearTimeout(timer);
+  }, [value]);
+  return settled;
+}
+
+export function useWidth(): readonly [ref: { current: HTMLDivElement | null }, width: number] {
+  const ref = useRef<HTMLDivElement>(null);
+  const [width, setWidth] = useState(0);
+  useEffect(() => {
+    const observer = new ResizeObserver(([entry]) => setWidth(entry?.contentRect.width ?? 0));
+    observer.observe(ref.current!);
+    return () => observer.disconnect();
+  }, []);
+  return [ref, width];
+}

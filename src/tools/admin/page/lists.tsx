@@ -1,0 +1,409 @@
+import { useState } from 'preact/hooks';
+import type { EntityMove } from '../../../index.ts';
+import type {
+  EntityList,
+  EntityRow,
+  FoundKey,
+  GroupList,
+  KeyList,
+  FoundKeys as KeySearch,
+  NameList,
+} from '../dashboard/messages.ts';
+import { type Query, usePolled } from './data.ts';
+import { NodeName } from './node-name.tsx';
+import type { OpenProcess } from './process.tsx';
+import { clockText, countText, partsOf, plural, timeText } from './text.ts';
+
+interface ListProps {
+  /** The text in the search field of the page. If it is empty, the list has everything. */
+  readonly search: string;
+  readonly open: OpenProcess;
+}
+
+/** While a person searches, this list has only global names. The list of processes finds the others. */
+export function Names({ search, open }: ListProps) {
+  const [all, setAll] = useState(false);
+  const isSearch = search !== '';
+  const query = { search, all: String(all), global: String(isSearch) };
+  const { data, error } = usePolled<NameList>('names', query);
+  if (isSearch && error === undefined && !data?.total) return null;
+  return (
+    <section class="card">
+      {!isSearch && (
+        <div class="tools">
+          <label class="check">
+            <input type="checkbox" checked={all} onChange={(event) => setAll(event.currentTarget.checked)} />
+            Also show the processes of the nodes themselves
+          </label>
+        </div>
+      )}
+      <Found
+        error={error}
+        total={data?.total}
+        what="name"
+        isSearch={isSearch}
+        advice="A process gets one with the option name of node.spawn()."
+      />
+      {data !== undefined && data.names.length > 0 && (
+        <div class="scroll">
+          <table>
+            <thead>
+              <tr>
+                <th>Name</th>
+                <th>Can be used on</th>
+                <th class="wide">Pid</th>
+                <th>Node</th>
+              </tr>
+            </thead>
+            <tbody>
+              {data.names.map(({ name, scope, pid, node }) => (
+                <tr key={`${scope} ${name} ${node}`}>
+                  <td>
+                    <button
+                      type="button"
+                      class="link"
+                      onClick={() => open({ node, pid: scope === 'local' ? name : pid })}
+                    >
+                      {name}
+                    </button>
+                  </td>
+                  <td>{scope === 'global' ? 'all nodes' : 'its node'}</td>
+                  <td class="wide">{pid}</td>
+                  <td>
+                    <NodeName name={node} />
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </section>
+  );
+}
+
+interface FoundProps {
+  readonly error: string | undefined;
+  readonly total: number | undefined;
+  readonly what: string;
+  readonly isSearch: boolean;
+  /** How to get the first one. */
+  readonly advice: string;
+}
+
+function Found({ error, total, what, isSearch, advice }: FoundProps) {
+  return (
+    <>
+      {error !== undefined && <p class="error">{error}</p>}
+      {total !== undefined && (
+        <p class="note" role="status">
+          {total > 0 ? plural(total, what) : isSearch ? `No ${what} matches.` : `No ${what}s. ${advice}`}
+        </p>
+      )}
+    </>
+  );
+}
+
+export function Groups({ search, open }: ListProps) {
+  const { data, error } = usePolled<GroupList>('groups', { search });
+  if (search !== '' && error === undefined && !data?.total) return null;
+  return (
+    <section class="card">
+      <Found
+        error={error}
+        total={data?.total}
+        what="group"
+        isSearch={search !== ''}
+        advice="A process joins one with node.groups.join()."
+      />
+      {data !== undefined && data.groups.length > 0 && (
+        <div class="scroll">
+          <table>
+            <thead>
+              <tr>
+                <th>Group</th>
+                <th class="number">Members</th>
+                <th>Processes</th>
+              </tr>
+            </thead>
+            <tbody>
+              {data.groups.map(({ scope, group, members, total }) => (
+                <tr key={`${scope} ${group}`}>
+                  <td>
+                    {group} {scope !== 'pg' && <span class="tag">{scope}</span>}
+                  </td>
+                  <td class="number">{countText(total)}</td>
+                  <td>
+                    <ul class="members">
+                      {members.map(({ title, pid, node }) => (
+                        <li key={`${node} ${pid}`}>
+                          <button type="button" class="link" onClick={() => open({ node, pid })}>
+                            {title ?? pid}
+                          </button>{' '}
+                          <span class="soft">
+                            {title !== undefined && pid} {partsOf(node)[0]}
+                          </span>
+                        </li>
+                      ))}
+                      {members.length < total && (
+                        <li class="soft">{countText(total - members.length)} more</li>
+                      )}
+                    </ul>
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </section>
+  );
+}
+
+/**
+ * Finds keys without a process by a part of the key. The list of processes has the others. Searching all
+ * saved keys may take a while, so a second question finds a whole key at once.
+ */
+export function FoundKeys({ search, open }: ListProps) {
+  const exact = usePolled<KeySearch>('exact-keys', { search }).data?.keys ?? [];
+  const { data, error } = usePolled<KeySearch>('found-keys', { search });
+  const found = (data?.keys ?? []).map(addressOf);
+  const unused = exact
+    .filter(({ isRunning }) => !isRunning)
+    .map(addressOf)
+    .filter((address) => !found.includes(address));
+  if (error === undefined && found.length + unused.length === 0) return null;
+  const isWanted = found.length > 0 || unused.includes(search);
+  return (
+    <section class={`card ${isWanted ? '' : 'last'}`} aria-label="Keys of entities">
+      {error !== undefined && <p class="error">{error}</p>}
+      {found.length > 0 && (
+        <>
+          <p class="note" role="status">
+            {data?.hasMore
+              ? 'The first keys that sleep and match. To see others, type more of the key.'
+              : `${plural(found.length, 'key')} ${found.length === 1 ? 'sleeps' : 'sleep'}`}
+          </p>
+          <ul class="keys">
+            {found.map((address) => (
+              <li key={address}>
+                <KeyLink address={address} open={open} />
+              </li>
+            ))}
+          </ul>
+        </>
+      )}
+      {unused.length > 0 && (
+        <p class="note">
+          {data === undefined ? 'Does not run: ' : 'No process and no saved state: '}
+          {unused.map((address, index) => (
+            <>
+              {index > 0 && ', '}
+              <KeyLink address={address} open={open} />
+            </>
+          ))}
+        </p>
+      )}
+    </section>
+  );
+}
+
+const addressOf = ({ entity, key }: FoundKey): string => `${entity}/${key}`;
+
+/** The panel also finds the process after it has moved to another node, so the link names no node. */
+function KeyLink(props: { readonly address: string; readonly text?: string; readonly open: OpenProcess }) {
+  const { address, text = address, open } = props;
+  return (
+    <button type="button" class="link" onClick={() => open({ node: '', pid: address })}>
+      {text}
+    </button>
+  );
+}
+
+export function Entities({ open }: { readonly open: OpenProcess }) {
+  const { data, error } = usePolled<EntityList>('entities');
+  if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
+  if (data.entities.length === 0)
+    return (
+      <p class="card empty">
+        No node of this cluster has entities. Define one with entity(), and give it to the option entities of
+        startNode().
+      </p>
+    );
+  return (
+    <>
+      {data.entities.map((entity) => (
+        <Entity key={entity.name} entity={entity} open={open} />
+      ))}
+      <Moves moves={data.moves} />
+      <p class="soft">{assignedBy(data.coordinators)}</p>
+    </>
+  );
+}
+
+function assignedBy(coordinators: readonly string[]): string {
+  if (coordinators.length === 0) return 'The nodes have not agreed yet which of them assigns keys to nodes.';
+  const each = coordinators.length > 1 ? ', each for the nodes that it is connected to' : '';
+  return `Keys are assigned to nodes by ${coordinators.join(' and ')}${each}.`;
+}
+
+function Moves({ moves }: { readonly moves: readonly EntityMove[] }) {
+  return (
+    <section class="card">
+      <header>
+        <h2>Moves</h2>
+        <p>Keys move in groups, called shards</p>
+      </header>
+      {moves.length === 0 ? (
+        <p class="empty">No keys have moved lately.</p>
+      ) : (
+        <div class="scroll">
+          <table>
+            <thead>
+              <tr>
+                <th>Time</th>
+                <th>Entity</th>
+                <th>Nodes</th>
+                <th class="number">Shards</th>
+                <th class="wider">Running keys</th>
+                <th class="number wide">Took</th>
+                <th class="number wide">Conflicts</th>
+              </tr>
+            </thead>
+            <tbody>
+              {moves.map((move) => (
+                <tr key={`${move.atMs} ${move.entity} ${move.from} ${move.to}`}>
+                  <td>
+                    <time>{clockText(move.atMs)}</time>
+                  </td>
+                  <td>{move.entity}</td>
+                  <td class="wrap">
+                    {move.from === undefined ? 'a lost node' : <NodeName name={move.from} />} →{' '}
+                    <NodeName name={move.to} />
+                  </td>
+                  <td class="number">{countText(move.shards)}</td>
+                  <td class="wider">{keysText(move)}</td>
+                  <td class="number wide">{timeText(move.tookMs)}</td>
+                  <td
+                    class={`number wide ${move.conflicts > 0 ? 'warn' : ''}`}
+                    title="Keys that ran on both nodes while these were not connected"
+                  >
+                    {countText(move.conflicts)}
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </section>
+  );
+}
+
+const NAMED_KEYS = 3;
+
+function keysText({ runningKeys, someKeys }: EntityMove): string {
+  const named = someKeys.filter((key) => key !== '').slice(0, NAMED_KEYS);
+  if (named.length === 0) return countText(runningKeys);
+  const more = runningKeys - named.length;
+  return `${named.join(', ')}${more > 0 ? ` and ${countText(more)} more` : ''}`;
+}
+
+function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: OpenProcess }) {
+  const { name, isSingleton, hosts } = entity;
+  const running = hosts.reduce((sum, { runningKeys }) => sum + runningKeys, 0);
+  const owners = hosts.filter(({ shards }) => shards > 0);
+  const host = hosts.find(({ runningKeys }) => runningKeys > 0);
+  const [pages, setPages] = useState<readonly string[]>(['']);
+  return (
+    <section class="card">
+      <header>
+        <h2>{name}</h2>
+        <p>
+          {!isSingleton ? (
+            `${plural(running, 'key')} ${running === 1 ? 'runs' : 'run'}`
+          ) : host === undefined ? (
+            'Does not run. The next message starts it.'
+          ) : (
+            <button type="button" class="link" onClick={() => open({ node: host.node, pid: name })}>
+              Runs on {host.node}
+            </button>
+          )}
+        </p>
+      </header>
+      {!isSingleton && (
+        <div class="shares" aria-hidden="true">
+          {owners.map(({ node, shards }) => (
+            <span key={node} title={`${node}: ${shards} shards`} style={{ flexGrow: shards }} />
+          ))}
+        </div>
+      )}
+      <div class="scroll">
+        <table>
+          <thead>
+            <tr>
+              <th>Node</th>
+              <th class="number">Running keys</th>
+              <th class="number">Shards</th>
+              <th class="number wide">Shards that move away</th>
+              <th>State</th>
+            </tr>
+          </thead>
+          <tbody>
+            {hosts.map(({ node, runningKeys, shards, movingShards, hasLease }) => (
+              <tr key={node}>
+                <td>
+                  <NodeName name={node} />
+                </td>
+                <td class="number">{countText(runningKeys)}</td>
+                <td class="number">{countText(shards)}</td>
+                <td class="number wide">{countText(movingShards)}</td>
+                <td class={hasLease ? '' : 'warn'}>{hasLease ? 'ready' : 'waits until it may run keys'}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {!isSingleton &&
+        pages.map((after, index) => (
+          <Keys
+            key={after}
+            query={{ entity: name, after }}
+            open={open}
+            more={index === pages.length - 1 ? (last) => setPages([...pages, last]) : undefined}
+          />
+        ))}
+    </section>
+  );
+}
+
+function Keys({
+  query,
+  open,
+  more,
+}: {
+  readonly query: Query & { readonly entity: string };
+  readonly open: OpenProcess;
+  readonly more: ((last: string) => void) | undefined;
+}) {
+  const { data, error } = usePolled<KeyList>('keys', query);
+  if (error !== undefined) return <p class="error">{error}</p>;
+  const last = data?.keys.at(-1);
+  return (
+    <ul class="keys" aria-label="Keys">
+      {data?.keys.map(({ key, node }) => (
+        <li key={key}>
+          <KeyLink address={`${query.entity}/${key}`} text={key} open={open} />{' '}
+          <span class="soft">{node === undefined ? 'sleeps' : partsOf(node)[0]}</span>
+        </li>
+      ))}
+      {data?.hasMore && last !== undefined && more !== undefined && (
+        <li>
+          <button type="button" class="link" onClick={() => more(last.key)}>
+            More keys
+          </button>
+        </li>
+      )}
+    </ul>
+  );
+}

@@ -1,0 +1,48 @@
+import { plainText } from '../../plain-text.ts';
+import { callKey, callMethod, connectToHost, toText } from '../inspect/actions.ts';
+import { Inspector } from '../inspect/index.ts';
+import { CLIENT_FLAGS, withClient } from './client.ts';
+import type { Command } from './command.ts';
+import { UsageError } from './errors.ts';
+import { toResultLine } from './output.ts';
+
+export const call: Command = {
+  name: 'call',
+  summary: 'Calls a method of a process and prints the answer.',
+  synopsis: 'NODE PID|NAME|ENTITY/KEY METHOD [JSON…]',
+  minArguments: 3,
+  maxArguments: 258,
+  flags: CLIENT_FLAGS,
+  notes: [
+    'The arguments of the method are JSON, so a text needs quotes:',
+    '  beamish call shop@127.0.0.1 stock add \'"apples"\' 3',
+    'For an entity, write its name and the key. Its process starts if necessary, on any node:',
+    '  beamish call shop@127.0.0.1 account/ada deposit 20',
+    'A GenServer of Erlang or Elixir gets the tuple {METHOD, Arg…}. Without arguments, it gets only the atom METHOD.',
+    'To send it any other request, write that in Erlang syntax instead of METHOD:',
+    "  beamish call bank@127.0.0.1 accounts '{balance, ada}'",
+    'The answer is printed as JSON, or in Erlang syntax if it has atoms, tuples or other values that JSON does not know.',
+  ],
+  async run(input, io) {
+    const [peer = '', name = '', method = '', ...rest] = input.positionals;
+    const args = rest.map((text, index) => {
+      try {
+        return JSON.parse(text) as unknown;
+      } catch {
+        const advice = `if it is a text, write '${JSON.stringify(text)}'. If ${name} is an entity and ${method} its key, write ${name}/${method}`;
+        throw new UsageError(`call: argument ${index + 1} of ${method} is not JSON: ${text}; ${advice}`);
+      }
+    });
+    const answer = await withClient(input, peer, async ({ node, timeoutMs }) => {
+      const inspector = new Inspector(node, timeoutMs);
+      // The process of a key may run on another node, or may have to start first.
+      const isElsewhere = /^[^/]+\/./s.test(name) && (await inspector.ask(peer, 'pid', name)) === undefined;
+      if (!isElsewhere || inspector.isErlang(peer))
+        return await callMethod(inspector, peer, name, method, args);
+      // This temporary node is connected only to `peer`, which may host no entities.
+      await connectToHost(inspector, peer, name);
+      return await callKey(inspector, name, method, args);
+    });
+    io.out(input.on('json') ? toResultLine(answer) : plainText(toText(answer)));
+  },
+};

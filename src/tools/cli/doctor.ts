@@ -1,0 +1,82 @@
+import type { NodeOptions } from '../../index.ts';
+import { plainText } from '../../plain-text.ts';
+import { examine, type Finding } from '../doctor/index.ts';
+import { CLIENT_FLAGS, checkNodeName, PORT_RANGE, timeoutOf, tlsOf, withClient } from './client.ts';
+import type { Command } from './command.ts';
+import { lookUp } from './look-up.ts';
+import { GOSSIP_FLAGS, gossipOptions } from './start.ts';
+
+export const doctor: Command = {
+  name: 'doctor',
+  summary: 'Finds out why nodes do not find each other or cannot connect, and says what to do.',
+  synopsis: '[NODE]',
+  minArguments: 0,
+  maxArguments: 1,
+  flags: {
+    name: {
+      type: 'string',
+      value: 'N',
+      help: 'name of the node on this machine (default: the name that beamish start would choose)',
+    },
+    ...CLIENT_FLAGS,
+    ...GOSSIP_FLAGS,
+    port: {
+      type: 'string',
+      value: 'P',
+      help: 'TCP port of NODE (default: ask the port mapper of its machine)',
+    },
+    authentication: {
+      type: 'string',
+      value: 'A',
+      help: "cookie or bound, as in the node's option authentication; bound refuses Erlang nodes without TLS (default: cookie)",
+    },
+    timeout: {
+      type: 'string',
+      value: 'MS',
+      help: 'longest time of each check over the network, in milliseconds (default: 5000)',
+    },
+    json: { type: 'boolean', help: 'print the results as one JSON list of {"check", "ok", "text"}' },
+  },
+  notes: [
+    'If two nodes do not connect, run this command on the machine of one of them, with the flags of that node. NODE is the other node.',
+    'Without NODE, the command checks this machine and the nodes whose gossip arrives here.',
+    'The exit code is 0 if all checks pass.',
+  ],
+  async run(input, io) {
+    const [peer] = input.positionals;
+    if (peer !== undefined) checkNodeName(peer);
+    const timeoutMs = timeoutOf(input);
+    // `examine` throws an error if the value is wrong.
+    const authentication = input.text('authentication') as NodeOptions['authentication'];
+    const findings: Finding[] = [];
+    const report = (finding: Finding): void => {
+      findings.push(finding);
+      const { check, ok, text } = finding;
+      if (!input.on('json')) io.out(`${ok ? 'ok  ' : 'FAIL'}  ${check.padEnd(12)}  ${plainText(text)}`);
+    };
+    await examine(
+      {
+        name: input.text('name'),
+        cookie: input.text('cookie'),
+        epmdPort: input.integer('epmd-port', PORT_RANGE),
+        gossip: input.on('no-gossip') ? undefined : gossipOptions(input),
+        tls: undefined,
+        ...tlsOf(input),
+        authentication,
+        timeoutMs,
+        peer,
+        port: input.integer('port', PORT_RANGE),
+        lookUp: (host) => lookUp(host, timeoutMs),
+        connect: (node, port) =>
+          withClient(input, node, async () => {}, {
+            port,
+            ...(authentication === undefined ? {} : { authentication }),
+          }),
+      },
+      report,
+    );
+    if (input.on('json')) io.out(JSON.stringify(findings));
+    const failed = findings.filter(({ ok }) => !ok).length;
+    if (failed > 0) throw new Error(`${failed} of ${findings.length} checks failed`);
+  },
+};

@@ -1,0 +1,144 @@
+import { exec } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { withParents } from '../../platform/node/project-cluster.ts';
+import { PACKAGE_FOLDER } from '../../platform/own-files.ts';
+import type { Command } from './command.ts';
+import { UsageError } from './errors.ts';
+
+const PACKAGE = fileURLToPath(PACKAGE_FOLDER);
+const TEMPLATE = join(PACKAGE, 'examples/new');
+const COPIED = ['tsconfig.json', 'src/main.ts', 'src/shop.ts', 'src/counter.ts', 'src/counter.test.ts'];
+
+interface Manifest {
+  readonly version?: string;
+  readonly dependencies?: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
+  readonly allowScripts?: Readonly<Record<string, boolean>>;
+  readonly overrides?: object;
+  readonly resolutions?: object;
+}
+
+export const newProject: Command = {
+  name: 'new',
+  summary: 'Makes a project in TypeScript: two programs that find and call each other, with tests.',
+  synopsis: 'FOLDER',
+  minArguments: 1,
+  maxArguments: 1,
+  flags: {},
+  notes: [
+    'FOLDER must be new or empty. For the current folder, write a dot: beamish new .',
+    'The project gets the name of the folder.',
+  ],
+  async run(input, io) {
+    const [given = ''] = input.positionals;
+    const folder = resolve(given);
+    const name = basename(folder);
+    checkName(name);
+    await checkEmpty(folder);
+
+    await mkdir(folder, { recursive: true });
+    const { version = '' } = await readManifest(PACKAGE);
+    const copy = (await isFromRegistry()) ? undefined : await packInto(folder, version);
+    await mkdir(join(folder, 'src'));
+    const manifest = await readManifest(TEMPLATE);
+    const beamishFrom = copy === undefined ? `^${version}` : `file:${copy}`;
+    const dependencies = { beamish: beamishFrom };
+    // For a file, npm would warn about the script `prepare`, which only a build from Git needs.
+    const allowScripts = { ...manifest.allowScripts, ...(copy !== undefined && { [beamishFrom]: false }) };
+    // Keeps the project apart from others on this machine. See `src/platform/node/project-cluster.ts`.
+    const beamish = { cluster: `${name}-${randomBytes(4).toString('hex')}` };
+    await writeFile(
+      join(folder, 'package.json'),
+      `${JSON.stringify({ name, ...manifest, dependencies, allowScripts, beamish }, null, 2)}\n`,
+    );
+    // npm packs no file with this name, so the template cannot contain it. Many people ignore `*.tgz` in all
+    // their repositories.
+    await writeFile(join(folder, '.gitignore'), `node_modules\n${copy === undefined ? '' : `!${copy}\n`}`);
+    for (const file of COPIED) await copyFile(join(TEMPLATE, file), join(folder, file));
+    const manager = io.variable('npm_config_user_agent')?.startsWith('pnpm/') ? 'pnpm' : 'npm';
+    if (manager === 'pnpm') await writePnpmSettings(folder);
+
+    const enter =
+      folder === process.cwd() ? '' : `cd ${/[^\w./@:\\-]/.test(given) ? `"${given}"` : given} && `;
+    io.out(`The project ${name} is ready. Start it:`);
+    io.out('');
+    io.out(`  ${enter}${manager} install && ${manager} start`);
+    io.out('');
+    io.out(`It runs until Ctrl+C. Then run its tests: ${manager} test`);
+    io.out('The guides begin in node_modules/beamish/README.md');
+    if (copy !== undefined) io.out(`${copy} is the package Beamish. Commit it with your code.`);
+  },
+};
+
+function checkName(name: string): void {
+  const advice = 'Use lowercase letters, digits, - and _, for example my-app';
+  const refuse = (reason: string): never => {
+    throw new UsageError(`new: a project cannot have the name ${JSON.stringify(name)}: ${reason}. ${advice}`);
+  };
+  const wrong = /[^a-z0-9._-]/.exec(name)?.[0];
+  if (wrong !== undefined) refuse(`npm does not allow ${JSON.stringify(wrong)} in names`);
+  if (!/^[a-z0-9]/.test(name)) refuse('names begin with a letter or a digit');
+  if (name === 'node_modules') refuse('npm installs packages into folders with this name');
+}
+
+/** A folder with only a new Git repository counts as empty. */
+async function checkEmpty(folder: string): Promise<void> {
+  const found = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return [];
+    if (error.code === 'ENOTDIR') throw new UsageError(`new: ${folder} is a file. Choose another name`);
+    throw error;
+  });
+  const first = found.find((file) => file !== '.git');
+  if (first !== undefined)
+    throw new UsageError(`new: ${folder} is not empty: it contains ${first}. Choose a new or empty folder`);
+}
+
+/**
+ * Whether a package manager has installed this package from a registry. Then the `package.json` of its user
+ * asks for a version, and no override replaces it.
+ */
+async function isFromRegistry(): Promise<boolean> {
+  const [user = '', ...below] = PACKAGE.split(/[\\/]node_modules[\\/]/);
+  // pnpm writes the source into the path: `.pnpm/beamish@file+..+beamish-0.1.0.tgz/node_modules/beamish`.
+  if (below.length === 0 || /^\.pnpm[\\/]beamish@\D/.test(below[0]!)) return false;
+  const manifest = await readManifest(user).catch((): Manifest => ({}));
+  const { dependencies, devDependencies, overrides, resolutions } = manifest;
+  if ('beamish' in { ...overrides, ...resolutions }) return false;
+  // A version or a tag. Everything else is an address, such as `file:…`, `git+https://…` or `workspace:*`.
+  return /^[^:/]+$/.test(dependencies?.beamish ?? devDependencies?.beamish ?? '/');
+}
+
+/**
+ * Packs this package into the new project. The folder, tarball or Git repository from which it was installed
+ * here may be missing on other machines, in the image of a container, or tomorrow.
+ * @returns the name of the file
+ */
+async function packInto(folder: string, version: string): Promise<string> {
+  const env = { ...process.env, npm_config_pack_destination: folder };
+  await promisify(exec)('npm pack --ignore-scripts --loglevel=error', { cwd: PACKAGE, env }).catch(
+    (cause) => {
+      const advice = 'Install npm, or run this command with npx and the file or Git address of the package';
+      throw new Error(`new: npm cannot pack ${PACKAGE}. ${advice}`, { cause });
+    },
+  );
+  return `beamish-${version}.tgz`;
+}
+
+/**
+ * `pnpm install` fails until somebody has decided about the script of esbuild, which is not needed. A
+ * workspace decides for all its projects, and a file in the new project would take it out of the workspace.
+ */
+async function writePnpmSettings(folder: string): Promise<void> {
+  const name = 'pnpm-workspace.yaml';
+  if (withParents(folder).some((one) => existsSync(join(one, name)))) return;
+  await writeFile(join(folder, name), 'allowBuilds:\n  esbuild: false\n');
+}
+
+async function readManifest(folder: string): Promise<Manifest> {
+  return JSON.parse(await readFile(join(folder, 'package.json'), 'utf8')) as Manifest;
+}

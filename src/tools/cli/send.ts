@@ -1,0 +1,38 @@
+import { Inspector } from '../inspect/index.ts';
+import { CLIENT_FLAGS, withClient } from './client.ts';
+import type { Command } from './command.ts';
+import { UsageError } from './errors.ts';
+
+export const send: Command = {
+  name: 'send',
+  summary: 'Sends a message to a process. To call a method and see its answer, use call.',
+  synopsis: 'NODE PID|NAME|ENTITY/KEY JSON',
+  minArguments: 3,
+  maxArguments: 3,
+  flags: CLIENT_FLAGS,
+  notes: [
+    'The message is JSON, so a text needs quotes:',
+    '  beamish send shop@127.0.0.1 stock \'"hello"\'',
+    'An Erlang process receives texts as binaries, and objects as maps with binaries as keys.',
+  ],
+  async run(input, io) {
+    const [peer = '', process = '', json = ''] = input.positionals;
+    let message: unknown;
+    try {
+      message = JSON.parse(json);
+    } catch {
+      throw new UsageError(
+        `send: the message is not JSON: ${json}; if it is a text, write '${JSON.stringify(json)}'`,
+      );
+    }
+    await withClient(input, peer, async ({ node, timeoutMs }) => {
+      const pid = await new Inspector(node, timeoutMs).pid(peer, process);
+      node.send(pid, message);
+      // The message and the ping have the same sender, so they arrive in order. When the ping is answered,
+      // the message has arrived too.
+      if ((await node.ping(peer, { timeout: timeoutMs })) !== 'pong')
+        throw new Error(`${peer} has closed the connection, so the message may be lost`);
+    });
+    if (input.on('json')) io.out(JSON.stringify({ node: peer, process, sent: true }));
+  },
+};

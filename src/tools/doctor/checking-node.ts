@@ -1,0 +1,67 @@
+import { gossipOptionsOf } from '../../discovery/index.ts';
+import type { Node } from '../../node.ts';
+import { isLongName } from '../../node-name.ts';
+import type { Env } from '../../platform/index.ts';
+import type { ResolvedOptions } from '../../resolve-options.ts';
+import type { Runtime } from '../../runtime.ts';
+import type { CheckingProgram } from './index.ts';
+
+/** Starts another node in this program. */
+export type StartNode = (options: ResolvedOptions, env: Env) => Promise<Node>;
+
+/**
+ * Describes the node that serves the dashboard. The checks of missing nodes use its cookie, its TLS options
+ * and its discovery.
+ */
+export function checkingNode({ name, options, env, addresses }: Runtime, start: StartNode): CheckingProgram {
+  const { epmd, cookie, tls, discovery } = options;
+  return {
+    env,
+    self: name,
+    epmdPort: epmd.port,
+    cookie: cookie.text,
+    gossip: Object.values(discovery).flatMap(
+      (topology) => gossipOptionsOf('strategy' in topology ? topology.strategy : topology) ?? [],
+    ),
+    usesTls: tls !== undefined,
+    addressOf: (peer) => addresses.known(peer),
+    async connect(peer, at, signal) {
+      // A node of its own, because this node must not join the cluster of the peer.
+      const temporary = await start(temporaryOptions(options, peer, env), {
+        ...env,
+        log: { write: () => {} },
+      });
+      try {
+        await temporary.connect(peer, { ...(at && { host: at.host, port: at.port }), signal });
+      } finally {
+        await temporary.stop();
+      }
+    },
+  };
+}
+
+/**
+ * Nodes with long names cannot connect to nodes with short names. So the name has the same kind as that of
+ * the peer.
+ */
+function temporaryOptions(options: ResolvedOptions, peer: string, { host, random }: Env): ResolvedOptions {
+  const alive = `beamish-check-${Buffer.from(random.bytes(4)).toString('hex')}`;
+  return {
+    ...options,
+    name: `${alive}@${isLongName(peer) ? '127.0.0.1' : (host.hostname().split('.')[0] ?? 'localhost')}`,
+    namedBy: undefined,
+    hidden: true,
+    listen: false,
+    epmd: { ...options.epmd, mode: 'external' },
+    discovery: {},
+    actors: [],
+    entities: [],
+    exports: {},
+    registry: false,
+    watchdog: undefined,
+    admin: undefined,
+    stopOnSignals: undefined,
+    asyncContext: false,
+    log: 'silent',
+  };
+}

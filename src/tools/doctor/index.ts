@@ -1,0 +1,117 @@
+/**
+ * The checks of `beamish doctor`, which find out why nodes do not connect. Each result is one line. The
+ * checks change nothing: they start only hidden nodes, send no gossip to other machines and create no cookie.
+ *
+ * `src/tools/cli/doctor.ts` runs the checks with `examine`, prints the results, and starts the temporary node
+ * that connects to a peer. The dashboard runs them with `MissingNodes`.
+ */
+import { type GossipOptions, gossip } from '../../discovery/index.ts';
+import type { NameAndPort } from '../../epmd/messages.ts';
+import { ConnectionError } from '../../errors.ts';
+import { hostOf } from '../../node-name.ts';
+import type { NodeOptions } from '../../options.ts';
+import type { Resolver } from '../../platform/index.ts';
+import { platformEnv } from '../../platform/node/index.ts';
+import { defaultHost, resolveOptions } from '../../resolve-options.ts';
+import type { Report } from './finding.ts';
+import { checkGossip } from './gossip.ts';
+import { checkCookie, checkOwnName, checkPortMapper, isLoopback } from './machine.ts';
+import { checkPeer } from './peer.ts';
+import { askPortMapper, type PortMapperAddress, refusalOf } from './port-mapper.ts';
+
+export type { AbsentNode } from './absent.ts';
+export type { Finding } from './finding.ts';
+export type { CheckingProgram, MissingNodes, NodeFinding } from './missing-nodes.ts';
+export { isRefused } from './peer.ts';
+
+export interface Examination {
+  /** Name of the node on this machine. @default the name that `startNode` would choose */
+  readonly name: string | undefined;
+  readonly cookie: string | undefined;
+  readonly epmdPort: number | undefined;
+  readonly gossip: GossipOptions | undefined;
+  readonly tls: NodeOptions['tls'];
+  readonly authentication: NodeOptions['authentication'];
+  readonly timeoutMs: number;
+  /** The node that cannot be reached. @default the nodes whose gossip arrives */
+  readonly peer: string | undefined;
+  readonly port: number | undefined;
+  /** Looks up the addresses of a host. Rejects with the code `ENOTFOUND` if the host does not exist. */
+  readonly lookUp: Resolver['lookup'];
+  /**
+   * Connects a temporary node to a peer. If `port` is undefined, the node asks the port mapper for the port.
+   */
+  connect(peer: string, port: number | undefined): Promise<void>;
+}
+
+/** @throws ConnectionError if no port mapper answers */
+export async function registeredNodes(at: PortMapperAddress): Promise<readonly NameAndPort[]> {
+  const found = await askPortMapper(platformEnv(), at);
+  if (found.type !== 'nodes') throw new ConnectionError(refusalOf(found, at));
+  return found.nodes;
+}
+
+/**
+ * Returns the full name of a node that `beamish start` starts on this machine. @param discovery - the option
+ * of that node
+ */
+export async function fullName(name: string, discovery: NodeOptions['discovery']): Promise<string> {
+  if (name.includes('@')) return name;
+  return `${name}@${await defaultHost(discovery === undefined ? {} : { discovery }, platformEnv())}`;
+}
+
+/** If the user names no peer, we check at most this many of the nodes whose gossip arrives. */
+const MAX_PEERS = 5;
+
+/** @throws OptionsError for invalid options, before the first check */
+export async function examine(examination: Examination, report: Report): Promise<void> {
+  const platform = platformEnv();
+  const env = { ...platform, resolver: { ...platform.resolver, lookup: examination.lookUp } };
+  const { peer, timeoutMs, tls, authentication } = examination;
+  const port = examination.epmdPort;
+  const discovery = examination.gossip === undefined ? undefined : gossip(examination.gossip);
+  const name = examination.name === undefined ? undefined : await fullName(examination.name, discovery);
+  const given: NodeOptions = {
+    ...(name === undefined ? {} : { name }),
+    ...(tls === undefined ? {} : { tls }),
+    ...(authentication === undefined ? {} : { authentication }),
+    ...(port === undefined ? {} : { epmd: { port } }),
+    ...(discovery === undefined ? {} : { discovery }),
+    // Without this, `resolveOptions` throws if the name has the address of another machine. `checkOwnName`
+    // explains that better.
+    listen: { host: '0.0.0.0' },
+    // Without a cookie, `resolveOptions` would create one.
+    cookie: examination.cookie ?? 'none',
+  };
+  const options = resolveOptions(given, env, await defaultHost(given, env));
+  const epmdPort = options.epmd.port;
+  const self = name === undefined ? undefined : options.name;
+  await checkOwnName(env, options.name, report);
+  const cookie = checkCookie(env, examination.cookie, report);
+  // If the peer is on this machine, `checkPeer` below checks the same port mapper.
+  if (peer === undefined || !isLoopback(hostOf(peer)))
+    await checkPortMapper(env, epmdPort, timeoutMs, report);
+  const heard =
+    examination.gossip === undefined
+      ? []
+      : await checkGossip(env, { options: examination.gossip, self, peer }, report);
+  const others = new Set(heard.map((node) => node.name).filter((other) => other !== self));
+  for (const one of peer === undefined ? [...others].slice(0, MAX_PEERS) : [peer]) {
+    const found = heard.find((node) => node.name === one);
+    await checkPeer(
+      env,
+      {
+        peer: one,
+        self,
+        from: found?.from,
+        port: examination.port ?? found?.port,
+        epmdPort,
+        timeoutMs,
+        cookie,
+        tls: tls !== undefined,
+        connect: (port) => examination.connect(one, port),
+      },
+      report,
+    );
+  }
+}
