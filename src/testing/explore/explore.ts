@@ -105,22 +105,23 @@ export class ExploreError extends Error {
  * starts it again, the client or the check throws an error, or a seed gives two different runs.
  *
  * ```ts
+ * import { createServer } from 'node:http';
  * import { explore } from 'beamish/testing';
  *
  * await explore(
  *   {
- *     programs: { 'shop@shop.sim': ['src/main.ts', { env: { PORT: '80' } }] },
+ *     programs: { shop: () => createServer((_request, response) => response.end()).listen(80) },
  *     client: () => fetch('http://shop.sim/orders', { method: 'POST' }).catch(() => undefined),
  *     check: async () => {
  *       const { status } = await fetch('http://shop.sim/orders');
  *       if (status !== 200) throw new Error(`the shop answers ${status} when all faults are over`);
  *     },
  *   },
- *   { seeds: 1_000 },
+ *   { seeds: 20 },
  * );
  * ```
  *
- * The other processes run the calling file again up to this call. What the file does before should bear that.
+ * The other processes run the calling file again, up to this call. So code before it runs several times.
  *
  * @throws ExploreError with the fewest faults that it found for the failure; OptionsError for invalid options
  */
