@@ -40,7 +40,7 @@ import {
   httpRequest,
   tokenOf,
 } from '../support/dashboard.ts';
-import { needs } from '../support/needs.ts';
+import { needs, takesLong } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import type Worker from '../support/pool/worker.ts';
 import { freeUdpPort } from '../support/ports.ts';
@@ -104,7 +104,7 @@ async function withCarts(keys: readonly string[], admin = {}) {
   return { node, Cart };
 }
 
-describe('the server of the dashboard', () => {
+describe('the server of the dashboard', takesLong, () => {
   it('measures nodes and links', async () => {
     const [shop, depot] = await pair();
     const { nodes: found, links } = await follow(

@@ -218,7 +218,7 @@ describe('beamish doctor, asked about a node', () => {
   });
 });
 
-describe('beamish doctor on one machine', () => {
+describe('beamish doctor on one machine', takesLong, () => {
   it('reports that there is no cookie, and does not create one', async () => {
     const home = await mkdtemp(join(tmpdir(), 'beamish-doctor-'));
     vi.stubEnv('HOME', home).stubEnv('XDG_CONFIG_HOME', home).stubEnv('BEAMISH_COOKIE', undefined);

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Beam, describeBeam, startBeam } from '../support/beam.ts';
 import { compiled } from '../support/compiled.ts';
 import { CONTAINER, childrenOf, describeContainer, process1Of } from '../support/container.ts';
+import { takesLong } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -132,7 +133,7 @@ describe('beamish start --cores', () => {
   });
 });
 
-describe('the command', () => {
+describe('the command', takesLong, () => {
   let shop: Running;
 
   beforeAll(async () => {

@@ -83,7 +83,7 @@ describe('the limits of a pool', () => {
   });
 });
 
-describe('a worker that does not start', () => {
+describe('a worker that does not start', takesLong, () => {
   const plan = (...starts: readonly number[]): Int32Array => {
     const memory = new Int32Array(new SharedArrayBuffer(4_000));
     memory.set(starts, 1);

@@ -195,7 +195,7 @@ it.each(['thread', 'process'] as const)(
   },
 );
 
-describe('a process of a worker', () => {
+describe('a process of a worker', takesLong, () => {
   let pool: Pool<typeof Worker>;
   beforeAll(async () => {
     pool = await open();
