@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -102,16 +102,28 @@ it('pnpm can install a new project, also in a workspace', takesLong, async () =>
 });
 
 it('`beamish new` says why npm cannot pack Beamish, and can be repeated', takesLong, async () => {
-  for (const [variable, value, reason] of [
-    ['PATH', parent, /new: npm cannot pack .*npm: (command )?not found/],
-    // As in a container whose user has no home folder.
-    ['npm_config_cache', '/dev/null/cache', /new: npm cannot pack .*ENOTDIR/s],
-  ] as const) {
-    vi.stubEnv(variable, value);
-    expect(await run('my-app')).toMatchObject({ code: 1, err: expect.stringMatching(reason) });
-    vi.unstubAllEnvs();
-  }
+  vi.stubEnv('PATH', parent);
+  const reason = /new: npm cannot pack .*npm: (command )?not found/;
+  expect(await run('my-app')).toMatchObject({ code: 1, err: expect.stringMatching(reason) });
+  vi.unstubAllEnvs();
   expect(await run('my-app')).toMatchObject({ code: 0 });
+});
+
+it('`beamish new` works in a container whose user has no home folder', takesLong, async () => {
+  vi.stubEnv('npm_config_cache', '/dev/null/cache');
+  expect(await run('my-app').finally(vi.unstubAllEnvs)).toMatchObject({ code: 0 });
+});
+
+it('`beamish new` prints a command that a shell reads as it is meant', takesLong, async () => {
+  const [, enter] = /(cd .*) && npm install/.exec((await run("a $b's/app")).out)!;
+  expect(execFileSync('sh', ['-c', `${enter} && ls`], { encoding: 'utf8' })).toContain(COPY);
+});
+
+it('`beamish new` names what is in the way of the folder', async () => {
+  await writeFile('file', '');
+  expect((await run('file/app')).err).toMatch(/\/file is a file\. Choose another name$/);
+  await symlink('nowhere', 'link');
+  expect((await run('link')).err).toMatch(/cannot make the folder .*link \(\w+\)\. Choose another place$/);
 });
 
 it('a new project uses the versions of packages with which Beamish is tested', takesLong, async () => {
@@ -145,6 +157,7 @@ it('`beamish new` does not change a folder that contains files', takesLong, asyn
 it.each([
   ['My-App', 'npm does not allow "M" in names'],
   ['my app', 'npm does not allow " " in names'],
+  ['😀x', 'npm does not allow "😀" in names'],
   ['.app', 'names begin with a letter or a digit'],
   ['node_modules', 'npm installs packages into folders with this name'],
 ])('`beamish new` says what is wrong with the name %j', async (name, reason) => {

@@ -1,7 +1,7 @@
 import { exec } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -41,7 +41,9 @@ export const newProject: Command = {
     checkName(name);
     await checkEmpty(folder);
 
-    await mkdir(folder, { recursive: true });
+    await mkdir(folder, { recursive: true }).catch(({ code }: NodeJS.ErrnoException) => {
+      throw new UsageError(`new: cannot make the folder ${folder} (${code}). Choose another place`);
+    });
     const { version = '' } = await readManifest(PACKAGE);
     const copy = (await isFromRegistry()) ? undefined : await packInto(folder, version);
     await mkdir(join(folder, 'src'));
@@ -63,8 +65,7 @@ export const newProject: Command = {
     const manager = io.variable('npm_config_user_agent')?.startsWith('pnpm/') ? 'pnpm' : 'npm';
     if (manager === 'pnpm') await writePnpmSettings(folder);
 
-    const enter =
-      folder === process.cwd() ? '' : `cd ${/[^\w./@:\\-]/.test(given) ? `"${given}"` : given} && `;
+    const enter = folder === process.cwd() ? '' : `cd ${forShell(given)} && `;
     io.out(`The project ${name} is ready. Start it:`);
     io.out('');
     io.out(`  ${enter}${manager} install && ${manager} start`);
@@ -75,12 +76,18 @@ export const newProject: Command = {
   },
 };
 
+/** Every shell knows double quotes, but those of Unix still replace some characters between them. */
+function forShell(path: string): string {
+  if (!/[^\w./@:\\-]/.test(path)) return path;
+  return /["$`!]/.test(path) ? `'${path.replaceAll("'", "'\\''")}'` : `"${path}"`;
+}
+
 function checkName(name: string): void {
   const advice = 'Use lowercase letters, digits, - and _, for example my-app';
   const refuse = (reason: string): never => {
     throw new UsageError(`new: a project cannot have the name ${JSON.stringify(name)}: ${reason}. ${advice}`);
   };
-  const wrong = /[^a-z0-9._-]/.exec(name)?.[0];
+  const wrong = /[^a-z0-9._-]/u.exec(name)?.[0];
   if (wrong !== undefined) refuse(`npm does not allow ${JSON.stringify(wrong)} in names`);
   if (!/^[a-z0-9]/.test(name)) refuse('names begin with a letter or a digit');
   if (name === 'node_modules') refuse('npm installs packages into folders with this name');
@@ -90,8 +97,8 @@ function checkName(name: string): void {
 async function checkEmpty(folder: string): Promise<void> {
   const found = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return [];
-    if (error.code === 'ENOTDIR') throw new UsageError(`new: ${folder} is a file. Choose another name`);
-    throw error;
+    if (error.code !== 'ENOTDIR') throw error;
+    throw new UsageError(`new: ${withParents(folder).find(existsSync)} is a file. Choose another name`);
   });
   const first = found.find((file) => file !== '.git');
   if (first !== undefined)
@@ -119,13 +126,20 @@ async function isFromRegistry(): Promise<boolean> {
  * @returns the name of the file
  */
 async function packInto(folder: string, version: string): Promise<string> {
-  const env = { ...process.env, npm_config_pack_destination: folder };
-  await promisify(exec)('npm pack --ignore-scripts --loglevel=error', { cwd: PACKAGE, env }).catch(
-    (cause) => {
-      const advice = 'Install npm, or run this command with npx and the file or Git address of the package';
-      throw new Error(`new: npm cannot pack ${PACKAGE}. ${advice}`, { cause });
-    },
-  );
+  // npm's own cache is in the home folder, which users in containers often cannot change.
+  const cache = join(folder, '.npm');
+  const env = { ...process.env, npm_config_pack_destination: folder, npm_config_cache: cache };
+  try {
+    await promisify(exec)('npm pack --ignore-scripts --no-update-notifier --loglevel=error', {
+      cwd: PACKAGE,
+      env,
+    });
+  } catch (cause) {
+    const advice = 'Install npm, or run this command with npx and the file or Git address of the package';
+    throw new Error(`new: npm cannot pack ${PACKAGE}. ${advice}`, { cause });
+  } finally {
+    await rm(cache, { recursive: true, force: true });
+  }
   return `beamish-${version}.tgz`;
 }
 
