@@ -3,6 +3,7 @@ import { execFile, spawn } from 'node:child_process';
 import {
   cpSync,
   existsSync,
+  linkSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -13,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -214,6 +215,20 @@ it.each([
     );
   },
 );
+
+it('a project made by an installation with hard links, as by pnpm, gets all files', takesLong, async () => {
+  writeFileSync(join(user, 'package.json'), '{}');
+  const app = join(folder, 'made');
+  const twin = join(installed, 'dist/twin.js');
+  linkSync(join(installed, 'dist/index.js'), twin);
+  onTestFinished(() => {
+    for (const path of [app, twin]) rmSync(path, { recursive: true });
+  });
+  await run(process.execPath, [join(installed, 'dist/cli/main.js'), 'new', app]);
+  const { stdout } = await run('tar', ['-tvzf', join(app, basename(packed.filename))]);
+  expect(stdout).toContain('dist/twin.js');
+  expect(stdout.split('\n').filter((line) => line.startsWith('h'))).toEqual([]);
+});
 
 it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
   ...takesLong,

@@ -97,7 +97,7 @@ it('pnpm can install a new project, also in a workspace', takesLong, async () =>
   const pnpm = { npm_config_user_agent: 'pnpm/12.30.1 npm/? node/? linux x64' };
   expect((await run('my-app', pnpm)).out).toContain('\n  cd my-app && pnpm install && pnpm start\n');
   expect(await readFile('my-app/pnpm-workspace.yaml', 'utf8')).toBe('allowBuilds:\n  esbuild: false\n');
-  await run('my-app/packages/shop', pnpm);
+  expect((await run('my-app/packages/shop', pnpm)).out).toMatch(/allowBuilds.*my-app\/pnpm-workspace\.yaml$/);
   expect(await readdir('my-app/packages/shop')).not.toContain('pnpm-workspace.yaml');
 });
 

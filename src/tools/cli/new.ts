@@ -1,7 +1,7 @@
 import { exec } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -63,7 +63,7 @@ export const newProject: Command = {
     await writeFile(join(folder, '.gitignore'), `node_modules\n${copy === undefined ? '' : `!${copy}\n`}`);
     for (const file of COPIED) await copyFile(join(TEMPLATE, file), join(folder, file));
     const manager = io.variable('npm_config_user_agent')?.startsWith('pnpm/') ? 'pnpm' : 'npm';
-    if (manager === 'pnpm') await writePnpmSettings(folder);
+    const pnpmAdvice = manager === 'pnpm' ? await writePnpmSettings(folder) : undefined;
 
     const enter = folder === process.cwd() ? '' : `cd ${forShell(given)} && `;
     io.out(`The project ${name} is ready. Start it:`);
@@ -73,6 +73,7 @@ export const newProject: Command = {
     io.out(`It runs until Ctrl+C. Then run its tests: ${manager} test`);
     io.out('The guides begin in node_modules/beamish/README.md');
     if (copy !== undefined) io.out(`${copy} is the package Beamish. Commit it with your code.`);
+    if (pnpmAdvice !== undefined) io.out(pnpmAdvice);
   },
 };
 
@@ -126,31 +127,42 @@ async function isFromRegistry(): Promise<boolean> {
  * @returns the name of the file
  */
 async function packInto(folder: string, version: string): Promise<string> {
+  const work = join(folder, '.pack');
   // npm's own cache is in the home folder, which users in containers often cannot change.
-  const cache = join(folder, '.npm');
-  const env = { ...process.env, npm_config_pack_destination: folder, npm_config_cache: cache };
+  const env = { ...process.env, npm_config_pack_destination: folder, npm_config_cache: join(work, 'cache') };
   try {
-    await promisify(exec)('npm pack --ignore-scripts --no-update-notifier --loglevel=error', {
-      cwd: PACKAGE,
-      env,
-    });
+    const cwd = /[\\/]node_modules[\\/]/.test(PACKAGE) ? await copyPackage(join(work, 'package')) : PACKAGE;
+    await promisify(exec)('npm pack --ignore-scripts --no-update-notifier --loglevel=error', { cwd, env });
   } catch (cause) {
     const advice = 'Install npm, or run this command with npx and the file or Git address of the package';
     throw new Error(`new: npm cannot pack ${PACKAGE}. ${advice}`, { cause });
   } finally {
-    await rm(cache, { recursive: true, force: true });
+    await rm(work, { recursive: true, force: true });
   }
   return `beamish-${version}.tgz`;
+}
+
+/** pnpm installs equal files as hard links. npm would pack them as links, which no package manager installs. */
+async function copyPackage(to: string): Promise<string> {
+  const filter = (path: string): boolean => basename(path) !== 'node_modules';
+  await cp(PACKAGE, to, { recursive: true, dereference: true, filter });
+  return to;
 }
 
 /**
  * `pnpm install` fails until somebody has decided about the script of esbuild, which is not needed. A
  * workspace decides for all its projects, and a file in the new project would take it out of the workspace.
+ * @returns what the user must do instead
  */
-async function writePnpmSettings(folder: string): Promise<void> {
+async function writePnpmSettings(folder: string): Promise<string | undefined> {
   const name = 'pnpm-workspace.yaml';
-  if (withParents(folder).some((one) => existsSync(join(one, name)))) return;
+  const workspace = withParents(folder)
+    .map((one) => join(one, name))
+    .find(existsSync);
+  if (workspace !== undefined)
+    return `If pnpm refuses the script of esbuild, write "esbuild: false" under "allowBuilds:" in ${workspace}`;
   await writeFile(join(folder, name), 'allowBuilds:\n  esbuild: false\n');
+  return undefined;
 }
 
 async function readManifest(folder: string): Promise<Manifest> {
