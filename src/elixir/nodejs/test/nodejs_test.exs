@@ -171,9 +171,11 @@ defmodule NodeJSTest do
 
   test "pool_size is the number of processes, each of which runs one call at a time", context do
     pool = pool(context, pool_size: 3)
+    # The first process may answer all calls before the others have started.
+    started? = fn -> Process.sleep(20) && match?({[_, _, _], _, 1, _}, Beamish.Pool.get(pool)) end
+    assert started? |> Stream.repeatedly() |> Enum.any?()
     call = fn _ -> NodeJS.call!({"functions", :together}, [], name: pool) end
     assert 1..12 |> Task.async_stream(call, max_concurrency: 12, timeout: :infinity) |> Enum.uniq() == [{:ok, 1}]
-    assert {[_, _, _], _, 1, _} = Beamish.Pool.get(pool)
   end
 
   describe "the supervisor" do
