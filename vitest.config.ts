@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import LongFirst from './spec/support/long-first.ts';
 import { requiresAll } from './spec/support/needs.ts';
 import ListSkipped from './spec/support/skipped.ts';
 
@@ -23,6 +24,7 @@ export default defineConfig({
     // With one process for each file, a third of the time would go into loading modules. `.ci/run` does so all the same, because tests
     // cannot disturb each other then.
     isolate: requiresAll,
+    sequence: { sequencer: LongFirst },
     setupFiles: ['spec/support/property-seed.ts'],
     reporters: ['default', new ListSkipped()],
     // Many tests mostly wait, so one worker more than the machine has cores keeps all cores busy.

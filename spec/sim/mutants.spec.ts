@@ -14,10 +14,12 @@ describe('the statements in properties.ts', takesLong, () => {
   });
 
   for (const [at, mutant] of MUTANTS.entries()) {
-    const { bug, caughtBy, seeds = DEFAULT_SEEDS } = mutant;
+    const { bug, caughtBy, seeds = DEFAULT_SEEDS, likelySeed } = mutant;
     it(`find this bug: ${bug}`, { timeout: 180_000 }, async () => {
       const properties = await propertiesWith(mutant, String(at));
-      expect(await firstFailure(properties[caughtBy]!, seeds)).toMatchObject({ seed: expect.any(Number) });
+      expect(await firstFailure(properties[caughtBy]!, seeds, likelySeed)).toMatchObject({
+        seed: expect.any(Number),
+      });
     });
   }
 });

@@ -51,8 +51,9 @@ export async function moduleWith(
 export async function firstFailure(
   property: Property,
   seeds: number,
+  likelySeed = 1,
 ): Promise<{ readonly seed: number; readonly message: string } | undefined> {
-  for (let seed = 1; seed <= seeds; seed++)
+  for (const seed of new Set([likelySeed, ...Array.from({ length: seeds }, (_, at) => at + 1)]))
     try {
       await property(seed);
     } catch (error) {

@@ -15,6 +15,8 @@ export interface Mutant {
   readonly caughtBy: keyof typeof PROPERTIES;
   /** @default 12 */
   readonly seeds?: number;
+  /** A seed that has found the bug before. It is tried first, to save time. */
+  readonly likelySeed?: number;
 }
 
 export const MUTANTS: readonly Mutant[] = [
@@ -24,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'if (pid.node !== this.node || pid.creation !== this.creation) return undefined;',
     replace: 'if (pid.node !== this.node) return undefined;',
     caughtBy: 'actorGuaranteesHold',
+    likelySeed: 5,
   },
   {
     bug: 'no backoff between two attempts to connect',
@@ -46,6 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "phase === 'new' || phase === 'failed'",
     caughtBy: 'crashedNodesAreRemoved',
     seeds: 35,
+    likelySeed: 30,
   },
   {
     bug: 'a silent peer is never disconnected',
@@ -141,6 +145,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'actorGuaranteesHold',
     seeds: 30,
+    likelySeed: 5,
   },
   {
     bug: 'a transient child is not restarted after it was killed',
@@ -156,6 +161,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'membershipConverges',
     seeds: 30,
+    likelySeed: 17,
   },
   {
     bug: 'heartbeats are sent ten times as often',
@@ -223,6 +229,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'for (const [group, members] of [...peer.groups]) this.#remoteLeave(peer, group, members.toArray());',
     replace: '',
     caughtBy: 'namesAndGroupsAgree',
+    likelySeed: 4,
   },
   {
     bug: 'other nodes do not learn that a member of a group has ended',
@@ -238,6 +245,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'locksAreFreed',
     seeds: 30,
+    likelySeed: 25,
   },
   {
     bug: 'the process that holds a user’s lock on another node does not end if that node does not answer',
@@ -278,6 +286,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (reply !== undefined) this.apply(reply, report, around.nowMs, around.nowMs);',
     caughtBy: 'frozenEntitiesWait',
     seeds: 60,
+    likelySeed: 6,
   },
   {
     bug: 'a process of an entity handles calls after the lease of its host has ended',
@@ -317,6 +326,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "for (const node of this.hearing.quiet(nowMs)) this.do({ type: 'renew connection', node });",
     replace: '',
     caughtBy: 'splitEntitiesMerge',
+    likelySeed: 10,
   },
   {
     bug: 'nodes do not answer the first heartbeat of a new node',
