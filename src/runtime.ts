@@ -450,7 +450,8 @@ export class Runtime {
       frameBytes: this.options.limits.frameBytes,
       peers: () =>
         [...this.connections.all()].flatMap(({ isBeamish, peerName }) => (isBeamish ? [peerName] : [])),
-      isSettled: () => Object.keys(discovery).length === 0 || this.discovery?.isSettled === true,
+      hasDiscovery: Object.keys(discovery).length > 0,
+      isSettled: () => this.discovery?.isSettled === true,
       missing: () => {
         const found = (this.discovery?.missing() ?? []).map(({ name, error, origin }) => {
           // `from` is the sender of a datagram.

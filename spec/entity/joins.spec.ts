@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type EntitySelf, entity, hosts, memory } from '../../src/index.ts';
+import { type EntitySelf, entity, gossip, hosts, memory } from '../../src/index.ts';
 import { oneProcessPerKey, SimCluster } from '../../src/testing/index.ts';
 import { takesLong } from '../support/needs.ts';
 
@@ -49,6 +49,27 @@ describe('a node that joins', () => {
         expect(await cluster.run(client.add(1)), `later call of ${joins}`).toBe(12);
       }
     });
+});
+
+it.each([
+  ['a list of hosts', () => hosts(names)],
+  ['gossip', () => gossip()],
+])('a node that is frozen just after its start runs no key alone, with %s', async (_, discovery) => {
+  for (const afterMs of [0, 150, 350, 550, 750, 950, 1_150, 1_350]) {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
+    const options = () => ({ entities: [Count], discovery: discovery() });
+    const node = await cluster.start(names[1], options());
+    await cluster.start(names[2], options());
+    await cluster.advance(10_000);
+    await cluster.run(node.call(Count('k'), 'add', 10));
+    const joining = await cluster.start(names[0], options());
+    await cluster.advance(afterMs);
+    cluster.pause(joining.name);
+    await cluster.advance(20_000);
+    cluster.resume(joining.name);
+    const client = joining.client(Count('k'), { timeout: 30_000 });
+    expect(await cluster.run(client.add(1)), `frozen after ${afterMs} ms`).toBe(11);
+  }
 });
 
 it('a node that stops gives its keys to a host that has only just connected', async () => {

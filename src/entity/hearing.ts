@@ -70,7 +70,7 @@ export interface MissingHost {
   readonly isAlive: boolean;
 }
 
-/** Whether a missing node that has never answered may still connect, `ageMs` after this host has started. */
+/** Whether a missing node that has never answered may still connect, `ageMs` after this host's start or pause. */
 export function mayJoin(isAlive: boolean, ageMs: number): boolean {
   return ageMs < (isAlive ? LOST_MS : CONNECT_MS);
 }
@@ -209,9 +209,15 @@ export class Hearing {
     this.gone.set(name, nowMs + HEARD_MS);
   }
 
-  /** This program was paused. What it heard before the pause does not tell which nodes run now. */
-  clear(nowMs: number): void {
-    const isAlone = this.heard.size + this.silent.size === 0;
+  /**
+   * This program was paused. What it heard before the pause does not tell which nodes run now. Each node
+   * that has given a sign of life counts as lost, also if it had not answered yet.
+   */
+  clear(nowMs: number, missing: readonly MissingHost[]): void {
+    const isAlone =
+      this.heard.size + this.silent.size === 0 &&
+      [...this.answers.values()].every(({ answer }) => answer === 'hosts nothing') &&
+      !missing.some(({ isAlive }) => isAlive);
     this.heard.clear();
     for (const name of this.answers.keys()) this.connected(name, nowMs);
     if (!isAlone) this.noticeLoss(nowMs);

@@ -5,6 +5,8 @@ import type { Beat, MissingHost } from './hearing.ts';
 /** What the machine can ask during a step. */
 export interface Around {
   readonly nowMs: number;
+  /** Whether the node searches for other nodes by itself. */
+  readonly hasDiscovery: boolean;
   /** The connected Beamish nodes. */
   peers(): readonly string[];
   /** Nodes that discovery has found and that are not connected. */

@@ -58,8 +58,8 @@ export class HostMachine {
   private partSize = 1;
   /** The part of the cluster to which this host belongs, with its start on our clock. */
   private part: { readonly id: string; readonly startMs: number } | undefined;
-  /** How long this host has run. A pause of its program counts little, because it hears no node meanwhile. */
-  private ageMs = 0;
+  /** Since when this host can hear other nodes: its start, or the end of its last pause. */
+  private listensSince: { readonly atMs: number; readonly isAfterPause: boolean };
   private awakeMs: number;
   /** When this host last heard another one for the first time, or again after a silence. */
   private metMs = Number.NEGATIVE_INFINITY;
@@ -84,6 +84,7 @@ export class HostMachine {
     this.weight = weight;
     this.entities = entities;
     this.awakeMs = nowMs;
+    this.listensSince = { atMs: nowMs, isAfterPause: false };
     this.hearing = new Hearing(node, creation, port);
   }
 
@@ -115,7 +116,7 @@ export class HostMachine {
     switch (event.type) {
       case 'open':
         this.phase = 'running';
-        this.ageMs = 0;
+        this.listensSince = { ...this.listensSince, atMs: nowMs };
         this.part = { id: `${this.node} ${this.creation}`, startMs: nowMs };
         break;
       case 'tick':
@@ -128,6 +129,7 @@ export class HostMachine {
         this.do({ type: 'ask', node: event.node });
         break;
       case 'nodedown':
+        this.wake(around);
         this.lost(event.node);
         break;
       case 'probed':
@@ -221,10 +223,10 @@ export class HostMachine {
    * After a pause of this program, it forgets what it has heard, because other hosts may have taken over its
    * keys.
    */
-  private wake({ nowMs }: Around): number {
-    this.ageMs += Math.min(nowMs - this.awakeMs, BEAT_MS);
+  private wake({ nowMs, missing }: Around): number {
     if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
-      this.hearing.clear(nowMs);
+      this.hearing.clear(nowMs, missing());
+      this.listensSince = { atMs: nowMs, isAfterPause: true };
       this.coordinator = undefined;
     }
     this.awakeMs = nowMs;
@@ -362,10 +364,13 @@ export class HostMachine {
   }
 
   /** Whether a node may run keys of which this host does not know yet. */
-  private mayGrow(around: Around): boolean {
+  private mayGrow({ nowMs, missing, hasDiscovery }: Around): boolean {
+    const { atMs, isAfterPause } = this.listensSince;
     return (
-      this.hearing.unanswered(around.nowMs).length > 0 ||
-      around.missing().some(({ name, isAlive }) => !this.hearing.knows(name) && mayJoin(isAlive, this.ageMs))
+      this.hearing.unanswered(nowMs).length > 0 ||
+      missing().some(({ name, isAlive }) => !this.hearing.knows(name) && mayJoin(isAlive, nowMs - atMs)) ||
+      // Discovery has found nothing during the pause, so it gets as much time as at the start.
+      (isAfterPause && hasDiscovery && mayJoin(false, nowMs - atMs))
     );
   }
 

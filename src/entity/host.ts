@@ -46,6 +46,7 @@ export interface EntitiesOptions {
   readonly weight: number;
   /** The longest message. A longer state cannot move to another node. */
   readonly frameBytes: number;
+  readonly hasDiscovery: boolean;
   peers(): readonly string[];
   /** Whether discovery has found another node, or has searched long enough. */
   isSettled(): boolean;
@@ -243,8 +244,14 @@ export class Entities {
   // ---- The machine ----
 
   #around(): Around {
-    const { peers, missing } = this.#options;
-    return { nowMs: this.#system.clock.nowMs(), peers, missing, table: () => this.#routes.version };
+    const { hasDiscovery, peers, missing } = this.#options;
+    return {
+      nowMs: this.#system.clock.nowMs(),
+      hasDiscovery,
+      peers,
+      missing,
+      table: () => this.#routes.version,
+    };
   }
 
   #step(event: HostEvent): void {
@@ -388,7 +395,7 @@ export class Entities {
   /** Waits until discovery has had time to find other nodes. */
   #open(): void {
     if (this.#isStopped) return;
-    if (this.#options.isSettled()) {
+    if (!this.#options.hasDiscovery || this.#options.isSettled()) {
       this.#step({ type: 'open' });
       this.#tick();
     } else this.#timer = this.#system.clock.setTimeout(() => this.#open(), DISCOVERY_CHECK_MS);

@@ -31,7 +31,8 @@
  * **A host is frozen for 20 s.** After 11 s, its shards belong to other hosts, and their processes start from
  * the saved states. When it wakes up, its lease is over, so its processes start no method. It forgets what it
  * has heard, and reports. The coordinator orders it to give up the shards that others own now, and `merge`
- * gets both states of their keys. Only then it gets a lease again.
+ * gets both states of their keys. Only then it gets a lease again. A host that had not met the others before
+ * its pause waits for them as after its start.
  *
  * **The network is split.** Each part has its own coordinator. After 11 s, each part runs all keys, unless
  * the entity has `onPartition: 'stop'` and the part is too small: then its hosts get no lease for the entity.

@@ -318,6 +318,7 @@ export class World {
     return {
       nowMs: this.nowMs,
       peers: () => [...host.connected],
+      hasDiscovery: true,
       missing: () => this.missing(host),
       table: () => '',
     };
