@@ -125,6 +125,15 @@ const CURVES: readonly Curve[] = [
     },
   },
   {
+    name: 'saved keys',
+    columns: ['keys in files()', 'µs to open one', 'ms to list all'],
+    async *lines(fleet) {
+      const worker = fleet.worker('saved-keys');
+      yield* await worker.ask<Line[]>('savedKeys', { counts: [1_000, 1_000_000] });
+      await worker.end();
+    },
+  },
+  {
     name: 'pool',
     columns: ['workers', 'small tasks/s', 'heavy tasks/s', 'MiB each'],
     async *lines(fleet) {
