@@ -267,6 +267,13 @@ describe('an attempt to replace a silent connection', () => {
     expect(machine.state).toEqual({ name: 'connected', connection: silent });
   });
 
+  it('accepts no second connection from a peer that speaks again, so that a short pause breaks no link', () => {
+    const machine = renewing();
+    expect(machine.answer).toBe('ok_simultaneous');
+    Object.assign(silent, { reads: silent.reads + 1 });
+    expect(machine.answer).toBe('alive');
+  });
+
   it('continues if the silent connection breaks, and then reports its failure', () => {
     const machine = renewing();
     const closed = { connection: silent, error: undefined, reason: 'net_tick_timeout' };

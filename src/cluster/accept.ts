@@ -210,7 +210,8 @@ export class IncomingConnections {
   }
 
   #handshakeFailed(connection: Connection, error: BeamishError | undefined, reason: string): void {
-    if (!(error instanceof HandshakeError) || reason === 'nok') return;
+    // With `nok` and `alive`, the two nodes keep another connection.
+    if (!(error instanceof HandshakeError) || reason === 'nok' || reason === 'alive') return;
     // The peer has closed the connection, because it keeps another connection or stops. If it has another reason, it logs that reason
     // itself.
     if (reason === 'peer_closed') return;

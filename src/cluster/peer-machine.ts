@@ -150,7 +150,9 @@ export class PeerMachine<C extends PeerConnection> {
 
   /** The answer to a connection that the peer opens. The same rules as `accept_pending` in OTP's net_kernel. */
   get answer(): 'ok' | 'ok_simultaneous' | 'nok' | 'alive' {
-    const { attempt } = this;
+    const { state, attempt } = this;
+    // After a pause, both nodes renew. `alive` lets the peer notice that the old connection works again.
+    if (state.name === 'renewing' && state.connection.reads !== state.reads) return 'alive';
     if (attempt !== undefined && attempt.name !== 'waiting') {
       if (this.isGreater) return 'nok';
       return 'ok_simultaneous';
