@@ -124,9 +124,26 @@ describe('sqlite()', needsSqlite, () => {
     const storage = sqlite(file);
     await save(storage, 'note/ada', 'tea');
     await save(storage, 'note/ben', 'milk');
-    change(file, "UPDATE entities SET state = 'text' WHERE key = 'note/ada'");
-    await expect(storage.open('note/ada')).rejects.toThrow(`the state of note/ada in ${file} cannot be read`);
+    for (const state of ["'text'", 'NULL']) {
+      change(file, `UPDATE entities SET state = ${state} WHERE key = 'note/ada'`);
+      await expect(storage.open('note/ada')).rejects.toThrow(
+        `the state of note/ada in ${file} cannot be read`,
+      );
+    }
     expect((await storage.open('note/ben')).state).toBe('milk');
+  });
+
+  it('does not save over a backup that was restored into the open file', async () => {
+    const file = newFile();
+    const storage = sqlite(file);
+    const details = { shard: 1, alarm: undefined };
+    const { token } = await storage.open('note/ada');
+    await storage.save('note/ada', 'old', token, details);
+    change(file, 'CREATE TABLE backup AS SELECT * FROM entities');
+    await storage.save('note/ada', 'new', token, details);
+    change(file, 'REPLACE INTO entities SELECT * FROM backup');
+    await expect(storage.save('note/ada', 'newer', token, details)).rejects.toThrow(file);
+    expect((await storage.open('note/ada')).state).toBe('old');
   });
 
   it('does not save an old state into a backup that has replaced the file', async () => {

@@ -2,6 +2,7 @@
  * The storage that keeps all states in one SQLite database. Saves that are made at the same time share a
  * transaction.
  */
+import { randomBytes } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
@@ -61,9 +62,9 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 
 const STATEMENTS = {
   open: `INSERT INTO entities (key, token) VALUES (?, randomblob(16))
-    ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state`,
-  save: 'UPDATE entities SET state = ?, shard = ?, alarm = ? WHERE key = ? AND token = ?',
-  remove: 'DELETE FROM entities WHERE key = ? AND token = ?',
+    ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state, shard`,
+  save: 'UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ? WHERE key = ? AND token IN (?, ?)',
+  remove: 'DELETE FROM entities WHERE key = ? AND token IN (?, ?)',
   due: 'SELECT key FROM entities WHERE shard = ? AND alarm < ?',
   // In the order of characters, "0" comes directly after "/". So this finds all keys that begin with the name
   // and "/".
@@ -79,8 +80,12 @@ interface Step {
   failed(error: unknown): void;
 }
 
+/** Each save gives the row new random bytes. So the next save notices if a backup has replaced the row. */
 interface Token {
-  readonly bytes: unknown;
+  /** The bytes after the last transaction that has succeeded. */
+  bytes: unknown;
+  /** The bytes of the last save, whose transaction may not have ended, or may have failed. */
+  latest: unknown;
   /** The file in which the key was opened. If another file has replaced it, the token is invalid. */
   readonly place: string;
 }
@@ -192,17 +197,14 @@ export function sqlite(file: string): Storage {
       });
       schedule(0);
     });
-  /** Runs a statement whose last two values are the key and the token. */
-  const change = async (
-    name: 'save' | 'remove',
-    key: string,
-    token: unknown,
-    values: readonly unknown[],
-  ): Promise<void> => {
-    const { bytes, place: opened } = token as Token;
-    const changes = await run((prepared) => {
-      if (place !== opened) return undefined;
-      return Number(prepared[name].run(...values, toText(key), bytes).changes);
+  /** @param saved - the new state, shard and alarm. Undefined removes the key */
+  const change = async (key: string, token: Token, saved?: readonly unknown[]): Promise<void> => {
+    const next = randomBytes(16);
+    const changes = await run(({ save, remove }) => {
+      if (place !== token.place) return undefined;
+      const row = [toText(key), token.bytes, token.latest];
+      token.latest = next;
+      return Number((saved === undefined ? remove.run(...row) : save.run(...saved, next, ...row)).changes);
     });
     if (changes === undefined)
       throw new FencedError(
@@ -210,7 +212,12 @@ export function sqlite(file: string): Storage {
         `another file has replaced ${file} while ${key} was running, so this change was not saved. The next call loads what the file contains now`,
         file,
       );
-    if (changes === 0) throw new FencedError(key);
+    if (changes === 0)
+      throw new FencedError(
+        key,
+        `a newer process of ${key} has opened the saved state, or a backup has replaced it in ${file}. This older process ends, and its state was not saved`,
+      );
+    token.bytes = next;
   };
 
   const storage: RealStorage = {
@@ -221,10 +228,12 @@ export function sqlite(file: string): Storage {
         row: prepared.open.get(toText(key))!,
         opened: place,
       }));
-      const token: Token = { bytes: row.token, place: opened };
-      if (row.state === null) return { token, state: undefined };
+      const token: Token = { bytes: row.token, latest: row.token, place: opened };
+      // Only a save gives a row a shard.
+      if (row.state === null && row.shard === null) return { token, state: undefined };
       try {
-        if (!(row.state instanceof Uint8Array)) throw new Error(`it is a ${typeof row.state}`);
+        if (!(row.state instanceof Uint8Array))
+          throw new Error(`it is ${row.state === null ? 'NULL' : `a ${typeof row.state}`}`);
         return { token, state: codec.decode(row.state) };
       } catch (cause) {
         throw new Error(
@@ -234,8 +243,8 @@ export function sqlite(file: string): Storage {
       }
     },
     save: async (key, state, token, { shard, alarm }) =>
-      change('save', key, token, [codec.encode(state), shard, alarm ?? null]),
-    remove: async (key, token) => change('remove', key, token, []),
+      change(key, token as Token, [codec.encode(state), shard, alarm ?? null]),
+    remove: async (key, token) => change(key, token as Token),
     due: async (shard, until) =>
       (await run((prepared) => prepared.due.all(shard, until))).map(({ key }) => fromText(key)),
     keys: async (name) =>
