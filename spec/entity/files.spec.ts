@@ -107,8 +107,8 @@ describe('in the folder', () => {
     const [root, backup] = [newRoot(), newRoot()];
     const storage = files(root);
     const names = async () => [...(await storage.keys('room'))].sort();
-    for (const key of ['a', 'b', 'c', 'x'.repeat(300)]) await save(storage, `room/${key}`, 1);
-    for (const key of ['b', 'c', 'x'.repeat(300)])
+    for (const key of ['a', 'b', 'c', 'd\u2028', 'x'.repeat(300)]) await save(storage, `room/${key}`, 1);
+    for (const key of ['b', 'c', 'd\u2028', 'x'.repeat(300)])
       await storage.remove(`room/${key}`, (await storage.open(`room/${key}`)).token);
     expect(await names()).toEqual(['a']);
     await storage.due(7, 10);

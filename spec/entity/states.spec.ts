@@ -181,6 +181,23 @@ describe.each(['without a storage', 'with a storage'])('a method that removes it
   });
 });
 
+it('a removed key does not come back at the time of its alarm', async () => {
+  const Offer = entity(
+    'offer',
+    (self: EntitySelf<string>, _key, saved = 'open') => {
+      self.onSave(() => saved);
+      self.onAlarm(() => self.remove());
+      return { expire: () => self.alarm({ in: 500 }), cancel: () => self.remove() };
+    },
+    { storage: memory(), idleTimeout: 2_000 },
+  );
+  const a = await cluster.start(A, { entities: [Offer] });
+  for (const key of ['expired', 'cancelled']) await cluster.run(a.call(Offer(key), 'expire'));
+  await cluster.run(a.call(Offer('cancelled'), 'cancel'));
+  await cluster.advance(10_000);
+  expect(await cluster.run(a.entityKeys(Offer))).toEqual([]);
+});
+
 it('an entity that uses self.sendAfter() is named in the log once, because the message does not move', async () => {
   const Offer = entity('offer', (self: EntitySelf) => ({ start: () => void self.sendAfter(60_000, 'end') }));
   const a = await cluster.start(A, { entities: [Offer] });

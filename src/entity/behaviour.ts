@@ -444,6 +444,7 @@ export class EntityBehaviour implements Behaviour {
     if (!this.process.alive) throw deadError(this.process);
     const removed = (): void => {
       this.#alarms?.clear();
+      this.#owner.alarmSet(this.key, undefined);
       this.#saved = undefined;
       this.#isRemoved = true;
       if (this.#order === undefined) this.leave('removed');

@@ -52,7 +52,7 @@ export class RemovedKeys {
   async #read(name: string): Promise<string[]> {
     const lines = (await readIfThere(join(this.#at, name)))?.toString().split('\n') ?? [];
     // A program that was killed may have left half a line.
-    return lines.filter((line) => /^".*"$/.test(line)).map((line) => JSON.parse(line) as string);
+    return lines.filter((line) => /^".*"$/s.test(line)).map((line) => JSON.parse(line) as string);
   }
 
   async #sweep(): Promise<void> {
