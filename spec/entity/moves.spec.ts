@@ -85,6 +85,40 @@ describe('the state of a key', () => {
   });
 });
 
+describe('a node that stops', () => {
+  const names = [A, B, 'c@c.sim'];
+  async function counted(cluster: SimCluster, options: EntityOptions) {
+    const Count = counter(options);
+    for (const name of names) await cluster.start(name, { entities: [Count], discovery: hosts(names) });
+    await cluster.advance(20_000);
+    const add = (key: string) => cluster.node(B).client(Count(key), { timeout: 60_000 }).add();
+    const addAll = () => cluster.run(Promise.all(KEYS.map(add)), { withinMs: 60_000 });
+    await addAll();
+    return addAll;
+  }
+
+  it.each([A, 'c@c.sim'])('gives its states away also if it is paused meanwhile: %s', async (stops) => {
+    for (const pauseMs of [3_000, 4_000]) {
+      await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
+      const addAll = await counted(cluster, {});
+      const stopped = cluster.node(stops).stop({ drain: 10_000 });
+      cluster.pause(stops);
+      await cluster.advance(pauseMs);
+      cluster.resume(stops);
+      await cluster.run(stopped);
+      expect(await addAll(), `${pauseMs} ms`).toEqual(KEYS.map(() => 2));
+      expect(cluster.timeline.toString()).not.toContain('warn handshake');
+    }
+  });
+
+  it('names the states that it could not give away in time', async () => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
+    await counted(cluster, {});
+    await cluster.run(cluster.node('c@c.sim').stop({ drain: 10 }));
+    expect(cluster.timeline.toString()).toMatch(/the state of count\/k\d+.* is lost.*longer drain/);
+  });
+});
+
 it('many long states move when their node stops', async () => {
   const Text = entity('text', (self: EntitySelf<string>, _key, saved = '') => {
     let text = saved;

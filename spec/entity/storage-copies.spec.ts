@@ -106,6 +106,25 @@ describe('a state with two copies', () => {
     expect(await addToAll(c, 1)).toEqual(all(2));
   });
 
+  it('gets both copies also if it is saved just after a pause of its node', async () => {
+    cluster.dispose();
+    cluster = new SimCluster({ seed: 3, latencyMs: 100 });
+    const a = await start(A, B, C);
+    await cluster.advance(15_000);
+    const owners = await cluster.run(Promise.all(KEYS.map((key) => a.call(Account(key), 'where'))));
+    const account = Account(KEYS[owners.indexOf(A)]!);
+    await cluster.run(a.call(account, 'add', 1));
+    await cluster.advance(500);
+    cluster.pause(A);
+    await cluster.advance(4_000);
+    cluster.resume(A);
+    await cluster.advance(1);
+    expect(await cluster.run(a.call(account, 'add', 1))).toBe(2);
+    cluster.crash(A, { silently: false });
+    await cluster.advance(1_000);
+    expect(await cluster.run(cluster.node(B).client(account, { timeout: 30_000 }).add(0))).toBe(2);
+  });
+
   it('that was removed stays removed after the loss of a node, and a state with an alarm survives', async () => {
     const a = await start(A, B, C);
     await cluster.advance(3_000);

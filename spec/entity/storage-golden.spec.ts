@@ -64,6 +64,7 @@ it('copies() answers each message of format 1 as the first release did', () => {
       connected: none,
       hosts: none,
       heardByOthers: none,
+      isAnyUnknown: () => false,
       hasLease: () => true,
       call: async () => undefined,
     });

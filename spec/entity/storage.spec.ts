@@ -96,6 +96,7 @@ describe('copies()', () => {
           connected: () => others(node),
           hosts: () => others(node).map((other) => holderOf(other, 1)),
           heardByOthers: () => others(node),
+          isAnyUnknown: () => false,
           hasLease: () => true,
           call: async (to, method, args) => {
             await new Promise((resolve) => setTimeout(resolve, Math.random() * 2));

@@ -66,9 +66,11 @@ export class Arrivals {
     return true;
   }
 
-  /** The connection to a node is lost before it has sent all states. */
-  lost(node: string): void {
-    for (const [key, { from }] of this.#byKey) if (from === node) this.arrived(node, key, undefined);
+  /** The connection to a node is lost before it has sent all states. Returns the keys of these states. */
+  lost(node: string): string[] {
+    const keys = [...this.#byKey].flatMap(([key, { from }]) => (from === node ? [key] : []));
+    for (const key of keys) this.arrived(node, key, undefined);
+    return keys;
   }
 
   /**

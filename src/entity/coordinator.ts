@@ -202,10 +202,12 @@ export class Coordinator {
     }
     const take: Record<string, number[]> = {};
     const stay: string[] = [];
-    if (this.isSettled && this.isComplete(around))
+    // A host that leaves cannot wait for lost hosts. It need not, because it has a lease for what it gives.
+    if ((this.isSettled || isLeaving) && this.isComplete(around))
       for (const entity of Object.keys(leases)) {
         if (!isLeaving) take[entity] = this.grant(host, entity);
-        if (!this.balance(host, entity, nowMs, give) && !around.mayGrow) stay.push(entity);
+        const hasHeir = this.balance(host, entity, nowMs, give);
+        if (!hasHeir && this.isSettled && !around.mayGrow) stay.push(entity);
       }
     return this.reply(report, nowMs, { leases, take, give, stay });
   }
@@ -340,15 +342,13 @@ export class Coordinator {
 
   /**
    * Orders a host to give its surplus of shards to other hosts, or all its shards if it leaves. Returns false
-   * if no other host can take shards.
+   * if there is no other host that could take shards, now or after a short silence.
    */
   private balance(host: string, entity: string, nowMs: number, give: Give[]): boolean {
     const shards = this.entities.get(entity)!;
     const { isLeaving, entities, neighbours } = this.members.get(host)!.report;
-    const able = this.hosts(entity).filter(
-      (other) =>
-        !other.isLeaving && !other.isExpired && other.host !== host && this.isFresh(other.host, nowMs),
-    );
+    const staying = this.hosts(entity).filter((other) => !other.isLeaving && other.host !== host);
+    const able = staying.filter((other) => !other.isExpired && this.isFresh(other.host, nowMs));
     const near = able.filter((other) => neighbours.includes(other.host));
     // Hosts with older code cannot read the states. They get shards only from a host that leaves, and only if
     // no other host can take them.
@@ -378,7 +378,7 @@ export class Coordinator {
       surplus -= 1;
       moves -= 1;
     }
-    return able.length > 0;
+    return staying.length > 0;
   }
 
   /** A silent host could not take over any shard. */

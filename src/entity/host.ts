@@ -111,6 +111,7 @@ export class Entities {
         return hosts.map((peer) => holderOf(peer, this.#hearing.lastBeat(peer)!.creation));
       },
       heardByOthers: () => this.#hearing.heardByOthers(),
+      isAnyUnknown: () => this.#hearing.unanswered(clock.nowMs()).length > 0,
       hasLease: () => clock.nowMs() < this.#machine.leaseMs,
       call: (to, method, args) => this.#call(to, 'copies', [method, args]),
     });
@@ -489,6 +490,7 @@ export class Entities {
   /** Called after `stop`. Saves the states of the processes that still run here, and ends these processes. */
   async finish(): Promise<void> {
     const system = this.#system;
+    if (this.#left !== undefined) this.#reportUnmoved();
     const running = [...this.#hosted.values()].flatMap((hosted) => hosted.shutDown(this.#isDrained));
     if (running.length === 0) return;
     const ended = Promise.all(running.map((process) => system.ended(process.pid)));
@@ -498,6 +500,16 @@ export class Entities {
     const names = listed(unsaved.map(({ label }) => label));
     const line = `the state of ${names} was not saved: the running method or the storage took longer than ${STOP_MS.connections / 1_000} s`;
     system.logger.warn('process', line);
+  }
+
+  /** Called when the time of a drain was too short. */
+  #reportUnmoved(): void {
+    const lost = [...this.#hosted.values()]
+      .filter(({ name, storage }) => storage === undefined && !this.#machine.stay.includes(name))
+      .flatMap((hosted) => hosted.keysWithState());
+    if (lost.length === 0) return;
+    const line = `the state of ${listed(lost)} is lost: it has no storage, and no other node has taken it in time. Give stop() a longer drain time`;
+    this.#system.logger.warn('process', line);
   }
 
   /** Called when the last process has ended. */

@@ -22,7 +22,7 @@ import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage, Storage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
 import type { StateCodec } from './storage/state-codec.ts';
-import { Unsendable, whyUnsendable } from './unsendable.ts';
+import { listed, Unsendable, whyUnsendable } from './unsendable.ts';
 
 /**
  * How often the storage is asked for alarms. A process with an alarm may start this long before the alarm.
@@ -281,6 +281,12 @@ export class HostedEntity implements EntityOwner {
     return [...this.live.keys()].filter((key) => this.#behaviourOf(key)?.hasBegun);
   }
 
+  /** Returns whole keys, such as `room/42`. */
+  keysWithState(): string[] {
+    const keys = [...this.live.keys()].filter((key) => this.#behaviourOf(key)?.keepsState);
+    return keys.map((key) => fullKey(this.name, key));
+  }
+
   liveIn(shards: ReadonlySet<number>): string[] {
     return [...this.live.keys()].filter((key) => shards.has(this.shardOf(key)));
   }
@@ -362,7 +368,10 @@ export class HostedEntity implements EntityOwner {
 
   /** The connection to a node is lost. The processes that wait for its states start with the saved states. */
   lost(node: string): void {
-    this.#arrivals.lost(node);
+    const keys = this.#arrivals.lost(node).map((key) => fullKey(this.name, key));
+    if (keys.length === 0 || this.storage !== undefined) return;
+    const line = `the state of ${listed(keys)} is lost: the connection to ${node} broke while it moved. To keep it, give ${this.name} a storage`;
+    this.#links.system.logger.warn('process', line);
   }
 
   /** Answers another host that waits for the state of a key. */

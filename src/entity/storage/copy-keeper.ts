@@ -29,6 +29,8 @@ export interface CopyLinks {
    * will be soon.
    */
   heardByOthers(): readonly string[];
+  /** Whether a connected node may be a host, but has not answered since it connected or since a pause. */
+  isAnyUnknown(): boolean;
   /**
    * False after a pause of this program. Until then, this node does not know which other hosts run, and what
    * they have saved.
@@ -245,7 +247,11 @@ export class CopyKeeper {
       if (!this.#links.hasLease()) await this.#checkOpening(key, opening);
       const all = this.#takers();
       const missing = Math.min(wanted, all.length) - holders.filter((host) => all.includes(host)).length;
-      if (missing <= 0) break;
+      if (missing <= 0) {
+        if (all.length >= wanted || !this.#links.isAnyUnknown()) break;
+        await this.#pause();
+        continue;
+      }
       const rest = this.#inTurn(all, shard, holders);
       // The order is: this node, hosts that have the last state, other hosts, and at last hosts that did not
       // answer.
@@ -265,9 +271,13 @@ export class CopyKeeper {
     // to them.
     const older = { ...includes, [this.#self]: count - 1 };
     const nodes = copy.holders.map(nodeOf);
-    for (const node of new Set([...token.outdated, ...token.holders.map(nodeOf)]))
-      if (!nodes.includes(node)) void this.#askNode(node, 'drop', [key, older]);
-    token.outdated = [];
+    const outdated = [...new Set([...token.outdated, ...token.holders.map(nodeOf)])].filter(
+      (node) => !nodes.includes(node),
+    );
+    // If the only holder is lost, an older state is better than none.
+    const isSafe = nodes.length >= Math.min(wanted, 2);
+    if (isSafe) for (const node of outdated) void this.#askNode(node, 'drop', [key, older]);
+    token.outdated = isSafe ? [] : outdated;
     token.holders = copy.holders;
   }
 
