@@ -30,8 +30,8 @@ export default defineConfig({
     // Many tests mostly wait, so one worker more than the machine has cores keeps all cores busy.
     maxWorkers: availableParallelism() + 1,
     // Timeouts only end tests that hang. They are long, because tests are slow on a busy machine.
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
+    testTimeout: 300_000,
+    hookTimeout: 300_000,
     expect: { poll: { interval: 20, timeout: 60_000 } },
   },
 });

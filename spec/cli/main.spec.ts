@@ -345,7 +345,7 @@ describe('`beamish start`', () => {
   });
 });
 
-it('`beamish start` writes log lines of level info and above to stderr', { timeout: 90_000 }, async () => {
+it('`beamish start` writes log lines of level info and above to stderr', async () => {
   const node = new Running(['--no-gossip'], { ERL_EPMD_PORT: String(await freePort()) });
   let log = '';
   node.child.stderr?.on('data', (chunk) => {

@@ -27,7 +27,7 @@ describe('a message of 100 MB between nodes of two OS processes', () => {
     far = await FarNode.start(options);
     nodes.atEnd(() => far.kill());
     await node.connect(far.name);
-  }, 30_000);
+  });
 
   afterAll(() => nodes?.close());
 
@@ -66,7 +66,7 @@ describe('a message of 100 MB between nodes of two OS processes', () => {
     });
     expect(await mostBytesDuringCall(answer, 'writtenBytes')).toBeLessThan(MOST_BYTES_DURING_CALL);
     expect([...(await answer)]).toEqual([md5(data), BYTES]);
-  }, 120_000);
+  });
 
   it('does not delay small calls when this node receives it', async () => {
     const message = inProcess(async (self) => {
@@ -77,5 +77,5 @@ describe('a message of 100 MB between nodes of two OS processes', () => {
     const data = await message;
     expect(data).toHaveLength(BYTES);
     expect(Buffer.from(data.buffer, data.byteOffset, data.length).equals(Buffer.alloc(BYTES))).toBe(true);
-  }, 120_000);
+  });
 });

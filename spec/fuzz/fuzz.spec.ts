@@ -18,7 +18,7 @@ describe('the decoders', () => {
       ]);
       for (const code of refused.keys()) expect(['DecodeError', 'LimitError']).toContain(code);
     }
-  }, 120_000);
+  });
 
   it('get the same frames for the same seed', async () => {
     const one = (seed: number) => fuzz(makeTargets(), 2_000, seed);

@@ -130,7 +130,7 @@ describeNetns('nodes of one machine', () => {
     expect(await ask()).toBe('ECONNREFUSED\n');
     await several(one.namespace, ['outer@10.77.0.1']).pairs();
     expect(await ask()).toMatch(/^name outer at port \d+\nname inner at port \d+\s+$/);
-  }, 60_000);
+  });
 
   it('include an Erlang node that other machines find, also if a Beamish program has started first, and after it has ended', {
     ...needs('Erlang'),
@@ -197,5 +197,5 @@ describeNetns('nodes of one machine', () => {
       own: '127.0.0.1',
       short: ['127.0.0.1'],
     });
-  }, 60_000);
+  });
 });

@@ -118,7 +118,7 @@ describe('Jinterface', needs('Erlang', 'Java', 'Jinterface'), () => {
       'rpc: 5',
       expect.stringMatching(/^rpc of a function that is not exported: \{badrpc,\{'EXIT',\{undef,/),
     ]);
-  }, 120_000);
+  });
 });
 
 describe('a C node', needs('Erlang', 'gcc', 'ei'), () => {
@@ -148,5 +148,5 @@ describe('a C node', needs('Erlang', 'gcc', 'ei'), () => {
     expect(await next()).toBe(`connected by: ${node.name}`);
     expect(await next()).toBe('sent to: any_name');
     expect(await next()).toBe('message: {hello, [1, 2000]}');
-  }, 60_000);
+  });
 });

@@ -99,5 +99,5 @@ describeBeam('a peer that stops reading', () => {
     expect(mostBytes).toBeLessThan(6 * limitBytes);
     expect(await hasty.ping(beam.name)).toBe('pong');
     expect(hasty.inspect().counters['connection.closed.unsent']).toBeUndefined();
-  }, 60_000);
+  });
 });

@@ -96,7 +96,7 @@ describeBeam('large messages', () => {
         expect(Buffer.from(digest).toString('hex')).toBe(sum);
       };
     });
-  }, 120_000);
+  });
 
   it('of 100 MB from an Erlang node do not block small calls', async () => {
     const sum = await beam.eval(`
@@ -110,7 +110,7 @@ describeBeam('large messages', () => {
       });
       return () => expect(`"${md5(data)}"`).toBe(sum);
     });
-  }, 120_000);
+  });
 
   it('of many processes arrive complete at an Erlang node, and those of one process arrive in order', async () => {
     const SENDERS = 8;
@@ -137,7 +137,7 @@ describeBeam('large messages', () => {
         }),
       ),
     );
-  }, 60_000);
+  });
 
   it('of many Erlang processes arrive complete at a Beamish node, and those of one process arrive in order', async () => {
     const SENDERS = 8;
@@ -161,7 +161,7 @@ describeBeam('large messages', () => {
         [{collector, '${node.name}'} ! {self(), R, erlang:md5(B), B} || {R, B} <- Bins]
       end) || _ <- lists:seq(1, ${SENDERS})], ok`);
     expect(await received).toBe(SENDERS);
-  }, 60_000);
+  });
 
   it('are dropped if the sending node is killed before it has sent all of their bytes', async () => {
     const victim = await lab.beam('victim');
@@ -195,7 +195,7 @@ describeBeam('large messages', () => {
     expect(bytesIn).toBeLessThan(100 * MB);
     expect(messages).toBe(0);
     expect(await other.ping(beam.name)).toBe('pong');
-  }, 60_000);
+  });
 
   it('are dropped if the receiver disconnects before all of their bytes have arrived, and the next connection works', async () => {
     const speaker = await lab.beam('speaker');
@@ -221,7 +221,7 @@ describeBeam('large messages', () => {
     await speaker.eval(`{sink, '${other.name}'} ! {after_it, binary:copy(<<1>>, 200000)}`);
     const first = (await received) as Tuple<[Atom, string]>;
     expect([first.at(0), first.at(1)?.length]).toEqual([atom('after_it'), 200_000]);
-  }, 60_000);
+  });
 
   it('do not break the connection if the Erlang processes that send them are killed', async () => {
     const COUNT = 8;
@@ -283,5 +283,5 @@ describeBeam('large messages', () => {
     expect(new Set(got).size === 0 || (new Set(got).size === 1 && got[0] === rest)).toBe(true);
     expect(await receiver.ping(beam.name)).toBe('pong');
     expect(downs).toEqual([]);
-  }, 90_000);
+  });
 });

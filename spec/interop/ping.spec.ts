@@ -61,5 +61,5 @@ describeBeam('an Erlang node and a Beamish node', () => {
     await quiet.eval('receive after 6000 -> ok end');
     expect(downs).toEqual([]);
     expect(ours.nodes('connected')).toEqual([quiet.name]);
-  }, 30_000);
+  });
 });

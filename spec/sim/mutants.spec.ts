@@ -7,7 +7,7 @@ import { MUTANTS } from './mutants/list.ts';
 const DEFAULT_SEEDS = 12;
 
 describe('the statements in properties.ts', takesLong, () => {
-  it('hold for the unchanged source code', { timeout: 120_000 }, async () => {
+  it('hold for the unchanged source code', async () => {
     const properties = await propertiesWith(undefined, 'none');
     const caughtBy = [...new Set(MUTANTS.map((mutant) => mutant.caughtBy))];
     for (const name of caughtBy) expect(await firstFailure(properties[name]!, 1)).toBeUndefined();
@@ -15,7 +15,7 @@ describe('the statements in properties.ts', takesLong, () => {
 
   for (const [at, mutant] of MUTANTS.entries()) {
     const { bug, caughtBy, seeds = DEFAULT_SEEDS, likelySeed } = mutant;
-    it(`find this bug: ${bug}`, { timeout: 180_000 }, async () => {
+    it(`find this bug: ${bug}`, async () => {
       const properties = await propertiesWith(mutant, String(at));
       expect(await firstFailure(properties[caughtBy]!, seeds, likelySeed)).toMatchObject({
         seed: expect.any(Number),

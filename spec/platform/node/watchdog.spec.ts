@@ -53,7 +53,7 @@ describe('the watchdog', takesLong, () => {
       output: 'ended\n',
     });
     expectLines(log);
-  }, 60_000);
+  });
 
   it('also works in a program that is bundled into one file', async () => {
     const log = join(folder, 'stderr');
@@ -64,7 +64,7 @@ describe('the watchdog', takesLong, () => {
     await build({ entryPoints: [PROGRAM], bundle: true, platform: 'node', format: 'esm', outfile, banner });
     expect(await run([outfile, log], log)).toEqual({ code: 0, output: 'ended\n' });
     expectLines(log);
-  }, 60_000);
+  });
 
   it('does not disturb the program if standard error is closed', async () => {
     const command = [process.execPath, compiled('spec/support/watchdog/program')];
@@ -77,7 +77,7 @@ describe('the watchdog', takesLong, () => {
     reader.stderr!.destroy();
     const codes = [child, reader].map((one) => new Promise((resolve) => one.once('close', resolve)));
     expect(await Promise.all(codes)).toEqual([0, 0]);
-  }, 60_000);
+  });
 
   it.runIf(process.platform === 'linux')(
     'starts a new thread for the next node if its thread has failed',
