@@ -431,11 +431,13 @@ export class Entities {
   }
 
   nodeUp(node: string): void {
+    this.#routes.forgetLeaving(node);
     this.#step({ type: 'nodeup', node });
   }
 
   nodeDown(node: string): void {
     this.router.nodeDown(node);
+    this.#routes.forgetLeaving(node);
     for (const hosted of this.#hosted.values()) hosted.lost(node);
     this.#step({ type: 'nodedown', node });
   }
@@ -461,6 +463,8 @@ export class Entities {
           resolve();
         });
     });
+    // A late table of the coordinator may still name this node.
+    if (this.#left === undefined && this.#machine.stay.length === 0) this.#routes.drop(this.#system.node);
     const table = this.#routes.data();
     // When all nodes have answered, no node sends calls for our keys to this node any more.
     const timeout = Math.max(ANSWER_MS, endMs - clock.nowMs());

@@ -9,10 +9,16 @@ export class Routes {
   #entities = new Map<string, { readonly hosts: string[]; readonly owners: number[] }>();
   /** Empty if this node needs the whole table. */
   version = '';
+  /**
+   * Connected nodes that have given all their shards away. An old table or another node may still name one,
+   * but a call to it would be lost when it closes the connection.
+   */
+  readonly #left = new Set<string>();
 
   ownerOf(entity: string, key: string): string | undefined {
     const routes = this.#entities.get(entity);
-    return routes?.hosts[routes.owners[shardOf(key, routes.owners.length)]!];
+    const owner = routes?.hosts[routes.owners[shardOf(key, routes.owners.length)]!];
+    return this.#left.size > 0 && this.#left.has(owner!) ? undefined : owner;
   }
 
   knows(entity: string): boolean {
@@ -70,6 +76,11 @@ export class Routes {
     }
   }
 
+  /** Called when a connection to the node begins or ends. */
+  forgetLeaving(node: string): void {
+    this.#left.delete(node);
+  }
+
   data(): TableData {
     return { version: this.version, entities: Object.fromEntries(this.#entities) };
   }
@@ -78,6 +89,10 @@ export class Routes {
    * Called when `owner` has given all its shards away. It has sent this table, which names the new owners.
    */
   replace(owner: string, { entities }: TableData): void {
+    const keepsShards = Object.values(entities).some(({ hosts, owners }) =>
+      owners.some((one) => hosts[one] === owner),
+    );
+    if (!keepsShards) this.#left.add(owner);
     for (const [name, routes] of this.#entities) {
       const newer = entities[name];
       const index = routes.hosts.indexOf(owner);
