@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { actor, atom, type Pid, type Self, supervisor } from '../../src/index.ts';
+import { otpRelease } from '../support/beam.ts';
 import { linesOfElixir } from '../support/elixir.ts';
 import { needs } from '../support/needs.ts';
 import { Lab } from './lab.ts';
@@ -57,7 +58,8 @@ const shop = {
 const Counter = actor('counter', (_self, start: number) => ({ get: () => start }));
 const Workers = supervisor('workers', {}, () => []);
 
-describe('tasks from Elixir', needs('Elixir'), () => {
+// Debian's Elixir for OTP 23 is 1.10, whose tasks do not work on Beamish nodes.
+describe.skipIf(otpRelease() === 23)('tasks from Elixir', needs('Elixir'), () => {
   let lab: Lab;
   let lines: Map<string, string>;
 
