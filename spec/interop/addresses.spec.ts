@@ -132,30 +132,33 @@ describeNetns('nodes of one machine', () => {
     expect(await ask()).toMatch(/^name outer at port \d+\nname inner at port \d+\s+$/);
   });
 
-  it('include an Erlang node that other machines find, also if a Beamish program has started first, and after it has ended', {
-    ...needs('Erlang'),
-    timeout: 60_000,
-  }, async () => {
-    const net = lab();
-    const lan = net.bridge('lan');
-    const start = async (alive: string, address: string) => {
-      const { namespace } = net.host(alive, { bridge: lan, address });
-      const first = several(namespace, ['first@127.0.0.1']);
-      await first.pairs();
-      const name = `${alive}@${address}`;
-      const options = { name, cookie: 'k', epmdPort: PORT, listen: '{0,0,0,0}' };
-      const beam = await startBeam({ ...options, within: (program) => within(namespace, program) });
-      stops.push(() => beam.kill());
-      return { first, beam };
-    };
-    const [one, two] = [await start('one', '10.77.0.1'), await start('two', '10.77.0.2')];
-    const ping = (): Promise<string> => two.beam.eval(`net_adm:ping('one@10.77.0.1')`);
-    expect(await ping()).toBe('pong');
-    one.first.stopFirst();
-    await one.first.ended;
-    await two.beam.eval(`erlang:disconnect_node('one@10.77.0.1')`);
-    expect(await ping()).toBe('pong');
-  });
+  it(
+    'include an Erlang node that other machines find, also if a Beamish program has started first, and after it has ended',
+    needs('Erlang'),
+    async () => {
+      const net = lab();
+      const lan = net.bridge('lan');
+      const start = async (alive: string, address: string) => {
+        const { namespace } = net.host(alive, { bridge: lan, address });
+        const first = several(namespace, ['first@127.0.0.1']);
+        await first.pairs();
+        const name = `${alive}@${address}`;
+        const options = { name, cookie: 'k', epmdPort: PORT, listen: '{0,0,0,0}' };
+        const beam = await startBeam({ ...options, within: (program) => within(namespace, program) });
+        stops.push(() => beam.kill());
+        return { first, beam };
+      };
+      const [one, two] = [await start('one', '10.77.0.1'), await start('two', '10.77.0.2')];
+      const ping = (): Promise<string> => two.beam.eval(`net_adm:ping('one@10.77.0.1')`);
+      expect(await ping()).toBe('pong');
+      // Debian gives the name of the machine this address, which no interface lists.
+      expect(await one.beam.eval('element(1, net_adm:names({127,0,1,1}))')).toBe('ok');
+      one.first.stopFirst();
+      await one.first.ended;
+      await two.beam.eval(`erlang:disconnect_node('one@10.77.0.1')`);
+      expect(await ping()).toBe('pong');
+    },
+  );
 
   it(
     'include an Erlang node that starts while the first Beamish program is suspended',

@@ -81,6 +81,7 @@ class EpmdServer implements EmbeddedEpmd {
   port: number;
   readonly #options: EmbeddedEpmdOptions;
   readonly #machine: EpmdServerMachine;
+  #hasTriedEverywhere = false;
   /** The listeners by address. `undefined` means all interfaces. */
   readonly #listeners = new Map<string | undefined, Listener>();
   #followsNodes: boolean;
@@ -176,10 +177,26 @@ class EpmdServer implements EmbeddedEpmd {
   }
 
   /**
-   * Listens at all addresses where other nodes ask for the registered nodes. One listener for all interfaces
-   * would have to replace the others, and connections would fail meanwhile.
+   * Replaces all listeners by one for all interfaces, as OTP's epmd has. Erlang nodes are also asked for at
+   * addresses that no interface lists, such as Debian's 127.0.1.1 for the name of the machine. The system
+   * allows no overlap, so a connection that arrives in this moment fails.
    */
+  async #listenEverywhere(): Promise<void> {
+    this.#hasTriedEverywhere = true;
+    const before = [...this.#listeners];
+    this.#listeners.clear();
+    // The port is free at once.
+    for (const [, listener] of before) void listener.close();
+    // Another program may have the port at one address.
+    await this.#listenAt(undefined).catch(() =>
+      Promise.allSettled(before.map(([address]) => this.#listenAt(address))),
+    );
+  }
+
+  /** Listens at all addresses where other nodes ask for the registered nodes. */
   async #follow(): Promise<void> {
+    if (this.#hasErlangNodes && !this.#hasTriedEverywhere && !this.#listeners.has(undefined))
+      await this.#listenEverywhere();
     if (this.#listeners.has(undefined)) return;
     const { host, logger } = this.#options;
     const own = ownAddresses(host).filter((address) => !address.startsWith('fe80:'));
