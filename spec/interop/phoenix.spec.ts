@@ -64,9 +64,10 @@ describeBeam('a Beamish node in a Phoenix.PubSub', () => {
         ),
       ).toBe(`['${other.name}','${node.name}']`);
     node.exit(node.whereis('Elixir.MyApp.PubSub.Adapter')!, 'kill');
-    await expect
-      .poll(() => beam.eval(`[P || P <- pg:get_members(${SCOPE}, ${GROUP}), node(P) =:= '${node.name}']`))
-      .not.toBe('[]');
+    // For a moment, the group still has the killed process.
+    const areAlive = `[rpc:call(node(P), erlang, is_process_alive, [P])
+      || P <- pg:get_members(${SCOPE}, ${GROUP}), node(P) =:= '${node.name}']`;
+    await expect.poll(() => beam.eval(areAlive)).toBe('[true]');
     await expect.poll(() => theirs.nodes()).toHaveLength(3);
   });
 
