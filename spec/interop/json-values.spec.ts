@@ -50,7 +50,10 @@ const expected: readonly (readonly [title: string, value: string])[] = [
   ['singleton', String.raw`"[{\"job\":\"resize\"}]"`],
 ];
 
-const show = (...args: unknown[]): string => JSON.stringify(args);
+/** Since OTP 26, the order of atom keys in a map differs from run to run. */
+const inOrder = (_key: string, value: unknown): unknown =>
+  value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort()) : value;
+const show = (...args: unknown[]): string => JSON.stringify(args, inOrder);
 const results = () => ({
   at: new Date(0),
   big: 2n ** 70n,
