@@ -248,7 +248,8 @@ describeBeam('monitoring tools of Erlang nodes', () => {
       expect(await ask(estimates)).toBe('{true,true,true,true}');
     });
 
-    it('etop itself shows the process with the longest mailbox', async () => {
+    // The etop of OTP 27 ignores the option `tracing`, and traces with a port of the other node.
+    it.skipIf(otpRelease() === 27)('etop itself shows the process with the longest mailbox', async () => {
       if ((await ask('code:ensure_loaded(etop)')) !== '{module,etop}') return;
       await ask(
         'spawn(fun() -> etop:start([{node, N}, {tracing, off}, {interval, 1}, {sort, msg_q}, {lines, 1}]) end)',
