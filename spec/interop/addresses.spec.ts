@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { afterEach, expect, it } from 'vitest';
 import { type Node, startNode } from '../../src/index.ts';
-import { describeBeam, startBeam, startEpmd } from '../support/beam.ts';
+import { describeBeam, otpRelease, startBeam, startEpmd } from '../support/beam.ts';
 import { compiled } from '../support/compiled.ts';
 import { needs } from '../support/needs.ts';
 import { ip, within } from '../support/netns/ip.ts';
@@ -132,7 +132,8 @@ describeNetns('nodes of one machine', () => {
     expect(await ask()).toMatch(/^name outer at port \d+\nname inner at port \d+\s+$/);
   });
 
-  it(
+  // OTP 23 runs in a chroot, where it does not start inside of these namespaces.
+  it.skipIf(otpRelease() === 23)(
     'include an Erlang node that other machines find, also if a Beamish program has started first, and after it has ended',
     needs('Erlang'),
     async () => {

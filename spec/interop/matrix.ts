@@ -37,7 +37,7 @@ const END = '<!-- end of matrix -->';
 const WITHOUT_BEAM = ['spec/interop/netns*.spec.ts'];
 
 /** Only the installed release runs these tests. They need other programs of OTP than `erl`, or Erlang nodes in network namespaces. */
-const INSTALLED_ONLY = ['addresses', 'c-and-java', 'splits'].map((name) => `spec/interop/${name}.spec.ts`);
+const INSTALLED_ONLY = ['spec/interop/c-and-java.spec.ts', 'spec/interop/splits.spec.ts'];
 
 const ALL = ['23', '25', '26', '27', '28', '29'];
 
