@@ -83,7 +83,9 @@ describeBeam('the groups of an Erlang node and a Beamish node', () => {
     node.exit(two, 'kill');
     await hasMembersThere('<<"text">>', 0);
     await hasMembersThere('{any, "term", #{<<"key">> => [1.5]}}', 0);
-    expect(await beam.eval('lists:sort(pg:which_groups())')).toBe('[{room,1},{room,2}]');
+    // OTP 29.0 also lists groups whose remote members have all left.
+    const groups = 'lists:sort([G || G <- pg:which_groups(), pg:get_members(G) =/= []])';
+    expect(await beam.eval(groups)).toBe('[{room,1},{room,2}]');
   });
 
   it('change on the Beamish node when Erlang processes join, leave and end', async () => {
