@@ -18,9 +18,8 @@ import { type Envelope, mergeStates, upgraded } from './envelope.ts';
 import { EntitySelf } from './self.ts';
 import { fullKey } from './shards.ts';
 import type { Storage } from './storage/index.ts';
-import type { StateCodec } from './storage/state-codec.ts';
+import { type StateCodec, whyUnsendable } from './storage/state-codec.ts';
 import { StoredKey } from './stored-key.ts';
-import { whyUnsendable } from './unsendable.ts';
 
 /** `onStop` gets this word as its reason. */
 export type Leave = 'idle' | 'moved' | 'conflict' | 'partition' | 'merge' | 'removed' | 'shutdown' | 'fenced';

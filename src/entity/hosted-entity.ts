@@ -21,8 +21,8 @@ import { storageOn } from './storage/copies.ts';
 import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage, Storage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
-import type { StateCodec } from './storage/state-codec.ts';
-import { listed, Unsendable, whyUnsendable } from './unsendable.ts';
+import { type StateCodec, whyUnsendable } from './storage/state-codec.ts';
+import { listed, Unsendable } from './unsendable.ts';
 
 /**
  * How often the storage is asked for alarms. A process with an alarm may start this long before the alarm.

@@ -4,7 +4,6 @@
  */
 import { isBusy } from '../process/drain.ts';
 import type { Process } from '../process/process.ts';
-import { isUnsendable } from '../process/reasons.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import type { EntityBehaviour } from './behaviour.ts';
 import type { StateCodec } from './storage/state-codec.ts';
@@ -12,17 +11,6 @@ import type { StateCodec } from './storage/state-codec.ts';
 /** How many keys one log line names. */
 const MAX_NAMED = 20;
 const MAX_CHECKS = 100;
-
-/** Returns why a state cannot be sent to another node. Undefined if it can. */
-export function whyUnsendable(codec: StateCodec, read: () => unknown): string | undefined {
-  try {
-    codec.encode(read());
-  } catch (error) {
-    // Any other error ends the process when it moves.
-    if (isUnsendable(error)) return error.message;
-  }
-  return undefined;
-}
 
 /** Returns a text such as `room/1, room/2 and 5 more`. */
 export function listed(names: readonly string[]): string {

@@ -1,4 +1,5 @@
 import { EncodeError } from '../../errors.ts';
+import { isUnsendable } from '../../process/reasons.ts';
 import { ByteWriter } from '../../term/bytes/writer.ts';
 import { MsgpackPayload } from '../../wire/payload/msgpack.ts';
 
@@ -33,4 +34,15 @@ export class StateCodec {
     const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     return this.#payload.read(buffer, 0, buffer.length);
   }
+}
+
+/** Returns why a state cannot be sent to another node. Undefined if it can. */
+export function whyUnsendable(codec: StateCodec, read: () => unknown): string | undefined {
+  try {
+    codec.encode(read());
+  } catch (error) {
+    // Any other error ends the process when it moves.
+    if (isUnsendable(error)) return error.message;
+  }
+  return undefined;
 }
