@@ -109,14 +109,17 @@ describe('a state with two copies', () => {
   it('gets both copies also if it is saved just after a pause of its node', async () => {
     cluster.dispose();
     cluster = new SimCluster({ seed: 3, latencyMs: 100 });
-    const a = await start(A, B, C);
+    // A process that starts would first ask all hosts.
+    const entities = [Account.with({ idleTimeout: 60_000 })];
+    for (const name of [A, B, C]) await cluster.start(name, { entities });
+    const a = cluster.node(A);
     await cluster.advance(15_000);
     const owners = await cluster.run(Promise.all(KEYS.map((key) => a.call(Account(key), 'where'))));
     const account = Account(KEYS[owners.indexOf(A)]!);
     await cluster.run(a.call(account, 'add', 1));
     await cluster.advance(500);
     cluster.pause(A);
-    await cluster.advance(4_000);
+    await cluster.advance(7_000);
     cluster.resume(A);
     await cluster.advance(1);
     expect(await cluster.run(a.call(account, 'add', 1))).toBe(2);
