@@ -1,9 +1,9 @@
 /**
- * `npm run build` bundles `src/` into a few JavaScript files, because programs load them faster than many small ones. It also writes type
- * declarations of the public names.
+ * `npm run build` bundles `src/` into a few JavaScript files, because programs load them faster than many
+ * small ones. It also writes type declarations of the public names.
  *
- * `beamish`, `beamish/testing` and the command line load their common code from `dist/shared/`. So a program that uses several of them
- * loads this code only once.
+ * `beamish`, `beamish/testing` and the command line load their common code from `dist/shared/`. So a program
+ * that uses several of them loads this code only once.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -14,7 +14,9 @@ import { dts } from 'rolldown-plugin-dts';
 const licenceOf = (name) =>
   readFileSync(join(createRequire(import.meta.url).resolve(`${name}/package.json`), '../LICENSE'), 'utf8');
 
-/** Without this, the files would contain the paths of modules, which depend on where packages are installed. */
+/**
+ * Without this, the files would contain the paths of modules, which depend on where packages are installed.
+ */
 const experimental = { attachDebugInfo: 'none' };
 
 /** The path of a module below this folder. The folders above it may have any name, also `src`. */
@@ -28,14 +30,15 @@ const program = {
     'cli/main': 'src/tools/cli/main.ts',
   },
   platform: 'node',
-  // Programs exchange objects of XState and fast-check with our code, so both must use the same copies of these packages. This is also true
-  // for OpenTelemetry's API, because two versions of it may not work together, and for Vitest, which knows the running test. All other
-  // packages become part of our files.
+  // Programs exchange objects of XState and fast-check with our code, so both must use the same copies of
+  // these packages. This is also true for OpenTelemetry's API, because two versions of it may not work
+  // together, and for Vitest, which knows the running test. All other packages become part of our files.
   external: ['xstate', 'fast-check', '@opentelemetry/api', 'vitest'],
   resolve: { mainFields: ['module', 'main'] },
-  // When tweetnacl is loaded, it looks for a source of random bytes in `self`, and then with `require('crypto')`, which fails in a bundled
-  // program. If neither name is defined, it goes on without a source. It needs none, because we pass random bytes to its functions. Remove
-  // this line when tweetnacl is an ES module.
+  // When tweetnacl is loaded, it looks for a source of random bytes in `self`, and then with
+  // `require('crypto')`, which fails in a bundled program. If neither name is defined, it goes on without a
+  // source. It needs none, because we pass random bytes to its functions. Remove this line when tweetnacl is
+  // an ES module.
   transform: { define: { self: 'undefined', require: 'undefined' } },
   experimental,
   plugins: [
@@ -63,12 +66,17 @@ const program = {
     // The names of error classes are part of what users see.
     keepNames: true,
     chunkFileNames: 'shared/[name].js',
-    // This keeps `import()` out of the largest file. tsx translates each file with `import()` at every start, which took a third of a second.
+    // This keeps `import()` out of the largest file. tsx translates each file with `import()` at every start,
+    // which took a third of a second.
     codeSplitting: {
       includeDependenciesRecursively: false,
       groups: [
-        { name: 'node', test: (id) => /^src\/(node|platform\/node\/tracing)\.ts$/.test(pathOf(id)) },
-        // Without this, the checks that the dashboard loads on demand would split the code of a node into several files.
+        {
+          name: 'node',
+          test: (id) => /^src\/(node|platform\/xstate|platform\/node\/tracing)\.ts$/.test(pathOf(id)),
+        },
+        // Without this, the checks that the dashboard loads on demand would split the code of a node into
+        // several files.
         {
           name: 'runtime',
           test: (id) => isAbsolute(id) && !/^src\/(serve|simulation|testing|tools)\//.test(pathOf(id)),
@@ -104,13 +112,19 @@ const portMapper = {
   output: { ...serve.output, file: 'dist/beamish-epmd.js', minify: true, keepNames: false },
 };
 
-/** Without fast-check, a program can still compile with `beamish/testing`: the types of fast-check are then `any`. */
+/**
+ * Without fast-check, a program can still compile with `beamish/testing`: the types of fast-check are then
+ * `any`.
+ */
 const optionalFastCheck = {
   name: 'optional-fast-check',
   renderChunk: (code) => code.replace(/^import .* from "fast-check";$/m, '// @ts-ignore\n$&'),
 };
 
-/** Adds a line to the types. With it, TypeScript knows `Symbol.asyncDispose` in every project, whatever its option `lib` is. */
+/**
+ * Adds a line to the types. With it, TypeScript knows `Symbol.asyncDispose` in every project, whatever its
+ * option `lib` is.
+ */
 const disposable = {
   name: 'disposable',
   renderChunk: (code) =>
@@ -149,7 +163,10 @@ const types = {
   },
 };
 
-/** `beamish/elixir`, for modules that Elixir calls, and `beamish/vite`, a plugin for Vite. They share no code with the other entries. */
+/**
+ * `beamish/elixir`, for modules that Elixir calls, and `beamish/vite`, a plugin for Vite. They share no code
+ * with the other entries.
+ */
 const helpers = ['elixir', 'vite'].map((name) => ({
   input: `src/serve/${name}.ts`,
   platform: 'node',
@@ -161,7 +178,8 @@ const helpers = ['elixir', 'vite'].map((name) => ({
 export const dashboard = {
   input: 'src/tools/admin/page/main.tsx',
   platform: 'browser',
-  // Below a folder `node_modules`, where some package managers build packages from Git, Rolldown does not read tsconfig.json.
+  // Below a folder `node_modules`, where some package managers build packages from Git, Rolldown does not
+  // read tsconfig.json.
   tsconfig: false,
   transform: { jsx: { importSource: 'preact' } },
   plugins: [

@@ -95,7 +95,7 @@ const OUTSIDE_FILES = [
   'simulation/replay.ts',
   'simulation/report.ts',
   'testing/arbitrary/library.ts',
-  'testing/explore/explore.ts',
+  'testing/explore/index.ts',
   'testing/explore/processes.ts',
   'testing/explore/progress.ts',
 ];
@@ -253,6 +253,17 @@ describe('the layers of src', () => {
       }
     }
     expect(wrong).toEqual([]);
+  });
+
+  it('comments keep the line width of code, except in tables and examples', () => {
+    const wide = sources.flatMap(({ path }) =>
+      readFileSync(join(SRC, path), 'utf8')
+        .replace(/```.*?```/gs, '')
+        .split('\n')
+        .filter((line) => line.length > 110 && /^\s*(\/\*\*|\* [^|]|\/\/ (?!biome-ignore))/.test(line))
+        .map((line) => `${path}: ${line}`),
+    );
+    expect(wide).toEqual([]);
   });
 
   it('only declared dependencies are imported', () => {

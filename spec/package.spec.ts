@@ -100,6 +100,22 @@ describe('the package', () => {
     expect(readFileSync(join(shared, 'runtime.js'), 'utf8')).not.toMatch(/\bawait import\(/);
   });
 
+  it('loads XState only in a program with gossip or a statechart', async () => {
+    setKind('module');
+    const loadsXState = async (options: string): Promise<string> => {
+      const program = `
+        import { createRequire } from 'node:module';
+        import { gossip, startNode } from 'beamish';
+        const node = await startNode({ epmd: { port: ${await freePort()} }, ${options} });
+        await node.stop();
+        console.log(Object.keys(createRequire(process.cwd() + '/').cache).some((file) => /xstate/.test(file)));`;
+      return (await run(process.execPath, ['--input-type=module', '-e', program])).stdout;
+    };
+    expect(await loadsXState('')).toBe('false\n');
+    const gossip = `gossip({ port: ${await freeUdpPort()}, multicastIf: '127.0.0.1' })`;
+    expect(await loadsXState(`discovery: ${gossip}`)).toBe('true\n');
+  });
+
   it('contains all files to which its documents link', () => {
     const guides = (readdirSync(join(installed, 'examples'), { recursive: true }) as string[])
       .filter((path) => path.endsWith('.md'))

@@ -251,8 +251,9 @@ for (const [name, type] of Object.entries(ERROR_CLASSES)) {
 }
 
 /*
- * The functions below describe a thrown value as text. They never throw, whatever the value is: its properties may
- * throw when they are read, contain a value that is not text, or contain half of a surrogate pair.
+ * The functions below describe a thrown value as text. They never throw, whatever the value is: its
+ * properties may throw when they are read, contain a value that is not text, or contain half of a surrogate
+ * pair.
  */
 
 /**

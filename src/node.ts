@@ -17,6 +17,7 @@ import { LOG_AREAS } from './platform/logger.ts';
 import { platformEnv } from './platform/node/index.ts';
 import { simulated } from './platform/simulated.ts';
 import { within } from './platform/wait.ts';
+import { pendingXState } from './platform/xstate.ts';
 import { Pool } from './pool/index.ts';
 import type { PoolOptions } from './pool/options.ts';
 import { makeClient } from './process/client.ts';
@@ -143,6 +144,7 @@ export interface NodeSnapshot {
  */
 export async function startNode(options: NodeOptions = {}): Promise<Node> {
   const env = resolveEnv(options, simulated.env?.() ?? platformEnv());
+  if (pendingXState() !== undefined) await pendingXState();
   return await startWith(resolveOptions(options, env, await defaultHost(options, env)), env);
 }
 

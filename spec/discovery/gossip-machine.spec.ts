@@ -1,11 +1,14 @@
 import { describe, expect, it } from 'vitest';
+import * as xstate from 'xstate';
 import { initialTransition, transition } from 'xstate';
 import {
   BURST_AT_MS,
   type GossipMachineEvent,
-  gossipMachine,
+  makeGossipMachine,
   reopenPauseMs,
 } from '../../src/discovery/gossip-machine.ts';
+
+const gossipMachine = makeGossipMachine(xstate);
 
 /** Describes actions as text: their names, `+id delay` for a timer that is started, and `-id` for one that is cancelled. */
 function describeActions(actions: readonly { type: string; params?: unknown }[]): string[] {

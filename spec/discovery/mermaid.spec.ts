@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { gossipMachine } from '../../src/discovery/gossip-machine.ts';
-import { drawMachine, PAGE, withDrawing } from './mermaid.ts';
+import { drawMachine, gossipMachine, PAGE, withDrawing } from './mermaid.ts';
 
 describe('the drawing of the gossip machine', () => {
   const page = readFileSync(PAGE, 'utf8');

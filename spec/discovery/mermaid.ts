@@ -6,7 +6,10 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { gossipMachine } from '../../src/discovery/gossip-machine.ts';
+import * as xstate from 'xstate';
+import { makeGossipMachine } from '../../src/discovery/gossip-machine.ts';
+
+export const gossipMachine = makeGossipMachine(xstate);
 
 export const PAGE = new URL('../../src/discovery/GOSSIP-MACHINE.md', import.meta.url);
 

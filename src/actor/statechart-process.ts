@@ -15,17 +15,17 @@
  * The process of an entity saves the state after each event that changes something: `statechart-state.ts`.
  */
 import { format } from 'node:util';
-import {
-  type AnyActor,
-  type AnyActorLogic,
-  type AnyActorRef,
-  type AnyEventObject,
-  type AnyMachineSnapshot,
-  createActor,
-  type InspectionEvent,
-  type SnapshotFrom,
+import type {
+  AnyActor,
+  AnyActorLogic,
+  AnyActorRef,
+  AnyEventObject,
+  AnyMachineSnapshot,
+  InspectionEvent,
+  SnapshotFrom,
 } from 'xstate';
 import { FencedError } from '../errors.ts';
+import type { XState } from '../platform/xstate.ts';
 import type { AnyDestination } from '../process/destination.ts';
 import type { Process } from '../process/process.ts';
 import { NORMAL } from '../process/reasons.ts';
@@ -45,6 +45,7 @@ import { Subscribers } from './statechart-subscribers.ts';
 const BADARG = atom('badarg');
 
 export interface StatechartParts {
+  readonly xstate: XState;
   readonly process: Process;
   readonly self: ActorSelf;
   readonly logic: AnyActorLogic;
@@ -128,9 +129,9 @@ export class StatechartProcess {
   }
 
   #makeRoot(): AnyActor {
-    const { process, logic, input } = this.#parts;
+    const { xstate, process, logic, input } = this.#parts;
     const { clock, logger } = process.system;
-    return createActor(logic, {
+    return xstate.createActor(logic, {
       input,
       ...(this.#saved && { snapshot: hideRefs(this.#saved.snapshot) as SnapshotFrom<AnyActorLogic> }),
       clock: this.#state?.clock ?? clock,

@@ -1,6 +1,7 @@
 /** Defines processes that run XState v5 logic: a machine, promise, callback, observable or transition. */
 import type { AnyActorLogic, InspectionEvent } from 'xstate';
 import { checkOptions, show, wrongOption } from '../checks.ts';
+import { loadXState, withXState } from '../platform/xstate.ts';
 import { checkName } from '../process/options.ts';
 import type { Process } from '../process/process.ts';
 import type { Actor, Keeper } from '../process/types.ts';
@@ -115,10 +116,13 @@ export function statechart<const Name extends string, Logic extends StatechartLo
   checkName('statechart', name);
   if (typeof (logic as AnyActorLogic | undefined)?.transition !== 'function')
     throw wrongOption('logic', `XState logic as second argument of statechart('${name}', …)`, show(logic));
-  checkOptions('', options, ['inspect']);
+  const { inspect } = checkOptions('', options, ['inspect']);
+  loadXState();
   const run = (process: Process, args: readonly unknown[], keeper?: Keeper): ActorBehaviour => {
     const setup = (self: ActorSelf, input?: unknown) =>
-      new StatechartProcess({ process, self, logic, input, inspect: options.inspect, keeper }).start();
+      withXState((xstate) =>
+        new StatechartProcess({ xstate, process, self, logic, input, inspect, keeper }).start(),
+      );
     return new ActorBehaviour(process, setup, args);
   };
   const behave = (process: Process, args: readonly unknown[]): ActorBehaviour => run(process, args);

@@ -1,8 +1,9 @@
 /**
- * Accepts connections from other nodes. Any program can connect, so little is allowed until the peer has proven that it knows the cookie:
+ * Accepts connections from other nodes. Any program can connect, so little is allowed until the peer has
+ * proven that it knows the cookie:
  *
- * - Its connection counts towards `limits.unauthenticatedSockets`. If there are too many, the oldest one of the address with most of them is
- *   closed.
+ * - Its connection counts towards `limits.unauthenticatedSockets`. If there are too many, the oldest one of
+ *   the address with most of them is closed.
  * - After `limits.failedHandshakes` failures, its address is refused for a minute.
  * - The node name that it has sent is only a claim, which may be false.
  */
@@ -31,7 +32,10 @@ export interface IncomingOptions {
   readonly logger: Logger;
   /** Whether this node has created its cookie at its start. @default false */
   readonly cookieIsNew?: boolean;
-  /** Whether this node uses discovery. Then nodes of other clusters on the network find it, and try to connect. @default false */
+  /**
+   * Whether this node uses discovery. Then nodes of other clusters on the network find it, and try to
+   * connect. @default false
+   */
   readonly hasDiscovery?: boolean;
 }
 
@@ -212,8 +216,8 @@ export class IncomingConnections {
   #handshakeFailed(connection: Connection, error: BeamishError | undefined, reason: string): void {
     // With `nok` and `alive`, the two nodes keep another connection.
     if (!(error instanceof HandshakeError) || reason === 'nok' || reason === 'alive') return;
-    // The peer has closed the connection, because it keeps another connection or stops. If it has another reason, it logs that reason
-    // itself.
+    // The peer has closed the connection, because it keeps another connection or stops. If it has another
+    // reason, it logs that reason itself.
     if (reason === 'peer_closed') return;
     this.#limits.failed(connection.remoteHost, this.#options.settings.clock.nowMs());
     if (error.message.endsWith(COOKIES_DIFFER)) this.#reportOtherCookie(error.peer);

@@ -35,8 +35,8 @@ export class AllowedNodes {
   }
 
   /**
-   * Whether the option `allow` permits a peer. As in Erlang's `net_kernel:allow/1`, an entry of the option is a whole
-   * node name, a host, or a name at any host (`name@`).
+   * Whether the option `allow` permits a peer. As in Erlang's `net_kernel:allow/1`, an entry of the option is
+   * a whole node name, a host, or a name at any host (`name@`).
    * @param peer - a node name, or the host of a node that asks for a name
    */
   includes(peer: string): boolean {
@@ -50,8 +50,8 @@ export class AllowedNodes {
   }
 
   /**
-   * Makes a name for a node that asks for one, or returns undefined if its host is not allowed. As in OTP, the name has
-   * 64 random bits, so that no two nodes get the same name.
+   * Makes a name for a node that asks for one, or returns undefined if its host is not allowed. As in OTP,
+   * the name has 64 random bits, so that no two nodes get the same name.
    */
   makeName(host: string, random: Random): { readonly name: string; readonly creation: number } | undefined {
     if (!this.includes(host)) return undefined;

@@ -1,9 +1,9 @@
 /**
- * One connection to one peer. First both sides prove that they know the cookie, the secret of the cluster (`handshake-driver.ts`). Then a
- * `Session` encodes, decodes and buffers the messages, and sends ticks.
+ * One connection to one peer. First both sides prove that they know the cookie, the secret of the cluster
+ * (`handshake-driver.ts`). Then a `Session` encodes, decodes and buffers the messages, and sends ticks.
  *
- * A connection does not depend on processes or on other connections. Its owner decides which peers may connect, and attaches the object
- * that handles the received messages (`ControlSink`).
+ * A connection does not depend on processes or on other connections. Its owner decides which peers may
+ * connect, and attaches the object that handles the received messages (`ControlSink`).
  */
 import {
   type BeamishError,
@@ -31,7 +31,10 @@ import { Session } from './session.ts';
 
 const NOTHING = new Uint8Array(0);
 
-/** TLS data begins with its type and its major version. A peer that speaks TLS first sends one of these two types. */
+/**
+ * TLS data begins with its type and its major version. A peer that speaks TLS first sends one of these two
+ * types.
+ */
 const TLS_HANDSHAKE = 0x16;
 const TLS_ALERT = 0x15;
 const TLS_MAJOR = 3;
@@ -40,7 +43,10 @@ const TLS_MAJOR = 3;
 export interface ConnectionOwner {
   /** Called when the handshake has begun. */
   opened(connection: Connection): void;
-  /** Called when both sides have proven the cookie. The owner must call `attach`, `close` or `holdUntil` before it returns. */
+  /**
+   * Called when both sides have proven the cookie. The owner must call `attach`, `close` or `holdUntil`
+   * before it returns.
+   */
   up(connection: Connection): void;
   drained(connection: Connection): void;
   /** Called exactly once. `reason` is one word, such as `nok`, `retry` or `net_tick_timeout`. */
@@ -60,7 +66,10 @@ export class Connection {
   #ended = false;
   #isHeld = false;
   #peerClosed = false;
-  /** How many bytes were queued after the last frame, if these were more than `limits.highWaterBytes`. Otherwise 0. */
+  /**
+   * How many bytes were queued after the last frame, if these were more than `limits.highWaterBytes`.
+   * Otherwise 0.
+   */
   #queuedBytes = 0;
   /** The size of a queued frame, if this frame alone is longer than `limits.unsentBytes`. Otherwise 0. */
   #longFrameBytes = 0;
@@ -135,7 +144,10 @@ export class Connection {
     return this.#session?.peer.name ?? this.#dialledName;
   }
 
-  /** @throws ConnectionError before both sides have proven the cookie. `given`, `replacesOld`, `encoder` and `writer` throw it too */
+  /**
+   * @throws ConnectionError before both sides have proven the cookie. `given`, `replacesOld`, `encoder` and
+   *   `writer` throw it too
+   */
   get peer(): PeerNode {
     return this.#upSession.peer;
   }
@@ -221,8 +233,8 @@ export class Connection {
   }
 
   /**
-   * Sends a request in one frame with its monitor. Sends nothing and returns false if the peer is an Erlang node, or while a long message
-   * of the same sender is being sent.
+   * Sends a request in one frame with its monitor. Sends nothing and returns false if the peer is an Erlang
+   * node, or while a long message of the same sender is being sent.
    * @throws EncodeError if too many bytes are unsent
    */
   writeCall(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): boolean {
@@ -241,7 +253,8 @@ export class Connection {
   }
 
   /**
-   * Sends a reply that also removes the monitor of the call. Sends nothing and returns false if the peer is an Erlang node.
+   * Sends a reply that also removes the monitor of the call. Sends nothing and returns false if the peer is
+   * an Erlang node.
    * @throws EncodeError if too many bytes are unsent
    */
   writeReply(from: Pid, ref: Ref, value: unknown): boolean {
@@ -271,8 +284,8 @@ export class Connection {
   }
 
   /**
-   * Returns false if more than `limits.highWaterBytes` are unsent. Closes the connection if twice `limits.unsentBytes` are unsent: other
-   * messages and signals must not get lost while the connection lasts.
+   * Returns false if more than `limits.highWaterBytes` are unsent. Closes the connection if twice
+   * `limits.unsentBytes` are unsent: other messages and signals must not get lost while the connection lasts.
    */
   #wrote(session: Session): boolean {
     if (session.buffer.wrote()) return true;
@@ -280,7 +293,8 @@ export class Connection {
     const { queuedBytes } = session.buffer;
     const frameBytes = queuedBytes - this.#queuedBytes;
     this.#queuedBytes = queuedBytes;
-    // A single frame may be longer than the limit. The connection then stays open, because other senders use it too.
+    // A single frame may be longer than the limit. The connection then stays open, because other senders use
+    // it too.
     if (frameBytes > unsentBytes) this.#longFrameBytes = frameBytes;
     if (queuedBytes - this.#longFrameBytes > 2 * unsentBytes) {
       this.#settings.telemetry.count('connection.closed.unsent');
@@ -329,7 +343,9 @@ export class Connection {
     if (this.#settings.isBehind()) this.#pauseForOneTurn();
   }
 
-  /** Without this check, a node without TLS would read the first bytes of TLS as the length of a huge frame. */
+  /**
+   * Without this check, a node without TLS would read the first bytes of TLS as the length of a huge frame.
+   */
   #refuseTls(type: number): boolean {
     if (this.#settings.tls !== undefined || (type !== TLS_HANDSHAKE && type !== TLS_ALERT)) return false;
     const cause = new DecodeError('the peer speaks TLS, and this node does not (option tls)', 0);
@@ -338,8 +354,9 @@ export class Connection {
   }
 
   /**
-   * While the processes have more messages than they can handle, further messages wait in the socket. This slows down
-   * the peer, and the mailboxes do not grow. One chunk is read in each turn, so the ticks of the peer still arrive.
+   * While the processes have more messages than they can handle, further messages wait in the socket. This
+   * slows down the peer, and the mailboxes do not grow. One chunk is read in each turn, so the ticks of the
+   * peer still arrive.
    */
   #pauseForOneTurn(): void {
     this.#stream.pause();
@@ -348,7 +365,10 @@ export class Connection {
     });
   }
 
-  /** Stops reading until a promise resolves. Received bytes are kept. If the promise rejects, the connection is closed. */
+  /**
+   * Stops reading until a promise resolves. Received bytes are kept. If the promise rejects, the connection
+   * is closed.
+   */
   holdUntil(ready: Promise<unknown>): void {
     this.#isHeld = true;
     this.#stream.pause();
@@ -394,7 +414,8 @@ export class Connection {
 
   #startSession(action: UpAction): void {
     const { limits, netTickTimeMs, busyWaitMs } = this.#settings;
-    // Busy waiting uses much of the processor. It starts only now, so that a peer without the cookie cannot cause it.
+    // Busy waiting uses much of the processor. It starts only now, so that a peer without the cookie cannot
+    // cause it.
     this.#stream.waitBusily?.(busyWaitMs);
     const session: Session = new Session(this.#settings, this.#stream, action, {
       reads: () => this.#reads,
@@ -427,7 +448,8 @@ export class Connection {
       peer: action.error.peer,
       error: action.error,
     }));
-    // If this node has refused the peer, the stream first sends what is queued, so that the peer learns about the refusal.
+    // If this node has refused the peer, the stream first sends what is queued, so that the peer learns about
+    // the refusal.
     if (action.status !== undefined) this.#stream.end();
     const reason = action.retry ? 'retry' : this.#peerClosed ? 'peer_closed' : 'handshake';
     this.#end(action.error, action.status ?? reason);

@@ -1,8 +1,10 @@
 /**
- * All connections of a node: at most one is in use for each peer. `peer-machine.ts` decides what happens to a peer. This file carries it out,
- * and keeps what waits for a connection: signals of processes, and calls of `connect`.
+ * All connections of a node: at most one is in use for each peer. `peer-machine.ts` decides what happens to a
+ * peer. This file carries it out, and keeps what waits for a connection: signals of processes, and calls of
+ * `connect`.
  *
- * Every peer gets connected in `#becameUp`, whichever node has opened the connection. The action `nodedown` is the only way back.
+ * Every peer gets connected in `#becameUp`, whichever node has opened the connection. The action `nodedown`
+ * is the only way back.
  */
 import { BeamishError, ConnectionError, EncodeError, messageOf } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
@@ -20,15 +22,23 @@ import { type DialOptions, dial } from './dial.ts';
 import { type PeerAction, type PeerEvent, PeerMachine } from './peer-machine.ts';
 import { WaitingSignals, type WriteSignal } from './waiting-signals.ts';
 
-/** How long an attempt to replace a silent connection waits for a sign that the old connection works again. */
+/**
+ * How long an attempt to replace a silent connection waits for a sign that the old connection works again.
+ */
 const WAIT_FOR_OLD_MS = 500;
 
 export interface ConnectionsOwner {
-  /** Called when a node is connected. Before it returns, the owner must attach an object that handles received messages. */
+  /**
+   * Called when a node is connected. Before it returns, the owner must attach an object that handles received
+   * messages.
+   */
   nodeUp(connection: Connection): void;
   /** Called exactly once for each `nodeUp`. */
   nodeDown(connection: Connection, reason: string): void;
-  /** Called when an attempt to connect has failed. Signals that waited for the node are dropped. `connect` throws the same `error`. */
+  /**
+   * Called when an attempt to connect has failed. Signals that waited for the node are dropped. `connect`
+   * throws the same `error`.
+   */
   unreachable(nodeName: string, error: Error): void;
 }
 
@@ -129,8 +139,8 @@ export class Connections {
   }
 
   /**
-   * Opens a new connection to a connected node from which nothing arrives. After a network failure, TCP sends the lost packets of the old
-   * connection again at intervals of up to two minutes.
+   * Opens a new connection to a connected node from which nothing arrives. After a network failure, TCP sends
+   * the lost packets of the old connection again at intervals of up to two minutes.
    */
   renew(nodeName: string): void {
     const peer = this.#peers.get(nodeName);
@@ -138,7 +148,10 @@ export class Connections {
     this.#step(peer, { type: 'connect' });
   }
 
-  /** Connects to a node that chooses a name for this node. The connection is used when the promise of `named` has settled. */
+  /**
+   * Connects to a node that chooses a name for this node. The connection is used when the promise of `named`
+   * has settled.
+   */
   async connectNameless(nodeName: string, named: (given: GivenName) => Promise<void>): Promise<void> {
     const { settings } = this.#options;
     const flags = (settings.flags & ~DistFlag.PUBLISHED) | DistFlag.NAME_ME;
@@ -155,9 +168,11 @@ export class Connections {
   }
 
   /**
-   * Calls `write` when a node is connected. Starts to connect if no attempt is running. Do not call this for a connected node.
+   * Calls `write` when a node is connected. Starts to connect if no attempt is running. Do not call this for
+   * a connected node.
    * @param messageBytes - size of a message; undefined for a signal that must not be dropped
-   * @returns false if the message was dropped, or if the sender should pause because too many signals wait for the node
+   * @returns false if the message was dropped, or if the sender should pause because too many signals wait
+   *   for the node
    */
   whenUp(nodeName: string, write: WriteSignal, messageBytes?: number): boolean {
     let signals: WaitingSignals;
@@ -255,8 +270,8 @@ export class Connections {
     const { clock, telemetry } = settings;
     switch (action.type) {
       case 'dial':
-        // An attempt starts while a process sends a message, for example. It must not run as a part of this process, because its unhandled
-        // rejections would then be blamed on the process.
+        // An attempt starts while a process sends a message, for example. It must not run as a part of this
+        // process, because its unhandled rejections would then be blamed on the process.
         if (rejections === undefined) this.#dial(peer);
         else rejections.run(undefined, () => this.#dial(peer), undefined);
         break;
@@ -363,8 +378,9 @@ export class Connections {
     this.#step(peer, { type: 'up', connection });
     // The other connection of the peer stays.
     if (peer.machine.state.name !== 'flushing') return;
-    // This happens before `nodeUp`, because the listeners of `nodeup` may send too, and earlier signals must arrive first. A message that
-    // cannot be encoded may cause further signals, so this repeats until no signals are left.
+    // This happens before `nodeUp`, because the listeners of `nodeup` may send too, and earlier signals must
+    // arrive first. A message that cannot be encoded may cause further signals, so this repeats until no
+    // signals are left.
     for (let writes = peer.signals.takeAll(); writes.length > 0; writes = peer.signals.takeAll())
       for (const write of writes) this.#writeWaiting(write, connection);
     const { isUp } = connection;
@@ -381,8 +397,8 @@ export class Connections {
     try {
       write(connection);
     } catch (error) {
-      // The message contains a value that only Beamish nodes understand, or the frame is too long. The call that sent
-      // it has already returned, so the error can only be logged.
+      // The message contains a value that only Beamish nodes understand, or the frame is too long. The call
+      // that sent it has already returned, so the error can only be logged.
       if (!(error instanceof EncodeError)) throw error;
       this.#options.settings.telemetry.count('connection.dropped.not_encodable');
       this.#options.logger.oncePerMinute(

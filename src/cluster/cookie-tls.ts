@@ -1,6 +1,6 @@
 /**
- * `tls: 'cookie'`: TLS without certificates. Both sides compute a key from the cookie, and prove that they have this
- * key. After that, the usual handshake of Erlang nodes follows, and proves the cookie again.
+ * `tls: 'cookie'`: TLS without certificates. Both sides compute a key from the cookie, and prove that they
+ * have this key. After that, the usual handshake of Erlang nodes follows, and proves the cookie again.
  */
 import { scrypt } from 'node:crypto';
 import { OptionsError } from '../errors.ts';
@@ -15,8 +15,8 @@ import type {
 import { NO_TLS, type Tls } from './tls.ts';
 
 /**
- * The key must be the same on all nodes, so the salt is fixed. Each guess at a cookie costs an attacker 32 MiB of
- * memory and a tenth of a second. The start of a node costs the same.
+ * The key must be the same on all nodes, so the salt is fixed. Each guess at a cookie costs an attacker 32
+ * MiB of memory and a tenth of a second. The start of a node costs the same.
  */
 const KDF = { salt: 'beamish tls cookie 1', N: 2 ** 15, r: 8, p: 1, maxmem: 2 ** 26 } as const;
 const SECRET_BYTES = 32;

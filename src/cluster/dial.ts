@@ -16,7 +16,10 @@ export interface Dial {
   readonly signal: AbortSignal;
   /** Called when the port mapper of the node, or the node itself, has accepted a connection. */
   answered(): void;
-  /** Called if the address of the node does not answer within `limits.setupMs`, and when the signal is aborted. */
+  /**
+   * Called if the address of the node does not answer within `limits.setupMs`, and when the signal is
+   * aborted. The attempt is over then: it does not wait for the peer, as it may after an error of `dial`.
+   */
   late(error: unknown): void;
   /** Must start the stream before it returns. */
   opened(stream: Stream, version: HandshakeVersion | undefined): void;

@@ -8,13 +8,19 @@ import { framed, type LengthBytes } from '../wire/handshake/messages.ts';
 
 export interface HandshakeQuestions {
   /**
-   * Decides whether a peer may connect. `ok` and `ok_simultaneous` accept it, `nok` and `not_allowed` refuse it, and `alive` asks it
-   * whether this connection replaces the existing connection.
+   * Decides whether a peer may connect. `ok` and `ok_simultaneous` accept it, `nok` and `not_allowed` refuse
+   * it, and `alive` asks it whether this connection replaces the existing connection.
    */
   decide(peerName: string): 'ok' | 'ok_simultaneous' | 'nok' | 'not_allowed' | 'alive';
-  /** Chooses the name of a node that has no name yet and asks this node for one. Returns undefined to refuse that node. */
+  /**
+   * Chooses the name of a node that has no name yet and asks this node for one. Returns undefined to refuse
+   * that node.
+   */
   giveName(host: string): { readonly name: string; readonly creation: number } | undefined;
-  /** Calls `decide`, at once or later: whether the connection that this node opens replaces the one that the peer still has. */
+  /**
+   * Calls `decide`, at once or later: whether the connection that this node opens replaces the one that the
+   * peer still has.
+   */
   stillWanted(decide: (isWanted: boolean) => void): void;
 }
 

@@ -1,9 +1,10 @@
 /**
  * Passes on what other nodes send to the processes of this node.
  *
- * `platform/node/streams.ts` reads a chunk, and `term/bytes/framer.ts` cuts it into frames. `wire/control/decode.ts` reads the control
- * message and its payload, and calls an `Inbound`. `process/messages.ts` finds the process, and its mailbox stores the message. No
- * promise or event object is created for a message. When handlers lag, the connection stops reading, and TCP slows the sender down.
+ * `platform/node/streams.ts` reads a chunk, and `term/bytes/framer.ts` cuts it into frames.
+ * `wire/control/decode.ts` reads the control message and its payload, and calls an `Inbound`.
+ * `process/messages.ts` finds the process, and its mailbox stores the message. No promise or event object is
+ * created for a message. When handlers lag, the connection stops reading, and TCP slows the sender down.
  */
 import type { BeamishError } from '../errors.ts';
 import type { Telemetry } from '../platform/events.ts';
@@ -18,12 +19,15 @@ import type { Connection } from './connection.ts';
 
 const DECODE_ERROR = atom('decode_error');
 /**
- * A control message begins with the number of its operation. Messages with an unknown number are ignored and counted,
- * separately for each number up to this one. OTP 29 uses numbers up to 37.
+ * A control message begins with the number of its operation. Messages with an unknown number are ignored and
+ * counted, separately for each number up to this one. OTP 29 uses numbers up to 37.
  */
 const MAX_OPERATION = 255;
 
-/** Another node asks this node to start a process. `mfa` (module, function, arity) has three elements, which are not checked yet. */
+/**
+ * Another node asks this node to start a process. `mfa` (module, function, arity) has three elements, which
+ * are not checked yet.
+ */
 export interface SpawnRequest {
   readonly request: Ref;
   readonly from: Pid;

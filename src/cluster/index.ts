@@ -1,18 +1,21 @@
 /**
- * Connections to other nodes: this folder opens and accepts them, encrypts them with TLS, and sends and receives on them. It knows neither
- * discovery, which only asks for connections, nor the port mapper. `runtime.ts` creates its parts.
+ * Connections to other nodes: this folder opens and accepts them, encrypts them with TLS, and sends and
+ * receives on them. It knows neither discovery, which only asks for connections, nor the port mapper.
+ * `runtime.ts` creates its parts.
  *
- * **A process sends to a node.** `outbound.ts` writes the message to the connection, if there is one. Otherwise the message waits, and
- * `connections.ts` connects to the node (`dial.ts`). Both nodes prove the cookie (`handshake-driver.ts`). Then the waiting messages are
- * sent, and `nodeup` is reported.
+ * **A process sends to a node.** `outbound.ts` writes the message to the connection, if there is one.
+ * Otherwise the message waits, and `connections.ts` connects to the node (`dial.ts`). Both nodes prove the
+ * cookie (`handshake-driver.ts`). Then the waiting messages are sent, and `nodeup` is reported.
  *
- * **Another node connects.** `accept.ts` limits what it can do until it has proven the cookie. From then on, it does not matter which node
- * has opened the connection. `inbound.ts` passes received messages on to the processes.
+ * **Another node connects.** `accept.ts` limits what it can do until it has proven the cookie. From then on,
+ * it does not matter which node has opened the connection. `inbound.ts` passes received messages on to the
+ * processes.
  *
- * **A connection is lost.** It stays closed until a process sends the next message to that node, or until `connect` is called. Discovery
- * calls `connect` for the nodes that it finds, with a backoff.
+ * **A connection is lost.** It stays closed until a process sends the next message to that node, or until
+ * `connect` is called. Discovery calls `connect` for the nodes that it finds, with a backoff.
  *
- * `peer-machine.ts` has all states of a peer, and decides which connection stays if two nodes connect to each other at the same time.
+ * `peer-machine.ts` has all states of a peer, and decides which connection stays if two nodes connect to each
+ * other at the same time.
  *
  * | Task | File |
  * |---|---|

@@ -7,10 +7,11 @@ const MAX_ATTEMPTS = 20;
 const TIMEOUT_MS = 1_000;
 
 /**
- * Whether a program listens on a port. Resolves with false only if connections are refused. That means that the program has ended, unless
- * a firewall refuses them. Without an answer it resolves with true.
+ * Whether a program listens on a port. Resolves with false only if connections are refused. That means that
+ * the program has ended, unless a firewall refuses them. Without an answer it resolves with true.
  *
- * While a program ends, the operating system still accepts connections for a moment, and resets them. So this tries again after a reset.
+ * While a program ends, the operating system still accepts connections for a moment, and resets them. So this
+ * tries again after a reset.
  */
 export async function isListening(
   streams: Streams,

@@ -9,7 +9,10 @@ export interface PeerInfo {
   readonly name: string;
   /** Number that differs after each start of the node. */
   readonly creation: number;
-  /** True if the node is hidden, or if the reporting node is. `nodes()` of a visible node leaves out hidden nodes by default. */
+  /**
+   * True if the node is hidden, or if the reporting node is. `nodes()` of a visible node leaves out hidden
+   * nodes by default.
+   */
   readonly hidden: boolean;
 }
 

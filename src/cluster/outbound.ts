@@ -1,17 +1,17 @@
 /**
- * Sends the signals of local processes to other nodes. If a node is not connected, it is connected first, and the
- * signal waits (`waiting-signals.ts`). If that fails, messages are dropped, and links, monitors and calls end with the
- * reason `noconnection`.
+ * Sends the signals of local processes to other nodes. If a node is not connected, it is connected first, and
+ * the signal waits (`waiting-signals.ts`). If that fails, messages are dropped, and links, monitors and calls
+ * end with the reason `noconnection`.
  *
- * `wire/control/encode.ts` appends a frame to the buffer of the connection. All frames of one turn of the event loop
- * leave in one write. Long messages leave in fragments, so that short ones can overtake them.
+ * `wire/control/encode.ts` appends a frame to the buffer of the connection. The frames of one turn of the
+ * event loop leave together. Long messages leave in fragments, so that short ones can overtake them.
  *
- * An Erlang node understands fewer values than a Beamish node: sending it a `Date`, for example, throws an `EncodeError`.
- * While a node is being connected, it is not known which kind it is. If a waiting message cannot be encoded later, it
- * is dropped and logged. If it is a call, the call fails.
+ * An Erlang node understands fewer values than a Beamish node: sending it a `Date`, for example, throws an
+ * `EncodeError`. While a node is being connected, it is not known which kind it is. If a waiting message
+ * cannot be encoded later, it is dropped and logged. If it is a call, the call fails.
  *
- * Encoding a message runs getters, iterators and proxies of the user, which may send messages too. Such messages wait
- * until the current frame is complete (`#isWriting`).
+ * Encoding a message runs getters, iterators and proxies of the user, which may send messages too. Such
+ * messages wait until the current frame is complete (`#isWriting`).
  */
 import { EncodeError } from '../errors.ts';
 import type { RemoteName, SignalSink } from '../process/services.ts';
@@ -30,7 +30,10 @@ export interface OutboundOptions {
   readonly connections: Connections;
   readonly payload: 'msgpack' | 'etf';
   readonly frameBytes: number;
-  /** Called if a message that waited for its connection cannot be encoded for the peer. It is too late to throw the error to the sender. */
+  /**
+   * Called if a message that waited for its connection cannot be encoded for the peer. It is too late to
+   * throw the error to the sender.
+   */
   notSent(message: unknown, error: EncodeError): void;
   /** Called after an unlink if the peer is too old to acknowledge it. */
   unlinked(id: bigint, from: Pid, to: Pid): void;
@@ -119,8 +122,8 @@ export class Outbound implements SignalSink {
   }
 
   /**
-   * Sends a message later: when the node is connected, or when the current frame is complete. It sends a copy, because
-   * the sender may change the message meanwhile.
+   * Sends a message later: when the node is connected, or when the current frame is complete. It sends a
+   * copy, because the sender may change the message meanwhile.
    * @throws EncodeError if the message cannot be encoded
    */
   #sendLater(
@@ -156,8 +159,8 @@ export class Outbound implements SignalSink {
       try {
         write();
       } catch (error) {
-        // The message is shorter than a frame, but too long together with its control message. `notSent` has already
-        // reported the error.
+        // The message is shorter than a frame, but too long together with its control message. `notSent` has
+        // already reported the error.
         if (!(error instanceof EncodeError)) throw error;
       }
   }
@@ -169,7 +172,8 @@ export class Outbound implements SignalSink {
   unlink(id: bigint, from: Pid, to: Pid): void {
     this.#ifKnown(to.node, ({ encoder, writer, peer }) => {
       encoder.unlinkId(writer, id, from, to);
-      // Older peers get UNLINK and do not acknowledge it. The link must end now, so that it can be made again.
+      // Older peers get UNLINK and do not acknowledge it. The link must end now, so that it can be made
+      // again.
       if (!hasFlag(peer.flags, DistFlag.UNLINK_ID)) this.#options.unlinked(id, to, from);
     });
   }
@@ -195,7 +199,9 @@ export class Outbound implements SignalSink {
     this.#sendReason(to.node, reason, write);
   }
 
-  /** Throws an `EncodeError` if the reason cannot be encoded, because the program has asked for this signal. */
+  /**
+   * Throws an `EncodeError` if the reason cannot be encoded, because the program has asked for this signal.
+   */
   #sendReason(node: string, reason: unknown, write: WriteReason): void {
     const connection = this.#connections.up(node);
     if (connection !== undefined && !this.#isWriting) {
@@ -236,7 +242,9 @@ export class Outbound implements SignalSink {
     return this.#writeNow(to.node, (connection) => connection.writeReply(from, ref, value));
   }
 
-  /** Returns false if the frame cannot be written now. The caller then sends separate signals, which can wait. */
+  /**
+   * Returns false if the frame cannot be written now. The caller then sends separate signals, which can wait.
+   */
   #writeNow(node: string, write: (connection: Connection) => boolean): boolean {
     const connection = this.#connections.up(node);
     if (connection === undefined || this.#isWriting) return false;
@@ -256,8 +264,8 @@ export class Outbound implements SignalSink {
   }
 
   /**
-   * Writes a signal if the node is connected. Otherwise the signal is not needed, because links and monitors between
-   * the nodes have ended with the connection.
+   * Writes a signal if the node is connected. Otherwise the signal is not needed, because links and monitors
+   * between the nodes have ended with the connection.
    */
   #ifUp(node: string, write: (connection: Connection) => void): void {
     const connection = this.#connections.up(node);
@@ -265,8 +273,8 @@ export class Outbound implements SignalSink {
   }
 
   /**
-   * Like `#ifUp`. But while the node is being connected, the signal is queued, because the signal that it cancels may
-   * be queued too.
+   * Like `#ifUp`. But while the node is being connected, the signal is queued, because the signal that it
+   * cancels may be queued too.
    */
   #ifKnown(node: string, write: (connection: Connection) => void): void {
     if (this.#connections.isConnecting(node)) this.#connections.whenUp(node, (later) => later.signal(write));
@@ -281,8 +289,8 @@ export class Outbound implements SignalSink {
 
   write(connection: Connection, write: (connection: Connection) => void): void {
     if (this.#isWriting) {
-      // If the connection is lost before the current frame is complete, this signal is lost too, as if it had been
-      // sent.
+      // If the connection is lost before the current frame is complete, this signal is lost too, as if it had
+      // been sent.
       this.#waiting.push(() => this.#ifUp(connection.peerName, write));
       return;
     }
@@ -301,7 +309,10 @@ function pidOrName(target: Pid | RemoteName): Pid | Atom {
   return target instanceof Pid ? target : target.name;
 }
 
-/** Writes an exit signal. The signal must always be sent, so a reason that cannot be encoded is replaced by a text. */
+/**
+ * Writes an exit signal. The signal must always be sent, so a reason that cannot be encoded is replaced by a
+ * text.
+ */
 function writeReason(connection: Connection, reason: unknown, original: unknown, write: WriteReason): void {
   try {
     write(connection, reason);

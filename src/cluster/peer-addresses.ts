@@ -31,12 +31,12 @@ export interface MapperWait {
 }
 
 /**
- * Finds where a node accepts connections. It tries in this order: the address that the user has set, the port that all
- * nodes use, the port mapper of the node's host, the last address from discovery. If this node itself uses no port
- * mapper, it tries the address from discovery before the port mapper.
+ * Finds where a node accepts connections. It tries in this order: the address that the user has set, the port
+ * that all nodes use, the port mapper of the node's host, the last address from discovery. If this node
+ * itself uses no port mapper, it tries the address from discovery before the port mapper.
  *
- * When discovery connects, it sets an address for this connection only (`during`). It also passes each address that it
- * finds (`discovered`), because other code connects too, for example to send a message.
+ * When discovery connects, it sets an address for this connection only (`during`). It also passes each
+ * address that it finds (`discovered`), because other code connects too, for example to send a message.
  */
 export class PeerAddresses {
   readonly #options: PeerAddressesOptions;

@@ -1,43 +1,50 @@
 /**
- * Decides how this node and one peer get connected, and which connection they keep. It does no I/O and reads no clock: `step` takes an event
- * and returns actions, and `connections.ts` carries them out.
+ * Decides how this node and one peer get connected, and which connection they keep. It does no I/O and reads
+ * no clock: `step` takes an event and returns actions, and `connections.ts` carries them out.
  *
  * | State | What happens | What comes next |
  * |---|---|---|
  * | apart | Nothing. | `connecting` when this node needs the peer, or `waiting` if the peer is just connecting to this node |
- * | connecting | This node looks for the address of the peer, and opens a stream to it. | `in handshake` |
- * | in handshake | Both nodes prove the cookie on this stream. | `flushing`, or `waiting` if the peer refuses because it connects itself |
+ * | connecting | This node looks for the address of the peer, and opens a stream to it. | `in handshake`, or a failure |
+ * | in handshake | Both nodes prove the cookie on this stream. | `flushing`, or `waiting` if the peer refuses because it connects itself, or a failure |
  * | waiting | This node gives the peer time to connect. | `flushing`, or after the time `connecting` or `apart` |
  * | flushing | The cookie is proven. The signals that have waited are sent. | `connected`, or `apart` if the connection closes |
  * | connected | The nodes exchange messages. | `apart`, or `renewing` if nothing arrives any more |
- * | renewing | Beside the silent connection, this node tries to open another one. | `connected` with either connection |
+ * | renewing | Beside the silent connection, this node tries to open another one. | `connected` with either connection. If the old one closes, the attempt goes on |
  *
- * An attempt to connect is in one of the states `connecting`, `in handshake` and `waiting`. It ends in two ways only: a connection is up,
- * whichever node has opened it, or the action `unreachable` reports an error. (While renewing, the failed attempt is just forgotten.)
+ * An attempt to connect is in one of the states `connecting`, `in handshake` and `waiting`. It ends in two
+ * ways only: a connection is up, whichever node has opened it, or the action `unreachable` reports an error.
+ * After a failure, the state is `waiting` if the peer is just connecting to this node, else `apart`. (While
+ * renewing, the failed attempt is just forgotten.)
  *
- * If two nodes connect to each other at the same time, both must keep the same connection. As in OTP, they keep the connection that the
- * node with the greater name ("the greater node") opens. The greater node answers `nok` to the connection of the smaller node. The smaller
- * node answers `ok_simultaneous`, and closes its own connection when the greater node has proven the cookie. (OTP closes it earlier, so an
- * attacker can end it by claiming the name of the greater node.) The greater node may already have accepted a connection of the smaller
- * node. It reads nothing from that connection until its own connection has succeeded or failed.
+ * If two nodes connect to each other at the same time, both must keep the same connection. As in OTP, they
+ * keep the connection that the node with the greater name ("the greater node") opens. The greater node
+ * answers `nok` to the connection of the smaller node. The smaller node answers `ok_simultaneous`, and closes
+ * its own connection when the greater node has proven the cookie. (OTP closes it earlier, so an attacker can
+ * end it by claiming the name of the greater node.) The greater node may already have accepted a connection
+ * of the smaller node. It reads nothing from that connection until its own connection has succeeded or
+ * failed.
  */
 import { ConnectionError } from '../errors.ts';
 
-/** How long an attempt whose own connection has failed, or was refused with `nok`, waits for the connection of the peer. */
+/**
+ * How long an attempt whose own connection has failed, or was refused with `nok`, waits for the connection of
+ * the peer.
+ */
 const WAIT_FOR_PEER_MS = 1_000;
 /**
- * An incoming connection may already claim to come from the peer. The real peer proves the cookie within a round trip, and no second
- * connection is needed. The time is short, because an attacker can claim any name.
+ * An incoming connection may already claim to come from the peer. The real peer proves the cookie within a
+ * round trip, and no second connection is needed. The time is short, because an attacker can claim any name.
  */
 const WAIT_FOR_CLAIM_MS = 250;
 /**
- * A handshake is repeated if the challenge (a random number) of an Erlang node looks like a challenge of a Beamish node. One in 256
- * challenges does.
+ * A handshake is repeated if the challenge (a random number) of an Erlang node looks like a challenge of a
+ * Beamish node. One in 256 challenges does.
  */
 const MAX_REPEATS = 2;
 /**
- * The pause before the handshake is repeated. If the Erlang node has not yet noticed the end of the first connection when the second one is
- * up, it drops messages that it sends then.
+ * The pause before the handshake is repeated. If the Erlang node has not yet noticed the end of the first
+ * connection when the second one is up, it drops messages that it sends then.
  */
 const REPEAT_MS = 50;
 
@@ -148,7 +155,9 @@ export class PeerMachine<C extends PeerConnection> {
     }
   }
 
-  /** The answer to a connection that the peer opens. The same rules as `accept_pending` in OTP's net_kernel. */
+  /**
+   * The answer to a connection that the peer opens. The same rules as `accept_pending` in OTP's net_kernel.
+   */
   get answer(): 'ok' | 'ok_simultaneous' | 'nok' | 'alive' {
     const { state, attempt } = this;
     // After a pause, both nodes renew. `alive` lets the peer notice that the old connection works again.
@@ -280,8 +289,8 @@ export class PeerMachine<C extends PeerConnection> {
     const { state, attempt, used } = this;
     const actions: PeerAction<C>[] = [];
     if (used !== undefined) {
-      // If the same node has opened both connections, the later connection stays. Otherwise the connection of the greater node stays, unless
-      // the later connection was opened to replace the earlier one.
+      // If the same node has opened both connections, the later connection stays. Otherwise the connection of
+      // the greater node stays, unless the later connection was opened to replace the earlier one.
       const isCrossed = used.outgoing !== connection.outgoing;
       const replacesOld = connection.replacesOld || state.name === 'renewing';
       if (isCrossed && connection.outgoing !== this.isGreater && !replacesOld)

@@ -1,7 +1,8 @@
 /**
- * The unsent bytes of a connection. After each frame that an encoder appends to `writer`, the connection calls `wrote()`. All frames of
- * one turn of the event loop are sent with one write. Long messages are sent in fragments, which come from the `BulkQueue`, some in
- * each turn.
+ * The unsent bytes of a connection. After each frame that an encoder appends to `writer`, the connection
+ * calls `wrote()`. The frames of one turn of the event loop are sent with one write at its end, or earlier
+ * when the buffer is full. Long messages are sent in fragments, which come from the `BulkQueue`, some in each
+ * turn.
  */
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { Stream } from '../platform/streams.ts';
@@ -10,38 +11,44 @@ import { ByteWriter } from '../term/bytes/writer.ts';
 import type { BulkQueue } from '../wire/control/bulk.ts';
 
 /**
- * Frames are normally written at the end of a turn of the event loop. More bytes than this are written at once, so that a long loop of
- * sends does not keep them in memory.
+ * Frames are normally written at the end of a turn of the event loop. More bytes than this are written at
+ * once, so that a long loop of sends does not keep them in memory.
  */
 const FLUSH_BYTES = 512 * 1024;
 /**
- * If `limits.highWaterBytes` is less than `FLUSH_BYTES`, frames are written earlier, but not before there are this many bytes: the system
- * accepts that many at once.
+ * If `limits.highWaterBytes` is less than `FLUSH_BYTES`, frames are written earlier, but not before there are
+ * this many bytes: the system accepts that many at once.
  */
 const LEAST_FLUSH_BYTES = 128 * 1024;
 /**
- * While the stream still reads from a buffer, new frames go into the same buffer if it has this much space left. For
- * small buffers a quarter of their size is enough.
+ * While the stream still reads from a buffer, new frames go into the same buffer if it has this much space
+ * left. For small buffers a quarter of their size is enough.
  */
 const SPACE_BYTES = 64 * 1024;
 const FIRST_BYTES = 64 * 1024;
-/** If a very long frame has made the writer's buffer larger than this, the buffer goes back to the pool afterwards. */
+/**
+ * If a very long frame has made the writer's buffer larger than this, the buffer goes back to the pool
+ * afterwards.
+ */
 const LONG_BYTES = 1024 * 1024;
 /**
- * How many bytes of fragments (parts of long messages) the stream gets in one turn of the event loop: half a MiB and the headers. A small
- * frame waits until these are sent, but not longer.
+ * How many bytes of fragments (parts of long messages) the stream gets in one turn of the event loop: half a
+ * MiB and the headers. A small frame waits until these are sent, but not longer.
  */
 const BULK_BYTES = 513 * 1024;
 /**
- * While small frames are sent too, the stream gets only this many bytes of fragments per millisecond: 256 MiB/s. A
- * higher rate would fill the buffers of both operating systems with tens of megabytes, and small frames would have to
- * wait until these are sent.
+ * While small frames are sent too, the stream gets only this many bytes of fragments per millisecond: 256
+ * MiB/s. A higher rate would fill the buffers of both operating systems with tens of megabytes, and small
+ * frames would have to wait until these are sent.
  */
 const SHARED_BULK_BYTES = 257 * 1024;
 const SHARED_PAUSE_MS = 1;
 /** `SHARED_BULK_BYTES` applies for this time after each small frame. */
 const SHARED_FOR_MS = 25;
-/** While more than `limits.highWaterBytes` are unsent, we check in this interval, because the stream may not report `drain`. */
+/**
+ * While more than `limits.highWaterBytes` are unsent, we check in this interval, because the stream may not
+ * report `drain`.
+ */
 const CHECK_MS = 10;
 
 export class SendBuffer {
@@ -93,7 +100,10 @@ export class SendBuffer {
     return this.#isClosed ? 0 : this.#newBytes + this.#stream.bufferedBytes + this.#bulkBytes;
   }
 
-  /** `unsentBytes` without the messages that are sent in fragments. They have a limit of their own, and do not delay other frames. */
+  /**
+   * `unsentBytes` without the messages that are sent in fragments. They have a limit of their own, and do not
+   * delay other frames.
+   */
   get queuedBytes(): number {
     return this.unsentBytes - (this.#bulk?.messageBytes ?? 0);
   }
@@ -116,7 +126,10 @@ export class SendBuffer {
     return this.#bulkBytes > 0 && !this.#isFull && !this.#isClosed && this.#pauseTimer === undefined;
   }
 
-  /** Returns false if more than `limits.highWaterBytes` are unsent. `drained` is called when fewer bytes are unsent again. */
+  /**
+   * Returns false if more than `limits.highWaterBytes` are unsent. `drained` is called when fewer bytes are
+   * unsent again.
+   */
   wrote(): boolean {
     if (this.#isClosed) {
       this.#clearWriter();
@@ -151,7 +164,10 @@ export class SendBuffer {
     while (!this.#isClosed && this.#bulkBytes > 0) this.#sendBulk(BULK_BYTES);
   }
 
-  /** Called when the stream has sent everything, and every `CHECK_MS` while more than `limits.highWaterBytes` are unsent. */
+  /**
+   * Called when the stream has sent everything, and every `CHECK_MS` while more than `limits.highWaterBytes`
+   * are unsent.
+   */
   drain(): void {
     this.#prepareWriter();
     if (this.#streamBytes === 0) this.#isFull = false;
@@ -238,8 +254,10 @@ export class SendBuffer {
   }
 
   /**
-   * Makes space in `writer` after a write. If the stream still reads from a buffer that is almost full, the writer gets a new buffer.
-   * @param expectedBytes - the probable size of the next write. Growing the new buffer later would copy all bytes
+   * Makes space in `writer` after a write. If the stream still reads from a buffer that is almost full, the
+   * writer gets a new buffer.
+   * @param expectedBytes - the probable size of the next write. Growing the new buffer later would copy all
+   *   bytes
    */
   #prepareWriter(expectedBytes = 0): void {
     const { writer } = this;
@@ -262,8 +280,8 @@ export class SendBuffer {
   }
 
   /**
-   * Returns buffers to the pool when the stream is empty. This is also checked before each write: over TLS the bytes
-   * are sent later, and a stream that is never full does not report that it is empty.
+   * Returns buffers to the pool when the stream is empty. This is also checked before each write: over TLS
+   * the bytes are sent later, and a stream that is never full does not report that it is empty.
    */
   #returnBuffers(): void {
     if (this.#inUse.length === 0 || this.#stream.bufferedBytes > 0) return;

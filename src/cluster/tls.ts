@@ -1,7 +1,7 @@
 /**
- * TLS with certificates, compatible with OTP's inet_tls_dist. Inside TLS, the handshake and the frames are the same as
- * on plain TCP, with one difference: the length of a handshake message has 4 bytes, not 2. Connections to the port
- * mapper have no TLS.
+ * TLS with certificates, compatible with OTP's inet_tls_dist. Inside TLS, the handshake and the frames are
+ * the same as on plain TCP, with one difference: the length of a handshake message has 4 bytes, not 2.
+ * Connections to the port mapper have no TLS.
  */
 import { checkBoolean, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
@@ -25,17 +25,22 @@ import { describeReason } from '../process/reasons.ts';
 /** A certificate, and which certificates of the other side are accepted. */
 export interface TlsSideOptions {
   /**
-   * The certificate in PEM, followed by intermediate certificates. Either the text itself or the path of a file. A
-   * changed file is read again, without a restart.
+   * The certificate in PEM, followed by intermediate certificates. Either the text itself or the path of a
+   * file. A changed file is read again, without a restart.
    */
   readonly cert?: string;
   /** The private key of the certificate in PEM: text or the path of a file. */
   readonly key?: string;
   /** The passphrase of an encrypted private key. */
   readonly passphrase?: string;
-  /** Trusted certificate authorities in PEM: texts or paths of files. @default the authorities that Node.js trusts */
+  /**
+   * Trusted certificate authorities in PEM: texts or paths of files. @default the authorities that Node.js
+   * trusts
+   */
   readonly ca?: string | readonly string[];
-  /** Whether the certificate of the other side must be valid and signed by a trusted authority. @default true */
+  /**
+   * Whether the certificate of the other side must be valid and signed by a trusted authority. @default true
+   */
   readonly verify?: boolean;
   /** @default "TLSv1.2" */
   readonly minVersion?: TlsVersion;
@@ -46,8 +51,8 @@ export interface TlsSideOptions {
 }
 
 /**
- * The option `tls`. `client` is for connections that this node opens, `server` for connections that it accepts. A
- * setting that is missing in `client` or `server` is taken from the top level.
+ * The option `tls`. `client` is for connections that this node opens, `server` for connections that it
+ * accepts. A setting that is missing in `client` or `server` is taken from the top level.
  *
  * @example
  * ```js
@@ -59,19 +64,24 @@ export interface TlsOptions extends TlsSideOptions {
   readonly client?: TlsSideOptions;
   /** Settings only for connections that this node accepts. */
   readonly server?: TlsSideOptions;
-  /** Whether clients must have a certificate, like `fail_if_no_peer_cert` in OTP. @default the server's `verify` */
+  /**
+   * Whether clients must have a certificate, like `fail_if_no_peer_cert` in OTP. @default the server's
+   * `verify`
+   */
   readonly requireCertificate?: boolean;
-  /** Whether the certificate of a server must be for the host in its node name. @default the client's `verify` */
+  /**
+   * Whether the certificate of a server must be for the host in its node name. @default the client's `verify`
+   */
   readonly checkHost?: boolean;
   /**
    * Whether the certificate of each peer must contain its node name.
    *
-   * With `true`, the common name must be `name@host`, or the subject alternative names must contain `name@host` as an
-   * e-mail address. As in OTP (`inet_tls_dist:cert_nodes/1`), they may instead contain `name` as a directory name, and
-   * `host` as a DNS name or address.
+   * With `true`, the common name must be `name@host`, or the subject alternative names must contain
+   * `name@host` as an e-mail address. As in OTP (`inet_tls_dist:cert_nodes/1`), they may instead contain
+   * `name` as a directory name, and `host` as a DNS name or address.
    *
-   * A function replaces this check. It must return `true` to accept the peer, and cannot be asynchronous. If it throws,
-   * the peer is refused. @default false
+   * A function replaces this check. It must return `true` to accept the peer, and cannot be asynchronous. If
+   * it throws, the peer is refused. @default false
    */
   readonly checkNodeName?: boolean | ((nodeName: string, certificate: PeerCertificate) => boolean);
 }
@@ -192,8 +202,8 @@ export interface Tls {
    */
   mismatch(nodeName: string, peer: TlsPeer | undefined): string | undefined;
   /**
-   * Whether TLS proves that the peer of a connection belongs to the cluster. Then an attacker between two nodes cannot use the cookie proof
-   * of one node to log in to the other.
+   * Whether TLS proves that the peer of a connection belongs to the cluster. Then an attacker between two
+   * nodes cannot use the cookie proof of one node to log in to the other.
    * @param outgoing - whether this node opens the connection
    */
   binds(outgoing: boolean): boolean;
@@ -239,8 +249,8 @@ export class CertificateTls implements Tls {
   binds(outgoing: boolean): boolean {
     const { client, server, requireCertificate, checkNodeName } = this.#settings;
     const side = outgoing ? client : server;
-    // Without `ca`, Node.js also trusts the certificates of all public websites, so a valid certificate proves nothing
-    // about the cluster.
+    // Without `ca`, Node.js also trusts the certificates of all public websites, so a valid certificate
+    // proves nothing about the cluster.
     const isOurs = side.ca !== undefined || checkNodeName !== false;
     return isOurs && side.verify && (outgoing || requireCertificate);
   }

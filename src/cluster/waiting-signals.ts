@@ -1,6 +1,7 @@
 /**
- * Signals (messages, links, monitors, exits) to a node that is not connected yet. `WaitingSignals` queues them until the connection is up.
- * `Snapshots` copies the messages, because the sender may change a message meanwhile.
+ * Signals (messages, links, monitors, exits) to a node that is not connected yet. `WaitingSignals` queues
+ * them until the connection is up. `Snapshots` copies the messages, because the sender may change a message
+ * meanwhile.
  */
 import { EncodeError } from '../errors.ts';
 import type { Limits } from '../platform/limits.ts';
@@ -33,8 +34,8 @@ export class WaitingSignals {
 
   /**
    * Returns false if the message was dropped, because too many signals or bytes wait already.
-   * @param messageBytes - undefined for signals that are no messages. They are small and never dropped: without its monitor, for example,
-   * a process would not learn that another one has ended
+   * @param messageBytes - undefined for signals that are no messages. They are small and never dropped:
+   *   without its monitor, for example, a process would not learn that another one has ended
    */
   add(write: WriteSignal, messageBytes: number | undefined): boolean {
     if (messageBytes !== undefined) {
@@ -58,8 +59,9 @@ export interface Snapshot {
 }
 
 /**
- * Copies messages by encoding them for the peer. If it is not known yet which format the peer understands, the copy has the format of this
- * node's option `payload`. If that is MessagePack, and the peer then needs Erlang's term format, the copy is decoded and encoded again.
+ * Copies messages by encoding them for the peer. If it is not known yet which format the peer understands,
+ * the copy has the format of this node's option `payload`. If that is MessagePack, and the peer then needs
+ * Erlang's term format, the copy is decoded and encoded again.
  */
 export class Snapshots {
   readonly #payload: 'msgpack' | 'etf';

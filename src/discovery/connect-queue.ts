@@ -1,22 +1,23 @@
 /**
- * Decides which node discovery connects or reconnects to next, and when. It has no clock and no sockets: `Discovery` passes the time and
- * reports the result of each attempt.
+ * Decides which node discovery connects or reconnects to next, and when. It has no clock and no sockets:
+ * `Discovery` passes the time and reports the result of each attempt.
  *
  * - A name never has two attempts at a time.
- * - After a failure, the name waits for a backoff that doubles each time. It is retried only if a strategy has found it again in the
- *   meantime. So the attempts end when a node is gone.
+ * - After a failure, the name waits for a backoff that doubles each time. It is retried only if a strategy
+ *   has found it again in the meantime. So the attempts end when a node is gone.
  * - When a node has restarted, its earlier failures do not count.
  *
- * Anybody on the network can send forged names. So the table has a fixed size, and three rules make sure that this node still connects to
- * real nodes:
- * 1. All source addresses are treated equally: the next name comes from the address with the fewest attempts under way. Of the names from
- *    such addresses, a name that was found at least twice comes first.
- * 2. If the table is full, a new name can replace a random name whose source address has at least two more names in the table than the
- *    address of the new name.
- * 3. A refused name is remembered. If it is found again, as the name of a real node is, it can replace a name that was found only once.
+ * Anybody on the network can send forged names. So the table has a fixed size, and three rules make sure that
+ * this node still connects to real nodes:
+ * 1. All source addresses are treated equally: the next name comes from the address with the fewest attempts
+ *    under way. Of the names from such addresses, a name that was found at least twice comes first.
+ * 2. If the table is full, a new name can replace a random name whose source address has at least two more
+ *    names in the table than the address of the new name.
+ * 3. A refused name is remembered. If it is found again, as the name of a real node is, it can replace a name
+ *    that was found only once.
  *
- * Forged names that are repeated, each from its own address, can still delay a node for minutes. The option `seal` of `gossip()` prevents
- * this.
+ * Forged names that are repeated, each from its own address, can still delay a node for minutes. The option
+ * `seal` of `gossip()` prevents this.
  */
 import type { Limits } from '../platform/limits.ts';
 import { backoffMs } from '../platform/wait.ts';
@@ -25,8 +26,9 @@ import type { Whereabouts } from './strategy.ts';
 export const FIRST_BACKOFF_MS = 500;
 export const LONGEST_BACKOFF_MS = 60_000;
 /**
- * If no attempt has ended for this long, the oldest attempts no longer count against `limits.connectAttempts`. Otherwise
- * attempts with forged names, which get no answer, would block real nodes.
+ * If no attempt has ended for this long, the oldest attempts no longer count against
+ * `limits.connectAttempts`. Otherwise attempts with forged names, which get no answer, would block real
+ * nodes.
  */
 export const SLOW_MS = 500;
 /** A connection that is lost sooner than this counts as one more failure. */
@@ -37,7 +39,10 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** How many refused names are remembered. Their hashes take 256 KiB. This must be a power of two. */
 const REFUSED = 2 ** 16;
 
-/** `ready`: call `take`. `wait`: the name is in the table, and `tryAtMs` says when to call `take`. `too_many`: the table is full. */
+/**
+ * `ready`: call `take`. `wait`: the name is in the table, and `tryAtMs` says when to call `take`. `too_many`:
+ * the table is full.
+ */
 export type Offer = 'ready' | 'wait' | 'too_many';
 
 export interface Origin {
@@ -80,7 +85,10 @@ export class ConnectQueue {
   readonly #limits: Limits;
   readonly #between: (min: number, max: number) => number;
   readonly #entries = new Map<string, Entry>();
-  /** The names that wait for an attempt: first those that were found at least twice since their last attempt, then the others. */
+  /**
+   * The names that wait for an attempt: first those that were found at least twice since their last attempt,
+   * then the others.
+   */
   readonly #waiting = [new Set<Entry>(), new Set<Entry>()] as const;
   /** The latest attempt is the last. */
   readonly #trying = new Set<Entry>();
@@ -118,8 +126,8 @@ export class ConnectQueue {
 
   offer(name: string, nowMs: number, origin: Origin = { topology: '' }): Offer {
     let entry = this.#entries.get(name);
-    // `Discovery` offers only nodes that are not connected. So if the queue still counts this node as connected, the loss of that
-    // connection was not reported yet.
+    // `Discovery` offers only nodes that are not connected. So if the queue still counts this node as
+    // connected, the loss of that connection was not reported yet.
     if (entry?.phase === 'up') {
       this.down(name, nowMs);
       entry = this.#entries.get(name);
@@ -170,8 +178,9 @@ export class ConnectQueue {
   }
 
   /**
-   * Returns when `take` can return this name at the earliest, or undefined if the name does not wait for an attempt. Unlike `wakeAtMs`, this
-   * does not look at the other names, because it is called whenever a name is found again.
+   * Returns when `take` can return this name at the earliest, or undefined if the name does not wait for an
+   * attempt. Unlike `wakeAtMs`, this does not look at the other names, because it is called whenever a name
+   * is found again.
    */
   tryAtMs(name: string): number | undefined {
     const entry = this.#entries.get(name);
@@ -276,7 +285,8 @@ export class ConnectQueue {
   }
 
   /**
-   * Removes a name that was not found again since its last attempt, or else a random name if rule 2 or 3 at the top of this file allows it.
+   * Removes a name that was not found again since its last attempt, or else a random name if rule 2 or 3 at
+   * the top of this file allows it.
    */
   #makeRoom(from: string, isAgain: boolean): boolean {
     const removable = [...this.#entries.values()].filter(({ phase }) => phase !== 'trying');
@@ -340,7 +350,8 @@ export class ConnectQueue {
     entry.phase = 'failed';
     entry.failures++;
     const mostMs = backoffMs(entry.failures, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
-    // Half of the pause is random. Otherwise nodes that have failed to connect at the same time would also retry at the same time.
+    // Half of the pause is random. Otherwise nodes that have failed to connect at the same time would also
+    // retry at the same time.
     const pauseMs = this.#between(Math.ceil(mostMs / 2), mostMs);
     entry.retryAtMs = nowMs + pauseMs;
     return pauseMs;

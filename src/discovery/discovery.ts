@@ -1,10 +1,11 @@
 /**
- * Starts the strategies, and connects to the nodes that they find. `connect-queue.ts` decides when to try each node.
+ * Starts the strategies, and connects to the nodes that they find. `connect-queue.ts` decides when to try
+ * each node.
  *
  * Strategies run side by side. If several strategies find the same node, discovery tries to connect once.
  *
- * Two nodes that find each other at the same moment both connect, and the handshake closes one of the two connections. On both nodes, the
- * attempt counts as a success, because the nodes are connected.
+ * Two nodes that find each other at the same moment both connect, and the handshake closes one of the two
+ * connections. On both nodes, the attempt counts as a success, because the nodes are connected.
  */
 import { BeamishError, ConnectionError, HandshakeError, messageOf } from '../errors.ts';
 import { isNodeName } from '../node-name.ts';
@@ -20,7 +21,10 @@ import { SupervisedStrategy } from './supervised-strategy.ts';
 
 export interface DiscoveryOptions {
   readonly self: SelfNode;
-  /** Strategies by name. A strategy without functions of its own uses the node's `connect`, `connected` and `disconnect`. */
+  /**
+   * Strategies by name. A strategy without functions of its own uses the node's `connect`, `connected` and
+   * `disconnect`.
+   */
   readonly topologies: Readonly<Record<string, Strategy | Topology>>;
   readonly env: Env;
   readonly telemetry: Telemetry;
@@ -39,11 +43,13 @@ export interface DiscoveryOptions {
   readonly names: StrategyContext['names'];
 }
 
-/** If no strategy finds a node within this time, `isSettled` becomes true, because there may be no other node. */
+/**
+ * If no strategy finds a node within this time, `isSettled` becomes true, because there may be no other node.
+ */
 const SETTLED_MS = 2_000;
 /**
- * The log mentions a node after this many failures in a row, which take about eight seconds. A node that starts or stops causes fewer
- * failures.
+ * The log mentions a node after this many failures in a row, which take about eight seconds. A node that
+ * starts or stops causes fewer failures.
  */
 const REPORTED_FAILURES = 5;
 
@@ -55,7 +61,10 @@ export class Discovery {
   /** For each node: the kind of problem that the log has last reported for it. */
   readonly #reported = new Map<string, string>();
   readonly #maxReported: number;
-  /** Only the connections that this class has made. For each node: the topology that has found it, and the time of the connection. */
+  /**
+   * Only the connections that this class has made. For each node: the topology that has found it, and the
+   * time of the connection.
+   */
   readonly #made = new Map<string, { readonly topology: string; readonly atMs: number }>();
   #timer: { readonly handle: TimerHandle; readonly atMs: number } | undefined;
   #isSoon = false;
@@ -143,8 +152,8 @@ export class Discovery {
         durationMs: nowMs - atMs,
       }));
     }
-    // The node was connected in the meantime, perhaps because it opened the connection itself. So the log reports the
-    // next failure again.
+    // The node was connected in the meantime, perhaps because it opened the connection itself. So the log
+    // reports the next failure again.
     this.#reported.delete(nodeName);
   }
 
@@ -271,7 +280,10 @@ export class Discovery {
     }
   }
 
-  /** Waits for the next turn of the event loop, so that the strategy can first report the other names that it has found. */
+  /**
+   * Waits for the next turn of the event loop, so that the strategy can first report the other names that it
+   * has found.
+   */
   #connectSoon(): void {
     if (this.#isSoon) return;
     this.#isSoon = true;
@@ -374,7 +386,8 @@ export class Discovery {
       kind === OTHER_COOKIE
         ? reportOtherCookie(logger, 'discovery', nodeName, cookieIsNew, isAlone)
         : logger.oncePerMinute('discovery', `connect ${kind}`, this.#explain(nodeName, kind, problem));
-    // The logger has left out this line, because it wrote a similar line a short time ago. If the node fails again, we try to log that.
+    // The logger has left out this line, because it wrote a similar line a short time ago. If the node fails
+    // again, we try to log that.
     if (!isWritten) return;
     this.#reported.delete(nodeName);
     this.#reported.set(nodeName, kind);
@@ -389,7 +402,10 @@ export class Discovery {
   }
 }
 
-/** How many ignored nodes are remembered. The number is limited because anybody on the network can send datagrams with any name. */
+/**
+ * How many ignored nodes are remembered. The number is limited because anybody on the network can send
+ * datagrams with any name.
+ */
 const MAX_IGNORED = 20;
 /** A node that no strategy has found for so long has probably ended. */
 const GONE_MS = 30_000;

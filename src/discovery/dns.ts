@@ -6,23 +6,24 @@ import type { Strategy } from './strategy.ts';
 /** Options of `dns()`. */
 export interface DnsOptions {
   /**
-   * DNS name to look up, such as the name of a Kubernetes headless service. As in other programs, a short name such as `shop` can belong to
-   * a search domain of the system.
+   * DNS name to look up, such as the name of a Kubernetes headless service. As in other programs, a short
+   * name such as `shop` can belong to a search domain of the system.
    */
   readonly query: string;
   /** The part of the node names before the `@`. */
   readonly basename: string;
   /**
-   * Which DNS records lead to the nodes. `"addresses"`: A and AAAA records, for nodes called `basename@address`. If there are both, a node
-   * with an IPv4 address in its name uses only A records, and a node with an IPv6 address only AAAA records. `"services"`: SRV records,
-   * for nodes called `basename@target`. @default "addresses"
+   * Which DNS records lead to the nodes. `"addresses"`: A and AAAA records, for nodes called
+   * `basename@address`. If there are both, a node with an IPv4 address in its name uses only A records, and a
+   * node with an IPv6 address only AAAA records. `"services"`: SRV records, for nodes called
+   * `basename@target`. @default "addresses"
    */
   readonly records?: 'addresses' | 'services';
   /** Pause between two look-ups, in ms. @default 5000 */
   readonly interval?: number;
   /**
-   * Whether to disconnect nodes whose record is gone, as libcluster does. DNS servers sometimes leave out some records of an
-   * answer, and then this closes working connections. @default false
+   * Whether to disconnect nodes whose record is gone, as libcluster does. DNS servers sometimes leave out
+   * some records of an answer, and then this closes working connections. @default false
    */
   readonly disconnectRemoved?: boolean;
 }
@@ -35,8 +36,8 @@ export interface DnsOptions {
  * const node = await startNode({ name: `shop@${process.env.POD_IP}`, discovery });
  * ```
  *
- * A look-up that fails is counted (`dns.failed`) and repeated after the interval. This is usual in Kubernetes: the name of a
- * service does not exist while the service has no ready pod.
+ * A look-up that fails is counted (`dns.failed`) and repeated after the interval. This is usual in
+ * Kubernetes: the name of a service does not exist while the service has no ready pod.
  *
  * @throws OptionsError if an option has a wrong value
  */

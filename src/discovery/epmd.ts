@@ -10,8 +10,8 @@ export interface EpmdStrategyOptions {
 }
 
 /**
- * Finds the nodes of this machine. Again and again, it asks the port mapper of this node which names it knows. These names have no host,
- * so each node is expected to have the same host in its name as this node.
+ * Finds the nodes of this machine. Again and again, it asks the port mapper of this node which names it
+ * knows. These names have no host, so each node is expected to have the same host in its name as this node.
  *
  * ```js
  * const node = await startNode({ name: 'shop@127.0.0.1', discovery: epmd() });

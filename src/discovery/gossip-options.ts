@@ -11,48 +11,55 @@ import { familyOf, isAny, isGroup } from '../platform/address.ts';
 import type { Wire } from '../wire/gossip/wire.ts';
 import { MAX_HEARTBEAT_PAUSE_MS } from './gossip-machine.ts';
 
-/** Options of `gossip()`. They correspond to the options of libcluster's strategy `Cluster.Strategy.Gossip`. */
+/**
+ * Options of `gossip()`. They correspond to the options of libcluster's strategy `Cluster.Strategy.Gossip`.
+ */
 export interface GossipOptions {
   /** UDP port, the same on all nodes. @default 45892 */
   readonly port?: number;
   /**
-   * Address to bind. On Linux, a socket that is bound to one address receives no multicast. To choose an interface, use
-   * `multicastIf` instead. @default "0.0.0.0"
+   * Address to bind. On Linux, a socket that is bound to one address receives no multicast. To choose an
+   * interface, use `multicastIf` instead. @default "0.0.0.0"
    */
   readonly ifAddr?: string;
   /**
-   * Multicast groups to join and to send to. With `broadcastOnly`: the broadcast addresses to send to. An IPv6 group can have
-   * its own interface (`ff02::fb%eth0`), which then replaces `multicastIf`.
-   * @default libcluster's groups "230.1.1.251" (up to 3.2) and "233.252.1.32" (since 3.3). With `broadcastOnly`:
-   *   "255.255.255.255"
+   * Multicast groups to join and to send to. With `broadcastOnly`: the broadcast addresses to send to. An
+   * IPv6 group can have its own interface (`ff02::fb%eth0`), which then replaces `multicastIf`.
+   * @default libcluster's groups "230.1.1.251" (up to 3.2) and "233.252.1.32" (since 3.3). With
+   *   `broadcastOnly`: "255.255.255.255"
    */
   readonly multicastAddr?: string | readonly string[];
   /** Address or name of the network interface for multicast. @default the system chooses */
   readonly multicastIf?: string;
-  /** Time to live (TTL) of the datagrams, 0 to 255. Each router takes 1, so 1 stays on the local network. @default 1 */
+  /**
+   * Time to live (TTL) of the datagrams, 0 to 255. Each router takes 1, so 1 stays on the local network.
+   * @default 1
+   */
   readonly multicastTtl?: number;
   /** Whether to use broadcast instead of multicast. @default false */
   readonly broadcastOnly?: boolean;
   /**
-   * Encrypts the datagrams. It must be the same on all nodes. A string counts as UTF-8. With a list, the node encrypts with
-   * the first secret and accepts all of them. So you can change the secret without an interruption: set `[old, new]` on
-   * every node, then `[new, old]`, then `new`. @default no encryption
+   * Encrypts the datagrams. It must be the same on all nodes. A string counts as UTF-8. With a list, the node
+   * encrypts with the first secret and accepts all of them. So you can change the secret without an
+   * interruption: set `[old, new]` on every node, then `[new, old]`, then `new`. @default no encryption
    */
   readonly secret?: string | Uint8Array | readonly (string | Uint8Array)[];
   /**
-   * `"secretbox"` authenticates the datagrams too, refuses replayed datagrams, and includes the node's port, so that no port mapper is
-   * needed. Erlang nodes cannot read these datagrams. Needs `secret`. @default none
+   * `"secretbox"` authenticates the datagrams too, refuses replayed datagrams, and includes the node's port,
+   * so that no port mapper is needed. Erlang nodes cannot read these datagrams. Needs `secret`. @default none
    */
   readonly seal?: 'secretbox';
   /**
-   * Which datagrams to send and accept: `"libcluster"`, `"sealed"`, or `"both"`. With `"both"` you can introduce `seal` node
-   * by node. If the cluster has no secret yet, use two topologies instead, one plain and one sealed.
+   * Which datagrams to send and accept: `"libcluster"`, `"sealed"`, or `"both"`. With `"both"` you can
+   * introduce `seal` node by node. If the cluster has no secret yet, use two topologies instead, one plain
+   * and one sealed.
    * @default "sealed" with `seal`, otherwise "libcluster"
    */
   readonly wire?: Wire;
   /**
-   * Longest pause between two heartbeats, in ms, from 1,000 to 600,000. The shortest pause grows with the number of connected
-   * nodes, up to four fifths of the longest. With more than the default, nodes with libcluster find this node later.
+   * Longest pause between two heartbeats, in ms, from 1,000 to 600,000. The shortest pause grows with the
+   * number of connected nodes, up to four fifths of the longest. With more than the default, nodes with
+   * libcluster find this node later.
    * @default 5000
    */
   readonly heartbeatPause?: number;
@@ -81,7 +88,10 @@ const KNOWN = [
   'heartbeatPause',
 ] as const;
 
-/** Checks everything that does not depend on the network interfaces. `planGossip` checks the rest. @throws OptionsError */
+/**
+ * Checks everything that does not depend on the network interfaces. `planGossip` checks the rest. @throws
+ * OptionsError
+ */
 export function checkGossipOptions(options: GossipOptions): void {
   const { port, ifAddr, multicastIf, multicastTtl, broadcastOnly, heartbeatPause } = checkOptions(
     'gossip',

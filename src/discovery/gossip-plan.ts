@@ -1,6 +1,6 @@
 /**
- * Computes from the options of `gossip()` and the network interfaces of the machine which sockets to open, and which
- * groups to join.
+ * Computes from the options of `gossip()` and the network interfaces of the machine which sockets to open,
+ * and which groups to join.
  */
 import { wrongOption } from '../checks.ts';
 import type { OptionsError } from '../errors.ts';
@@ -27,7 +27,10 @@ export interface GossipPlan {
 export interface SocketPlan {
   readonly family: Family;
   readonly host: string;
-  /** The interface for multicast, as Node.js expects it: an IPv4 address, or `::%eth0`. Undefined: the system chooses. */
+  /**
+   * The interface for multicast, as Node.js expects it: an IPv4 address, or `::%eth0`. Undefined: the system
+   * chooses.
+   */
   readonly interfaceAddress: string | undefined;
   /** Groups to join and to send to, or broadcast addresses. */
   readonly targets: readonly string[];
@@ -84,8 +87,8 @@ export function planGossip(options: GossipOptions, interfaces: readonly NetworkI
 }
 
 /**
- * Returns the loopback interface if the machine has no other interface. The system chooses no interface for multicast then, but the nodes
- * of this machine should still find each other.
+ * Returns the loopback interface if the machine has no other interface. The system chooses no interface for
+ * multicast then, but the nodes of this machine should still find each other.
  */
 function loopbackIfAlone(family: Family, interfaces: readonly NetworkInterface[]): string | undefined {
   if (interfaces.some(({ internal }) => !internal)) return undefined;
@@ -125,8 +128,8 @@ export function destinationOf(options: GossipOptions, interfaces: readonly Netwo
 }
 
 /**
- * Returns undefined if this node accepts all datagrams. If gossip stays on this machine, datagrams of other machines must be ignored, since
- * the socket also receives datagrams that are sent directly to its port.
+ * Returns undefined if this node accepts all datagrams. If gossip stays on this machine, datagrams of other
+ * machines must be ignored, since the socket also receives datagrams that are sent directly to its port.
  */
 export function allowedSenders(
   options: GossipOptions,

@@ -1,8 +1,8 @@
 /**
- * The strategy `gossip()`. `gossip-machine.ts` decides when to open the sockets and when to send heartbeats, and `gossip-plan.ts` chooses
- * the interfaces and addresses. The driver in this file carries that out, and reports the nodes whose heartbeats arrive.
+ * The strategy `gossip()`. `gossip-machine.ts` decides when to open the sockets and when to send heartbeats,
+ * and `gossip-plan.ts` chooses the interfaces and addresses. The driver in this file carries that out, and
+ * reports the nodes whose heartbeats arrive.
  */
-import { createActor } from 'xstate';
 import { messageOf, OptionsError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
 import { isLoopback, listInterfaces, zoneOf } from '../platform/address.ts';
@@ -15,13 +15,14 @@ import {
 } from '../platform/advice.ts';
 import type { EventPoint } from '../platform/events.ts';
 import type { DatagramSocket, NetworkInterface, RemoteInfo } from '../platform/index.ts';
+import { loadXState, withXState, type XState } from '../platform/xstate.ts';
 import { type IgnoredCause, plainFormat } from '../wire/gossip/datagram.ts';
 import { encryptedFormat } from '../wire/gossip/encrypted.ts';
 import { sealedFormat } from '../wire/gossip/sealed.ts';
 import { GossipWire } from '../wire/gossip/wire.ts';
 import {
   echoLostMs,
-  gossipMachine,
+  makeGossipMachine,
   reopenPauseMs,
   SLOWEST_AT_NODES,
   shortestPauseMs,
@@ -40,11 +41,12 @@ import {
 import type { Strategy, StrategyContext, StrategyHandle, Whereabouts } from './strategy.ts';
 
 /**
- * Finds nodes on the local network without a list. Each node sends its name by UDP, over multicast or broadcast, again and again. It is the
- * protocol of `Cluster.Strategy.Gossip` in Elixir's library libcluster, so Erlang nodes with the same options take part.
+ * Finds nodes on the local network without a list. Each node sends its name by UDP, over multicast or
+ * broadcast, again and again. It is the protocol of `Cluster.Strategy.Gossip` in Elixir's library libcluster,
+ * so Erlang nodes with the same options take part.
  *
- * Set `secret` if other people can use the network. Without it, any machine on the network can send node names, and this node connects to
- * them.
+ * Set `secret` if other people can use the network. Without it, any machine on the network can send node
+ * names, and this node connects to them.
  *
  * ```js
  * const node = await startNode({ discovery: gossip({ secret: process.env.GOSSIP_SECRET }) });
@@ -54,6 +56,7 @@ import type { Strategy, StrategyContext, StrategyHandle, Whereabouts } from './s
  */
 export function gossip(options: GossipOptions = {}): Strategy {
   checkGossipOptions(options);
+  loadXState();
   const secrets = secretsOf(options);
   const { seal, wire: kind = seal === undefined ? 'libcluster' : 'sealed' } = options;
   const open =
@@ -66,20 +69,26 @@ export function gossip(options: GossipOptions = {}): Strategy {
     start(context) {
       checkMachine(options, context);
       const wire = new GossipWire(context.self, open, sealed, context.datagramBytes);
-      return new GossipDriver(options, wire, context).start();
+      return withXState((xstate) => new GossipDriver(xstate, options, wire, context).start());
     },
   };
   OPTIONS.set(strategy, options);
   return strategy;
 }
 
-/** The options are not properties of the strategies, because they contain secrets, and programs may print their strategies. */
+/**
+ * The options are not properties of the strategies, because they contain secrets, and programs may print
+ * their strategies.
+ */
 const OPTIONS = new WeakMap<object, GossipOptions>();
 
 /** Returns undefined for other strategies. The checks of the dashboard use the options. */
 export const gossipOptionsOf = (strategy: object): GossipOptions | undefined => OPTIONS.get(strategy);
 
-/** Whether the program has given a secret that is undefined or empty, often because an environment variable is not set. */
+/**
+ * Whether the program has given a secret that is undefined or empty, often because an environment variable is
+ * not set.
+ */
 function lacksSecret(options: GossipOptions): boolean {
   const secrets = secretsOf(options);
   return secrets.length === 0 ? 'secret' in options : secrets.some(({ length }) => length === 0);
@@ -145,8 +154,14 @@ const EXPLANATIONS: Readonly<Record<Exclude<IgnoredCause, Foreign>, string>> = {
   early: 'it is from more than 5 minutes in the future. Check the clocks of both machines',
 };
 
-/** The nodes of a small cluster answer the first heartbeat of a new node within this time. The delay is random, so they do not answer together. */
+/**
+ * The nodes of a small cluster answer the first heartbeat of a new node within this time. The delay is
+ * random, so they do not answer together.
+ */
 const ANNOUNCE_WITHIN_MS = 100;
+
+/** All nodes of a program share it. */
+let machine: ReturnType<typeof makeGossipMachine> | undefined;
 
 class GossipDriver {
   readonly #options: GossipOptions;
@@ -163,8 +178,8 @@ class GossipDriver {
   /** The addresses whose datagrams this node accepts. Undefined: all. */
   #senders: ReadonlySet<string> | undefined;
   /**
-   * Advice about wrong node names, by kind. It depends on the addresses of this machine, so it is logged only after the next check of the
-   * interfaces has found no change.
+   * Advice about wrong node names, by kind. It depends on the addresses of this machine, so it is logged only
+   * after the next check of the interfaces has found no change.
    */
   readonly #nameAdvice = new Map<string, string>();
   /** Whether the latest heartbeat came back. Its further copies are not reported to the state machine. */
@@ -179,15 +194,16 @@ class GossipDriver {
     wallMs: this.#context.env.clock.wallMs(),
   });
 
-  constructor(options: GossipOptions, wire: GossipWire, context: StrategyContext) {
+  constructor(xstate: XState, options: GossipOptions, wire: GossipWire, context: StrategyContext) {
     this.#options = options;
     this.#wire = wire;
     this.#context = context;
     this.#received = context.telemetry.event('gossip.heard');
     const { clock, random } = context.env;
     const longestMs = options.heartbeatPause ?? GOSSIP_DEFAULTS.heartbeatPause;
-    this.#actor = createActor(
-      gossipMachine.provide({
+    machine ??= makeGossipMachine(xstate);
+    this.#actor = xstate.createActor(
+      machine.provide({
         actions: {
           openSocket: () => void this.#open(),
           closeSocket: () => this.#close(),

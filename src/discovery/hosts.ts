@@ -21,8 +21,8 @@ export interface HostAt {
 }
 
 /**
- * Connects to a fixed list of nodes. As long as a node is not connected, it is retried with a growing backoff of at most one
- * minute.
+ * Connects to a fixed list of nodes. As long as a node is not connected, it is retried with a growing backoff
+ * of at most one minute.
  *
  * ```js
  * const discovery = hosts(['app@10.0.0.5', { name: 'app@10.0.0.6', port: 4370 }]);

@@ -7,8 +7,9 @@ const LOOPBACK = '127.0.0.1';
 const ANYWHERE = '192.0.2.1';
 
 /**
- * Chooses the host in the name of a node whose options contain no name: the address of the interface that discovery uses. Returns 127.0.0.1
- * if all strategies stay on this machine, or if this machine has no other address.
+ * Chooses the host in the name of a node whose options contain no name: the address of the interface that
+ * discovery uses. Returns 127.0.0.1 if all strategies stay on this machine, or if this machine has no other
+ * address.
  */
 export async function ownHost(strategies: readonly Strategy[], host: Host): Promise<string> {
   const interfaces = interfacesOf(host);

@@ -11,7 +11,10 @@ export function checkInterval(option: string, interval = DEFAULT_INTERVAL_MS): n
   throw wrongOption(option, 'a number of milliseconds from 1', show(interval));
 }
 
-/** Calls `look` now, and again `intervalMs` after each call has ended, so a slow server never has two requests. */
+/**
+ * Calls `look` now, and again `intervalMs` after each call has ended, so a slow server never has two
+ * requests.
+ */
 export function poll(
   { env, topology, telemetry, logger }: StrategyContext,
   kind: string,

@@ -8,8 +8,9 @@ import type {
 } from '../platform/index.ts';
 
 /**
- * Gives one run of a strategy its own `env`. When the run ends, its timers are cleared and its datagram sockets are closed, even if the
- * strategy forgets them. Errors thrown in its callbacks are passed to `crashed`, so they cannot end the program.
+ * Gives one run of a strategy its own `env`. When the run ends, its timers are cleared and its datagram
+ * sockets are closed, even if the strategy forgets them. Errors thrown in its callbacks are passed to
+ * `crashed`, so they cannot end the program.
  */
 export class StrategyScope {
   readonly env: Env;

@@ -37,56 +37,69 @@ import type { Logger } from '../platform/logger.ts';
  * });
  * ```
  *
- * A strategy only reports the names of nodes. Discovery connects to them, with a backoff after failures and within the
- * node's limits. Repeat a name as long as the node is wanted: discovery retries a failed connection only if the name is
- * found again.
+ * A strategy only reports the names of nodes. Discovery connects to them, with a backoff after failures and
+ * within the node's limits. Repeat a name as long as the node is wanted: discovery retries a failed
+ * connection only if the name is found again.
  */
 export interface Strategy {
   /** Short name for log lines and counters. */
   readonly kind: string;
   /**
-   * Returns an address to which the strategy sends, or 127.0.0.1 if it finds only nodes of this machine. If the options give the node no
-   * name, the host in its name becomes the address of the network interface that leads to the returned address.
+   * Returns an address to which the strategy sends, or 127.0.0.1 if it finds only nodes of this machine. If
+   * the options give the node no name, the host in its name becomes the address of the network interface that
+   * leads to the returned address.
    * @default the interface of the default route
    */
   towards?(interfaces: readonly NetworkInterface[]): string | undefined;
   /**
    * Starts to look for nodes. It is called again, with a new context, after the strategy has failed.
-   * @throws OptionsError if an option is impossible on this machine. Then the node does not start. After any other error,
-   *   the strategy is started again with a growing backoff.
+   * @throws OptionsError if an option is impossible on this machine. Then the node does not start. After any
+   *   other error, the strategy is started again with a growing backoff.
    */
   start(context: StrategyContext): StrategyHandle | Promise<StrategyHandle>;
 }
 
 /** A strategy that runs. Its `start` returns this object. */
 export interface StrategyHandle {
-  /** Stops the strategy. This function need not clear the timers or close the datagram sockets of `env`: discovery does that. */
+  /**
+   * Stops the strategy. This function need not clear the timers or close the datagram sockets of `env`:
+   * discovery does that.
+   */
   stop(): void | Promise<void>;
   /**
-   * Discovery calls this function when the strategy has found a node that has just started. A strategy that sends the name of this node to
-   * others sends it soon, because the new node may not have found any node yet.
+   * Discovery calls this function when the strategy has found a node that has just started. A strategy that
+   * sends the name of this node to others sends it soon, because the new node may not have found any node
+   * yet.
    */
   announce?(): void;
 }
 
-/** What a strategy gets when it starts. After the strategy has ended, `found`, `gone` and `failed` do nothing. */
+/**
+ * What a strategy gets when it starts. After the strategy has ended, `found`, `gone` and `failed` do nothing.
+ */
 export interface StrategyContext {
   /** The node for which the strategy looks for others: its name, its port and its `creation`. */
   readonly self: SelfNode;
   /** The key of this strategy in the node's option `discovery`. */
   readonly topology: string;
   /**
-   * Clock, randomness, sockets and name look-ups. An error thrown in a callback of `env.clock` or `env.datagrams` has the
-   * same effect as `failed`.
+   * Clock, randomness, sockets and name look-ups. An error thrown in a callback of `env.clock` or
+   * `env.datagrams` has the same effect as `failed`.
    */
   readonly env: Env;
-  /** Counts what happens: `telemetry.count('file.read')`. The counters are in `node.inspect()` and in the metrics. */
+  /**
+   * Counts what happens: `telemetry.count('file.read')`. The counters are in `node.inspect()` and in the
+   * metrics.
+   */
   readonly telemetry: Telemetry;
   /** Writes lines to the log of the node: `logger.warn('discovery', text)`. */
   readonly logger: Logger;
   /** Reports a node. Discovery ignores this node's own name and nodes that are connected. */
   found(nodeName: string, whereabouts?: Whereabouts): void;
-  /** Reports that a node is no longer wanted. Discovery disconnects it, and does not retry it until it is found again. */
+  /**
+   * Reports that a node is no longer wanted. Discovery disconnects it, and does not retry it until it is
+   * found again.
+   */
   gone(nodeName: string): void;
   /**
    * Reports a node that runs, but that this strategy cannot use. `beamish top` shows it with the reason.
@@ -98,11 +111,14 @@ export interface StrategyContext {
   /** Returns the number of connected nodes. In a large cluster, a strategy can send less often. */
   connectedNodes(): number;
   /**
-   * Returns the names and ports that this node's port mapper knows. The names have no `@` and no host. Rejects if the port
-   * mapper does not answer.
+   * Returns the names and ports that this node's port mapper knows. The names have no `@` and no host.
+   * Rejects if the port mapper does not answer.
    */
   names(): Promise<readonly { readonly name: string; readonly port: number }[]>;
-  /** Reports that the strategy cannot continue. Discovery stops it, and starts it again with a growing backoff. */
+  /**
+   * Reports that the strategy cannot continue. Discovery stops it, and starts it again with a growing
+   * backoff.
+   */
   failed(error: unknown): void;
 }
 
@@ -123,32 +139,40 @@ export interface Whereabouts {
   /** Address of that port. @default the part of the node's name after the `@` */
   readonly host?: string;
   /**
-   * Whether `port` is always right, as in a configuration. Otherwise every second attempt asks the port mapper.
+   * Whether `port` is always right, as in a configuration. Otherwise every second attempt asks the port
+   * mapper.
    * @default false
    */
   readonly certain?: boolean;
-  /** The node's `SelfNode.creation`. If it has changed, the node has restarted, and is tried at once without a backoff. */
+  /**
+   * The node's `SelfNode.creation`. If it has changed, the node has restarted, and is tried at once without a
+   * backoff.
+   */
   readonly creation?: number;
   /**
-   * Address that sent the name. Each such address gets an equal share of the attempts to connect, so that no address can block the others.
+   * Address that sent the name. Each such address gets an equal share of the attempts to connect, so that no
+   * address can block the others.
    */
   readonly from?: string;
 }
 
 /**
- * A strategy with its own way to connect, for instance through a tunnel or after a check. The functions correspond to
- * `connect`, `disconnect` and `list_nodes` of libcluster.
+ * A strategy with its own way to connect, for instance through a tunnel or after a check. The functions
+ * correspond to `connect`, `disconnect` and `list_nodes` of libcluster.
  */
 export interface Topology {
   /** The strategy that finds the nodes. */
   readonly strategy: Strategy;
-  /** Connects to a node. If it rejects or returns `false`, it is called again after a backoff. @default the node connects */
+  /**
+   * Connects to a node. If it rejects or returns `false`, it is called again after a backoff. @default the
+   * node connects
+   */
   connect?(nodeName: string): unknown;
   /** Disconnects a node that is no longer wanted. @default the node disconnects */
   disconnect?(nodeName: string): unknown;
   /**
-   * Returns the names of the nodes that are connected. It is called each time a strategy finds a name. If it throws, the node's own
-   * connections count. @default the nodes that are connected to this node
+   * Returns the names of the nodes that are connected. It is called each time a strategy finds a name. If it
+   * throws, the node's own connections count. @default the nodes that are connected to this node
    */
   listNodes?(): readonly string[];
 }

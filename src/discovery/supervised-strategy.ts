@@ -11,7 +11,10 @@ const STABLE_RUN_MS = 60_000;
 /** Pause between two log lines with the same reason. */
 const SAME_REASON_MS = 60_000;
 
-/** If the strategy fails, it is stopped, and started again after a pause. Only an `OptionsError` of its first start reaches the node. */
+/**
+ * If the strategy fails, it is stopped, and started again after a pause. Only an `OptionsError` of its first
+ * start reaches the node.
+ */
 export class SupervisedStrategy {
   readonly #strategy: Strategy;
   readonly #env: Env;
@@ -30,7 +33,10 @@ export class SupervisedStrategy {
     this.#context = context;
   }
 
-  /** @throws OptionsError if the strategy throws it in its first run. After any other error, the strategy is started again */
+  /**
+   * @throws OptionsError if the strategy throws it in its first run. After any other error, the strategy is
+   *   started again
+   */
   async start(): Promise<void> {
     const context = this.#context;
     const scope: StrategyScope = new StrategyScope(this.#env, (error) => this.#crashed(scope, error));

@@ -70,7 +70,9 @@ export interface MissingHost {
   readonly isAlive: boolean;
 }
 
-/** Whether a missing node that has never answered may still connect, `ageMs` after this host's start or pause. */
+/**
+ * Whether a missing node that has never answered may still connect, `ageMs` after this host's start or pause.
+ */
 export function mayJoin(isAlive: boolean, ageMs: number): boolean {
   return ageMs < (isAlive ? LOST_MS : CONNECT_MS);
 }

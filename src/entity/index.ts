@@ -21,8 +21,8 @@
  * **A shard moves.** The owner asks the new host to take the shard. Calls to its keys wait meanwhile, except
  * to keys whose process still runs. When the new host has accepted, each process finishes its running method,
  * and its state and waiting calls go there. If the new host refuses, the shard stays. A host that leaves
- * moves all its shards in this way, and then stops. It need not wait for the shards of lost hosts. If there is
- * no other host, it first waits until each connected node has answered.
+ * moves all its shards in this way, and then stops. It need not wait for the shards of lost hosts. If there
+ * is no other host, it first waits until each connected node has answered.
  *
  * **A host crashes.** The other nodes lose their connections to it. If its port refuses connections, its
  * program has ended, and its shards are free at once. Otherwise it may still run, and its shards are free

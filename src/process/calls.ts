@@ -134,9 +134,10 @@ export class Calls {
   }
 
   /**
-   * A Beamish node gets the control message CALL. Other nodes get MONITOR_P, which makes a monitor, and then
-   * the request. The monitor also ends the call when the target is dead, unknown or unreachable. A call with
-   * a trace is sent in two messages to every node, because CALL has no field for the trace.
+   * A connected Beamish node usually gets the control message CALL. Otherwise a node gets MONITOR_P, which
+   * makes a monitor, and then the request. The monitor also ends the call when the target is dead, unknown or
+   * unreachable. A call with a trace is sent in two messages to every node, because CALL has no field for the
+   * trace.
    */
   transmit(call: PendingCall, target: Pid | At): void {
     call.target = target;

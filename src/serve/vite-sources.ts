@@ -56,7 +56,8 @@ const { request } = process.getBuiltinModule('node:http');
 const { json } = process.getBuiltinModule('node:stream/consumers');
 const vite = import(${JSON.stringify(pathToFileURL(runner).href)});
 
-// A connection of its own for each question: settings and changes of \`fetch\`, such as a proxy or a mock, do not apply to it.
+// A connection of its own for each question: settings and changes of \`fetch\`, such as a proxy or a mock, do
+// not apply to it.
 function ask(payload) {
   return new Promise((resolve, reject) => {
     const question = request('${url}', { method: 'POST', agent: false }, (answer) => resolve(json(answer)));
@@ -92,7 +93,8 @@ async function load() {
 // Now, so that a new process is ready when it gets its first call. Each call reports errors itself.
 ${isCommonJs ? '' : 'await '}load().catch(() => {});
 
-// A function of the sources, found as in the built file. Its properties are the functions of the object with this name.
+// A function of the sources, found as in the built file. Its properties are the functions of the object with
+// this name.
 const functionAt = (names) =>
   new Proxy(
     async (...args) => {

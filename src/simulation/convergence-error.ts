@@ -9,8 +9,8 @@ const SHOWN_STORY = 25;
  * A predicate did not hold in a simulation, or a promise did not settle in time.
  *
  * The message says what is wrong, how to run the simulation again (`replay:`), how to get a page that shows
- * the run (`report:`), which nodes are connected, and what the programs and nodes did last. The cluster stays as it was at
- * that moment, so a test can catch the error and inspect the nodes.
+ * the run (`report:`), which nodes are connected, and what the programs and nodes did last. The cluster stays
+ * as it was at that moment, so a test can catch the error and inspect the nodes.
  */
 export class ConvergenceError extends Error {
   /** The name of the class. It stays the same in all versions. */

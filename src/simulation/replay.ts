@@ -1,6 +1,6 @@
 /**
- * How a simulation is run again: the environment variable with its seed, and the command that errors and failed
- * tests show.
+ * How a simulation is run again: the environment variable with its seed, and the command that errors and
+ * failed tests show.
  */
 import { createRequire } from 'node:module';
 import process from 'node:process';
@@ -85,8 +85,8 @@ else if (process.env.NODE_TEST_CONTEXT !== undefined) {
 }
 
 /**
- * Prints the command if the test or the program that has made the simulation fails. The error may come from code
- * that we do not call, such as an assertion after the simulation.
+ * Prints the command if the test or the program that has made the simulation fails. The error may come from
+ * code that we do not call, such as an assertion after the simulation.
  */
 export function showIfItFails(command: string): void {
   if (latest === undefined && runner === undefined)

@@ -5,12 +5,13 @@ import type { SimProcess } from './process.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /*
- * Unhandled rejections in a simulation. With the option `asyncContext`, such a rejection ends the process whose code made
- * the promise, as on a real node. Test runners also listen for `unhandledRejection`, and would fail the test. So while a
- * simulated node runs, `process.emit` passes on only the rejections that belong to no process.
+ * Unhandled rejections in a simulation. With the option `asyncContext`, such a rejection ends the process
+ * whose code made the promise, as on a real node. Test runners also listen for `unhandledRejection`, and
+ * would fail the test. So while a simulated node runs, `process.emit` passes on only the rejections that
+ * belong to no process.
  *
- * After each callback that runs a process, the clock waits for one turn of the real event loop, in which Node.js reports
- * rejections. So a rejection is reported at the same virtual time in each run.
+ * After each callback that runs a process, the clock waits for one turn of the real event loop, in which
+ * Node.js reports rejections. So a rejection is reported at the same virtual time in each run.
  */
 
 type Emit = (this: NodeJS.Process, event: string | symbol, ...args: unknown[]) => boolean;

@@ -1,6 +1,6 @@
 /**
- * Writes into the timeline what the nodes do for the program: calls of actors and entities with their answers,
- * casts, and saves of entities. `functions/requests.ts` finds the HTTP requests.
+ * Writes into the timeline what the nodes do for the program: calls of actors and entities with their
+ * answers, casts, and saves of entities. `functions/requests.ts` finds the HTTP requests.
  */
 import { isError, messageOf, nameOf } from '../errors.ts';
 import { At, describeDestination } from '../process/destination.ts';
@@ -29,7 +29,9 @@ interface StoryNode {
 export class Story implements CallListener {
   readonly #timeline: Timeline;
   readonly #nodes = new Map<string, StoryNode>();
-  /** The texts of calls without an answer yet. A process may change the arguments, so these texts are early. */
+  /**
+   * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
+   */
   readonly #calls = new WeakMap<PendingCall, string>();
 
   constructor(timeline: Timeline) {

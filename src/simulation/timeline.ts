@@ -51,7 +51,10 @@ export class Timeline {
     this.traces = options.traces ?? false;
   }
 
-  /** The events, from the oldest to the newest. Above 200,000 events, half are dropped: the oldest ones of programs, then others. */
+  /**
+   * The events, from the oldest to the newest. Above 200,000 events, half are dropped: the oldest ones of
+   * programs, then others.
+   */
   get events(): readonly TimelineEvent[] {
     return this.#events;
   }

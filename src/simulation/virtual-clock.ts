@@ -1,7 +1,11 @@
 /** The clock of a simulation, which jumps from one timer to the next. */
 import { nextTick } from 'node:process';
+import * as xstate from 'xstate';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
+import { provideXState } from '../platform/xstate.ts';
 import { RealWork } from './functions/real-work.ts';
+
+provideXState(xstate);
 
 /** Wall clock at the start of every simulation: 1 January 2024, UTC. */
 export const EPOCH_MS = 1_704_067_200_000;

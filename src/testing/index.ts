@@ -63,7 +63,7 @@ export {
   ExploreError,
   type ExploreOptions,
   explore,
-} from './explore/explore.ts';
+} from './explore/index.ts';
 export type { ExploredProgram } from './explore/run.ts';
 export {
   LinearizableError,

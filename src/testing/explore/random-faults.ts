@@ -61,8 +61,9 @@ export function* shrinkFaults(plan: FaultPlan): Generator<FaultPlan> {
 }
 
 /**
- * Returns the faults of one run. They begin with a `heal`, so that also the first fault has a time. Each begins at a random time and lasts for a random time, so they overlap.
- * Some runs last for a second, others for a minute, because nothing says how long the client works.
+ * Returns the faults of one run. They begin with a `heal`, so that also the first fault has a time. Each
+ * begins at a random time and lasts for a random time, so they overlap. Some runs last for a second, others
+ * for a minute, because nothing says how long the client works.
  */
 export function randomFaults(
   random: SeededRandom,

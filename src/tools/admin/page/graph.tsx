@@ -1,3 +1,4 @@
+/** The picture of the cluster: a dot for each node, and a line for each connection with its traffic. */
 import { useState } from 'preact/hooks';
 import type { LinkState, NodeState, Snapshot } from '../dashboard/messages.ts';
 import { useWidth } from './data.ts';

@@ -1,3 +1,4 @@
+/** The lists of names, groups and entities, and the search for saved keys. */
 import { useState } from 'preact/hooks';
 import type { EntityMove } from '../../../index.ts';
 import type {

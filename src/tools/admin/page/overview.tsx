@@ -1,3 +1,4 @@
+/** The first view of the dashboard: what is wrong now, the nodes, and the longest mailboxes. */
 import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import { isUnnamed } from '../../../node-name.ts';

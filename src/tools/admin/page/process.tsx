@@ -1,3 +1,4 @@
+/** The panel with the details of one process. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ProcessView, RestartAnswer } from '../dashboard/messages.ts';
 import { Call, type Change, Changes } from './changes.tsx';

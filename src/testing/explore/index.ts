@@ -49,7 +49,10 @@ export interface ExploreOptions {
   readonly faults?: readonly FaultKind[];
   /** Whether links may also be slow and lose packets until the faults end. @default true */
   readonly weather?: boolean;
-  /** Virtual milliseconds from the end of the faults to the check, for the programs to recover. @default 30_000 */
+  /**
+   * Virtual milliseconds from the end of the faults to the check, for the programs to recover. @default
+   * 30_000
+   */
   readonly recoverMs?: number;
   /** Longest virtual time for the client, and for the check. @default 600_000 */
   readonly withinMs?: number;
