@@ -3,6 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import http2 from 'node:http2';
 import https from 'node:https';
+import { connect } from 'node:net';
 import tls from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -198,6 +199,56 @@ it('a program whose package is missing fails with the same error each time', asy
   await using cluster = new SimCluster({ seed: 1 });
   for (let attempt = 1; attempt <= 2; attempt++)
     await expect(cluster.program('shop', fileOf('broken.mjs'))).rejects.toThrow('a-missing-package');
+});
+
+it('the modules of a program may import each other in a circle', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.program('one', fileOf('circle/main.mjs'));
+  await cluster.program('two', fileOf('circle/main.mjs'));
+  expect(cluster.timeline.toString().match(/output hen and egg/g)).toHaveLength(2);
+});
+
+it('a program whose file is missing fails with an error that says what to do', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await expect(cluster.program('shop', 'nowhere.ts')).rejects.toThrow(
+    /no file .*nowhere\.ts\. Give the path/,
+  );
+});
+
+/** Opens idle connections to an HTTP server, and returns the list to which each adds its number when it closes. */
+async function idleConnections(cluster: SimCluster): Promise<number[]> {
+  await cluster.program('shop', () => {
+    const server = createServer({ keepAliveTimeout: 600_000 }, (_request, response) => response.end()).listen(
+      80,
+    );
+    process.on('SIGTERM', () => server.close());
+  });
+  const closed: number[] = [];
+  await cluster.as('customer', async () => {
+    for (let at = 0; at < 12; at++) {
+      const socket = connect(80, 'shop.sim').on('close', () => closed.push(at));
+      socket.on('error', () => {}).write('GET / HTTP/1.1\r\nHost: shop\r\n\r\n');
+      await once(socket, 'data');
+    }
+  });
+  return closed;
+}
+
+it('an HTTP server that loses power does not close its idle connections', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const closed = await idleConnections(cluster);
+  cluster.crash('shop');
+  await cluster.advance(1_000);
+  expect(closed).toEqual([]);
+});
+
+it('an HTTP server closes its idle connections in the same order in each run', async () => {
+  for (let run = 0; run < 5; run++) {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
+    const closed = await idleConnections(cluster);
+    await cluster.stop('shop');
+    expect(closed).toEqual([...Array(12).keys()]);
+  }
 });
 
 it('faults accept short names', async () => {

@@ -8,6 +8,7 @@ import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { compileFunction, constants } from 'node:vm';
 import { OptionsError } from '../errors.ts';
+import { OWN_FOLDER } from '../platform/own-files.ts';
 import { currentGuest, inOwnFolder, outside, untilDone } from './functions/index.ts';
 
 type Exports = Record<string, unknown>;
@@ -81,6 +82,9 @@ const isOwn = (specifier: string): boolean =>
   specifier.startsWith('#') ||
   isAbsolute(specifier);
 
+/** A program may import the built package by a path. Its nodes are simulated only if it gets our instance. */
+const isOfBeamish = (file: string): boolean => file === fileURLToPath(new URL('index.js', OWN_FOLDER));
+
 function findFile(specifier: string, from: string): string {
   if (specifier.startsWith('#')) return createRequire(from).resolve(specifier);
   const wanted = specifier.startsWith('file:') ? fileURLToPath(specifier) : resolve(dirname(from), specifier);
@@ -142,14 +146,20 @@ async function loadVite(): Promise<Vite> {
 
 /**
  * Reads and translates a program and all its own modules, and loads its packages. This takes no virtual time.
+ * @param seen - the modules that this call has reached already. Modules may import each other in a circle
  */
-export async function prepareModules(file: string): Promise<void> {
-  const { mtimeMs } = statSync(file);
-  const known = compiled.get(file);
-  if (known?.changedMs === mtimeMs) {
-    await Promise.all([...known.own.values()].map((own) => (own === file ? undefined : prepareOnce(own))));
-    return;
-  }
+export async function prepareModules(file: string, seen = new Set<string>()): Promise<void> {
+  if (seen.has(file)) return;
+  seen.add(file);
+  if (isOfBeamish(file)) return void (await importPackage(pathToFileURL(file).href, file));
+  const stats = statSync(file, { throwIfNoEntry: false });
+  if (stats?.isFile() !== true)
+    throw new OptionsError('program', `there is no file ${file}. Give the path of the program's main module`);
+  if (compiled.get(file)?.changedMs !== stats.mtimeMs) await translate(file, stats.mtimeMs);
+  await Promise.all(Array.from(compiled.get(file)!.own.values(), (own) => prepareModules(own, seen)));
+}
+
+async function translate(file: string, mtimeMs: number): Promise<void> {
   const original = readFileSync(file, 'utf8');
   const isScript = !isModule(file, original);
   let code = original.replace(/^#!.*/, '');
@@ -166,6 +176,7 @@ export async function prepareModules(file: string): Promise<void> {
   }
   if (isScript) own = Array.from(code.matchAll(REQUIRED), ([, , name]) => name!);
   const found = new Map(own.map((name) => [name, findFile(name, file)]));
+  await Promise.all(others.map((name) => importPackage(name, file)));
   compiled.set(file, {
     changedMs: mtimeMs,
     body: isScript
@@ -177,23 +188,6 @@ export async function prepareModules(file: string): Promise<void> {
     own: found,
     map: map && new SourceMap(map),
   });
-  await Promise.all([
-    ...[...found.values()].map(prepareOnce),
-    ...others.map((name) => importPackage(name, file)),
-  ]).catch((error) => {
-    compiled.delete(file);
-    throw error;
-  });
-}
-
-/** Modules may import each other in a circle. */
-const preparing = new Map<string, Promise<void>>();
-function prepareOnce(file: string): Promise<void> {
-  const known = preparing.get(file);
-  if (known !== undefined) return known;
-  const done = prepareModules(file).finally(() => preparing.delete(file));
-  preparing.set(file, done);
-  return done;
 }
 
 /** One run of a program. */
@@ -213,6 +207,7 @@ export class ModuleInstances {
       await known.done;
       return known.exports;
     }
+    if (isOfBeamish(file)) return await importPackage(pathToFileURL(file).href, file);
     const { body } = compiled.get(file)!;
     if (body === undefined) return this.#fromScript(file);
     const exports: Exports = Object.create(null);
@@ -244,7 +239,7 @@ export class ModuleInstances {
     const name = String(specifier);
     const guest = currentGuest();
     const prepared = outside(async () => {
-      if (isOwn(name)) await prepareOnce(findFile(name, from));
+      if (isOwn(name)) await prepareModules(findFile(name, from));
       else await importPackage(name, from);
     });
     await (guest === undefined ? prepared : untilDone(guest, `the import of ${name}`, prepared));

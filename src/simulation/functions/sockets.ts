@@ -3,6 +3,7 @@
  * operating system, so HTTP, TLS, `fetch` and all packages that use them run unchanged.
  */
 import http from 'node:http';
+import https from 'node:https';
 import net from 'node:net';
 import tls from 'node:tls';
 import type { Listener, Stream } from '../../platform/streams.ts';
@@ -95,7 +96,8 @@ function attach(socket: Socket, stream: Stream, guest: Guest): void {
     },
     _destroy(error: Error | null, done: (error?: Error | null) => void) {
       if (hasEnded && error === null) stream.resume();
-      else stream.destroy();
+      // The end of the program closes its streams. After a loss of power, the peer must hear nothing.
+      else if (guest.isAlive()) stream.destroy();
       destroySocket.call(socket, error, done);
     },
   });
@@ -249,7 +251,29 @@ function setIdleTimeout(socket: Socket, state: SocketState, ms: number, done?: (
   return ms === 0 ? socket.removeListener('timeout', done) : socket.once('timeout', done);
 }
 
+/** Node.js closes the connections of an HTTP server in the order of their addresses in memory. */
+function closeInOrder({ real, args }: Call): void {
+  const sockets: net.Socket[] = [];
+  const restore = put(prototype, 'destroy', function (this: net.Socket) {
+    sockets.push(this);
+  });
+  try {
+    real(args);
+  } finally {
+    restore();
+  }
+  const peerOf = (socket: net.Socket): string => `${socket.remoteAddress} ${socket.remotePort}`;
+  for (const socket of sockets.sort((a, b) => (peerOf(a) < peerOf(b) ? -1 : 1))) socket.destroy();
+}
+
 export const SOCKETS: readonly Replacement[] = [
+  ...[http, https].flatMap(({ Server }) =>
+    ['closeIdleConnections', 'closeAllConnections'].map((name) => ({
+      object: Server.prototype,
+      name,
+      simulated: closeInOrder,
+    })),
+  ),
   {
     object: prototype,
     name: 'connect',

@@ -1,0 +1,3 @@
+import { name } from './hen.mjs';
+
+export const egg = () => `${name} and egg`;

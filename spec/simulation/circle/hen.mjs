@@ -1,0 +1,4 @@
+import { egg } from './egg.mjs';
+
+export const name = 'hen';
+export const hen = () => egg();

@@ -1,0 +1,3 @@
+import { hen } from './hen.mjs';
+
+console.log(hen());
