@@ -1,5 +1,6 @@
 /**
- * `npm run bench:dashboard`: opens the dashboard of a large cluster in Chromium, and measures what it costs the browser and the nodes.
+ * `npm run bench:dashboard`: opens the dashboard of a large cluster in Chromium, and measures what it costs
+ * the browser and the nodes.
  *
  *   --nodes N        nodes in the cluster (default 100), all connected to each other
  *   --processes N    processes in the cluster (default 10,000)

@@ -1,9 +1,11 @@
 /**
- * `npm run soak:elixir`: 16 Elixir processes call JavaScript for ten minutes, while every few seconds a Node.js process crashes,
- * hangs or is killed, or a JavaScript file changes. In a pool of its own, calls get bad values or cause late errors.
+ * `npm run soak:elixir`: 16 Elixir processes call JavaScript for ten minutes, while every few seconds a
+ * Node.js process crashes, hangs or is killed, or a JavaScript file changes. In a pool of its own, calls get
+ * bad values or cause late errors.
  *
- * The program fails if memory grows on either side, if a time-out comes late, if an answer is wrong or from an old file, if a bad value or
- * a late error ends another call, or if a process is left behind. Needs Linux, because it finds the processes in /proc.
+ * The program fails if memory grows on either side, if a time-out comes late, if an answer is wrong or from
+ * an old file, if a bad value or a late error ends another call, or if a process is left behind. Needs Linux,
+ * because it finds the processes in /proc.
  *
  *   --minutes N    duration (default 10)
  */

@@ -1,4 +1,7 @@
-/** Compares the speed of the external term format with JSON and other formats. The samples contain only values that all of them have. */
+/**
+ * Compares the speed of the external term format with JSON and other formats. The samples contain only values
+ * that all of them have.
+ */
 import { decode, encode } from '@msgpack/msgpack';
 import { Erlang } from 'erlang_js';
 import { Packr } from 'msgpackr';
@@ -11,7 +14,10 @@ export interface EtfRow {
   readonly unit: string;
   /** The results of all rounds. The row shows their median. */
   readonly measurements: readonly number[];
-  /** Our speed divided by the speed of each other format. Above 1, ours is faster. The goal applies to the first ratio. */
+  /**
+   * Our speed divided by the speed of each other format. Above 1, ours is faster. The goal applies to the
+   * first ratio.
+   */
   readonly ratios: readonly { readonly other: string; readonly ratio: number }[];
   readonly goal: number;
 }
@@ -93,7 +99,10 @@ function erlangJsTerm(value: unknown): unknown {
   return value;
 }
 
-/** `runs` has one function for each format, which encodes or decodes the same sample. The first function is ours. */
+/**
+ * `runs` has one function for each format, which encodes or decodes the same sample. The first function is
+ * ours.
+ */
 interface Comparison {
   readonly name: string;
   readonly runs: readonly (() => unknown)[];
@@ -152,7 +161,10 @@ function row(name: string, [ours = [], ...theirs]: readonly (readonly number[])[
   return { name, unit: 'per second', measurements: ours, ratios, goal: 1 };
 }
 
-/** Returns the calls per second of each function. The functions take turns, so that other load affects all of them. */
+/**
+ * Returns the calls per second of each function. The functions take turns, so that other load affects all of
+ * them.
+ */
 function measure(runs: readonly (() => unknown)[]): readonly (readonly number[])[] {
   for (const run of runs) warmUp(run);
   const counts = runs.map(calibrate);
@@ -162,7 +174,9 @@ function measure(runs: readonly (() => unknown)[]): readonly (readonly number[])
   return rates;
 }
 
-/** Calls the function until V8 has compiled it. On a busy machine, 200 ms were too short for our functions. */
+/**
+ * Calls the function until V8 has compiled it. On a busy machine, 200 ms were too short for our functions.
+ */
 function warmUp(run: () => unknown): void {
   const end = performance.now() + WARM_MS;
   while (performance.now() < end) lastResult = run();

@@ -11,7 +11,10 @@ const COOKIE = 'bench';
 const PROFILE_WITHIN_MS = 10_000;
 const BENCH_BEAM = fileURLToPath(new URL('./beam/bench_beam.erl', import.meta.url));
 
-/** The programs that the benchmarks measure. Most of them start when a row of the table first needs them, and run until the end. */
+/**
+ * The programs that the benchmarks measure. Most of them start when a row of the table first needs them, and
+ * run until the end.
+ */
 export class Fleet {
   readonly #started = new Map<string, Promise<unknown>>();
   readonly #ends: (() => Promise<void>)[] = [];

@@ -9,7 +9,10 @@ import { unmet } from '../spec/support/needs.ts';
 import { compileC, compileJava } from '../spec/support/other-implementations.ts';
 import { systemState } from './watchdog.ts';
 
-/** Other implementations of the protocol between Erlang nodes. They are part of OTP: Jinterface for Java, and `ei` for C. */
+/**
+ * Other implementations of the protocol between Erlang nodes. They are part of OTP: Jinterface for Java, and
+ * `ei` for C.
+ */
 export type ForeignKind = 'Jinterface' | 'C node';
 
 const source = (file: string) => fileURLToPath(new URL(`./foreign/${file}`, import.meta.url));
@@ -22,8 +25,8 @@ export const foreignName = (kind: ForeignKind): string =>
   `${kind === 'Jinterface' ? 'java' : 'cnode'}@127.0.0.1`;
 
 /**
- * A node in Java or C, or an Elixir program. It reads one command per line and answers each with a line. The programs are in `foreign/` and
- * `elixir/`.
+ * A node in Java or C, or an Elixir program. It reads one command per line and answers each with a line. The
+ * programs are in `foreign/` and `elixir/`.
  */
 export class ForeignNode {
   readonly #kind: ForeignKind | 'Elixir';

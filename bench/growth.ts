@@ -1,6 +1,6 @@
 /**
- * `npm run bench:growth`: measures how speed and memory change with the number of connections, actors, names, receivers, keys of
- * entities and workers of a pool, and with the size of messages. Prints Markdown tables.
+ * `npm run bench:growth`: measures how speed and memory change with the number of connections, actors, names,
+ * receivers, keys of entities and workers of a pool, and with the size of messages. Prints Markdown tables.
  *
  *   --only TEXT    only curves whose name contains TEXT
  *   --runs N       measures each curve N times and prints the medians (default 1)
@@ -21,7 +21,10 @@ const MIB = 1024 * KIB;
 const HUB = 'hub@127.0.0.1';
 const MESSAGES = 300_000;
 
-/** A line of a table: the number that grows, then the results. A result is undefined if it would not be exact enough. */
+/**
+ * A line of a table: the number that grows, then the results. A result is undefined if it would not be exact
+ * enough.
+ */
 type Line = readonly [number, ...(number | undefined)[]];
 
 interface Curve {

@@ -1,9 +1,11 @@
 /**
- * `npm run bench`: measures Beamish, and compares it with Erlang and with other libraries on the same machine. NOTES.md
- * says how to measure, and what takes most of the time. In the names of the rows, BEAM means an Erlang node.
+ * `npm run bench`: measures Beamish, and compares it with Erlang and with other libraries on the same
+ * machine. NOTES.md says how to measure, and what takes most of the time. In the names of the rows, BEAM
+ * means an Erlang node.
  *
- * Each row of the table is measured in several rounds. In a round, all rows take turns, so that a slow minute of the machine
- * affects all of them. Compare only rows of one run. Each node is a process of its own, and uses the built package.
+ * Each row of the table is measured in several rounds. In a round, all rows take turns, so that a slow minute
+ * of the machine affects all of them. Compare only rows of one run. Each node is a process of its own, and
+ * uses the built package.
  *
  *   --only TEXT      only rows whose name contains TEXT, and the rows that they are compared with; may be repeated
  *   --rounds N       number of rounds (default 2)
@@ -193,6 +195,8 @@ function missingNeeds(rows: readonly Row[]): ReadonlyMap<Need, string> {
     ['moleculer', 'moleculer'],
     ['piscina', 'piscina'],
     ['tinypool', 'tinypool'],
+    ['service', 'express'],
+    ['service', '@electric-sql/pglite-socket'],
     ['grpc', '@grpc/grpc-js'],
     ['grpc', '@grpc/proto-loader'],
   ] as const)

@@ -47,7 +47,10 @@ interface Decades {
   readonly to: number;
 }
 
-/** The exponents of ten below and above all values. They differ by at least two, so that small changes look small. */
+/**
+ * The exponents of ten below and above all values. They differ by at least two, so that small changes look
+ * small.
+ */
 function decades(values: readonly number[]): Decades {
   const from = Math.floor(Math.log10(Math.min(...values)));
   return { from, to: Math.max(from + 2, Math.ceil(Math.log10(Math.max(...values)))) };

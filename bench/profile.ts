@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- --profile`: shows for each of our processes which functions take the most time, and how much memory the process
- * allocates. Each row of the benchmark runs twice in new processes, first to warm up, then with the profilers of V8.
+ * `npm run bench -- --profile`: shows for each of our processes which functions take the most time, and how
+ * much memory the process allocates. Each row of the benchmark runs twice in new processes, first to warm up,
+ * then with the profilers of V8.
  */
 import { etfWork } from './etf.ts';
 import { Fleet } from './fleet.ts';

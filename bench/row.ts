@@ -9,6 +9,7 @@ export type Need =
   | 'grpc'
   | 'piscina'
   | 'tinypool'
+  | 'service'
   | 'jinterface'
   | 'ei'
   | 'elixir';
@@ -27,7 +28,9 @@ export interface Row {
   readonly unit: string;
   readonly needs: readonly Need[];
   readonly goals?: readonly Goal[];
-  /** Number of messages, calls or spawns in one measurement. Profiles show how much memory each of them takes. */
+  /**
+   * Number of messages, calls or spawns in one measurement. Profiles show how much memory each of them takes.
+   */
   readonly messages?: number;
   /** Measure only once and without a warm-up, because it takes long and starts new processes each time. */
   readonly once?: boolean;

@@ -1,9 +1,10 @@
 /**
- * `npm run bench:soak`: sends messages and calls between two nodes for ten minutes, at half of the highest rate. Prints a line
- * for each minute: the heaps, the times of the calls, and the longest pauses of both programs, which explain slow calls.
+ * `npm run bench:soak`: sends messages and calls between two nodes for ten minutes, at half of the highest
+ * rate. Prints a line for each minute: the heaps, the times of the calls, and the longest pauses of both
+ * programs, which explain slow calls.
  *
- * Fails if a message is lost, changed or out of order, if the heap grows by more than a fifth, or if in any minute more than one call
- * in a thousand takes longer than 50 ms.
+ * Fails if a message is lost, changed or out of order, if the heap grows by more than a fifth, or if in any
+ * minute more than one call in a thousand takes longer than 50 ms.
  *
  *   --minutes N    duration (default 10)
  *   --rate N       messages per second (default: half of the highest rate)

@@ -8,7 +8,8 @@ export async function withinLimit<T>(
   limitMs: number,
   describe: () => Promise<readonly string[]>,
 ): Promise<T> {
-  // After the limit, the caller kills the processes. `work` then rejects too, and that error must not end the program.
+  // After the limit, the caller kills the processes. `work` then rejects too, and that error must not end the
+  // program.
   work.catch(() => undefined);
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<'late'>((resolve) => {
@@ -27,7 +28,8 @@ export async function withinLimit<T>(
 export function systemState(pid: number | undefined): string {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // The second field is the name in brackets, which may contain spaces. The state is field 3, the times are 14 and 15.
+    // The second field is the name in brackets, which may contain spaces. The state is field 3, the times are
+    // 14 and 15.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const seconds = (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
     const state = STATES[fields[0] ?? ''] ?? `in state ${fields[0]}`;

@@ -72,7 +72,10 @@ export class Worker {
     });
   }
 
-  /** Says what the process is doing, and which requests it has not answered. The error of a measurement that hangs contains this. */
+  /**
+   * Says what the process is doing, and which requests it has not answered. The error of a measurement that
+   * hangs contains this.
+   */
   async describe(): Promise<readonly string[]> {
     if (!this.isAlive) return [];
     const asked = [...this.#waiting.values()].map(

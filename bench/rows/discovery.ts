@@ -13,8 +13,8 @@ const MEASURE_FOR_MS = 5_000;
 const WARM_FOR_MS = 2_500;
 const WARM_PACE = 10;
 /**
- * Then wait for the first full garbage collection, eight seconds after the start of a process. It takes as much
- * processor time as eight seconds of heartbeats.
+ * Then wait for the first full garbage collection, eight seconds after the start of a process. It takes as
+ * much processor time as eight seconds of heartbeats.
  */
 const SETTLE_FOR_MS = 8_000;
 /** Time to read the last datagrams. */
@@ -26,7 +26,10 @@ const CPU_AT_MOST = 4;
 const rowName = (receiver: string) => `heartbeats of ${NAMES.toLocaleString('en')} nodes, ${receiver}`;
 const BARE_SOCKET = 'bare socket';
 
-/** Without `options`, a bare socket only counts the datagrams, which shows the cost of waking up for each datagram. */
+/**
+ * Without `options`, a bare socket only counts the datagrams, which shows the cost of waking up for each
+ * datagram.
+ */
 function receiving(form: 'plain' | 'encrypted' | 'sealed', options?: Record<string, unknown>): Row {
   return {
     name: rowName(options === undefined ? BARE_SOCKET : form),

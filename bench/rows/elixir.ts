@@ -1,6 +1,7 @@
 /**
- * Calls from Elixir to JavaScript, compared with the way of the hex package `nodejs`: one line of JSON for each call and for each answer
- * (called "line port" here). Both ways use two Node.js processes. The programs are in `bench/elixir/`.
+ * Calls from Elixir to JavaScript, compared with the way of the hex package `nodejs`: one line of JSON for
+ * each call and for each answer (called "line port" here). Both ways use two Node.js processes. The programs
+ * are in `bench/elixir/`.
  */
 import type { Need, Row } from '../row.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Messages and calls between an Erlang node (BEAM) and libraries that speak its protocol: Jinterface for Java and `ei` for C.
- * Their calls are simpler than ours: they do not notice if the called process ends (they set no monitor).
+ * Messages and calls between an Erlang node (BEAM) and libraries that speak its protocol: Jinterface for Java
+ * and `ei` for C. Their calls are simpler than ours: they do not notice if the called process ends (they set
+ * no monitor).
  */
 import { beamName, type Fleet } from '../fleet.ts';
 import { type ForeignKind, foreignName } from '../foreign-node.ts';

@@ -4,11 +4,17 @@ import type { Row } from '../row.ts';
 import type { Worker } from '../worker.ts';
 
 const NAMES = 500;
-/** Warm-up rounds for Beamish nodes. After five rounds, a node registers names twice as fast. A BEAM needs only one round. */
+/**
+ * Warm-up rounds for Beamish nodes. After five rounds, a node registers names twice as fast. A BEAM needs
+ * only one round.
+ */
 const WARM = 5;
 const LOOKUPS = 2_000_000;
 const MANY = 100_000;
-/** A new Erlang node takes four times as long to learn twice as many names. For 100,000 names, it would take half an hour. */
+/**
+ * A new Erlang node takes four times as long to learn twice as many names. For 100,000 names, it would take
+ * half an hour.
+ */
 const MANY_FOR_BEAM = 4_000;
 const CLUSTERS = [2, 5, 10] as const;
 const WORDS = { 2: 'two', 5: 'five', 10: 'ten' } as const;

@@ -7,7 +7,10 @@ import type { Worker } from '../worker.ts';
 const NODES = 30;
 
 const IDLE_PEERS = 10;
-/** Pause before the measurement. Soon after its start, a process still compiles code, and collects its whole heap twice. */
+/**
+ * Pause before the measurement. Soon after its start, a process still compiles code, and collects its whole
+ * heap twice.
+ */
 const SETTLE_FOR_MS = 30_000;
 const IDLE_FOR_MS = 30_000;
 /** In per cent of a core. */

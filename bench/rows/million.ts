@@ -1,4 +1,6 @@
-/** A million actors on one node, of which one in a hundred sends messages: is the event loop still responsive? */
+/**
+ * A million actors on one node, of which one in a hundred sends messages: is the event loop still responsive?
+ */
 import type { Fleet } from '../fleet.ts';
 import type { Row } from '../row.ts';
 

@@ -1,4 +1,7 @@
-/** Messages, calls and spawns with other actor libraries for JavaScript. `local.ts` has the same rows for Beamish. */
+/**
+ * Messages, calls and spawns with other actor libraries for JavaScript. `local.ts` has the same rows for
+ * Beamish.
+ */
 import type { Need, Row } from '../row.ts';
 
 interface Peer {

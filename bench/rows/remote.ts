@@ -9,7 +9,10 @@ type Kind = 'BEAM' | 'Beamish';
 interface Size {
   readonly label: string;
   readonly bytes: number;
-  /** The number of messages for each kind of sender. With these numbers, each measurement takes about a second. */
+  /**
+   * The number of messages for each kind of sender. With these numbers, each measurement takes about a
+   * second.
+   */
   readonly count: Readonly<Record<Kind, number>>;
 }
 

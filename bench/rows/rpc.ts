@@ -1,4 +1,7 @@
-/** Calls between two programs, with other libraries and with Beamish. The row for our sequential calls is in `remote.ts`. */
+/**
+ * Calls between two programs, with other libraries and with Beamish. The row for our sequential calls is in
+ * `remote.ts`.
+ */
 import { beamishName } from '../fleet.ts';
 import type { Goal, Need, Row } from '../row.ts';
 

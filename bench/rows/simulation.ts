@@ -9,6 +9,8 @@ const PLANS_AT_MOST_S = 30;
 // With 1,000 nodes, this takes more than a minute.
 const MEMBERS = 500;
 const MEMBERS_AT_MOST_S = 30;
+const SERVICE_RUNS = 60;
+const SERVICE_RUNS_AT_LEAST = 5;
 
 const SIMULATED = `simulated cluster of ${NODES}`;
 
@@ -31,6 +33,21 @@ function pace(name: string, everyMs: number, goals: Row['goals'] = []): Row {
 export const simulationRows: readonly Row[] = [
   pace(`${SIMULATED}, idle`, 0, [{ atLeast: FASTER_AT_LEAST }]),
   pace(`${SIMULATED}, one call per node and second`, 1_000),
+  {
+    name: 'HTTP service with a database under a seed',
+    unit: 'runs/s of processor time',
+    needs: ['beamish', 'service'],
+    goals: [{ atLeast: SERVICE_RUNS_AT_LEAST }],
+    once: true,
+    async measure(fleet) {
+      const worker = fleet.worker('service');
+      try {
+        return SERVICE_RUNS / (await worker.ask<number>('runs', { count: SERVICE_RUNS }));
+      } finally {
+        await worker.end();
+      }
+    },
+  },
   {
     name: `${PLANS} simulations of ${NODES} nodes with ${STEPS} faults each`,
     unit: 's',

@@ -1,4 +1,7 @@
-/** Exchanges the same messages as the Erlang node in `beam/bench_beam.erl`. So both kinds of nodes can send to each other. */
+/**
+ * Exchanges the same messages as the Erlang node in `beam/bench_beam.erl`. So both kinds of nodes can send to
+ * each other.
+ */
 import { createSocket } from 'node:dgram';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { actor, at, atom, gossip, startNode, tuple } from '../../dist/index.js';
@@ -44,8 +47,8 @@ serve(
 );
 
 /**
- * A binary repeats one byte. The next message repeats another byte, so we notice a buffer that is used again too early. To save
- * time, we check three bytes of each message, and all bytes of every 64th message.
+ * A binary repeats one byte. The next message repeats another byte, so we notice a buffer that is used again
+ * too early. To save time, we check three bytes of each message, and all bytes of every 64th message.
  */
 const KINDS = 16;
 /** Bytes above 127 are not valid text, so the binary arrives as bytes. */
@@ -354,7 +357,10 @@ function counters() {
   return node.inspect().counters;
 }
 
-/** Starts a new node. Returns the time from its first heartbeat, which a separate socket receives, to its `nodeup` event. */
+/**
+ * Starts a new node. Returns the time from its first heartbeat, which a separate socket receives, to its
+ * `nodeup` event.
+ */
 async function connectMs({ peer, gossipOptions, ...options }) {
   const listener = createSocket({ type: 'udp4', reuseAddr: true });
   await new Promise((resolve) => listener.bind(gossipOptions.port, resolve));

@@ -40,7 +40,8 @@ async function sendHeartbeats({ names, form, port, groups, multicastIf, ms, pace
           socket.send(datagram, port, group);
           sent += 1;
         }
-      // Keep the list sorted by time. Otherwise heartbeats would wait for later heartbeats and leave in bursts.
+      // Keep the list sorted by time. Otherwise heartbeats would wait for later heartbeats and leave in
+      // bursts.
       const atMs = nowMs + (4_000 + Math.random() * 1_000) / pace;
       let at = due.length;
       while (at > 0 && due[at - 1].atMs > atMs) at -= 1;

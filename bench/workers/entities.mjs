@@ -121,7 +121,10 @@ async function bytes({ count }) {
   return (heapBytes() - before) / count;
 }
 
-/** Starts a process for each key, waits until all these processes have ended because nobody calls them, and calls some keys again. */
+/**
+ * Starts a process for each key, waits until all these processes have ended because nobody calls them, and
+ * calls some keys again.
+ */
 async function sleepers({ count }) {
   const processes = node.inspect().processes;
   const before = heapBytes();

@@ -1,4 +1,7 @@
-/** Nodes for `growth.ts`. One program may run many nodes. The first node is the hub, which sends messages to the other nodes. */
+/**
+ * Nodes for `growth.ts`. One program may run many nodes. The first node is the hub, which sends messages to
+ * the other nodes.
+ */
 import { actor, at, startNode, tuple } from '../../dist/index.js';
 import { serve, timed } from './serve.mjs';
 

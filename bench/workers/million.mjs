@@ -1,4 +1,7 @@
-/** A million actors on one node. One in a hundred exchanges messages with another actor, while we measure the delay of the event loop. */
+/**
+ * A million actors on one node. One in a hundred exchanges messages with another actor, while we measure the
+ * delay of the event loop.
+ */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { actor, startNode } from '../../dist/index.js';
 import { serve } from './serve.mjs';

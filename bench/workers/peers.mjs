@@ -1,4 +1,7 @@
-/** Actors of other libraries, nact and XState, for comparison. They do the same as the Beamish actors in `beamish.mjs`. */
+/**
+ * Actors of other libraries, nact and XState, for comparison. They do the same as the Beamish actors in
+ * `beamish.mjs`.
+ */
 import { assign, createActor, setup } from 'xstate';
 import { serve, timed } from './serve.mjs';
 

@@ -11,7 +11,8 @@ const LINKS = 1_000;
 serve({ savedKeys });
 
 /**
- * Returns a line of the table for each count. The folders take turns, so that a slow moment of the disk affects all of them.
+ * Returns a line of the table for each count. The folders take turns, so that a slow moment of the disk
+ * affects all of them.
  *
  * @param {{ counts: number[] }} options
  */

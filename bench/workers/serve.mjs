@@ -1,8 +1,8 @@
 import { startProfile, stopProfile } from './profiler.mjs';
 
 /**
- * Answers the requests of `worker.ts`, and ends the process when the benchmark ends. Workers are JavaScript and not TypeScript,
- * so that no loader affects the results.
+ * Answers the requests of `worker.ts`, and ends the process when the benchmark ends. Workers are JavaScript
+ * and not TypeScript, so that no loader affects the results.
  *
  * @param {Record<string, (args: any) => unknown>} operations
  * @param {() => unknown} [inspect] returns the state of the worker, for the error text if a measurement hangs

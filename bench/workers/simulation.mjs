@@ -13,8 +13,8 @@ serve({ cluster, plans, membership });
 const Adder = actor('adder', () => ({ add: (n) => n + 1 }));
 
 /**
- * Each node calls the next node every `everyMs`, or never if that is 0. Calls before and after the measurement check that the
- * cluster works.
+ * Each node calls the next node every `everyMs`, or never if that is 0. Calls before and after the
+ * measurement check that the cluster works.
  */
 async function cluster({ nodes, virtualMs, everyMs }) {
   const simulated = new SimCluster({ seed: 42 });

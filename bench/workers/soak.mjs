@@ -1,4 +1,7 @@
-/** A node of `soak.ts`. Sends messages of different sizes at a fixed rate, and measures the times of calls in between. */
+/**
+ * A node of `soak.ts`. Sends messages of different sizes at a fixed rate, and measures the times of calls in
+ * between.
+ */
 import { constants, monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
 import { actor, at, startNode } from '../../dist/index.js';
 import { serve } from './serve.mjs';
@@ -21,7 +24,9 @@ serve(
   () => node && { sent, connections: node.inspect().connections },
 );
 
-/** `pauses` returns the longest turn of the event loop and the longest garbage collection since its last call. */
+/**
+ * `pauses` returns the longest turn of the event loop and the longest garbage collection since its last call.
+ */
 const loop = monitorEventLoopDelay({ resolution: 1 });
 loop.enable();
 let longestCollection = { ms: 0, kind: 'none' };
@@ -108,7 +113,8 @@ async function run({ peer, perSecond, ms }) {
     const nowMs = performance.now() - begun;
     if (nowMs >= ms) break;
     const due = Math.floor((nowMs * perSecond) / 1000) - (sent - before);
-    // If the connection's buffer is full, wait until it has drained. The outer loop then sends the missing messages.
+    // If the connection's buffer is full, wait until it has drained. The outer loop then sends the missing
+    // messages.
     for (let i = 0; i < due; i++) {
       if (!sendOne(sink)) {
         await node.drained(peer);

@@ -1,6 +1,6 @@
 /**
- * Bare sockets of Node.js, without any protocol: the upper limit for what a protocol can reach. The first byte of a connection
- * is its kind:
+ * Bare sockets of Node.js, without any protocol: the upper limit for what a protocol can reach. The first
+ * byte of a connection is its kind:
  *
  *   e  the server sends back everything
  *   f  a u32 and this number of frames of 44 bytes; the server splits them, and sends one byte after the last frame

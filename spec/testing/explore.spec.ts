@@ -64,9 +64,9 @@ it('a program that handles its errors works again when the faults are over', asy
         expect(Number(await order())).toBeGreaterThan(0);
       },
     },
-    { seeds: 20, processes: 1 },
+    { seeds: 40, processes: 1 },
   );
-  expect(seen).toHaveLength(20);
+  expect(seen).toHaveLength(40);
   expect(seen.flat()).toContain('TimeoutError');
 });
 

@@ -61,9 +61,15 @@ export function* shrinkFaults(plan: FaultPlan): Generator<FaultPlan> {
 }
 
 /**
- * Returns the faults of one run. They begin with a `heal`, so that also the first fault has a time. Each
- * begins at a random time and lasts for a random time, so they overlap. Some runs last for a second, others
- * for a minute, because nothing says how long the client works.
+ * Returns the faults of one run. They begin with a `heal`, so that also the first fault has a time. The runs
+ * differ in style, because each style finds other bugs:
+ *
+ * - Some last for a second, others for a minute, because nothing says how long the client works.
+ * - Half of them use only two kinds of faults, so that the same kind happens several times (swarm testing,
+ *   Groce and others, 2012).
+ * - In half of them the faults overlap. In the others each ends when the next begins, which makes the leader
+ *   of a replicated service change again and again.
+ * - In half of them the client can always reach all programs, also those that are cut off from the others.
  */
 export function randomFaults(
   random: SeededRandom,
@@ -74,16 +80,21 @@ export function randomFaults(
 ): Omit<FaultPlan, 'seed'> {
   const link = weather && random.chance(0.5) ? randomWeather(random) : {};
   const longestMs = Math.round(10 ** (2 + 2 * random.fraction()));
+  const pick = (from: readonly FaultKind[]): FaultKind => from[random.between(0, from.length - 1)]!;
+  const used = random.chance(0.5) ? [pick(kinds), pick(kinds)] : kinds;
+  const overlaps = random.chance(0.5);
+  const linked = programs.length > 1 && random.chance(0.5) ? programs : [...programs, client];
   const moments: { readonly atMs: number; readonly fault: Fault }[] = [];
-  let atMs = 0;
+  let atMs = random.between(0, longestMs);
   for (let left = random.between(1, MAX_FAULTS); left > 0; left--) {
-    atMs += random.between(0, longestMs);
-    const kind = kinds[random.between(0, kinds.length - 1)]!;
-    const names = OF_PROGRAMS.includes(kind) ? programs : [...programs, client];
-    const fault = randomFault(random, kind, names, SKEW_MS);
+    const kind = pick(used);
+    const fault = randomFault(random, kind, OF_PROGRAMS.includes(kind) ? programs : linked, SKEW_MS);
+    const nextMs = atMs + random.between(0, longestMs);
     moments.push({ atMs, fault });
     const end = endOf(fault);
-    if (end !== undefined) moments.push({ atMs: atMs + random.between(0, 2 * longestMs), fault: end });
+    if (end !== undefined)
+      moments.push({ atMs: overlaps ? atMs + random.between(0, 2 * longestMs) : nextMs, fault: end });
+    atMs = nextMs;
   }
   moments.sort((a, b) => a.atMs - b.atMs);
   moments.unshift({ atMs: 0, fault: { fault: 'heal' } });

@@ -1,0 +1,33 @@
+// Keeps orders in a file, and tells all connected shops when they change.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import * as net from 'node:net';
+import { json } from 'node:stream/consumers';
+
+const { BUG } = process.env;
+let orders = existsSync('orders.json') ? JSON.parse(readFileSync('orders.json', 'utf8')) : {};
+const write = () => writeFileSync('orders.json', JSON.stringify(orders));
+
+const shops = new Set();
+net
+  .createServer((socket) => {
+    shops.add(socket.on('error', () => {}).on('close', () => shops.delete(socket)));
+    socket.write('!');
+  })
+  .listen(7_000);
+const tell = (text) => {
+  for (const shop of shops) shop.write(text);
+};
+setInterval(tell, 1_000, '.');
+
+createServer(async (request, response) => {
+  if (request.method !== 'GET') {
+    const given = await json(request).catch(() => undefined);
+    if (given === undefined) return;
+    orders = request.method === 'PUT' ? given : { ...given, ...orders };
+    if (BUG === 'answer before write') setTimeout(write, 200);
+    else write();
+    tell('!');
+  }
+  response.end(JSON.stringify(orders));
+}).listen(80);
