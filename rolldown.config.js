@@ -27,13 +27,14 @@ const program = {
   input: {
     index: 'src/index.ts',
     'testing/index': 'src/testing/index.ts',
+    'web/index': 'src/web/index.ts',
     'cli/main': 'src/tools/cli/main.ts',
   },
   platform: 'node',
   // Programs exchange objects of XState and fast-check with our code, so both must use the same copies of
   // these packages. This is also true for OpenTelemetry's API, because two versions of it may not work
   // together, and for Vitest, which knows the running test. All other packages become part of our files.
-  external: ['xstate', 'fast-check', '@opentelemetry/api', 'vitest'],
+  external: ['xstate', 'fast-check', '@opentelemetry/api', 'vitest', 'ws'],
   resolve: { mainFields: ['module', 'main'] },
   // When tweetnacl is loaded, it looks for a source of random bytes in `self`, and then with
   // `require('crypto')`, which fails in a bundled program. If neither name is defined, it goes on without a
@@ -46,7 +47,14 @@ const program = {
       // For `require('beamish')`, which returns the same objects as `import`.
       name: 'commonjs-entries',
       generateBundle() {
-        for (const name of ['index', 'testing/index', 'serve/elixir', 'serve/vite']) {
+        for (const name of [
+          'index',
+          'testing/index',
+          'web/index',
+          'browser/index',
+          'serve/elixir',
+          'serve/vite',
+        ]) {
           const source = `module.exports = require('./${name.split('/').at(-1)}.js');\n`;
           this.emitFile({ type: 'asset', fileName: `${name}.cjs`, source });
         }
@@ -79,7 +87,8 @@ const program = {
         // several files.
         {
           name: 'runtime',
-          test: (id) => isAbsolute(id) && !/^src\/(serve|simulation|testing|tools)\//.test(pathOf(id)),
+          test: (id) =>
+            isAbsolute(id) && !/^src\/(browser|serve|simulation|testing|tools|web)\//.test(pathOf(id)),
         },
       ],
     },
@@ -149,6 +158,8 @@ const types = {
   input: {
     index: 'dist/types/index.d.ts',
     'testing/index': 'dist/types/testing/index.d.ts',
+    'web/index': 'dist/types/web/index.d.ts',
+    'browser/index': 'dist/types/browser/index.d.ts',
     'serve/elixir': 'dist/types/serve/elixir.d.ts',
     'serve/vite': 'dist/types/serve/vite.d.ts',
   },
@@ -173,6 +184,14 @@ const helpers = ['elixir', 'vite'].map((name) => ({
   experimental,
   output: { file: `dist/serve/${name}.js`, comments: { jsdoc: false } },
 }));
+
+/** `beamish/browser`: one file, which a page can load without a bundler. */
+export const browser = {
+  input: 'src/browser/index.ts',
+  platform: 'browser',
+  experimental,
+  output: { file: 'dist/browser/index.js', minify: true, comments: { jsdoc: false } },
+};
 
 /** The dashboard: one HTML file with its script and its style. */
 export const dashboard = {
@@ -202,4 +221,4 @@ export const dashboard = {
   output: { dir: 'dist', minify: true, comments: { jsdoc: false } },
 };
 
-export default [program, serve, portMapper, dashboard, ...helpers, types];
+export default [program, serve, portMapper, browser, dashboard, ...helpers, types];

@@ -9,7 +9,7 @@ export default defineConfig({
   resolve: {
     alias: [
       { find: /^beamish$/, replacement: `${import.meta.dirname}/src/index.ts` },
-      { find: /^beamish\/testing$/, replacement: `${import.meta.dirname}/src/testing/index.ts` },
+      { find: /^beamish\/(testing|web|browser)$/, replacement: `${import.meta.dirname}/src/$1/index.ts` },
     ],
   },
   test: {

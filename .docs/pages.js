@@ -13,7 +13,9 @@ export const PAGES = fileURLToPath(new URL('pages', import.meta.url));
 const LINK = /(!?)\[((?:[^[\]]|\[[^\]]*\])*)\]\(([^)\s#]+)(#[^)\s]*)?\)/g;
 
 /** Public modules of the Elixir package. Their pages show the docstrings, not the source. */
-const ELIXIR = ['beamish', 'beamish/encoder', 'beamish/error'].map((name) => `src/elixir/lib/${name}.ex`);
+const ELIXIR = ['beamish', 'beamish/encoder', 'beamish/error', 'beamish/stream'].map(
+  (name) => `src/elixir/lib/${name}.ex`,
+);
 
 export const read = (file) => readFileSync(join(ROOT, file), 'utf8');
 /** All guides, as paths from the root of the repository. */

@@ -10,6 +10,8 @@ import { GUIDES, PAGES, ROOT, read } from './pages.js';
  */
 const TOPICS = [
   [/^(node|options|resolve-options|cluster|process\/watch)/, 'Nodes'],
+  [/^(inbox|platform\/call-context|process\/(topics|around-call))/, 'Streams, topics, context'],
+  [/^(web|browser)/, 'Browsers'],
   [/^(actor|process\/(self|io|types|options|system-messages))/, 'Actors'],
   [/^process\/(destination|global-registry|groups)/, 'Names and groups'],
   [/^entity/, 'Entities'],

@@ -32,6 +32,7 @@ import { entityRows } from './rows/entities.ts';
 import { foreignRows } from './rows/foreign.ts';
 import { globalRows } from './rows/global.ts';
 import { groupRows } from './rows/groups.ts';
+import { liveRows } from './rows/live.ts';
 import { localRows } from './rows/local.ts';
 import { meshRows } from './rows/mesh.ts';
 import { millionRows } from './rows/million.ts';
@@ -57,6 +58,7 @@ const ROWS: readonly Row[] = [
   ...globalRows,
   ...groupRows,
   ...entityRows,
+  ...liveRows,
   ...meshRows,
   ...simulationRows,
 ];

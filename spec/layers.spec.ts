@@ -12,7 +12,7 @@ const SRC = join(ROOT, 'src');
 
 /** Folders and files of `src/`, lowest layer first. Each may import itself and lower layers. */
 const LAYERS: readonly (readonly string[])[] = [
-  ['copies.ts', 'node-name.ts', 'plain-text.ts'],
+  ['copies.ts', 'inbox.ts', 'node-name.ts', 'plain-text.ts'],
   ['errors.ts'],
   ['checks.ts'],
   ['platform'],
@@ -26,7 +26,8 @@ const LAYERS: readonly (readonly string[])[] = [
   ['resolve-options.ts', 'pool'],
   ['runtime.ts'],
   ['node.ts'],
-  ['index.ts'],
+  ['index.ts', 'browser'],
+  ['web'],
   ['tools/inspect'],
   ['tools/doctor'],
   ['tools/admin'],
@@ -37,6 +38,8 @@ const LAYERS: readonly (readonly string[])[] = [
 
 /** Folders that may import only these folders and files, and not all lower layers. */
 const ONLY: Readonly<Record<string, readonly string[]>> = {
+  // From `process`, only types.
+  browser: ['inbox.ts', 'process'],
   'platform/node': ['copies.ts', 'plain-text.ts', 'errors.ts', 'checks.ts', 'platform'],
   'tools/cli': [
     'plain-text.ts',
@@ -71,7 +74,15 @@ const ON_DEMAND = ['tools/admin'];
 const ALLOWED = 'actor/behaviour.ts imports pool';
 
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */
-const OUTSIDE = ['platform/node', 'simulation/functions', 'tools/cli', 'tools/doctor', 'serve'];
+const OUTSIDE = [
+  'platform/node',
+  'simulation/functions',
+  'tools/cli',
+  'tools/doctor',
+  'serve',
+  'browser',
+  'web',
+];
 
 /**
  * Files that may use sockets, clocks, randomness and files directly. One is a program, two are storages. The

@@ -18,6 +18,7 @@ import { basename, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { UNSHARE } from './support/namespaces.ts';
@@ -36,7 +37,7 @@ beforeAll(async () => {
   const project = join(folder, 'project');
   copyProject(project);
   packed = await packInto(installed, project);
-  for (const name of ['xstate', 'fast-check', 'pure-rand', '@types/node', 'undici-types']) {
+  for (const name of ['xstate', 'ws', 'fast-check', 'pure-rand', '@types/node', 'undici-types']) {
     mkdirSync(dirname(join(user, 'node_modules', name)), { recursive: true });
     symlinkSync(join(MODULES, name), join(user, 'node_modules', name));
   }
@@ -88,7 +89,7 @@ describe('the package', () => {
         "dist/testing/index.js",
       ]
     `);
-    expect(packed.size).toBeLessThan(950_000);
+    expect(packed.size).toBeLessThan(1_050_000);
   });
 
   it('has no `import()` in large files, because tsx would translate such files at each start of a program', () => {
@@ -98,6 +99,12 @@ describe('the package', () => {
     );
     expect(large).toEqual(['runtime.js']);
     expect(readFileSync(join(shared, 'runtime.js'), 'utf8')).not.toMatch(/\bawait import\(/);
+  });
+
+  it('has a client for browsers in one file of at most 8 KB, gzipped, which imports nothing', () => {
+    const code = readFileSync(join(installed, 'dist/browser/index.js'), 'utf8');
+    expect(gzipSync(code).length).toBeLessThan(8_000);
+    expect(code).not.toMatch(/\bimport\b|\brequire\(/);
   });
 
   it('loads XState only in a program with gossip or a statechart', async () => {

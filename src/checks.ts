@@ -94,3 +94,8 @@ export function checkSignal(option: string, value: AbortSignal | undefined): Abo
   if (value === undefined || typeof value?.addEventListener === 'function') return value;
   throw wrongOption(option, 'an AbortSignal', show(value));
 }
+
+export function checkFunction<T>(option: string, value: T): T {
+  if (typeof value === 'function') return value;
+  throw wrongOption(option, 'a function', show(value));
+}

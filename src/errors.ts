@@ -9,6 +9,7 @@
  * - the network: `ConnectionError`, `CallTimeoutError`. The caller may retry.
  * - a process that ended: `ExitError`, with the exit reason, such as `noproc`.
  * - a newer process for the same key of an entity: `FencedError`.
+ * - a key of an entity that has moved during a stream: `MovedError`.
  * - a method of an actor: `ReplyError`, with which it answers its caller.
  *
  * A message says what failed, the value that caused it, and what to do. It never contains a cookie or secret.
@@ -17,7 +18,7 @@
 import { types } from 'node:util';
 import { recognise } from './copies.ts';
 
-/** The `code` of an error: a stable name to compare with. It equals `error.name`. */
+/** The `code` of an error: a stable name to compare with. It equals `error.name`, except for `moved`. */
 export type ErrorCode =
   | 'OptionsError'
   | 'EncodeError'
@@ -30,7 +31,8 @@ export type ErrorCode =
   | 'CallTimeoutError'
   | 'ExitError'
   | 'NotSpawnableError'
-  | 'ReplyError';
+  | 'ReplyError'
+  | 'moved';
 
 /** The base class of all errors that Beamish throws. Compare `code`, or use `instanceof`. */
 export abstract class BeamishError extends Error {
@@ -148,7 +150,12 @@ export class FencedError extends BeamishError {
   }
 }
 
-/** There was no reply in time. The receiver may still carry out the request. */
+/** A stream has ended early, because its key of an entity has moved to another node. Call the method again. */
+export class MovedError extends BeamishError {
+  readonly code = 'moved';
+}
+
+/** There was no reply in time. A method that has begun may still run; its `callSignal` is aborted. */
 export class CallTimeoutError extends BeamishError {
   readonly code = 'CallTimeoutError';
   /** How long the caller has waited, in milliseconds. */
@@ -241,10 +248,10 @@ export const ERROR_CLASSES = {
   ExitError,
   NotSpawnableError,
   ReplyError,
-} as const satisfies Record<ErrorCode, unknown>;
+} as const satisfies Record<Exclude<ErrorCode, 'moved'>, unknown>;
 
 recognise(BeamishError, 'BeamishError');
-for (const [name, type] of Object.entries(ERROR_CLASSES)) {
+for (const [name, type] of Object.entries({ ...ERROR_CLASSES, MovedError })) {
   recognise(type, name);
   // We set the name explicitly, because bundlers rename classes.
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });

@@ -46,7 +46,9 @@ export {
   singleton,
 } from './entity/entity.ts';
 export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/entity-view.ts';
+export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/feed.ts';
 export type { EntityMove } from './entity/moves.ts';
+export type { Presence } from './entity/presence.ts';
 export type { EntitySelf } from './entity/self.ts';
 export { copies } from './entity/storage/copies.ts';
 export { files } from './entity/storage/files/index.ts';
@@ -72,11 +74,13 @@ export {
   FencedError,
   HandshakeError,
   LimitError,
+  MovedError,
   NameTakenError,
   NotSpawnableError,
   OptionsError,
   ReplyError,
 } from './errors.ts';
+export type { FeedPosition, FeedProgress } from './inbox.ts';
 export type { ConnectOptions, NodeSnapshot, NodesKind } from './node.ts';
 export { Node, startNode } from './node.ts';
 export type {
@@ -87,6 +91,7 @@ export type {
   ReadyCheck,
   StopOptions,
 } from './options.ts';
+export { type CallContext, withContext } from './platform/call-context.ts';
 export type {
   AppLogger,
   Clock,
@@ -118,6 +123,7 @@ export type { Pool } from './pool/index.ts';
 export type { MapOptions, PoolMap } from './pool/map.ts';
 export type { PoolOptions } from './pool/options.ts';
 export { transfer } from './pool/transfer.ts';
+export type { AroundCall, IncomingCall } from './process/around-call.ts';
 export {
   at,
   type Destination,
@@ -154,7 +160,8 @@ export type {
 } from './process/options.ts';
 export type { Self } from './process/self.ts';
 export { Down, Exit, NodeDown, NodeUp } from './process/system-messages.ts';
-export type { Actor, Client, Deferred } from './process/types.ts';
+export { type SubscribeOptions, type Subscription, type Topic, topic } from './process/topics.ts';
+export type { Actor, Client, Deferred, Reply } from './process/types.ts';
 export type { WatchOptions } from './process/watch.ts';
 export { DEFAULT_OPTIONS } from './resolve-options.ts';
 export type { DecodeOptions, EncodeOptions } from './term/index.ts';

@@ -11,6 +11,7 @@ import type { EntitiesSnapshot, EntityPlace } from './entity/entity-view.ts';
 import type { NodeView } from './erlang/beamish.ts';
 import { VERSION } from './erlang/tools/applications.ts';
 import { BeamishError, ConnectionError, OptionsError } from './errors.ts';
+import { iterable } from './inbox.ts';
 import type { NodeOptions, StopOptions } from './options.ts';
 import type { Env, LogArea } from './platform/index.ts';
 import { LOG_AREAS } from './platform/logger.ts';
@@ -42,7 +43,14 @@ import {
 } from './process/options.ts';
 import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './process/program.ts';
 import { toReason } from './process/reasons.ts';
-import type { AnyActor, Client, MethodArgs, MethodName, MethodResult } from './process/types.ts';
+import {
+  nameOfTopic,
+  type SubscribeOptions,
+  Subscriber,
+  type Subscription,
+  type Topic,
+} from './process/topics.ts';
+import type { AnyActor, Client, MethodArgs, MethodName, MethodResult, Reply } from './process/types.ts';
 import { Watch, type WatchOptions } from './process/watch.ts';
 import {
   defaultHost,
@@ -157,7 +165,7 @@ async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {
 
 const START = Symbol('start');
 
-/** Gives simulations access to the state behind a node. @internal */
+/** Gives simulations and `beamish/web` access to the state behind a node. @internal */
 export let runtimeOf: (node: Node) => Runtime;
 
 /** A running node, created by `startNode()`. It runs processes, and other nodes can reach them. */
@@ -281,7 +289,7 @@ export class Node {
 
   /**
    * Calls a method of an actor, `await node.call(pid, 'add', 2)`, and waits for the reply for up to 5
-   * seconds. To set another timeout, use `client()`.
+   * seconds. To set another timeout, use `client()`. If the method yields, read its items with `for await`.
    *
    * If the package `@opentelemetry/api` is installed and a span is active here, the method runs in a child
    * span, also on another Beamish node. No option is needed.
@@ -294,9 +302,10 @@ export class Node {
     to: Destination<T>,
     method: M,
     ...args: MethodArgs<NoInfer<T>, M>
-  ): Promise<MethodResult<T, M>>;
+  ): Reply<MethodResult<T, M>>;
   call(to: AnyDestination, method: string, ...args: unknown[]): Promise<never> {
-    return this.#runtime.processes.ask(this.#runtime.processes.outside, to, method, args) as Promise<never>;
+    const { processes } = this.#runtime;
+    return iterable(processes.ask(processes.outside, to, method, args)) as Promise<never>;
   }
 
   /**
@@ -406,6 +415,21 @@ export class Node {
    */
   watch<T>(to: Destination<T>, options?: WatchOptions): AsyncIterableIterator<MethodResult<T, 'snapshot'>> {
     return new Watch(this.#runtime.processes, to, options) as AsyncIterableIterator<never>;
+  }
+
+  /** Sends a value to all subscribers of a topic, on all connected nodes. See `topic()`. */
+  publish<T>(topic: Topic<T>, value: NoInfer<T>): void {
+    const { processes } = this.#runtime;
+    processes.publish(processes.outside, nameOfTopic(topic), value);
+  }
+
+  /**
+   * Returns the values that are published to a topic from now on. Other nodes know of the subscription a
+   * moment later. It ends with the node.
+   */
+  subscribe<T>(topic: Topic<T>, options?: SubscribeOptions): Subscription<T> {
+    const { processes } = this.#runtime;
+    return new Subscriber(processes, processes.outside, topic, options);
   }
 
   /**

@@ -1,10 +1,12 @@
 /** What the options of `startNode()` mean. `resolve-options.ts` has their defaults and checks. */
+
 import type { TlsOptions } from './cluster/tls.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
 import type { AnyEntity } from './entity/entity.ts';
 import type { ExportOptions } from './erlang/exports.ts';
 import type { AppLogger, Env, LogLevel } from './platform/index.ts';
 import type { Limits } from './platform/limits.ts';
+import type { AroundCall } from './process/around-call.ts';
 import type { AnyActor } from './process/types.ts';
 import type { Authentication } from './wire/handshake/handshake.ts';
 
@@ -297,6 +299,19 @@ export interface NodeOptions {
    * @default true from Node.js 24 on and on Deno, else false
    */
   readonly asyncContext?: boolean;
+  /**
+   * A function that sees each call and cast to the actors, entities and pools of this node, from wherever it
+   * comes. It returns `next()` to run the method. If it throws, the caller gets a `ReplyError`, and the actor
+   * goes on. It may be async; the actor handles nothing else meanwhile.
+   *
+   * ```js
+   * aroundCall: ({ actor, method, context }, next) => {
+   *   if (actor === 'account' && context.user === undefined) throw new Error('log in first');
+   *   return next();
+   * }
+   * ```
+   */
+  readonly aroundCall?: AroundCall;
   /**
    * Where the log lines of this node go.
    *

@@ -2,8 +2,10 @@
  * Checks the options of `startNode()`. `OPTIONS` has one row for each option: its default, and the check that
  * returns the value with which the node works. `options.ts` says what the options mean.
  */
+
 import {
   checkBoolean,
+  checkFunction,
   checkInteger,
   checkKeys,
   checkNumber,
@@ -28,6 +30,7 @@ import { addressElsewhere } from './platform/advice.ts';
 import type { AppLogger, Env, LogLevel } from './platform/index.ts';
 import { checkLimits, DEFAULT_LIMITS } from './platform/limits.ts';
 import { LOG_LEVELS, logTo } from './platform/logger.ts';
+import type { AroundCall } from './process/around-call.ts';
 import type { AnyActor } from './process/types.ts';
 
 /** What a check can look at, besides the value of its own option. */
@@ -95,6 +98,7 @@ const OPTIONS = {
   entities: { check: checkHostedEntities },
   entityWeight: { check: (option, weight = 1) => checkNumber(option, weight, 0.01, 100) },
   exports: { check: (_, exports) => checkExports(exports) },
+  aroundCall: { check: optional((option, hook: AroundCall) => checkFunction(option, hook)) },
   registry: { default: true, check: checkBoolean },
   preventOverlappingPartitions: { default: true, check: checkBoolean },
   netTickTime: { default: 60_000, check: integer(100, MAX_TIMEOUT_MS) },

@@ -50,6 +50,7 @@ import { messageOf, OptionsError } from './errors.ts';
 import { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER, GlobalRegistry } from './names/global/index.ts';
 import { Groups, SCOPES_SUPERVISOR } from './names/groups/groups.ts';
 import { aliveOf, hostOf, isLongName } from './node-name.ts';
+import { inContext } from './platform/call-context.ts';
 import { Telemetry } from './platform/events.ts';
 import type { Env, Rejections, Watch, Workers } from './platform/index.ts';
 import { Logger } from './platform/logger.ts';
@@ -70,6 +71,13 @@ export interface AdminServer {
   /** The address of the page `/`, with the token that this page requires. */
   readonly url: string;
   stop(): Promise<void>;
+}
+
+/** Connections of browsers: `beamish/web`. */
+export interface Pages {
+  /** Sends the pages to other nodes. Resolves when all have left, or when the time is up. */
+  drain(limitMs: number): Promise<void>;
+  close(): void;
 }
 
 interface StartedPool {
@@ -113,6 +121,7 @@ export class Runtime {
   /** Each pool with its number, which no other pool of this node has had. */
   readonly #pools = new Map<StartedPool, number>();
   #lastPool = 0;
+  readonly pages = new Set<Pages>();
   #ignoreSignals: (() => void) | undefined;
   #stopped: Promise<void> | undefined;
   readonly #stopping = new AbortController();
@@ -200,8 +209,9 @@ export class Runtime {
       rejections: this.#rejections,
       logger: this.logger,
       owner: {
-        nodeUp: (connection) => this.#nodeUp(connection),
-        nodeDown: (connection, reason) => this.#nodeDown(connection, reason),
+        // A socket keeps the context of the call that has opened it, which listeners must not get.
+        nodeUp: (connection) => inContext(undefined, () => this.#nodeUp(connection)),
+        nodeDown: (connection, reason) => inContext(undefined, () => this.#nodeDown(connection, reason)),
         // A node that gets its name from another node connects to that node before it has processes.
         unreachable: (nodeName, error) => this.processes?.unreachable(nodeName, error),
       },
@@ -309,6 +319,7 @@ export class Runtime {
       rejections: this.#rejections,
       watch: this.#watch,
       tracing: this.#tracing,
+      aroundCall: this.options.aroundCall,
       encodeLocal: this.options.encodeLocal
         ? copier(payload === 'etf' ? new EtfPayload({ binaries }) : new MsgpackPayload())
         : undefined,
@@ -590,6 +601,7 @@ export class Runtime {
     this.#stopping.abort(stoppedError(this.name));
     this.record?.stop();
     if (drainMs > 0) await this.#drain(drainMs);
+    for (const pages of this.pages) pages.close();
     this.entities?.stop();
     await this.entities?.finish();
     this.groups?.stop();
@@ -616,7 +628,10 @@ export class Runtime {
     this.groups?.leaveAll();
     // Not awaited, because a strategy may take long to stop. The process `discovery` waits for it later.
     void this.discovery?.stop();
-    await this.entities.leave(limitMs);
+    await Promise.all([
+      this.entities.leave(limitMs),
+      ...Array.from(this.pages, (pages) => pages.drain(limitMs)),
+    ]);
     const leftMs = Math.max(0, limitMs - (this.env.clock.nowMs() - startedMs));
     await Promise.all([
       this.processes.finishWork(leftMs),

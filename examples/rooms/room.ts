@@ -1,36 +1,29 @@
 /** The rooms of the chat. For each room, one process runs somewhere in the cluster. */
-import { type EntitySelf, entity, files } from 'beamish';
+import { entity, type FeedState, files } from 'beamish';
 
 interface Message {
-  /** The messages of each room have the numbers 1, 2, 3 … */
-  readonly number: number;
-  /** The page chooses the id. If it does not know whether its message has arrived, it sends the message again with this id. */
+  /** The page chooses the id. If it does not know whether its message has arrived, it sends it again. */
   readonly id: string;
   readonly name: string;
   readonly text: string;
 }
 
-const MAX_MESSAGES = 1_000;
-
-/** The group of all processes that read a room, on all nodes. It stays when the room moves to another node. */
-export const readersOf = (room: string) => `readers of ${room}`;
-
 export const Room = entity(
   'room',
-  (self: EntitySelf<Message[]>, room: string, messages: Message[] = []) => {
-    self.onSave(() => messages);
+  (self, room, saved?: FeedState<Message>) => {
+    const messages = self.feed(saved);
+    const people = self.presence<string>();
+    self.onSave(() => messages.state());
     self.onStop((reason) => console.log(`Room ${room} stops here: ${reason}`));
     console.log(`Room ${room} runs here.`);
     return {
-      say: async (id: string, name: string, text: string) => {
-        if (!messages.some((message) => message.id === id)) {
-          messages.push({ number: (messages.at(-1)?.number ?? 0) + 1, id, name, text });
-          if (messages.length > MAX_MESSAGES) messages.shift();
-          await self.save();
-        }
-        for (const reader of self.groups.members(readersOf(room))) self.send(reader, 'news');
+      say: async (id: string, text: string) => {
+        const isNew = !messages.state().events.some((message) => message.id === id);
+        if (isNew) messages.push({ id, name: String(self.context.user), text: String(text) });
+        await self.save();
       },
-      after: (number: number) => messages.filter((message) => message.number > number),
+      messages: () => messages.since(),
+      people: () => people.enter(String(self.context.user)),
     };
   },
   { storage: files('messages') },

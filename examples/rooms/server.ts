@@ -1,74 +1,31 @@
-/**
- * One node of the chat, with a web server. `README.md` beside this file explains it.
- *
- *   npx tsx server.ts 8001
- */
-import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { epmd, type Self, startNode } from 'beamish';
-import { Room, readersOf } from './room.ts';
+/** One node of the chat: `npx tsx server.ts 8001 8002 8003`. The first port is its own. */
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { epmd, startNode } from 'beamish';
+import { serve } from 'beamish/web';
+import { Room } from './room.ts';
 
-const page = await readFile(new URL('page.html', import.meta.url));
+const ports = process.argv.length > 2 ? process.argv.slice(2) : ['8001'];
+const origins = ports.map((port) => `http://localhost:${port}`);
+const read = (file: string) => readFileSync(new URL(file, import.meta.url));
+const files = new Map<string, [type: string, content: Buffer | string]>([
+  ['/', ['text/html', read('page.html')]],
+  ['/style.css', ['text/css', read('style.css')]],
+  ['/browser.js', ['text/javascript', read(import.meta.resolve('beamish/browser'))]],
+  ['/servers.js', ['text/javascript', `export default ${JSON.stringify(origins)}`]],
+]);
+const urlOf = ({ url = '' }: { url?: string | undefined }) => new URL(`http://localhost${url}`);
+
 const node = await startNode({ discovery: epmd(), entities: [Room] });
-// Commands such as `beamish ps` connect as hidden nodes.
-node.on('nodeup', (other, { hidden }) => {
-  if (!hidden) console.log(`Connected to ${other}.`);
-});
+node.on('nodeup', (other, { hidden }) => hidden || console.log(`Connected to ${other}.`));
 
 const server = createServer((request, response) => {
-  answer(request, response).catch((error) => {
-    console.warn(error.message);
-    response.destroy(); // The page tries again on another node.
-  });
+  const [type, content] = files.get(request.url!.split('?')[0]!) ?? [];
+  response.writeHead(type ? 200 : 404, { 'content-type': type ?? 'text/plain' }).end(content);
 });
-await once(server.listen(Number(process.argv[2] ?? 0)), 'listening');
-const { port } = server.address() as AddressInfo;
-
-// Pages need the ports of all servers. So each server makes a group whose name is its port. The group ends with the server.
-const servers = node.groups.scope('servers');
-const member = node.spawn((self) => self.receive());
-await servers.join(port, member);
-console.log(`Open http://localhost:${port}`);
-
-async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-  const { pathname, searchParams } = new URL(request.url!, 'http://localhost');
-  const { room = '', id = '', name = '', text = '', after = '' } = Object.fromEntries(searchParams);
-  // When the server of a page has ended, the page asks another port. Browsers allow that only with this header.
-  response.setHeader('access-control-allow-origin', '*');
-  switch (`${request.method} ${pathname}`) {
-    case 'GET /':
-      response.setHeader('content-type', 'text/html').end(page);
-      break;
-    case 'GET /messages': {
-      response.setHeader('content-type', 'text/event-stream');
-      const reader = node.spawn(read, [room, Number(after), response]);
-      response.on('close', () => node.exit(reader, 'closed'));
-      break;
-    }
-    case 'POST /messages':
-      await node.call(Room(room), 'say', id, name, text);
-      response.end();
-      break;
-    default:
-      response.writeHead(404).end();
-  }
-}
-
-/** One process for each open page. It sends the messages of a room as server-sent events. */
-async function read(self: Self, room: string, after: number, response: ServerResponse): Promise<void> {
-  const send = (event: string, data: unknown) =>
-    response.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
-  // If this process fails, the page connects to another node.
-  self.signal.addEventListener('abort', () => response.end());
-  await self.groups.join(readersOf(room), self.pid);
-  // The room sends a message when it has news. Without news, go on after 10 seconds: the list of servers may have changed.
-  for (let seen = after; ; await self.receive({ timeout: 10_000 }).catch(() => {})) {
-    send('servers', servers.which());
-    for (const message of await self.call(Room(room), 'after', seen)) {
-      send('message', message);
-      seen = message.number;
-    }
-  }
-}
+serve(node, server, {
+  actors: { room: Room },
+  authorize: (request) => urlOf(request).searchParams.get('name'),
+  origins,
+});
+server.listen(Number(ports[0]), 'localhost', () => console.log(`Open ${origins[0]}`));

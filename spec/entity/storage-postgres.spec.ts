@@ -11,7 +11,7 @@ import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgres } from '../../examples/postgres/storage.ts';
 import { storageCases } from '../../examples/postgres/storage-cases.ts';
-import { DEFAULT_CALL_TIMEOUT_MS } from '../../src/process/calls.ts';
+import { DEFAULT_CALL_TIMEOUT_MS } from '../../src/process/options.ts';
 import { needs, postgresFolder } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 

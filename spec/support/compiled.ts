@@ -10,11 +10,17 @@ import { buildSync } from 'esbuild';
 import type { TestProject } from 'vitest/node';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-const LIBRARY = { beamish: 'src/index', 'beamish/testing': 'src/testing/index' };
+const LIBRARY = {
+  beamish: 'src/index',
+  'beamish/testing': 'src/testing/index',
+  'beamish/web': 'src/web/index',
+  'beamish/browser': 'src/browser/index',
+};
 
 const MODULES = [
   'src/index',
   'src/testing/index',
+  'src/web/index',
   'src/tools/cli/main',
   'src/beamish-epmd',
   'spec/entity/member',
@@ -28,6 +34,7 @@ const MODULES = [
   'spec/support/netns/member',
   'spec/support/netns/several',
   'spec/support/netns/silent-dns',
+  'spec/support/pool/streams',
   'spec/support/rejections/program',
   'spec/support/releases/program',
   'spec/support/signals/program',
@@ -61,6 +68,9 @@ export default function setup(project: TestProject): () => void {
       format: 'esm',
       target: 'node20',
     });
+    // The examples deliver this one file to their pages.
+    const browser = { entryPoints: ['src/browser/index.ts'], outfile: join(folder, 'src/browser/index.js') };
+    buildSync({ absWorkingDir: ROOT, ...browser, bundle: true, format: 'esm' });
   };
   compile();
   project.onTestsRerun(compile);

@@ -18,6 +18,16 @@ export class ActorSelf extends Self {
   }
 
   /**
+   * A signal that is aborted when the caller of the running method no longer waits: its timeout is over, its
+   * signal is aborted, or it has left the loop of a stream. The end of this process aborts it too. Read it
+   * before the first `await`, and give it to `fetch` or other work that can stop. After it is aborted, an
+   * error of the method does not end the actor. Outside of calls, it is `self.signal`.
+   */
+  get callSignal(): AbortSignal {
+    return this.#behaviour.callSignal ?? this.signal;
+  }
+
+  /**
    * Adds a handler for messages that are not method calls. With a guard, the handler gets only the messages
    * that the guard accepts. With several handlers, only the first one that accepts a message gets it.
    *

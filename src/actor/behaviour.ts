@@ -10,10 +10,14 @@
  * `ReplyError`.
  */
 import { shared } from '../copies.ts';
-import { ExitError, isError, messageOf, ReplyError } from '../errors.ts';
+import { ExitError, FencedError, isError, messageOf, ReplyError } from '../errors.ts';
+import { isIterated } from '../inbox.ts';
+import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { runWorker } from '../pool/worker.ts';
+import { runAround } from '../process/around-call.ts';
+import { isAbort } from '../process/cancel.ts';
 import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
 import type { Behaviour, Process } from '../process/process.ts';
 import {
@@ -22,16 +26,20 @@ import {
   describeReason,
   describeThrown,
   isUnsendable,
+  replyReason,
+  SHUTDOWN,
   toReason,
   UNDEF,
   unsendableReason,
 } from '../process/reasons.ts';
+import { isStream, Producer, RESUMES, runningStream } from '../process/streams/index.ts';
 import { Down, Exit } from '../process/system-messages.ts';
 import type { Deferred } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { ActorSelf } from './actor-self.ts';
+import { CallSignals } from './call-signals.ts';
 import { inheritedMethod, methodNames } from './methods.ts';
 import { isSystemRequest, replaceVisibleState, Sys, visibleState } from './sys.ts';
 import type { SysDebug } from './sys-debug.ts';
@@ -64,6 +72,9 @@ class Hooks {
    */
   onSave: (() => unknown) | undefined = undefined;
   onReplaceState: ((state: unknown) => void) | undefined = undefined;
+  signals: CallSignals | undefined = undefined;
+  /** The caller of the running method, after `deferReply`. */
+  deferred: PendingCall | TermCaller | undefined = undefined;
 }
 
 /**
@@ -73,10 +84,12 @@ class TermCaller {
   readonly pid: Pid;
   readonly tag: unknown;
   readonly trace: TraceContext | undefined;
+  readonly context: CallContext | undefined;
   isDeferred = false;
   settled = false;
 
-  constructor(pid: Pid, tag: unknown, trace: TraceContext | undefined) {
+  constructor(pid: Pid, tag: unknown, trace: TraceContext | undefined, context: CallContext | undefined) {
+    this.context = context;
     this.pid = pid;
     this.tag = tag;
     this.trace = trace;
@@ -173,16 +186,17 @@ export class ActorBehaviour implements Behaviour {
     if (message instanceof Tuple) {
       const { elements } = message;
       if (elements[0] === GEN_CALL && elements.length === 3) return this.#handleGenCall(message);
-      if (elements[0] === GEN_CAST && elements.length === 2) return this.#handleGenCast(elements[1]);
+      if (elements[0] === GEN_CAST && elements.length === 2) return this.#handleGenCast(message);
       if (isSystemRequest(message)) return this.#handleSystem(message);
       return this.#handleMessage(message);
     }
     if (message instanceof PendingCall) {
+      if (message.isCancelled) return undefined;
       return message.method === undefined
         ? this.#handleRequest(message, message.request)
         : this.#handleCall(message, message.method, message.args);
     }
-    if (message instanceof Cast) return this.#handleCast(message.method, message.args);
+    if (message instanceof Cast) return this.#handleCast(message.method, message.args, message.context);
     return this.#handleOther(message);
   }
 
@@ -224,8 +238,13 @@ export class ActorBehaviour implements Behaviour {
     if (!(from instanceof Tuple) || from.length !== 2 || !(from.elements[0] instanceof Pid)) {
       return this.#handleMessage(message);
     }
-    const trace = this.#process.system.answers.traceOf(message);
-    const caller = new TermCaller(from.elements[0], from.elements[1], trace);
+    const { answers } = this.#process.system;
+    const caller = new TermCaller(
+      from.elements[0],
+      from.elements[1],
+      answers.traceOf(message),
+      answers.contextOf(message),
+    );
     return this.#handleRequest(caller, message.elements[2]);
   }
 
@@ -238,10 +257,11 @@ export class ActorBehaviour implements Behaviour {
     return this.#handleCall(caller, method, argsOf(request));
   }
 
-  #handleGenCast(request: unknown): unknown {
+  #handleGenCast(message: Tuple): unknown {
+    const request = message.elements[1];
     const method = methodOf(request);
     if (method === undefined) return this.#dropCast();
-    return this.#handleCast(method, argsOf(request));
+    return this.#handleCast(method, argsOf(request), this.#process.system.answers.contextOf(message));
   }
 
   #handleCall(caller: PendingCall | TermCaller, method: string, args: readonly unknown[]): unknown {
@@ -256,10 +276,7 @@ export class ActorBehaviour implements Behaviour {
     this.#caller = caller;
     let result: unknown;
     try {
-      result =
-        caller.trace === undefined
-          ? this.#invoke(handler as Handler, method, args)
-          : this.#runTraced(caller.trace, method, () => this.#invoke(handler as Handler, method, args));
+      result = this.#invoke(handler as Handler, method, args, caller.context, caller.trace);
     } catch (error) {
       return this.#thrown(caller, error);
     }
@@ -273,36 +290,49 @@ export class ActorBehaviour implements Behaviour {
     return undefined;
   }
 
-  #invoke(handler: Handler, method: string, args: readonly unknown[]): unknown {
-    return this.#process.system.meter === undefined
+  #invoke(
+    handler: Handler,
+    method: string,
+    args: readonly unknown[],
+    context: CallContext | undefined,
+    trace: TraceContext | undefined,
+  ): unknown {
+    const { meter, aroundCall } = this.#process.system;
+    return meter === undefined && aroundCall === undefined && context === undefined && trace === undefined
       ? handler.apply(this.#handlers, args as unknown[])
-      : this.#measure(handler, method, args);
+      : this.#invokeWrapped(handler, method, args, context, trace);
   }
 
   /** Not a part of `#invoke`, because a function that contains another one is slower. */
-  #measure(handler: Handler, method: string, args: readonly unknown[]): unknown {
+  #invokeWrapped(
+    handler: Handler,
+    method: string,
+    args: readonly unknown[],
+    context: CallContext | undefined,
+    trace: TraceContext | undefined,
+  ): unknown {
     const process = this.#process;
-    return process.system.meter!.run(process, method, () => handler.apply(this.#handlers, args as unknown[]));
-  }
-
-  #runTraced(trace: TraceContext, method: string, run: () => unknown): unknown {
-    const { system, label } = this.#process;
-    return system.tracing!.handle(trace, { node: system.node, actor: label, method }, run);
+    const { meter, tracing, node } = process.system;
+    const plain = (): unknown => handler.apply(this.#handlers, args as unknown[]);
+    const measured = meter === undefined ? plain : () => meter.run(process, method, plain);
+    const run = (): unknown => inContext(context, () => runAround(process, method, args, measured));
+    return trace === undefined ? run() : tracing!.handle(trace, { node, actor: process.label, method }, run);
   }
 
   /** Answers the caller, unless the method has called `deferReply`. */
   #finish(caller: PendingCall | TermCaller, value: unknown): void {
     const deferred = this.#caller !== caller;
     this.#caller = undefined;
-    if (!deferred) this.#answer(caller, value);
+    if (deferred) this.hooks.deferred = undefined;
+    else this.#answer(caller, value);
   }
 
-  #handleCast(method: string, args: readonly unknown[]): unknown {
+  #handleCast(method: string, args: readonly unknown[], context: CallContext | undefined): unknown {
     const handlers = this.#handlers;
     const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
     if (typeof handler !== 'function') return this.#dropCast();
     try {
-      return this.#survive(this.#invoke(handler as Handler, method, args));
+      return this.#survive(this.#invoke(handler as Handler, method, args, context, undefined));
     } catch (error) {
       return this.#thrown(undefined, error);
     }
@@ -369,21 +399,33 @@ export class ActorBehaviour implements Behaviour {
    * @throws the same error, if it ends the process
    */
   #thrown(caller: PendingCall | TermCaller | undefined, error: unknown): undefined {
-    const answer = this.#answerFor(error);
-    if (answer === undefined) throw error;
+    const isAborted = caller !== undefined && this.#hooks?.signals?.isAborted(caller) === true;
+    const answer = isAborted ? undefined : this.#answerFor(error);
+    if (answer === undefined && !isAborted) throw error;
     this.#caller = undefined;
+    if (this.#hooks !== undefined) this.#hooks.deferred = undefined;
+    if (answer === undefined) return this.#afterAbort(error);
     const process = this.#process;
     if (caller instanceof PendingCall) process.extras?.unanswered?.delete(caller);
     if (caller !== undefined && !caller.settled) this.#answerError(caller, answer);
     // A late `ReplyError` is dropped, like any late answer. Any other error is logged, because no caller gets
     // it.
-    else if (caller === undefined || answer !== error) {
-      process.system.logger.warn(
-        'process',
-        `${process.describe()} goes on after an error that no caller receives: ${describeThrown(error)}`,
-      );
-    }
+    else if (caller === undefined || answer !== error) this.#warnOf(error);
     return undefined;
+  }
+
+  /** Code that has given `callSignal` to a library gets that library's error, which must not end the actor. */
+  #afterAbort(error: unknown): undefined {
+    if (!isAbort(error) && !(error instanceof ReplyError) && this.#process.alive) this.#warnOf(error);
+    return undefined;
+  }
+
+  #warnOf(error: unknown): void {
+    const process = this.#process;
+    process.system.logger.warn(
+      'process',
+      `${process.describe()} goes on after an error that no caller receives: ${describeThrown(error)}`,
+    );
   }
 
   /** Returns undefined if the error ends the process. */
@@ -411,6 +453,11 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     // If the process has ended, the call has failed already.
     if (!process.alive) return;
+    const controller = this.#hooks?.signals?.take(caller);
+    if (isStream(value) && !staysAsItIs(process, caller, value)) {
+      this.#answerStream(caller, value, controller ?? new AbortController());
+      return;
+    }
     try {
       if (caller instanceof PendingCall) process.system.answers.answer(caller, value);
       else {
@@ -426,9 +473,37 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
+  #answerStream(
+    caller: PendingCall | TermCaller,
+    source: AsyncIterable<unknown>,
+    controller: AbortController,
+  ): void {
+    const owner = this.#process;
+    const { system } = owner;
+    if (system.stopping) {
+      this.#refuse(caller, SHUTDOWN);
+      return;
+    }
+    const { context, trace } = caller;
+    const within = <T>(run: () => T): T =>
+      inContext(context, trace === undefined ? run : () => system.tracing!.within(trace, run));
+    const thrown = (error: unknown): unknown => {
+      if (controller.signal.aborted) return this.#afterAbort(error);
+      const answer = this.#answerFor(error);
+      if (answer !== undefined) return replyReason(answer);
+      // The host ends a process that another one has replaced, and its streams with it.
+      if (!(error instanceof FencedError && owner.behaviour?.key !== undefined)) system.fail(owner, error);
+      return undefined;
+    };
+    const producer = new Producer({ owner, source, controller, within, thrown });
+    this.#answer(caller, producer.handle);
+    producer.start();
+  }
+
   #answerError(caller: PendingCall | TermCaller, answer: ReplyError): void {
     const process = this.#process;
     if (!process.alive) return;
+    this.#hooks?.signals?.take(caller);
     const { answers } = process.system;
     try {
       if (caller instanceof PendingCall) answers.answerError(caller, answer);
@@ -460,6 +535,7 @@ export class ActorBehaviour implements Behaviour {
 
   #refuse(caller: PendingCall | TermCaller, reason: unknown): void {
     const { system } = this.#process;
+    this.#hooks?.signals?.take(caller);
     if (caller instanceof PendingCall) system.calls.fail(caller, 'refused', reason);
     else {
       this.#settle(caller);
@@ -467,10 +543,20 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
+  /** Returns undefined if no call runs. */
+  get callSignal(): AbortSignal | undefined {
+    if (runningStream?.owner === this.#process) return runningStream.signal;
+    const caller = this.#caller ?? this.#hooks?.deferred;
+    if (caller === undefined || !this.#process.alive) return undefined;
+    this.hooks.signals ??= new CallSignals(this.#process);
+    return this.hooks.signals.signalOf(caller);
+  }
+
   deferReply(): Deferred {
     const caller = this.#caller;
     if (caller === undefined) return { from: undefined, reply: ignore, fail: ignore };
     this.#caller = undefined;
+    this.hooks.deferred = caller;
     const process = this.#process;
     if (caller instanceof PendingCall) {
       // The call must fail if the process ends before it answers.
@@ -513,6 +599,17 @@ export class ActorBehaviour implements Behaviour {
     }
     if (failure !== undefined) throw failure.error;
   }
+}
+
+/**
+ * A caller on this node that awaits an object such as a `Readable` gets the object itself, with all its
+ * methods. Generators and feeds are always streams.
+ */
+function staysAsItIs({ system }: Process, caller: PendingCall | TermCaller, value: object): boolean {
+  if (!(caller instanceof PendingCall) || caller.options?.relays === true || isIterated(caller.promise))
+    return false;
+  const isGenerator = Object.prototype.toString.call(value) === '[object AsyncGenerator]';
+  return system.encodeLocal === undefined && !isGenerator && !(RESUMES in value);
 }
 
 export function argsOf(request: unknown): readonly unknown[] {

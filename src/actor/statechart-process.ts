@@ -38,6 +38,7 @@ import type { ActorSelf } from './actor-self.ts';
 import { eventOf } from './statechart-event.ts';
 import { hideRefs } from './statechart-refs.ts';
 import { snapshotData } from './statechart-snapshot.ts';
+import { Snapshots } from './statechart-snapshots.ts';
 import { MachineState, type StatechartState } from './statechart-state.ts';
 import { machineOf } from './statechart-states.ts';
 import { Subscribers } from './statechart-subscribers.ts';
@@ -61,6 +62,7 @@ export class StatechartProcess {
   readonly #state: MachineState | undefined;
   readonly #root: AnyActor;
   readonly #subscribers: Subscribers;
+  readonly #streams = new Set<Snapshots>();
   /** The first error while XState handles a message. */
   #failure: { readonly error: unknown } | undefined;
   #isHandling = false;
@@ -165,6 +167,7 @@ export class StatechartProcess {
       next: (snapshot: AnyMachineSnapshot) => {
         if (snapshot === last || !process.alive) return;
         last = snapshot;
+        for (const stream of this.#streams) stream.changed();
         this.#guarded(() => this.#subscribers.changed(snapshot.status === 'done'));
       },
       error: (error) => this.#fail(error),
@@ -174,7 +177,10 @@ export class StatechartProcess {
         // The process of an entity does not end, because it must still answer calls.
         if (keeper !== undefined) return;
         // End the process later, because the call that sent the last event must get its answer first.
-        queueMicrotask(() => process.system.terminate(process, NORMAL, undefined));
+        // Streams need longer, to send the last snapshot.
+        const end = (): void => process.system.terminate(process, NORMAL, undefined);
+        if (process.extras?.streams?.size) process.system.clock.setImmediate(end);
+        else queueMicrotask(end);
       },
     });
   }
@@ -202,11 +208,13 @@ export class StatechartProcess {
   }
 
   #methods(): object {
-    const { self } = this.#parts;
+    const { self, process, keeper } = this.#parts;
     const subscribers = this.#subscribers;
     const refuse = (term: unknown): void => self.deferReply().fail(tuple(BADARG, term));
     return {
       snapshot: this.#snapshot,
+      snapshots: () =>
+        new Snapshots(keeper === undefined ? '' : process.label, this.#streams, this.#snapshot),
       send: (message: unknown) => {
         const event = eventOf(message);
         return event === undefined ? refuse(message) : this.#accept(event);

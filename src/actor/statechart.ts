@@ -19,6 +19,11 @@ export type StatechartArgs<Logic extends StatechartLogic> =
 export interface StatechartMethods<Logic extends StatechartLogic> {
   /** Returns the current snapshot as plain data: `status`, `value`, `context` and so on. */
   snapshot(): StatechartSnapshot<Logic>;
+  /**
+   * A stream of snapshots: the current one, then the latest after each change, until the machine is done.
+   * Unlike `node.watch()`, it also works from a page.
+   */
+  snapshots(): AsyncIterableIterator<StatechartSnapshot<Logic>>;
   /** Sends an event. The call is answered when the machine has handled it. */
   send(event: LogicEvent<Logic>): void;
 }

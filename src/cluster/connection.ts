@@ -246,10 +246,10 @@ export class Connection {
   }
 
   /** An Erlang node gets the message without the trace. */
-  sendTraced(from: Pid, to: Pid | Atom, message: unknown, trace: string): void {
+  sendTraced(from: Pid, to: Pid | Atom, message: unknown, trace: string): boolean {
     const session = this.#session!;
     session.encoder.sendTraced(session.buffer.writer, from, to, message, trace);
-    this.#wrote(session);
+    return this.#wrote(session);
   }
 
   /**

@@ -94,14 +94,15 @@ export class Outbound implements SignalSink {
     return this.#sendLater(alias.node, message, (later, copy) => later.sendToAlias(from, alias, copy));
   }
 
-  sendTraced(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): void {
+  sendTraced(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): boolean {
     const what = pidOrName(to);
+    let hasRoom = true;
     const write = (connection: Connection, sent: unknown): true => {
-      connection.sendTraced(from, what, sent, trace);
+      hasRoom = connection.sendTraced(from, what, sent, trace);
       return true;
     };
-    if (!this.#writeNow(to.node, (connection) => write(connection, message)))
-      this.#sendLater(to.node, message, write);
+    if (this.#writeNow(to.node, (connection) => write(connection, message))) return hasRoom;
+    return this.#sendLater(to.node, message, write);
   }
 
   hasAlias(node: string): boolean {

@@ -7,6 +7,7 @@ import type { ActorSelf } from '../actor/actor-self.ts';
 import { ActorBehaviour, type Setup } from '../actor/behaviour.ts';
 import { EncodeError, FencedError, messageOf } from '../errors.ts';
 import { isPromise } from '../platform/listeners.ts';
+import { atMost } from '../platform/wait.ts';
 import { deadError } from '../process/exits.ts';
 import type { Behaviour, Process } from '../process/process.ts';
 import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../process/reasons.ts';
@@ -15,6 +16,7 @@ import { type Tuple, tuple } from '../term/tuple.ts';
 import { Alarms, Delays, firstAlarm } from './alarms.ts';
 import type { Definition } from './entity.ts';
 import { type Envelope, mergeStates, upgraded } from './envelope.ts';
+import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from './feed.ts';
 import { EntitySelf } from './self.ts';
 import { fullKey } from './shards.ts';
 import type { Storage } from './storage/index.ts';
@@ -62,6 +64,9 @@ export interface EntityOwner {
  * it.
  */
 const WAKE = Symbol('wake');
+
+/** How long a process that leaves waits for the `finally` of its generators. */
+const FINALLY_MS = 1_000;
 
 /** The name of the alarm for the time when a statechart must run again. */
 const KEPT = 'wake';
@@ -114,6 +119,7 @@ export class EntityBehaviour implements Behaviour {
   #isRemoved = false;
   #alarms: Alarms | undefined;
   #delays: Delays | undefined;
+  #feeds: Feeds | undefined;
   #lastProblem = '';
   #order: Leave | undefined;
   #resume: (() => void) | undefined;
@@ -339,8 +345,16 @@ export class EntityBehaviour implements Behaviour {
   async #leave(message: unknown, why: Leave): Promise<void> {
     const { process } = this;
     const { logger } = process.system;
+    const streams = [...(process.extras?.streams ?? [])].filter(({ resumes }) => !resumes);
+    if (streams.length > 0 && why !== 'idle') {
+      const stopped = Promise.all(streams.map((stream) => stream.stop(tuple(SHUTDOWN, why))));
+      await atMost(process.system.clock, FINALLY_MS, stopped);
+    }
     const left = await this.#finalState(why);
-    if (why === 'idle' && (left === undefined || (process.mailbox?.length ?? 0) > 0)) {
+    if (
+      why === 'idle' &&
+      (left === undefined || (process.mailbox?.length ?? 0) > 0 || process.extras?.streams?.size)
+    ) {
       // Meanwhile, the host may have ordered the process to move.
       if (this.#order === 'idle') this.#order = undefined;
       return;
@@ -411,6 +425,16 @@ export class EntityBehaviour implements Behaviour {
     this.#saved = undefined;
   }
 
+  feed<T>(saved: FeedState<T> | undefined, options: FeedOptions | undefined): Feed<T> {
+    const { random } = this.process.system;
+    const makeId = (): string => random.u32().toString(36) + random.u32().toString(36);
+    const owner = { address: this.fullKey, hasStorage: this.#owner.storage !== undefined, makeId };
+    const feed = new EventFeed(owner, saved, options);
+    this.#feeds ??= new Feeds();
+    this.#feeds.all.push(feed);
+    return feed;
+  }
+
   async save(): Promise<void> {
     const saved = await this.#save();
     if (saved === undefined || (this.#read !== undefined && saved.state !== undefined)) return;
@@ -464,6 +488,10 @@ export class EntityBehaviour implements Behaviour {
   }
 
   #envelope(): Envelope {
+    return this.#feeds?.capture(() => this.#readEnvelope()) ?? this.#readEnvelope();
+  }
+
+  #readEnvelope(): Envelope {
     const { version = 1 } = this.#owner.definition.options;
     const wakeMs = this.#kept?.wakeMs();
     const alarms = this.#alarms?.saved() ?? { alarms: wakeMs === undefined ? {} : { [KEPT]: wakeMs } };
@@ -473,7 +501,12 @@ export class EntityBehaviour implements Behaviour {
 
   async #write(envelope: Envelope): Promise<void> {
     try {
-      await this.#stored!.save(envelope);
+      await this.#stored!.save(envelope, this.#feeds !== undefined);
+      if (this.#feeds?.release(envelope) === false) {
+        const { name } = this.#owner.definition;
+        const line = `${name} has saved a state without its feed, so readers get no events. Let self.onSave() return feed.state() too`;
+        this.process.system.logger.oncePerHour('process', `feed of ${name}`, line, 'warn');
+      }
       this.process.system.calls.pending.listener?.saved(this.process, envelope.state);
     } catch (error) {
       if (error instanceof FencedError && error.file !== undefined) {

@@ -1,6 +1,8 @@
 import { argsOf } from '../actor/behaviour.ts';
 import { ExitError, messageOf, ReplyError } from '../errors.ts';
+import type { CallContext } from '../platform/call-context.ts';
 import type { TraceContext } from '../platform/tracing.ts';
+import { whenCancelled } from '../process/cancel.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { messageToJson, requestToJson } from '../process/json-messages.ts';
 import { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
@@ -9,11 +11,18 @@ import { isUnsendable, unsendableReason } from '../process/reasons.ts';
 import { isOfCall } from '../process/refs.ts';
 import type { AnyActor } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
-import { Pid, Ref } from '../term/identifiers.ts';
+import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import type { Definition } from './entity.ts';
 import { ENTITY_MESSAGE, type Router, SENDS_AGAIN } from './router.ts';
 
+interface Carried {
+  readonly trace: TraceContext | undefined;
+  readonly context: CallContext | undefined;
+}
+
+const RELAYS = { relays: true };
+const CANCELLED = atom('cancelled');
 const BADARG = atom('badarg');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is text';
 
@@ -39,15 +48,17 @@ class Door implements Behaviour {
   terminate(): void {}
 
   handle(message: unknown): void {
+    const { answers } = this.#process.system;
     const [what, first, content] = message instanceof Tuple ? message.elements : [];
     if (message instanceof PendingCall) this.#callHere(message);
-    else if (message instanceof Cast) this.#cast(message.toTerm());
+    else if (message instanceof Cast) this.#cast(message.toTerm(), message.context);
     else if (what === GEN_CALL && first instanceof Tuple && first.elements[0] instanceof Pid)
       this.#call(message as Tuple, first.elements[0], first.elements[1], content);
-    else if (what === GEN_CAST) this.#cast(first);
+    else if (what === GEN_CAST) this.#cast(first, answers.contextOf(message as Tuple));
     else if (what === ENTITY_MESSAGE) {
       const [, key, sent, hops] = (message as Tuple).elements;
       if (typeof key !== 'string' || typeof hops !== 'number') return;
+      if (sent instanceof Tuple) answers.setContext(sent, answers.contextOf(message as Tuple));
       this.#router.send(new EntityAddress(this.#definition.name, key), sent, hops);
     } else if (what === SENDS_AGAIN && typeof first === 'string')
       this.#router.sendsAgain(first, new EntityAddress(this.#definition.name, String(content)));
@@ -62,14 +73,16 @@ class Door implements Behaviour {
     const { answers } = process.system;
     // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
     // nodes cannot do this, so this node passes their calls on.
-    const isBeamish = tag instanceof Ref && isOfCall(tag);
+    const isBeamish = isOfCall(tag);
     this.#relay(
       isBeamish ? this.#router.relayOf(caller.node) : process,
       content,
-      answers.traceOf(message),
+      { trace: answers.traceOf(message), context: answers.contextOf(message) },
+      (cancel) => whenCancelled(process.system, caller, tag, cancel),
     ).then(
       (value) => this.#answer(caller, tag, value),
       (error) => {
+        if (error === CANCELLED) return;
         if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
         else answers.refuseTerm(process, caller, tag, error instanceof ExitError ? error.reason : error);
       },
@@ -78,19 +91,33 @@ class Door implements Behaviour {
 
   #callHere(call: PendingCall): void {
     const { calls } = this.#process.system;
-    this.#relay(this.#process, call.toTerm(), call.trace).then(
-      (value) => calls.pending.resolve(call, value),
+    if (call.isCancelled) return;
+    const onCancel = (cancel: () => void): void => {
+      call.onCancel = cancel;
+    };
+    this.#relay(this.#process, call.toTerm(), call, onCancel).then(
+      (value) => calls.resolve(call, value),
       (error) => calls.pending.reject(call, error),
     );
   }
 
-  #relay(caller: Caller, content: unknown, trace: TraceContext | undefined): Promise<unknown> {
+  /** @param onCancel - gets the function to call if the caller cancels its call */
+  #relay(
+    caller: Caller,
+    content: unknown,
+    { trace, context }: Carried,
+    onCancel: (cancel: () => void) => void,
+  ): Promise<unknown> {
     const wanted = this.#read(content);
     if (wanted === undefined)
       return Promise.reject(new ExitError(tuple(BADARG, content), this.#definition.name, BAD_REQUEST));
     const call = new PendingCall(caller, wanted.to, undefined, [], wanted.request, undefined);
     call.trace = trace;
-    this.#process.system.calls.pending.add(call, Number.POSITIVE_INFINITY, undefined);
+    call.context = context;
+    call.options = RELAYS;
+    const { pending } = this.#process.system.calls;
+    pending.add(call, Number.POSITIVE_INFINITY, undefined);
+    onCancel(() => pending.cancel(call, CANCELLED));
     this.#router.dispatch(call, wanted.to);
     return call.promise;
   }
@@ -109,11 +136,11 @@ class Door implements Behaviour {
     }
   }
 
-  #cast(content: unknown): void {
+  #cast(content: unknown, context: CallContext | undefined): void {
     const wanted = this.#read(content);
     const method = methodOf(wanted?.request);
     if (wanted === undefined || method === undefined) return;
-    this.#router.send(wanted.to, new Cast(method, argsOf(wanted.request)));
+    this.#router.send(wanted.to, new Cast(method, argsOf(wanted.request), context));
   }
 
   /** Returns undefined if `content` has no key, or a key that is no text. */

@@ -5,6 +5,7 @@
 import { actor } from '../actor/actor.ts';
 import { messageOf } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
+import { atMost } from '../platform/wait.ts';
 import { At } from '../process/destination.ts';
 import { STOP_MS } from '../process/shutdown.ts';
 import type { ProcessSystem } from '../process/system.ts';
@@ -39,6 +40,8 @@ import { listed } from './unsendable.ts';
 export const ENTITIES = 'beamish_entities';
 const ASK_MS = 20;
 const DISCOVERY_CHECK_MS = 50;
+/** After the limit of a drain, keys with open streams have this time to move. */
+const LAST_MOVES_MS = 3_000;
 
 export interface EntitiesOptions {
   readonly system: ProcessSystem;
@@ -444,7 +447,7 @@ export class Entities {
 
   // ---- The end ----
 
-  /** Resolves when all keys have moved, when no other host can take them, or when `limitMs` is over. */
+  /** Resolves when all keys have moved, when no other host can take them, or when `limitMs` is over. Keys with open streams move last, at the latest then. */
   async leave(limitMs: number): Promise<void> {
     if (!this.#machine.isOpen) return;
     this.#isDrained = true;
@@ -454,15 +457,14 @@ export class Entities {
       this.#left = resolve;
       this.#step({ type: 'leave' });
     });
-    await new Promise<void>((resolve) => {
-      const timer = clock.setTimeout(resolve, limitMs);
-      void moved
-        .then(() => this.#copies.leave())
-        .then(() => {
-          clock.clearTimeout(timer);
-          resolve();
-        });
-    });
+    const left = moved.then(() => this.#copies.leave());
+    await atMost(clock, limitMs, left);
+    const waiting = [...this.#hosted.values()].filter((hosted) => hosted.waitsForStreams);
+    if (this.#left !== undefined && waiting.length > 0) {
+      for (const hosted of this.#hosted.values()) hosted.endsStreams = true;
+      this.#step({ type: 'report' });
+      await atMost(clock, LAST_MOVES_MS, left);
+    }
     // A late table of the coordinator may still name this node.
     if (this.#left === undefined && this.#machine.stay.length === 0) this.#routes.drop(this.#system.node);
     const table = this.#routes.data();
@@ -547,6 +549,9 @@ export class Entities {
 
   #call(node: string, method: string, args: readonly unknown[], timeout = ANSWER_MS): Promise<unknown> {
     const { system } = this.#options;
-    return system.ask(system.outside, new At(node, atom(ENTITIES)), method, args, { timeout });
+    return system.ask(system.outside, new At(node, atom(ENTITIES)), method, args, {
+      timeout,
+      cancels: false,
+    });
   }
 }

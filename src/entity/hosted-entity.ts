@@ -70,6 +70,10 @@ export class HostedEntity implements EntityOwner {
    * one.
    */
   readonly alarms = new Map<string, number>();
+  /** Set when a drain has reached its limit: open streams no longer keep their keys here. */
+  endsStreams = false;
+  /** Whether a key has stayed here because of an open stream. */
+  waitsForStreams = false;
   #askedMs = Number.NEGATIVE_INFINITY;
   /** The difference between the two clocks when the timers were started. */
   #clocksMs = Number.NaN;
@@ -246,7 +250,9 @@ export class HostedEntity implements EntityOwner {
     if (idleTimeout === Number.POSITIVE_INFINITY) return;
     for (const process of this.live.values()) {
       const behaviour = process.behaviour as EntityBehaviour;
-      const isIdle = !isBusy(process) && nowMs - behaviour.usedMs >= idleTimeout;
+      if (process.extras?.streams?.size) behaviour.usedMs = nowMs;
+      const isIdle =
+        !isBusy(process) && !process.extras?.streams?.size && nowMs - behaviour.usedMs >= idleTimeout;
       if (isIdle && (this.storage !== undefined || !behaviour.hasAlarms)) behaviour.leave('idle');
     }
   }
@@ -275,6 +281,15 @@ export class HostedEntity implements EntityOwner {
     if (shards.size === 0) return shards;
     const keys = await this.#unsendable.among(this.liveIn(shards), this.storage !== undefined);
     return new Set(keys.map((key) => this.shardOf(key)));
+  }
+
+  /** Returns the shards that must stay, because a move would end a stream of one of their keys. */
+  streaming(): ReadonlySet<number> {
+    const shards = new Set<number>();
+    for (const [key, { extras }] of this.endsStreams ? [] : this.live)
+      for (const { resumes } of extras?.streams ?? []) if (!resumes) shards.add(this.shardOf(key));
+    this.waitsForStreams = shards.size > 0;
+    return shards;
   }
 
   running(): string[] {

@@ -26,7 +26,7 @@ import type { AddressRouter } from '../process/services.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
-import { tuple } from '../term/tuple.ts';
+import { type Tuple, tuple } from '../term/tuple.ts';
 import { noHost } from './entity-view.ts';
 import type { HostedEntity } from './hosted-entity.ts';
 import type { Routes } from './routes.ts';
@@ -247,7 +247,8 @@ export class Router implements AddressRouter {
     }
     const sent = message instanceof Cast ? tuple(GEN_CAST, message.toTerm()) : message;
     const letter = tuple(ENTITY_MESSAGE, to.key, sent, hops + 1);
-    system.sink.sendName(system.outside.pid, owner, atom(to.entity), letter);
+    const context = message instanceof Cast ? message.context : system.answers.contextOf(message as Tuple);
+    system.calls.sendWith(system.outside.pid, entranceOf(to, owner), letter, context);
   }
 
   #hold(to: EntityAddress, order: number, send: () => void): void {

@@ -2,9 +2,13 @@ import { ActorSelf } from '../actor/actor-self.ts';
 import type { ActorBehaviour } from '../actor/behaviour.ts';
 import { checkMs, checkOptions, show, wrongOption } from '../checks.ts';
 import type { Process } from '../process/process.ts';
+import type { Feed, FeedOptions, FeedState } from './feed.ts';
+import { type Presence, Visitors } from './presence.ts';
 
 interface EntityProcess {
   readonly key: string;
+  readonly fullKey: string;
+  feed<T>(saved: FeedState<T> | undefined, options: FeedOptions | undefined): Feed<T>;
   onSave(read: () => unknown): void;
   save(): Promise<void>;
   remove(): Promise<void>;
@@ -56,6 +60,50 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    */
   save(): Promise<void> {
     return this.#entity.save();
+  }
+
+  /**
+   * Makes a numbered list of events that is part of the saved state. A reader gets each kept event once and
+   * in order, also across lost connections, moves and crashes.
+   *
+   * ```ts
+   * import { entity, type FeedState, memory, startNode } from 'beamish';
+   *
+   * const Room = entity('room', (self, _key, saved?: FeedState<string>) => {
+   *   const messages = self.feed(saved, { keep: 100 });
+   *   self.onSave(() => messages.state());
+   *   return {
+   *     say: async (text: string) => {
+   *       messages.push(text);
+   *       await self.save();
+   *     },
+   *     messages: () => messages.since(),
+   *   };
+   * }, { storage: memory() });
+   *
+   * const node = await startNode({ entities: [Room] });
+   * const room = node.client(Room('tea'));
+   * await room.say('hello');
+   * for await (const text of room.messages()) {
+   *   console.log(text); // hello
+   *   break;
+   * }
+   * await node.stop();
+   * ```
+   *
+   * @param saved - what `state()` of this feed has returned for the last save
+   * @throws OptionsError if `saved` or an option is wrong
+   */
+  feed<T>(saved?: FeedState<T>, options?: FeedOptions): Feed<T> {
+    return this.#entity.feed(saved, options);
+  }
+
+  /**
+   * Makes a list of who is here. A method returns `enter(user)`, and the user is in the list as long as the
+   * caller reads that stream. The list is not saved: after a move, the callers enter again by themselves.
+   */
+  presence<User>(): Presence<User> {
+    return new Visitors(this.#entity.fullKey);
   }
 
   /**

@@ -22,6 +22,8 @@ export class StoredKey {
   /** Whether `#token` is valid. `remove` makes it invalid. */
   #isOpen = false;
   #lastWrite: Promise<void> = Promise.resolve();
+  /** The last write, if it has not begun. */
+  #waiting: { envelope: Envelope } | undefined;
 
   constructor(options: StoredKeyOptions) {
     this.#options = options;
@@ -39,11 +41,22 @@ export class StoredKey {
     return state;
   }
 
-  /** @throws FencedError if another process has opened the key */
-  save(envelope: Envelope): Promise<void> {
+  /**
+   * @param replaces - whether this state takes the place of an older one that still waits for its write
+   * @throws FencedError if another process has opened the key
+   */
+  save(given: Envelope, replaces = false): Promise<void> {
     const { storage, fullKey, shard, saved } = this.#options;
-    const alarm = firstAlarm(envelope);
+    if (replaces && this.#waiting !== undefined) {
+      this.#waiting.envelope = given;
+      return this.#lastWrite;
+    }
+    const write = { envelope: given };
+    this.#waiting = write;
     return this.#afterWrites(async () => {
+      if (this.#waiting === write) this.#waiting = undefined;
+      const { envelope } = write;
+      const alarm = firstAlarm(envelope);
       if (!this.#isOpen) await this.#openAgain();
       try {
         await storage.save(fullKey, pack(envelope), this.#token, { shard, alarm });
@@ -66,6 +79,7 @@ export class StoredKey {
 
   /** @param removed - called before the next write begins */
   remove(removed: () => void): Promise<void> {
+    this.#waiting = undefined;
     return this.#afterWrites(async () => {
       if (this.#isOpen) await this.#options.storage.remove(this.#options.fullKey, this.#token);
       this.#isOpen = false;

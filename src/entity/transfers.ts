@@ -49,10 +49,17 @@ export class Transfers {
    * Returns false if all shards stay here.
    */
   async give(all: readonly Give[]): Promise<boolean> {
-    const orders = await this.#withoutLoss(all);
+    const orders = await this.#withoutLoss(this.#withoutStreams(all));
     const actions = this.#options.step({ type: 'move', orders });
     const moves = actions.map((action) => (action.type === 'give' ? this.#transfer(action.group) : false));
     return (await Promise.all(moves)).includes(true);
+  }
+
+  #withoutStreams(orders: readonly Give[]): readonly Give[] {
+    const streaming = new Map(
+      Array.from(this.#options.hosted, ([name, hosted]) => [name, hosted.streaming()]),
+    );
+    return orders.filter(({ entity, shard, isConflict }) => isConflict || !streaming.get(entity)?.has(shard));
   }
 
   /**

@@ -1,9 +1,8 @@
 import { show, wrongOption } from '../checks.ts';
 import { CallTimeoutError, ExitError } from '../errors.ts';
 import { within } from '../platform/wait.ts';
-import { DEFAULT_CALL_TIMEOUT_MS } from '../process/calls.ts';
 import { Mfa } from '../process/destination.ts';
-import { type CallOptions, checkArgs, checkWaiting } from '../process/options.ts';
+import { type CallOptions, checkArgs, checkWaiting, DEFAULT_CALL_TIMEOUT_MS } from '../process/options.ts';
 import type { Process } from '../process/process.ts';
 import { describeReason, exitError, NOCONNECTION, UNDEF, unreachableError } from '../process/reasons.ts';
 import type { RemoteSpawner } from '../process/services.ts';

@@ -143,3 +143,13 @@ export function delay(clock: Clock, delayMs: number, signal: AbortSignal): Promi
     return () => clock.clearTimeout(timer);
   });
 }
+
+/** Resolves when `work` has settled, or when the time is up. */
+export function atMost(clock: Clock, limitMs: number, work: Promise<unknown>): Promise<void> {
+  return waitFor<void>([], (resolve) => {
+    const timer = clock.setTimeout(resolve, limitMs);
+    const settled = (): void => resolve();
+    work.then(settled, settled);
+    return () => clock.clearTimeout(timer);
+  });
+}

@@ -15,13 +15,16 @@ import { CallTimeoutError, ExitError, LimitError, messageOf } from '../errors.ts
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Workers } from '../platform/index.ts';
 import { backoffMs, waitFor } from '../platform/wait.ts';
+import { around } from '../process/around-call.ts';
 import { makeClient } from '../process/client.ts';
 import { Mailbox } from '../process/mailbox.ts';
 import type { CallOptions } from '../process/options.ts';
 import { reasonOf, SHUTDOWN } from '../process/reasons.ts';
+import { producerOf, readerOf } from '../process/streams/index.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import type { AnyActor, Client, MethodArgs, MethodName, MethodResult } from '../process/types.ts';
 import type { Pid } from '../term/identifiers.ts';
+import type { Tuple } from '../term/tuple.ts';
 import { type MapOptions, PoolMap } from './map.ts';
 import { activeTrace, pack } from './messages.ts';
 import { checkUrl, type PoolOptions, type ResolvedPoolOptions, resolvePoolOptions } from './options.ts';
@@ -97,6 +100,8 @@ interface State {
 export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   readonly #system: ProcessSystem;
   readonly #url: string;
+  /** The name of the actor. */
+  #name = '';
   readonly #o: ResolvedPoolOptions;
   readonly #makeWorker: () => PoolWorker;
   /** All workers except the spare one. */
@@ -292,7 +297,10 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   async finish(limitMs: number): Promise<void> {
     const { clock } = this.#system;
     const limit = { clock, timeoutMs: limitMs, late: () => new Error('not all tasks are done') };
-    await this.#until(() => this.#waiting === 0 && this.running === 0, limit).catch(() => {});
+    const hasStreams = (): boolean => [...this.#workers.keys()].some(({ streams }) => streams > 0);
+    await this.#until(() => this.#waiting === 0 && this.running === 0 && !hasStreams(), limit).catch(
+      () => {},
+    );
   }
 
   async #stop(drainMs: number): Promise<void> {
@@ -315,12 +323,32 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
 
   /** @param isMapped - whether the task is one of `map()`, which limits the number of its tasks itself */
   #run(method: string, args: readonly unknown[], limits: CallOptions, isMapped = false): Promise<unknown> {
+    const hook = this.#system.aroundCall;
+    if (hook === undefined) return this.#submit(method, args, limits, isMapped);
+    const call = { actor: this.#name, key: undefined, method, args };
+    return (async () => around(hook, call, () => this.#submit(method, args, limits, isMapped)))();
+  }
+
+  #submit(
+    method: string,
+    args: readonly unknown[],
+    limits: CallOptions,
+    isMapped: boolean,
+  ): Promise<unknown> {
     const { node, clock, tracing } = this.#system;
     if (this.#stopped !== undefined)
       return Promise.reject(new ExitError(SHUTDOWN, node, 'the pool has stopped'));
     const { signal } = limits;
     if (signal?.aborted === true) return Promise.reject(signal.reason);
-    const task = new Task(method, args, activeTrace(tracing), limits, this.#counts, this.#taskDone);
+    const task = new Task(
+      method,
+      args,
+      activeTrace(tracing),
+      limits,
+      this.#counts,
+      this.#taskDone,
+      this.#readStream,
+    );
     if (this.#free.length > 0) this.#begin(task, this.#free.at(-1)!);
     else if (!isMapped && this.#waiting >= this.#o.maxWaiting && !this.#canGrow()) {
       this.#counts.failed += 1;
@@ -335,6 +363,23 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     if (signal !== undefined && !task.settled) this.#signals.add(signal, task);
     return task.promise;
   }
+
+  /** A stream runs beside the other tasks of its worker. That worker stays, and gets tasks last. */
+  readonly #readStream = (
+    { worker, method, args, context }: Task,
+    handle: Tuple,
+    limits: CallOptions,
+  ): unknown => {
+    const system = this.#system;
+    if (system.stopping) return Promise.reject(new ExitError(SHUTDOWN, system.node, 'the pool has stopped'));
+    worker!.streams += 1;
+    void system.ended(producerOf(handle)).then(() => {
+      worker!.streams -= 1;
+      worker!.idleSinceMs = system.clock.nowMs();
+      this.#tellChange();
+    });
+    return readerOf(system, handle, system.outside, { target: 'the pool', method, args, context }, limits);
+  };
 
   #longestTask(): string {
     const tasks = [...this.#workers.keys()].flatMap((worker) => worker.work(worker.actor?.number) ?? []);
@@ -433,7 +478,8 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       this.#begin(task, worker);
     }
     if (worker.running >= tasksPerWorker || this.#free.includes(worker)) return;
-    this.#free.push(worker);
+    if (worker.streams > 0) this.#free.unshift(worker);
+    else this.#free.push(worker);
     worker.idleSinceMs = this.#system.clock.nowMs();
     if (this.#workers.size > this.#o.minimum) this.#watchIdle();
   }
@@ -582,6 +628,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     this.#system.clock.clearTimeout(state.timer);
     state.readyMs = this.#system.clock.nowMs();
     state.hasDeferred = false;
+    this.#name = worker.name!;
     this.#feed(worker);
     this.#tellChange();
   }
@@ -646,7 +693,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       const longest = clock.nowMs() - idleTimeMs;
       for (const worker of [...this.#free]) {
         if (this.#workers.size <= minimum) return;
-        if (worker.running > 0 || worker.idleSinceMs > longest) continue;
+        if (worker.running > 0 || worker.streams > 0 || worker.idleSinceMs > longest) continue;
         this.#remove(worker);
         void worker.stop();
       }

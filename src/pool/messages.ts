@@ -5,6 +5,7 @@
  */
 import { isPlain } from '../checks.ts';
 import { EncodeError, isError, messageOf } from '../errors.ts';
+import { activeContext, contextIn, inContext, toHeader } from '../platform/call-context.ts';
 import type { LogRecord } from '../platform/logger.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { type AnyDestination, At, EntityAddress, Global, type GlobalName } from '../process/destination.ts';
@@ -55,9 +56,11 @@ export type ToWorker =
       readonly data: Packed;
       /** The caller, if it is a process. */
       readonly from?: Packed;
-      /** The OpenTelemetry trace of the caller. */
+      /** The trace and the context of the caller. */
       readonly trace?: string | undefined;
     }
+  /** The caller of a `call` has cancelled it. */
+  | { readonly kind: 'abort'; readonly id: number }
   /** Any other message to a process. */
   | { readonly kind: 'message'; readonly process: Number; readonly message: Packed }
   | {
@@ -65,6 +68,7 @@ export type ToWorker =
       readonly process: Number;
       readonly method: string;
       readonly args: Packed;
+      readonly trace: string | undefined;
     }
   /**
    * An exit signal. With `order`, it counts as a signal of the parent: it ends an actor even if the actor has
@@ -122,23 +126,23 @@ export type FromWorker =
       readonly args: Packed;
       /** Absent if the worker needs no result. */
       readonly id?: number | undefined;
-      /** The OpenTelemetry trace of the process. */
+      /** The trace and the context of the process. */
       readonly trace?: string | undefined;
     }
   /** The worker does not wait for the result of a `do` any more. */
   | { readonly kind: 'cancel'; readonly id: number }
   | { readonly kind: 'log'; readonly record: LogRecord };
 
-/** Returns the trace of the code that calls this, for the other side. */
+/** Returns the trace and the context of the code that calls this, for the other side. */
 export function activeTrace(tracing: Tracing | undefined): string | undefined {
-  const context = tracing?.active();
-  return context && tracing!.toText(context);
+  return toHeader(tracing, tracing?.active(), activeContext());
 }
 
-/** Calls `run` as a part of a trace from the other side. */
+/** Calls `run` with the trace and the context from the other side. */
 export function inTrace<T>(tracing: Tracing | undefined, trace: string | undefined, run: () => T): T {
-  const context = trace === undefined ? undefined : tracing?.fromText(trace);
-  return context === undefined ? run() : tracing!.within(context, run);
+  if (trace === undefined) return inContext(undefined, run);
+  const span = tracing?.fromText(trace);
+  return inContext(contextIn(trace), span === undefined ? run : () => tracing!.within(span, run));
 }
 
 const codec = new MsgpackPayload();

@@ -24,6 +24,7 @@ type Methods = Readonly<Record<string, (...args: unknown[]) => unknown>>;
 const process = ({ caller }: Operation): Process => caller as Process;
 
 const waiting = ({ signal }: Operation, timeout: number | undefined) => ({
+  relays: true,
   ...(timeout !== undefined && { timeout }),
   ...(signal !== undefined && { signal }),
 });
@@ -41,6 +42,8 @@ const OPERATIONS = {
     o.system.askTerm(termToAddress(to), request, waiting(o, timeout), o.caller),
   cast: ({ system, caller }: Operation, to: unknown, method: string, args: readonly unknown[]) =>
     system.tell(caller, termToAddress(to), method, args),
+  publish: ({ system, caller }: Operation, topic: string, value: unknown) =>
+    system.publish(caller, topic, value),
   link: (o: Operation, to: Pid) => o.system.signals.link(process(o), to),
   unlink: (o: Operation, to: Pid) => o.system.signals.unlink(process(o), to),
   exit: ({ system, caller }: Operation, to: Pid, reason: unknown) => system.signals.exit(caller, to, reason),

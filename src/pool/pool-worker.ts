@@ -4,7 +4,7 @@
  */
 import { ExitError } from '../errors.ts';
 import type { Worker, Workers } from '../platform/index.ts';
-import { waitFor } from '../platform/wait.ts';
+import { atMost } from '../platform/wait.ts';
 import type { Caller } from '../process/pending-calls.ts';
 import type { Process } from '../process/process.ts';
 import { describeReason, exitError, KILLED, reasonOf, SHUTDOWN } from '../process/reasons.ts';
@@ -74,6 +74,8 @@ export class PoolWorker implements StandInWorker {
   #wasReady = false;
   /** How many tasks it has not answered yet. */
   running = 0;
+  /** How many streams of its tasks are open. */
+  streams = 0;
   idleSinceMs = 0;
   readonly #o: PoolWorkerOptions;
   readonly #worker: Worker;
@@ -101,6 +103,11 @@ export class PoolWorker implements StandInWorker {
       received: (message) => this.#receive(message as FromWorker | undefined),
       ended: (why, error) => this.#ended(why, error),
     });
+  }
+
+  /** The name of the actor. Undefined until the module is loaded. */
+  get name(): string | undefined {
+    return this.#program?.name;
   }
 
   /** Starts the actor as soon as the module is loaded. */
@@ -146,10 +153,11 @@ export class PoolWorker implements StandInWorker {
     answered: Answered,
     from: Packed,
     trace?: string,
-  ): void {
+  ): number {
     const id = ++this.#lastCall;
     this.#remember(id, answered, process, method);
     this.send({ kind: 'call', id, process, method, data, from, trace });
+    return id;
   }
 
   #remember(id: number, answered: Answered, process: number, method = 'a request'): void {
@@ -188,13 +196,8 @@ export class PoolWorker implements StandInWorker {
   }
 
   /** Resolves when `ended` has, or when it takes too long. */
-  async #within(ended: Promise<unknown>): Promise<void> {
-    const { clock } = this.#o.system;
-    await waitFor<unknown>([], (resolve) => {
-      const timer = clock.setTimeout(() => resolve(undefined), STOP_MS.inOrder);
-      void ended.then(resolve);
-      return () => clock.clearTimeout(timer);
-    });
+  #within(ended: Promise<unknown>): Promise<void> {
+    return atMost(this.#o.system.clock, STOP_MS.inOrder, ended);
   }
 
   /**

@@ -1,8 +1,11 @@
+/** The processes of a worker, as the node sees them. */
 import { argsOf } from '../actor/behaviour.ts';
-import { ReplyError } from '../errors.ts';
-import type { TraceContext } from '../platform/tracing.ts';
+import { messageOf, ReplyError } from '../errors.ts';
+import { type CallContext, inContext, toHeader } from '../platform/call-context.ts';
+import { runAround } from '../process/around-call.ts';
+import { whenCancelled } from '../process/cancel.ts';
 import { messageToJson } from '../process/json-messages.ts';
-import { Cast, GEN_CALL, methodOf, PendingCall } from '../process/pending-calls.ts';
+import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall, requestTerm } from '../process/pending-calls.ts';
 import type { Behaviour, Process } from '../process/process.ts';
 import { isUnsendable, unsendableReason } from '../process/reasons.ts';
 import { Down, Exit, NodeDown, NodeUp } from '../process/system-messages.ts';
@@ -30,7 +33,7 @@ export interface StandInWorker {
     process: number,
   ): { readonly method: string; readonly sinceMs: number; readonly waiting: number } | undefined;
   send(message: ToWorker): void;
-  /** Sends a call. */
+  /** Sends a call, and returns its id. */
   ask(
     process: number,
     method: string | undefined,
@@ -38,7 +41,7 @@ export interface StandInWorker {
     answered: Answered,
     from: Packed,
     trace?: string,
-  ): void;
+  ): number;
 }
 
 /**
@@ -69,10 +72,9 @@ export class StandIn implements Behaviour {
   }
 
   handle(message: unknown): void {
-    const { number } = this.#process;
+    const { number, system } = this.#process;
     if (message instanceof PendingCall) this.#call(message);
-    else if (message instanceof Cast)
-      this.#worker.send({ kind: 'cast', process: number, method: message.method, args: pack(message.args) });
+    else if (message instanceof Cast) this.#cast(message.method, message.args, message.context);
     else if (message instanceof Exit) this.#exit(message);
     else if (message instanceof Down && this.monitors.has(message.ref.key)) {
       const ref = this.monitors.get(message.ref.key)!.number;
@@ -88,6 +90,8 @@ export class StandIn implements Behaviour {
         reason: packAnyway(message.reason),
       });
     else if (isCall(message)) this.#callOfTerm(message);
+    else if (isCast(message) && (system.aroundCall ?? system.answers.contextOf(message)) !== undefined)
+      this.#cast(methodOf(message.at(1))!, argsOf(message.at(1)), system.answers.contextOf(message));
     else this.#worker.send({ kind: 'message', process: number, message: pack(message) });
   }
 
@@ -97,8 +101,33 @@ export class StandIn implements Behaviour {
     this.#worker.send({ kind: 'exit', process: number, from: pack(pid), reason: packAnyway(reason), order });
   }
 
+  #cast(method: string, args: readonly unknown[], context: CallContext | undefined): void {
+    const process = this.#process;
+    const send = (): void =>
+      this.#worker.send({
+        kind: 'cast',
+        process: process.number,
+        method,
+        args: pack(args),
+        trace: toHeader(undefined, undefined, context),
+      });
+    if (process.system.aroundCall === undefined) {
+      send();
+      return;
+    }
+    const run = async (): Promise<unknown> =>
+      inContext(context, () => runAround(process, method, args, send));
+    run().catch((error) =>
+      process.system.logger.warn(
+        'process',
+        `a cast to ${process.describe()} was refused: ${messageOf(error)}`,
+      ),
+    );
+  }
+
   /** Passes on a call of this node. */
   #call(call: PendingCall): void {
+    if (call.isCancelled) return;
     const process = this.#process;
     const { answers, calls } = process.system;
     const { extra } = process;
@@ -112,16 +141,14 @@ export class StandIn implements Behaviour {
     const answered: Answered = {
       resolve: (value) => once(() => answers.answer(call, value)),
       reject: (error) =>
-        once(() =>
-          error instanceof ReplyError
-            ? answers.answerError(call, error)
-            : calls.fail(call, 'refused', reasonIn(error), error),
-        ),
+        once(() => {
+          if (error instanceof ReplyError) answers.answerError(call, error);
+          else calls.fail(call, 'refused', reasonIn(error), error);
+        }),
     };
     try {
-      const data = pack(call.method === undefined ? call.request : call.args);
-      const trace = this.#textOf(call.trace);
-      this.#worker.ask(process.number, call.method, data, answered, pack(call.caller.pid), trace);
+      const request = call.method === undefined ? call.request : requestTerm(call.method, call.args);
+      call.onCancel = this.#ask(call.caller.pid, request, call, answered);
     } catch (error) {
       once(() => calls.pending.reject(call, error));
     }
@@ -133,9 +160,6 @@ export class StandIn implements Behaviour {
     const { answers } = process.system;
     const [, from, request] = message.elements;
     const [caller, tag] = (from as Tuple).elements as [Pid, unknown];
-    const trace = this.#textOf(answers.traceOf(message));
-    // Only the call of a method can be a part of a trace.
-    const method = trace === undefined ? undefined : methodOf(request);
     process.extra.deferredReplies += 1;
     const once = (settle: () => void): void => {
       process.extra.deferredReplies -= 1;
@@ -148,26 +172,57 @@ export class StandIn implements Behaviour {
         answers.refuseTerm(process, caller, tag, unsendableReason(error));
       }
     };
-    this.#worker.ask(
-      process.number,
-      method,
-      pack(method === undefined ? request : argsOf(request)),
-      {
-        resolve: (value) => once(() => answers.answerTerm(process, caller, tag, value)),
-        reject: (error) =>
-          once(() =>
-            error instanceof ReplyError
-              ? answers.answerTermError(process, caller, tag, error)
-              : answers.refuseTerm(process, caller, tag, reasonIn(error)),
-          ),
-      },
-      pack(caller),
-      trace,
-    );
+    const carried = {
+      method: undefined,
+      trace: answers.traceOf(message),
+      context: answers.contextOf(message),
+    };
+    const cancel = this.#ask(caller, request, carried, {
+      resolve: (value) => once(() => answers.answerTerm(process, caller, tag, value)),
+      reject: (error) =>
+        once(() =>
+          error instanceof ReplyError
+            ? answers.answerTermError(process, caller, tag, error)
+            : answers.refuseTerm(process, caller, tag, reasonIn(error)),
+        ),
+    });
+    whenCancelled(process.system, caller, tag, cancel);
   }
 
-  #textOf(trace: TraceContext | undefined): string | undefined {
-    return trace && this.#process.system.tracing?.toText(trace);
+  /** Sends a request to the worker, inside of `aroundCall`. Returns a function that cancels it. */
+  #ask(
+    caller: Pid,
+    request: unknown,
+    { trace, context, method: named }: Pick<PendingCall, 'trace' | 'context' | 'method'>,
+    answered: Answered,
+  ): () => void {
+    const process = this.#process;
+    const method = methodOf(request);
+    const args = argsOf(request);
+    let id: number | undefined;
+    const send = (to: Answered): void => {
+      const header = toHeader(process.system.tracing, trace, context);
+      // A request stays the term that it is, unless a trace needs the name of its method.
+      const sent = named ?? (trace && method);
+      id = this.#worker.ask(
+        process.number,
+        sent,
+        pack(sent === undefined ? request : args),
+        to,
+        pack(caller),
+        header,
+      );
+    };
+    if (method === undefined || process.system.aroundCall === undefined) send(answered);
+    else {
+      const next = () => new Promise((resolve, reject) => send({ resolve, reject }));
+      const run = async (): Promise<unknown> =>
+        inContext(context, () => runAround(process, method, args, next));
+      run().then(answered.resolve, answered.reject);
+    }
+    return () => {
+      if (id !== undefined && process.alive) this.#worker.send({ kind: 'abort', id });
+    };
   }
 }
 
@@ -176,6 +231,12 @@ function isCall(message: unknown): message is Tuple {
   const from = message.elements[1];
   return from instanceof Tuple && from.length === 2 && from.elements[0] instanceof Pid;
 }
+
+const isCast = (message: unknown): message is Tuple =>
+  message instanceof Tuple &&
+  message.length === 2 &&
+  message.at(0) === GEN_CAST &&
+  methodOf(message.at(1)) !== undefined;
 
 function reasonIn(error: unknown): unknown {
   return (error as { readonly reason?: unknown } | undefined)?.reason ?? error;

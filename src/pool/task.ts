@@ -4,10 +4,12 @@
  */
 import { show } from '../checks.ts';
 import { BeamishError, CallTimeoutError, ExitError } from '../errors.ts';
+import { activeContext } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import { limitWait, rejection, type TimeLimit } from '../platform/wait.ts';
 import type { CallOptions } from '../process/options.ts';
 import { describeReason, SHUTDOWN, UNDEF } from '../process/reasons.ts';
+import { isHandle } from '../process/streams/index.ts';
 import { Tuple } from '../term/tuple.ts';
 import type { PoolWorker } from './pool-worker.ts';
 import type { Answered } from './stand-in.ts';
@@ -21,16 +23,22 @@ export interface TaskCounts {
   failed: number;
 }
 
+/** Returns the reader of the stream with which a worker has answered a task. */
+type ReadStream = (task: Task, handle: Tuple, limits: CallOptions) => unknown;
+
 /** One call of a pool. It waits in the queue, and then runs on a worker. */
 export class Task implements Answered {
   readonly promise: Promise<unknown>;
   readonly method: string;
   readonly args: readonly unknown[];
-  /** The OpenTelemetry trace of the caller. */
+  /** The trace and the context of the caller. */
   readonly trace: string | undefined;
   /** Whether it may have to be stopped before it is done. */
   readonly hasLimit: boolean;
   readonly #timeoutMs: number;
+  readonly #limits: CallOptions;
+  readonly #read: ReadStream;
+  readonly context = activeContext();
   /** Undefined while the task waits in the queue. */
   worker: PoolWorker | undefined = undefined;
   /** When the task came into the queue. */
@@ -54,10 +62,14 @@ export class Task implements Answered {
     method: string,
     args: readonly unknown[],
     trace: string | undefined,
-    { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
+    limits: CallOptions,
     counts: TaskCounts,
     done: (task: Task, hasBegun: boolean) => void,
+    read: ReadStream,
   ) {
+    const { signal, timeout = Number.POSITIVE_INFINITY } = limits;
+    this.#limits = limits;
+    this.#read = read;
     this.method = method;
     this.args = args;
     this.trace = trace;
@@ -117,7 +129,7 @@ export class Task implements Answered {
     if (!this.settled) {
       this.#settle();
       this.#counts.finished += 1;
-      this.#resolve(value);
+      this.#resolve(isHandle(value) ? this.#read(this, value, this.#limits) : value);
     }
     this.#done(this, true);
   }

@@ -3,14 +3,16 @@
  * links or monitors a process outside of the worker, the node does this for it.
  */
 import { OptionsError } from '../errors.ts';
-import { type AnyDestination, At, Mfa } from '../process/destination.ts';
+import { activeContext } from '../platform/call-context.ts';
+import { type AnyDestination, At, describeDestination, Mfa } from '../process/destination.ts';
 import type { GlobalRegistry } from '../process/global-registry.ts';
 import type { Groups } from '../process/groups.ts';
-import type { CallOptions, PlainCallOptions, SpawnOptions } from '../process/options.ts';
+import type { PlainCallOptions, SpawnOptions } from '../process/options.ts';
 import type { Caller } from '../process/pending-calls.ts';
 import { DEAD, type Process } from '../process/process.ts';
 import type { Body } from '../process/program.ts';
 import { Signals } from '../process/signals.ts';
+import { isHandle, readerOf } from '../process/streams/index.ts';
 import { ProcessSystem, type ProcessSystemOptions } from '../process/system.ts';
 import { Down, NodeMonitors, type NodeType } from '../process/system-messages.ts';
 import type { AnyActor } from '../process/types.ts';
@@ -139,11 +141,30 @@ export class WorkerSystem extends ProcessSystem {
     to: AnyDestination,
     method: string,
     args: readonly unknown[],
-    options: CallOptions = {},
+    options: PlainCallOptions = {},
   ): Promise<unknown> {
     if (this.isHere(to)) return super.ask(caller, to, method, args, options);
     const { signal, timeout } = options;
-    return this.#parent.ask(caller, signal, 'call', addressToTerm(to), method, args, timeout);
+    const answer = this.#parent.ask(caller, signal, 'call', addressToTerm(to), method, args, timeout);
+    return this.#reading(answer, caller, to, method, args, options);
+  }
+
+  /** The node passes on the handle of a stream, and the worker reads it. */
+  #reading(
+    answer: Promise<unknown>,
+    caller: Caller,
+    to: AnyDestination,
+    method: string | undefined,
+    args: readonly unknown[],
+    options: PlainCallOptions,
+  ): Promise<unknown> {
+    if (options.relays === true) return answer;
+    const call = { target: describeDestination(to), method, args, context: activeContext() };
+    return answer.then((value) => (isHandle(value) ? readerOf(this, value, caller, call, options) : value));
+  }
+
+  override publish(from: Caller, topic: string, value: unknown): void {
+    this.#parent.tell(from, 'publish', topic, value);
   }
 
   override askTerm(
@@ -154,7 +175,8 @@ export class WorkerSystem extends ProcessSystem {
   ): Promise<unknown> {
     if (this.isHere(to)) return super.askTerm(to, request, options, caller);
     const { signal, timeout } = options;
-    return this.#parent.ask(caller, signal, 'request', addressToTerm(to), request, timeout);
+    const answer = this.#parent.ask(caller, signal, 'request', addressToTerm(to), request, timeout);
+    return this.#reading(answer, caller, to, undefined, [], options);
   }
 
   override tell(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {

@@ -4,13 +4,14 @@
  * `platform/node/workers.ts`.
  */
 import { ExitError, OptionsError } from '../errors.ts';
+import { contextIn } from '../platform/call-context.ts';
 import { Telemetry } from '../platform/events.ts';
 import type { WorkerPort } from '../platform/index.ts';
 import { Logger, type LogRecord } from '../platform/logger.ts';
 import { platformEnv } from '../platform/node/index.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { waitFor } from '../platform/wait.ts';
-import { type Caller, Cast } from '../process/pending-calls.ts';
+import { type Caller, Cast, type PendingCall } from '../process/pending-calls.ts';
 import type { Process } from '../process/process.ts';
 import { KILLED } from '../process/reasons.ts';
 import { RefSource } from '../process/refs.ts';
@@ -69,6 +70,8 @@ class Worker implements Parent {
   readonly #port: WorkerPort;
   readonly #system: WorkerSystem;
   readonly #asked = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void }>();
+  /** The calls of the node that have no answer yet. */
+  readonly #calls = new Map<number, PendingCall>();
   #lastAsked = 0;
   /** The process number of the actor, until the actor has taken it. */
   #actorNumber: number | undefined;
@@ -118,6 +121,11 @@ class Worker implements Parent {
       case 'call':
         void this.#call(message);
         return;
+      case 'abort': {
+        const call = this.#calls.get(message.id);
+        if (call !== undefined) this.#system.calls.pending.cancel(call, KILLED);
+        return;
+      }
       case 'done': {
         const asked = this.#asked.get(message.id);
         this.#asked.delete(message.id);
@@ -139,7 +147,11 @@ class Worker implements Parent {
     else if (message.kind === 'cast')
       this.#system.messages.post(
         process,
-        new Cast(message.method, unpack(message.args) as unknown[]),
+        new Cast(
+          message.method,
+          unpack(message.args) as unknown[],
+          message.trace === undefined ? undefined : contextIn(message.trace),
+        ),
         undefined,
       );
     else if (message.kind === 'node') {
@@ -165,8 +177,10 @@ class Worker implements Parent {
   }: Extract<ToWorker, { kind: 'call' }>): Promise<void> {
     const system = this.#system;
     const value = unpack(data);
-    const caller: Caller =
-      from === undefined ? system.outside : { pid: unpack(from) as Pid, pendingCalls: undefined };
+    const caller: Caller = {
+      pid: from === undefined ? system.outside.pid : (unpack(from) as Pid),
+      pendingCalls: undefined,
+    };
     const to = this.#pidOf(process);
     if (!system.isAlive(to)) {
       this.#send({ kind: 'answer', id });
@@ -175,11 +189,14 @@ class Worker implements Parent {
     const [args, request] = method === undefined ? [[], value] : [value as unknown[], undefined];
     try {
       const call = () => system.calls.begin(caller, to, method, args, request, ENDLESS);
-      const result = await inTrace(system.tracing, trace, call);
+      const answer = inTrace(system.tracing, trace, call);
+      if (caller.pendingCalls !== undefined) this.#calls.set(id, caller.pendingCalls);
+      const result = await answer;
       this.#send({ kind: 'answer', id, result: pack(result) }, takeTransfers([result]));
     } catch (error) {
       this.#send({ kind: 'answer', id, error: packAnyway(error) });
     }
+    this.#calls.delete(id);
   }
 
   #processOf(number: number): Process | undefined {
@@ -259,6 +276,6 @@ class Worker implements Parent {
   }
 }
 
-const ENDLESS = { timeout: Number.POSITIVE_INFINITY };
+const ENDLESS = { timeout: Number.POSITIVE_INFINITY, relays: true };
 
 const numberOf = ({ id, serial }: Pid): number => serial * NUMBERS + id;

@@ -7,6 +7,7 @@
  * `Term` send its answer, `{Tag, Reply}`, to `Pid`.
  */
 import type { ReplyError } from '../errors.ts';
+import { type CallContext, contextIn } from '../platform/call-context.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
@@ -18,6 +19,7 @@ import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall } from './pendi
 import type { Process } from './process.ts';
 import { DRAINING, replyErrorOf, replyReason } from './reasons.ts';
 import { isOfCall } from './refs.ts';
+import { isHandle } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
 
 const ERROR = atom('error');
@@ -28,6 +30,7 @@ export class Answers {
   readonly #system: ProcessSystem;
   /** The key is the message of the call. */
   readonly #traces = new WeakMap<Tuple, TraceContext>();
+  #contexts: WeakMap<Tuple, CallContext> | undefined;
 
   constructor(system: ProcessSystem) {
     this.#system = system;
@@ -53,8 +56,20 @@ export class Answers {
   }
 
   tracedFrom(message: unknown, trace: string): void {
-    const context = this.#system.tracing?.fromText(trace);
-    if (context !== undefined && message instanceof Tuple) this.#traces.set(message, context);
+    if (!(message instanceof Tuple)) return;
+    const span = this.#system.tracing?.fromText(trace);
+    if (span !== undefined) this.#traces.set(message, span);
+    this.setContext(message, contextIn(trace));
+  }
+
+  setContext(message: Tuple, context: CallContext | undefined): void {
+    if (context === undefined) return;
+    this.#contexts ??= new WeakMap();
+    this.#contexts.set(message, context);
+  }
+
+  contextOf(message: Tuple): CallContext | undefined {
+    return this.#contexts?.get(message);
   }
 
   traceOf(message: Tuple): TraceContext | undefined {
@@ -85,7 +100,7 @@ export class Answers {
 
   answer(call: PendingCall, value: unknown): void {
     const { encodeLocal: copy, calls } = this.#system;
-    calls.pending.resolve(call, copy === undefined ? value : copy(value));
+    calls.resolve(call, copy === undefined ? value : copy(value));
   }
 
   answerError(call: PendingCall, error: ReplyError): void {
@@ -101,7 +116,7 @@ export class Answers {
 
   /** An actor with the option `values: 'json'` gives callers on Erlang nodes the JSON form of its results. */
   #valueFor({ fromBeam }: Answering, caller: Pid, value: unknown): unknown {
-    return fromBeam !== undefined && this.#system.isBeam(caller) ? toTerm(value) : value;
+    return fromBeam !== undefined && this.#system.isBeam(caller) && !isHandle(value) ? toTerm(value) : value;
   }
 
   /**
@@ -112,7 +127,7 @@ export class Answers {
   sendAnswer(from: Caller, caller: Pid, tag: unknown, value: unknown): void {
     const system = this.#system;
     if (caller.node !== system.node) {
-      if (tag instanceof Ref && isOfCall(tag) && system.signals.reply(from.pid, caller, tag, value)) return;
+      if (isOfCall(tag) && system.signals.reply(from.pid, caller, tag, value)) return;
       const alias = aliasOf(tag);
       if (alias !== undefined && system.sink.hasAlias?.(caller.node) === true) {
         system.sink.sendAlias(from.pid, alias, tuple(tag, value));
@@ -126,7 +141,7 @@ export class Answers {
    * A caller on an Erlang node gets `{error, What}`, because Erlang's functions return errors in this form.
    */
   answerTermError(from: Answering, caller: Pid, tag: unknown, error: ReplyError): void {
-    if (tag instanceof Ref && isOfCall(tag)) this.refuseTerm(from, caller, tag, replyReason(error));
+    if (isOfCall(tag)) this.refuseTerm(from, caller, tag, replyReason(error));
     else {
       const what = error.data === undefined ? error.message : this.#valueFor(from, caller, error.data);
       this.sendAnswer(from, caller, tag, tuple(ERROR, what));

@@ -53,7 +53,7 @@ export function callError(
  * When Erlang code crashes because it calls a missing function, the second element of the reason is a stack,
  * which is a list.
  */
-const isMissingMethod = (reason: unknown): boolean =>
+export const isMissingMethod = (reason: unknown): boolean =>
   reason instanceof Tuple && reason.elements[0] === UNDEF && !Array.isArray(reason.elements[1]);
 
 function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: unknown): string {

@@ -17,6 +17,7 @@
  * and the request, and REPLY replaces the answer and the removal of the monitor.
  */
 import { BeamishError, ExitError } from '../errors.ts';
+import { activeContext, type CallContext, toHeader } from '../platform/call-context.ts';
 import type { Telemetry } from '../platform/events.ts';
 import { Atom } from '../term/atom.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
@@ -25,8 +26,8 @@ import { Tuple, tuple } from '../term/tuple.ts';
 import { callError, drainingText, noTargetText } from './call-errors.ts';
 import { type AnyDestination, At, describeDestination, isRouted, type RoutedAddress } from './destination.ts';
 import { isOfProgram } from './drain.ts';
-import { LateCalls } from './late-calls.ts';
-import type { PlainCallOptions } from './options.ts';
+import { describeTarget, LateCalls } from './late-calls.ts';
+import { DEFAULT_CALL_TIMEOUT_MS, type PlainCallOptions } from './options.ts';
 import {
   type Caller,
   type CallFailure,
@@ -40,9 +41,8 @@ import {
 import { Process, runningProcess } from './process.ts';
 import { CALLING_SELF, copiedReason, DRAINING, MAILBOX_FULL, NOPROC, SHUTDOWN } from './reasons.ts';
 import type { RefSource } from './refs.ts';
+import { isHandle, readerOf } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
-
-export const DEFAULT_CALL_TIMEOUT_MS = 5_000;
 
 type Target = Process | Pid | At | RoutedAddress;
 
@@ -86,6 +86,8 @@ export class Calls {
     }
     // Requests without a method come mostly from our own services, such as global names. They need no trace.
     if (system.tracing !== undefined && method !== undefined) call.trace = system.tracing.active();
+    call.context = activeContext();
+    call.options = options;
     this.pending.add(call, options?.timeout ?? DEFAULT_CALL_TIMEOUT_MS, options?.signal);
     if (call.settled) return call.promise;
     call.monitors = options?.monitor !== false;
@@ -109,7 +111,13 @@ export class Calls {
       const destination = describeDestination(to);
       throw new ExitError(CALLING_SELF, destination, `${destination} calls itself`);
     }
-    if (system.draining && isOutside && target instanceof Process && isOfProgram(target)) {
+    if (
+      system.draining &&
+      isOutside &&
+      target instanceof Process &&
+      isOfProgram(target) &&
+      !target.extras?.streams?.size
+    ) {
       const destination = describeDestination(to);
       throw new ExitError(DRAINING, destination, `call failed: ${drainingText(destination)} (draining)`);
     }
@@ -136,13 +144,13 @@ export class Calls {
   /**
    * A connected Beamish node usually gets the control message CALL. Otherwise a node gets MONITOR_P, which
    * makes a monitor, and then the request. The monitor also ends the call when the target is dead, unknown or
-   * unreachable. A call with a trace is sent in two messages to every node, because CALL has no field for the
+   * unreachable. A call with a trace or a context is sent in two messages to every node, because CALL has no field for the
    * trace.
    */
   transmit(call: PendingCall, target: Pid | At): void {
     call.target = target;
     const { sink, signals, tracing } = this.#system;
-    const { trace } = call;
+    const header = toHeader(tracing, call.trace, call.context);
     const number = this.#refs.next();
     const ref = this.#refs.callRef(number);
     const from = call.caller.pid;
@@ -151,20 +159,30 @@ export class Calls {
     const request = call.toTerm();
     try {
       if (call.monitors) {
-        if (trace === undefined && sink.sendCall?.(from, target, ref, request) === true) return;
+        if (header === undefined && sink.sendCall?.(from, target, ref, request) === true) return;
         sink.monitor(from, target, ref);
       }
       // `monitor` may have ended the call at once, because the target cannot be reached.
       if (call.settled) return;
-      const message = tuple(GEN_CALL, tuple(from, ref), request);
-      if (trace !== undefined && sink.sendTraced !== undefined)
-        sink.sendTraced(from, target, message, tracing!.toText(trace));
-      else if (target instanceof Pid) sink.send(from, target, message);
-      else sink.sendName(from, target.node, target.name, message);
+      this.#send(from, target, tuple(GEN_CALL, tuple(from, ref), request), header);
     } catch (error) {
       if (error instanceof BeamishError) this.pending.fail(call, error);
       else this.pending.reject(call, error);
     }
+  }
+
+  /** Sends a cast, or a message that contains one, to another node. */
+  sendWith(from: Pid, target: Pid | At, message: Tuple, context: CallContext | undefined): boolean {
+    return this.#send(from, target, message, toHeader(undefined, undefined, context));
+  }
+
+  #send(from: Pid, target: Pid | At, message: Tuple, header: string | undefined): boolean {
+    const { sink } = this.#system;
+    if (header !== undefined && sink.sendTraced !== undefined)
+      return sink.sendTraced(from, target, message, header);
+    return target instanceof Pid
+      ? sink.send(from, target, message)
+      : sink.sendName(from, target.node, target.name, message);
   }
 
   /** Returns false if the mailbox is full, or if the connection has too much unsent data. */
@@ -176,15 +194,16 @@ export class Calls {
     const isHere = target instanceof Process;
     if (isHere || isRouted(target)) {
       const copy = system.encodeLocal;
-      const cast = new Cast(method, copy === undefined ? args : (copy(args) as readonly unknown[]));
+      const cast = new Cast(
+        method,
+        copy === undefined ? args : (copy(args) as readonly unknown[]),
+        activeContext(),
+      );
       if (isHere) return system.messages.post(target, cast, from.pid);
       system.router!.send(target, cast);
       return true;
     }
-    const message = tuple(GEN_CAST, requestTerm(method, args));
-    return target instanceof Pid
-      ? system.sink.send(from.pid, target, message)
-      : system.sink.sendName(from.pid, target.node, target.name, message);
+    return this.sendWith(from.pid, target, tuple(GEN_CAST, requestTerm(method, args)), activeContext());
   }
 
   // ---- The answer ----
@@ -214,8 +233,27 @@ export class Calls {
 
   #answered(call: PendingCall | undefined, value: unknown): void {
     if (call === undefined) this.#telemetry.count('call.late_answer');
-    else if (isRemote(call.target)) this.pending.resolve(call, value);
+    else if (isRemote(call.target)) this.resolve(call, value);
     else this.#system.answers.answer(call, value);
+  }
+
+  /** Gives the caller its answer. For the handle of a stream, that is a reader. */
+  resolve(call: PendingCall, value: unknown): void {
+    if (!isHandle(value) || call.options?.relays === true) this.pending.resolve(call, value);
+    else if (!call.settled) this.#read(call, value);
+  }
+
+  #read(call: PendingCall, handle: Tuple): void {
+    const { caller, method, args, context, options, routed } = call;
+    const target = routed === undefined ? describeTarget(call) : describeDestination(routed);
+    try {
+      this.pending.resolve(
+        call,
+        readerOf(this.#system, handle, caller, { target, method, args, context }, options),
+      );
+    } catch (error) {
+      this.pending.reject(call, error);
+    }
   }
 
   pendingCallOf(ref: Ref): PendingCall | undefined {
@@ -234,6 +272,8 @@ export class Calls {
     const peer = this.#system.signals.findPeer(target.node);
     // If the connection is lost, the monitor is gone with it.
     if (peer?.calls.delete(call) !== true || !call.monitors) return;
+    if (call.isCancelled)
+      this.#system.sink.demonitor(call.caller.pid, target, this.#refs.cancelRef(call.number));
     this.#system.sink.demonitor(call.caller.pid, target, this.#refs.callRef(call.number));
   }
 

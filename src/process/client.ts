@@ -1,3 +1,4 @@
+import { iterable } from '../inbox.ts';
 import { type Destination, describeDestination, isDestination } from './destination.ts';
 import { type CallOptions, checkWaiting } from './options.ts';
 
@@ -48,7 +49,7 @@ export function makeClient(args: readonly unknown[], call: CallMethod): object {
         method =
           key in Object.prototype || CALLED_BY_LIBRARIES.has(key)
             ? (...callArgs) => new CallOnAwait(describe(), () => call(to, key, callArgs, options))
-            : (...callArgs) => call(to, key, callArgs, options);
+            : (...callArgs) => iterable(call(to, key, callArgs, options));
         methods.set(key, method);
       }
       return method;

@@ -98,6 +98,7 @@ export class Exits {
     if (process.pendingCalls !== undefined) calls.pending.rejectAllOf(process, deadError(process));
     if (process.isReceiving) process.receives.rejectAll(deadError(process));
     if (extras?.timers !== undefined) for (const timer of extras.timers) clock.clearTimeout(timer);
+    if (extras?.streams !== undefined) for (const stream of extras.streams) void stream.stop(reason);
     signals.announceEnd(process, reason);
     this.#event.emit(() => ({ pid: process.pid, label: process.label, reason }));
     if (extras?.controller !== undefined) this.#abort(process, extras.controller);

@@ -35,6 +35,8 @@
  * A cast, which has no answer, goes from `ProcessSystem.tell` to `Calls.sendCast`. Any other message goes to
  * `Messages.send`.
  *
+ * If the answer is a stream, `streams/` goes on from there. `cancel.ts` tells how a caller cancels a call.
+ *
  * # The path of an end
  *
  * When a process ends, `exits.ts` removes it from the table of processes, and fails its calls. Then

@@ -16,15 +16,17 @@ import { OptionsError } from '../errors.ts';
 import { atom } from '../term/atom.ts';
 import { Mfa } from './destination.ts';
 
+export const DEFAULT_CALL_TIMEOUT_MS = 5_000;
+
 /** Options of all methods that wait for an answer. */
 export interface CallOptions {
   /**
    * How many milliseconds to wait for the answer. Then the promise rejects with `CallTimeoutError`.
-   * `Infinity` sets no limit.
+   * `Infinity` sets no limit. For a stream, a given timeout also limits the wait for each item.
    * @default 5000
    */
   readonly timeout?: number;
-  /** Ends the wait when it is aborted: the promise rejects with the signal's reason. */
+  /** Cancels the call or its stream when it is aborted: the promise rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
 
@@ -35,6 +37,10 @@ export interface PlainCallOptions extends CallOptions {
    * @default true
    */
   readonly monitor?: boolean;
+  /** Whether a call that still waits is dropped when its time is up. @default true */
+  readonly cancels?: boolean;
+  /** Whether the caller gets the handle of a stream, to pass it on, and not a reader. @default false */
+  readonly relays?: boolean;
 }
 
 /** Options of `self.receive()`. */

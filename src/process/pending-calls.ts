@@ -3,6 +3,7 @@
  */
 import { recognise } from '../copies.ts';
 import { type BeamishError, CallTimeoutError } from '../errors.ts';
+import type { CallContext } from '../platform/call-context.ts';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { RejectionOwner, Rejections } from '../platform/index.ts';
 import type { TraceContext } from '../platform/tracing.ts';
@@ -11,6 +12,7 @@ import { Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type At, type RoutedAddress, withKey } from './destination.ts';
+import type { PlainCallOptions } from './options.ts';
 import type { Process } from './process.ts';
 
 /** A process, or the code outside of all processes. */
@@ -58,6 +60,11 @@ export class PendingCall {
    */
   order = 0;
   trace: TraceContext | undefined = undefined;
+  context: CallContext | undefined = undefined;
+  options: PlainCallOptions | undefined = undefined;
+  /** Whether the caller's timeout or signal has ended the call: see `cancel.ts`. */
+  isCancelled = false;
+  onCancel: (() => void) | undefined = undefined;
   /** Whether we monitor the target. Only used for targets on other nodes. */
   monitors = true;
   timeoutMs = -1;
@@ -103,10 +110,12 @@ recognise(PendingCall, 'PendingCall');
 export class Cast {
   readonly method: string;
   readonly args: readonly unknown[];
+  readonly context: CallContext | undefined;
 
-  constructor(method: string, args: readonly unknown[]) {
+  constructor(method: string, args: readonly unknown[], context?: CallContext) {
     this.method = method;
     this.args = args;
+    this.context = context;
   }
 
   toTerm(): unknown {
@@ -202,7 +211,21 @@ export class PendingCalls {
     caller.pendingCalls = call;
     if (timeoutMs !== Number.POSITIVE_INFINITY) this.#startTimeout(call, timeoutMs);
     else if (this.measure !== undefined) call.deadlineMs = this.#clock.nowMs();
-    if (signal !== undefined) call.unlisten = limitWait([signal], (reason) => this.reject(call, reason));
+    if (signal !== undefined) this.#listen(call, signal);
+  }
+
+  #listen(call: PendingCall, signal: AbortSignal): void {
+    call.unlisten = limitWait([signal], (reason) => {
+      call.isCancelled = canCancel(call);
+      this.reject(call, reason);
+    });
+  }
+
+  /** Cancels a call that passes on another call, which was cancelled. */
+  cancel(call: PendingCall, reason: unknown): void {
+    if (call.settled) return;
+    call.isCancelled = true;
+    this.reject(call, reason);
   }
 
   setNumber(call: PendingCall, number: number): void {
@@ -288,6 +311,7 @@ export class PendingCalls {
       this.#byNumber.delete(call.number);
       this.#settled(call);
     }
+    if (call.isCancelled) call.onCancel?.();
   }
 
   #startTimeout(call: PendingCall, timeoutMs: number): void {
@@ -329,6 +353,7 @@ export class PendingCalls {
   #rejectLate(queue: TimeoutQueue): void {
     const nowMs = this.#clock.nowMs();
     for (let call = queue.first; call !== undefined && call.deadlineMs <= nowMs; call = queue.first) {
+      call.isCancelled = canCancel(call);
       this.fail(call, new CallTimeoutError(this.#late.describe(call), call.timeoutMs));
     }
     if (queue.first !== undefined) {
@@ -353,5 +378,9 @@ export class PendingCalls {
     return Math.min(leftMs, askMs / 2);
   }
 }
+
+/** A request without a method follows the rules of Erlang, where nothing is cancelled. */
+const canCancel = ({ method, options }: PendingCall): boolean =>
+  method !== undefined && options?.cancels !== false;
 
 function ignore(): void {}

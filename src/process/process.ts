@@ -35,6 +35,8 @@ export interface Behaviour {
   terminate(reason: unknown): unknown;
   /** Returns the state, for debugging tools and the dashboard. Absent if there is none. */
   readState?(): unknown;
+  /** The key, if this is the process of an entity. */
+  readonly key?: string;
   /** The names of the methods that other processes can call. Absent if there are none. */
   readonly methods?: readonly string[] | undefined;
   /**
@@ -50,6 +52,14 @@ export interface Behaviour {
    * @returns a function that removes the listener
    */
   observe?(listener: (event: Tuple) => void): () => void;
+}
+
+/** A stream that a method of a process has returned, and that has not ended. */
+export interface OpenStream {
+  /** Whether its reader goes on with the next process of the key. */
+  readonly resumes: boolean;
+  /** Ends it because its process ends. Resolves when the `finally` of its generator has run. */
+  stop(reason: unknown): Promise<void>;
 }
 
 export const STARTING = 0;
@@ -82,6 +92,8 @@ export class Monitor {
   readonly address: Pid | At;
   next: Monitor = this;
   previous: Monitor = this;
+  /** For the monitor of a call from another node: called if the caller cancels the call. */
+  onCancel: (() => void) | undefined = undefined;
 
   constructor(
     ref: Ref,
@@ -140,6 +152,7 @@ class Extras {
   unanswered: Set<PendingCall> | undefined = undefined;
   /** Number of calls from other nodes that a handler has received and will answer later. */
   deferredReplies = 0;
+  streams: Set<OpenStream> | undefined = undefined;
   /** Whether this is a supervisor, so that `stop` waits for it without a time limit. */
   supervises = false;
   /** Aborts `Self.signal`. */

@@ -4,10 +4,18 @@ import { Ref } from '../term/identifiers.ts';
 const FIRST_WORD = 0x40000;
 const PLAIN = 0;
 const CALL = 0xca11;
+const CANCEL = 0xca12;
 
 /** Whether a Beamish node, this one or another, made the reference for a call. */
-export function isOfCall(ref: Ref): boolean {
-  return ref.words[2] === CALL && ref.words.length === 3;
+export function isOfCall(ref: unknown): ref is Ref {
+  return ref instanceof Ref && ref.words[2] === CALL && ref.words.length === 3;
+}
+
+/** Returns the reference of the call that a `cancelRef` cancels. Undefined for other references. */
+export function cancelledBy({ node, creation, words }: Ref): Ref | undefined {
+  return words[2] === CANCEL && words.length === 3
+    ? new Ref(node, creation, [words[0]!, words[1]!, CALL])
+    : undefined;
 }
 
 /**
@@ -38,6 +46,11 @@ export class RefSource {
 
   callRef(number: number): Ref {
     return this.#make(number, CALL);
+  }
+
+  /** Tells another node that the call with this number is cancelled: see `cancel.ts`. */
+  cancelRef(number: number): Ref {
+    return this.#make(number, CANCEL);
   }
 
   /** Returns undefined if `ref()` did not make this reference. */

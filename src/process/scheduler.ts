@@ -1,3 +1,4 @@
+import { inContext } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { Mailbox } from './mailbox.ts';
@@ -52,9 +53,10 @@ export class Scheduler {
 
   constructor(clock: Clock, tracing?: Tracing) {
     this.#clock = clock;
-    // Without `detached`, all processes would run in the OpenTelemetry span of the code that has enqueued the
-    // first of them.
-    this.#run = tracing === undefined ? this.#drain : () => tracing.detached(this.#drain);
+    // Otherwise all processes would run with the context and the OpenTelemetry span of the code that has
+    // enqueued the first of them.
+    const drain = (): void => inContext(undefined, this.#drain);
+    this.#run = tracing === undefined ? drain : () => tracing.detached(drain);
   }
 
   enqueue(runnable: Runnable): void {

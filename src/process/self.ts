@@ -5,6 +5,8 @@
  */
 import { checkMs, checkOneOf, checkOptions } from '../checks.ts';
 import { ExitError, NotSpawnableError } from '../errors.ts';
+import { iterable } from '../inbox.ts';
+import { activeContext, type CallContext, NO_CONTEXT } from '../platform/call-context.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import { makeClient } from './client.ts';
@@ -39,7 +41,8 @@ import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './program.ts';
 import { describePid, describeReason, NOPROC, toReason } from './reasons.ts';
 import type { SpawnTies } from './services.ts';
 import { Down, type NodeType } from './system-messages.ts';
-import type { AnyActor, Client, MethodArgs, MethodName, MethodResult } from './types.ts';
+import { nameOfTopic, type SubscribeOptions, Subscriber, type Subscription, type Topic } from './topics.ts';
+import type { AnyActor, Client, MethodArgs, MethodName, MethodResult, Reply } from './types.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
@@ -108,6 +111,14 @@ export class Self {
   }
 
   /**
+   * What the caller of the running method has set with `withContext()`, also after an `await`. For a call
+   * from a page, it has the `user`. Empty if there is nothing.
+   */
+  get context(): CallContext {
+    return activeContext() ?? NO_CONTEXT;
+  }
+
+  /**
    * Whether exit signals arrive as `Exit` messages instead of ending the process. But `exit(pid, 'kill')`
    * always ends it.
    * @default false
@@ -172,10 +183,11 @@ export class Self {
     to: Destination<T>,
     method: M,
     ...args: MethodArgs<NoInfer<T>, M>
-  ): Promise<MethodResult<T, M>>;
+  ): Reply<MethodResult<T, M>>;
   call(to: AnyDestination, method: string, ...args: unknown[]): Promise<never> {
-    if (this.#process.state === DEAD) return Promise.reject(deadError(this.#process));
-    return this.#process.system.ask(this.#process, to, method, args) as Promise<never>;
+    const process = this.#process;
+    if (process.state === DEAD) return iterable(Promise.reject(deadError(process)));
+    return iterable(process.system.ask(process, to, method, args)) as Promise<never>;
   }
 
   /**
@@ -215,6 +227,19 @@ export class Self {
   watch<T>(to: Destination<T>, options?: WatchOptions): AsyncIterableIterator<MethodResult<T, 'snapshot'>> {
     const watch = new Watch(this.#live().system, to, options, this.signal);
     return watch as AsyncIterableIterator<never>;
+  }
+
+  /** Sends a value to all subscribers of a topic, on all connected nodes. See `topic()`. */
+  publish<T>(topic: Topic<T>, value: NoInfer<T>): void {
+    this.#live().system.publish(this.#process, nameOfTopic(topic), value);
+  }
+
+  /**
+   * Returns the values that are published to a topic from now on. Other nodes know of the subscription a
+   * moment later. It ends with this process.
+   */
+  subscribe<T>(topic: Topic<T>, options?: SubscribeOptions): Subscription<T> {
+    return new Subscriber(this.#live().system, this.#process, topic, options);
   }
 
   /**

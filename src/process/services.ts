@@ -29,11 +29,11 @@ export interface SignalSink {
   send(from: Pid, to: Pid, message: unknown): boolean;
   sendName(from: Pid, node: string, name: Atom, message: unknown): boolean;
   /**
-   * Sends a call with the trace of its caller. Erlang nodes get it without the trace. Absent if no node
-   * understands traces.
+   * Like `send`, with the trace and the context of the caller as a text. Erlang nodes get the message without
+   * them. Absent if no node understands them.
    * @throws EncodeError
    */
-  sendTraced?(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): void;
+  sendTraced?(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): boolean;
   /**
    * Resolves when fewer than `limits.highWaterBytes` bytes are unsent, or the connection is gone. Rejects
    * with the reason of the signal that is aborted first. Absent if `send` never returns false because of

@@ -1,5 +1,5 @@
 import type { Clock } from '../platform/clock.ts';
-import { waitFor } from '../platform/wait.ts';
+import { atMost } from '../platform/wait.ts';
 import type { Process } from './process.ts';
 import { KILLED, SHUTDOWN } from './reasons.ts';
 import type { ProcessSystem } from './system.ts';
@@ -46,11 +46,7 @@ export class StopTime {
     const leftMs = this.until(limitMs);
     if (leftMs === 0) return;
     const beganMs = this.#clock.nowMs();
-    await waitFor<unknown>([], (resolve) => {
-      const timer = this.#clock.setTimeout(() => resolve(undefined), leftMs);
-      ended.then(resolve, resolve);
-      return () => this.#clock.clearTimeout(timer);
-    });
+    await atMost(this.#clock, leftMs, ended);
     this.#spentMs += this.#clock.nowMs() - beganMs;
   }
 }

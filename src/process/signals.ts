@@ -13,11 +13,12 @@
 import { EncodeError } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
+import { cancelFrom } from './cancel.ts';
 import { At } from './destination.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
 import { DEAD, Monitor, type Process } from './process.ts';
 import { copiedReason, KILL, KILLED, NOCONNECTION, NOPROC, NORMAL, reasonAsText } from './reasons.ts';
-import { isOfCall } from './refs.ts';
+import { cancelledBy, isOfCall } from './refs.ts';
 import type { ProcessSystem } from './system.ts';
 import { Down, Exit } from './system-messages.ts';
 
@@ -293,9 +294,15 @@ export class Signals {
     watchers.set(ref.key, monitor);
   }
 
-  /** DEMONITOR_P: a process on another node removes its monitor. */
+  /** DEMONITOR_P: a process on another node removes its monitor, or cancels its call. */
   demonitorFrom(from: Pid, ref: Ref): void {
-    this.#removeWatcher(from, ref);
+    const cancelled = cancelledBy(ref);
+    const monitor = this.#removeWatcher(from, cancelled ?? ref);
+    if (cancelled !== undefined && monitor !== undefined) cancelFrom(monitor);
+  }
+
+  watcherOf(watcher: Pid, ref: Ref): Monitor | undefined {
+    return this.#peers.get(watcher.node)?.watchers.get(ref.key);
   }
 
   /** MONITOR_P_EXIT: a process on another node has ended. One of our processes monitors or calls it. */

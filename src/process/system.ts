@@ -14,6 +14,7 @@ import type { Tracing } from '../platform/tracing.ts';
 import { addLocalNode, internPid, Pid, type Ref } from '../term/identifiers.ts';
 import { tuple } from '../term/tuple.ts';
 import { Answers } from './answers.ts';
+import type { AroundCall } from './around-call.ts';
 import { Calls } from './calls.ts';
 import type { AnyDestination } from './destination.ts';
 import { finishWork } from './drain.ts';
@@ -66,6 +67,7 @@ export interface ProcessSystemOptions {
   readonly watch?: Watch | undefined;
   /** Continues traces in the handlers of calls. */
   readonly tracing?: Tracing | undefined;
+  readonly aroundCall?: AroundCall | undefined;
   /** Copies each message between two processes of this node. Without it, they share the objects. */
   readonly encodeLocal?: ((value: unknown) => unknown) | undefined;
   /**
@@ -87,6 +89,7 @@ export class ProcessSystem {
   readonly watch: Watch | undefined;
   readonly tracing: Tracing | undefined;
   readonly encodeLocal: ((value: unknown) => unknown) | undefined;
+  readonly aroundCall: AroundCall | undefined;
   readonly scheduler: Scheduler;
   readonly refs: RefSource;
   readonly signals: Signals;
@@ -141,6 +144,7 @@ export class ProcessSystem {
     options.rejections?.listen();
     this.encodeLocal = options.encodeLocal;
     this.tracing = options.tracing;
+    this.aroundCall = options.aroundCall;
     this.scheduler = new Scheduler(options.clock, options.tracing);
     this.stopTime = new StopTime(options.clock);
     this.refs = options.refs ?? new RefSource(options.node, options.creation);
@@ -335,7 +339,7 @@ export class ProcessSystem {
     to: AnyDestination,
     method: string,
     args: readonly unknown[],
-    options?: CallOptions,
+    options?: PlainCallOptions,
   ): Promise<unknown> {
     return this.calls.begin(caller, to, method, args, undefined, options);
   }
@@ -373,6 +377,11 @@ export class ProcessSystem {
   /** Sends any term as a request that has no answer, as Erlang's gen_server:cast/2 does. */
   tellTerm(to: AnyDestination, request: unknown, from: Caller = this.outside): boolean {
     return this.send(to, tuple(GEN_CAST, request), from);
+  }
+
+  /** Sends a value to all subscribers of a topic. */
+  publish(from: Caller, topic: string, value: unknown): void {
+    for (const subscriber of this.registry.groups.members(topic)) this.send(subscriber, value, from);
   }
 
   /** The first call starts the measurement, which ends ten seconds after the last one. */

@@ -3,6 +3,7 @@
  * interface of methods. The types below derive the methods, arguments and results from it. If `T` is
  * `unknown`, the compiler accepts any method name and any arguments, and the result is `unknown`.
  */
+import type { FeedProgress } from '../inbox.ts';
 import type { Pid } from '../term/identifiers.ts';
 import type { Behaviour, Process } from './process.ts';
 
@@ -95,12 +96,23 @@ export type MethodResult<T, M> = unknown extends T
 /** What the caller gets when a handler returns `Result`. */
 type Answer<Result> = Awaited<Result> extends Deferred<infer T> ? T : Awaited<Result>;
 
+/** What a call returns: a promise. If the answer is a stream, `for await` can read the promise itself. */
+export type Reply<Result> = Promise<Result> & StreamOf<Result>;
+
+type StreamOf<Result> = 0 extends 1 & Result
+  ? unknown
+  : [Result] extends [never]
+    ? unknown
+    : [Result] extends [AsyncIterable<infer Item>]
+      ? AsyncIterable<Item> & (Result extends FeedProgress ? FeedProgress : unknown)
+      : unknown;
+
 /** The methods of `T` as functions that call them. Each returns a promise. */
 export type Client<T> = unknown extends T
   ? // With `noUncheckedIndexedAccess`, an index signature of a function type would make every method possibly undefined.
     // biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods
     { readonly [method: string]: any }
-  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Promise<MethodResult<T, M>> };
+  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Reply<MethodResult<T, M>> };
 
 /**
  * An answer that a handler gives later. Return this object from the handler, keep it, and call `reply` or

@@ -16,6 +16,7 @@
  * latest one, not all.
  */
 import { ExitError } from '../errors.ts';
+import { activeContext, inContext } from '../platform/call-context.ts';
 import { limitWait, type Signals } from '../platform/wait.ts';
 import { atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
@@ -60,6 +61,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
   readonly #system: ProcessSystem;
   readonly #to: AnyDestination;
   readonly #signals: Signals;
+  readonly #context = activeContext();
   #unlisten: (() => void) | undefined = undefined;
   #process: Process | undefined = undefined;
   #server: Pid | undefined = undefined;
@@ -116,7 +118,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
     });
     if (this.#ended !== undefined) return;
     try {
-      this.#process = this.#system.start((self) => this.#run(self), []);
+      this.#process = this.#system.start((self) => inContext(this.#context, () => this.#run(self)), []);
     } catch (error) {
       this.#end(error);
       return;
@@ -213,7 +215,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
   #ask(): void {
     const process = this.#process;
     if (this.#ended !== undefined || this.#server === undefined || process?.alive !== true) return;
-    this.#system.tell(process, this.#server, 'next', [process.pid]);
+    inContext(this.#context, () => this.#system.tell(process, this.#server!, 'next', [process.pid]));
   }
 
   /**

@@ -22,6 +22,7 @@ export const call: Command = {
     'To send it any other request, write that in Erlang syntax instead of METHOD:',
     "  beamish call bank@127.0.0.1 accounts '{balance, ada}'",
     'The answer is printed as JSON, or in Erlang syntax if it has atoms, tuples or other values that JSON does not know.',
+    'Of a stream, each item is printed. --timeout then also limits the wait for the next item.',
   ],
   async run(input, io) {
     const [peer = '', name = '', method = '', ...rest] = input.positionals;
@@ -33,8 +34,9 @@ export const call: Command = {
         throw new UsageError(`call: argument ${index + 1} of ${method} is not JSON: ${text}; ${advice}`);
       }
     });
-    const answer = await withClient(input, peer, async ({ node, timeoutMs }) => {
-      const inspector = new Inspector(node, timeoutMs);
+    const print = (value: unknown): void =>
+      io.out(input.on('json') ? toResultLine(value) : plainText(toText(value)));
+    const ask = async (inspector: Inspector): Promise<unknown> => {
       // The process of a key may run on another node, or may have to start first.
       const isElsewhere = /^[^/]+\/./s.test(name) && (await inspector.ask(peer, 'pid', name)) === undefined;
       if (!isElsewhere || inspector.isErlang(peer))
@@ -42,7 +44,11 @@ export const call: Command = {
       // This temporary node is connected only to `peer`, which may host no entities.
       await connectToHost(inspector, peer, name);
       return await callKey(inspector, name, method, args);
+    };
+    await withClient(input, peer, async ({ node, timeoutMs }) => {
+      const answer = await ask(new Inspector(node, timeoutMs));
+      if (!(Symbol.asyncIterator in Object(answer))) print(answer);
+      else for await (const item of answer as AsyncIterable<unknown>) print(item);
     });
-    io.out(input.on('json') ? toResultLine(answer) : plainText(toText(answer)));
   },
 };

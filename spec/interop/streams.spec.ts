@@ -1,0 +1,49 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { actor, type Pid, ReplyError } from '../../src/index.ts';
+import { linesOfElixir } from '../support/elixir.ts';
+import { needs } from '../support/needs.ts';
+import { Nodes } from '../support/nodes.ts';
+import { temporaryFolder } from '../support/served.ts';
+
+it('Elixir reads the streams of actors, and actors read those of Elixir', needs('Elixir'), async () => {
+  const nodes = await Nodes.open();
+  onTestFinished(() => nodes.close());
+  const ended: number[] = [];
+  const Speaker = actor('speaker', (self) => ({
+    async *count(to: number) {
+      let n = 0;
+      try {
+        while (n < to) yield ++n;
+      } finally {
+        ended.push(n);
+      }
+    },
+    async *fail() {
+      yield 1;
+      throw new ReplyError('no more');
+    },
+    async read(from: Pid) {
+      let sum = 0;
+      for await (const n of self.client(from).upto(200)) sum += n;
+      for await (const line of self.client(from).endless()) return [sum, line];
+      return [];
+    },
+  }));
+  const node = await nodes.start();
+  node.spawn(Speaker, [], { name: 'speaker' });
+  const script = join(await temporaryFolder(), 'streams.exs');
+  const parts = ['../../src/elixir/lib/beamish/stream.ex', 'streams.exs'];
+  writeFileSync(script, parts.map((part) => readFileSync(new URL(part, import.meta.url))).join('\n'));
+
+  expect(Object.fromEntries(await linesOfElixir(script, nodes, node.name))).toEqual({
+    sum: '500500',
+    first: '[1, 2]',
+    mailbox: '{:messages, []}',
+    error: 'no more',
+    served: '[20100, "line 0"]',
+    closed: 'true',
+  });
+  expect(ended[1]).toBeLessThanOrEqual(65);
+});

@@ -1,0 +1,43 @@
+import { pathToFileURL } from 'node:url';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { actor, topic, withContext } from '../../src/index.ts';
+import { compiled } from '../support/compiled.ts';
+import { Nodes } from '../support/nodes.ts';
+import type Streams from '../support/pool/streams.ts';
+
+let nodes: Nodes;
+beforeEach(async () => {
+  nodes = await Nodes.open();
+});
+afterEach(() => nodes.close());
+
+it('the workers of a pool serve and read streams, publish, and have the context and the hook', async () => {
+  const methods: string[] = [];
+  const node = await nodes.start({
+    aroundCall: ({ actor: name, method, context }, next) => {
+      methods.push(`${name}.${method}`);
+      if (context.user === 'Eve') throw new Error('not you');
+      return next();
+    },
+  });
+  const other = await nodes.start();
+  const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {
+    size: 1,
+  });
+  for (const client of [pool.client(), other.client(pool.pids()[0]!)]) {
+    const items: string[] = [];
+    for await (const item of withContext({ user: 'Ada' }, () => client.count(200))) items.push(item);
+    expect([items.length, items.at(-1)]).toEqual([200, '200 for Ada']);
+    await expect(withContext({ user: 'Eve' }, () => client.count(1))).rejects.toThrow('not you');
+  }
+  expect(methods).toEqual(Array(4).fill('streams.count'));
+  const Counter = actor('counter', () => ({
+    async *count() {
+      yield* [1, 2, 3];
+    },
+  }));
+  expect(await pool.client().read(other.spawn(Counter) as never)).toEqual([1, 2, 3]);
+  const news = node.subscribe(topic('news'));
+  await pool.client().shout('hello');
+  expect((await news.next()).value).toBe('hello');
+});

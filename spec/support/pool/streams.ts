@@ -1,0 +1,13 @@
+import { actor, type Pid, topic } from '../../../src/index.ts';
+
+export default actor('streams', (self) => ({
+  async *count(to: number) {
+    for (let n = 1; n <= to; n++) yield `${n} for ${self.context.user}`;
+  },
+  async read(from: Pid) {
+    const items: unknown[] = [];
+    for await (const item of self.client(from).count(3)) items.push(item);
+    return items;
+  },
+  shout: (text: string) => self.publish(topic('news'), text),
+}));

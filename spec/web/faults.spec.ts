@@ -1,0 +1,114 @@
+/** Pages follow a feed in a simulated cluster, while nodes crash, drain and lose connections, and pages reload. */
+import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../src/browser/index.ts';
+import { entity, type FeedPosition, type FeedState, hosts, memory, startNode } from '../../src/index.ts';
+import { explore } from '../../src/testing/index.ts';
+import { serve } from '../../src/web/index.ts';
+import { takesLong } from '../support/needs.ts';
+
+const SERVERS = ['a', 'b', 'c'];
+
+const Log = entity('log', (self, _key, saved?: FeedState<string>) => {
+  const events = self.feed(saved);
+  self.onSave(() => events.state());
+  return {
+    add: async (event: string) => {
+      events.push(event);
+      await self.save();
+    },
+    events: (after?: FeedPosition) => events.since(after),
+    all: () => events.state().events,
+  };
+});
+const actors = { log: Log };
+
+function programs() {
+  const real = memory();
+  // A save takes time, so that crashes also hit between an event and its save.
+  const save: typeof real.save = (...args) => sleep(150).then(() => real.save(...args));
+  const entities = [Log.with({ storage: { ...real, save } })];
+  const discovery = hosts(SERVERS.map((name) => `${name}@${name}.sim`));
+  const main = (name: string) => async () => {
+    const node = await startNode({
+      name: `${name}@${name}.sim`,
+      cookie: 'log',
+      discovery,
+      entities,
+      netTickTime: 8_000,
+      stopOnSignals: { drain: 3_000 },
+    });
+    serve(node, createServer().listen(80), { actors, authorize: () => true });
+  };
+  return Object.fromEntries(SERVERS.map((name) => [name, main(name)]));
+}
+
+const page = (first: number) =>
+  connect<typeof actors>(
+    SERVERS.map((_, i) => `ws://${SERVERS[(first + i) % SERVERS.length]}.sim/live`),
+    { WebSocket },
+  );
+
+/** Follows the feed without end. A page that reloads begins again with its position after that many events. */
+async function read(first: number, reloadAfter: number, got: string[]): Promise<void> {
+  for (let position: FeedPosition | undefined; ; await sleep(100)) {
+    const live = page(first);
+    // Only the first call of a feed can fail.
+    const events = await live
+      .log('1')
+      .events(position)
+      .catch(() => undefined);
+    try {
+      for await (const event of events ?? []) {
+        if (events!.missed > 0) got.push('missed');
+        position = events!.position;
+        if (got.push(event) % reloadAfter === 0) break;
+      }
+    } finally {
+      live.close();
+    }
+  }
+}
+
+async function client() {
+  const readers: string[][] = [[], [], []];
+  for (const [first, got] of readers.entries())
+    read(first, first === 0 ? 3 : 1_000, got).catch((error) => got.push(String(error)));
+  const log = page(0).log('1');
+  const confirmed: string[] = [];
+  for (let n = 0; n < 40; n++) {
+    await log.add(String(n)).then(
+      () => confirmed.push(String(n)),
+      () => {},
+    );
+    await sleep(400 * Math.random());
+  }
+  return { readers, confirmed };
+}
+
+it('no event is lost, doubled or out of order', takesLong, async () => {
+  let events = 0;
+  await explore(
+    {
+      programs,
+      client,
+      check: async ({ readers, confirmed }) => {
+        const log = page(1).log('1');
+        await log.add('last');
+        await sleep(20_000);
+        const all = await log.all();
+        expect(all).toEqual(expect.arrayContaining(confirmed));
+        for (const got of readers) expect(got).toEqual(all);
+        events += all.length;
+      },
+    },
+    {
+      seeds: Number(process.env.BEAMISH_FEED_SEEDS ?? 25),
+      processes: 1,
+      faults: ['crash', 'stop', 'restart', 'partition', 'hold', 'pause', 'reset', 'halfOpen'],
+    },
+  );
+  expect(events).toBeGreaterThan(25 * 20);
+});

@@ -1,0 +1,256 @@
+import { once } from 'node:events';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../src/browser/index.ts';
+import { actor, entity, type FeedState, memory, type NodeOptions, ReplyError } from '../../src/index.ts';
+import { type ServeOptions, serve } from '../../src/web/index.ts';
+import { Nodes } from '../support/nodes.ts';
+
+let nodes: Nodes;
+let log: string[];
+let made: number;
+beforeEach(async () => {
+  nodes = await Nodes.open();
+  log = [];
+  made = 0;
+});
+afterEach(() => nodes.close());
+
+const Room = entity('room', (self, key, saved?: FeedState<string>) => {
+  const messages = self.feed(saved);
+  const people = self.presence<unknown>();
+  self.onSave(() => messages.state());
+  return {
+    say: async (message: string) => {
+      messages.push(message);
+      await self.save();
+    },
+    messages: () => messages.since(),
+    people: () => people.enter(self.context.user),
+    echo: <T>(value: T) => value,
+    who: () => [key, self.context.user],
+    refuse: () => Promise.reject(new ReplyError('sold out', { data: { left: 0 } })),
+    crash: () => Promise.reject(new Error('the password is 1234')),
+    pid: () => self.pid,
+    never: () => {
+      self.callSignal.addEventListener('abort', () => log.push('aborted'));
+      return self.deferReply();
+    },
+    async *flood() {
+      try {
+        for (;;) yield `${++made}`.padEnd(100_000);
+      } finally {
+        log.push('finally');
+      }
+    },
+  };
+});
+const Clock = actor('clock', () => ({ now: () => 12 }));
+
+type Options = Partial<ServeOptions<Record<string, unknown>, string>>;
+
+async function start(
+  options: Options = {},
+  nodeOptions: NodeOptions = { entities: [Room.with({ storage: memory() })] },
+) {
+  const node = await nodes.start(nodeOptions);
+  const server = createServer(async (incoming, response) => response.end(`page ${await text(incoming)}`));
+  const actors = { room: Room, clock: node.spawn(Clock) };
+  const serving = serve(node, server, { ...options, actors });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  nodes.atEnd(() => server.close());
+  const { port } = server.address() as AddressInfo;
+  const url = `ws://127.0.0.1:${port}/live`;
+  const page = (name = '', urls = [url]) => {
+    const live = connect<typeof actors>(
+      urls.map((one) => `${one}?${name}`),
+      { WebSocket },
+    );
+    nodes.atEnd(() => live.close());
+    return live;
+  };
+  return { node, serving, port, url, page };
+}
+
+const byName: Options = { authorize: ({ url }) => url!.split('?')[1] || undefined };
+
+/** Resolves with `open`, or with the error of the upgrade. */
+async function upgrade(url: string, headers: Record<string, string>): Promise<string> {
+  const socket = new WebSocket(url, { headers });
+  const result = await once(socket, 'open').then(() => 'open', String);
+  socket.terminate();
+  return result;
+}
+
+it('a page calls entities and actors as its user, with types, and values arrive as they were', async () => {
+  const live = (await start(byName)).page('Ada');
+  expect(await live.room('tea').who()).toEqual(['tea', 'Ada']);
+  expectTypeOf(await live.clock().now()).toEqualTypeOf<number>();
+  const value = [
+    undefined,
+    1n,
+    Number.NaN,
+    new Date(5),
+    new Map([[1, new Set([2])]]),
+    Uint8Array.of(255),
+    { $: 'date' },
+    JSON.parse('{"__proto__":{"a":1}}'),
+  ];
+  expect(await live.room('tea').echo(value)).toStrictEqual(value);
+  await expect(live.room('tea').echo(() => {})).rejects.toMatchObject({ code: 'EncodeError' });
+  await expect(live.room('tea').pid()).rejects.toMatchObject({ code: 'EncodeError' });
+});
+
+it('a page gets the errors that a method answers with, and nothing of a crash', async () => {
+  const room = (await start()).page().room('tea');
+  await expect(room.refuse()).rejects.toMatchObject({
+    code: 'ReplyError',
+    message: 'sold out',
+    data: { left: 0 },
+  });
+  await expect(room.crash()).rejects.toMatchObject({
+    code: 'ExitError',
+    message: 'the call of room.crash failed: the log of the server says why',
+  });
+});
+
+it('nothing is reachable that is not listed or not allowed', async () => {
+  const { page } = await start({ ...byName, allow: async (user, _actor, key) => key === user });
+  // biome-ignore lint/suspicious/noExplicitAny: calls what the types forbid
+  const live: any = page('Ada');
+  await expect(live.room('Ben').who()).rejects.toMatchObject({ code: 'forbidden' });
+  for (const call of [
+    live.rex().call(),
+    live.room().who(),
+    live.clock('Ada').now(),
+    live.room('Ada').missing(),
+  ].map((one) => one.catch((error: unknown) => error)))
+    expect(await call).toMatchObject({ code: 'unknown' });
+  await expect(page().room('Ada').who()).rejects.toMatchObject({ code: 'unauthorized' });
+});
+
+it('pages of other sites are refused, and without authorize all that do not come from this machine', async () => {
+  const { url, port } = await start({ origins: ['https://app.example.com'] });
+  for (const origin of [`http://127.0.0.1:${port}`, 'https://app.example.com'])
+    expect(await upgrade(url, { origin })).toBe('open');
+  for (const headers of [
+    { origin: 'https://other.example' },
+    { origin: 'null' },
+    { 'x-forwarded-for': '10.0.0.1' },
+    { host: 'other.example', origin: 'http://other.example' },
+  ])
+    expect(await upgrade(url, headers as never)).toContain('403');
+  await nodes.logged(/add it to the option origins/);
+});
+
+it('each limit has a clear error, and counts for each user', async () => {
+  const limits = { messageBytes: 1_000, callsPerUser: 2, streamsPerUser: 1, connectionsPerUser: 2 };
+  const { page } = await start({ ...byName, limits });
+  const [one, two] = [page('Ada'), page('Ada')];
+  const over = (limit: string) => ({
+    code: 'LimitError',
+    message: expect.stringContaining(`limits.${limit}`),
+  });
+  await expect(one.room('tea').echo('x'.repeat(1_000))).rejects.toMatchObject(over('messageBytes'));
+  await one.room('tea').messages();
+  await expect(two.room('tea').messages()).rejects.toMatchObject(over('streamsPerUser'));
+  await expect(page('Ada').room('tea').who()).rejects.toMatchObject(over('connectionsPerUser'));
+  const controller = new AbortController();
+  const waiting = [1, 2].map(() => one.room('tea', { signal: controller.signal }).never().catch(String));
+  await expect(one.room('tea').who()).rejects.toMatchObject(over('callsPerUser'));
+  await page('Ben').room('tea').who();
+  controller.abort();
+  await Promise.all(waiting);
+  await expect.poll(() => log).toEqual(['aborted', 'aborted']);
+  await one.room('tea').who();
+});
+
+it('a page that asks for items and does not read them makes the generator wait', async () => {
+  const { url, page, serving } = await start();
+  const socket = new WebSocket(url);
+  await once(socket, 'message');
+  socket.send(JSON.stringify(['call', 1, 'room', 'tea', 'flood', []]));
+  await once(socket, 'message');
+  socket.pause();
+  const room = page().room('tea');
+  for (let i = 0; i < 300; i++) {
+    socket.send(JSON.stringify(['more', 1, 64]));
+    await room.who();
+  }
+  // The buffers of the system take some megabytes.
+  expect([made < 250, serving.pages]).toEqual([true, 2]);
+  socket.terminate();
+  await expect.poll(() => log).toEqual(['finally']);
+});
+
+it.each([
+  '{',
+  '{}',
+  '["call",1]',
+  '["more",1,-1]',
+  '["call",1,"room","tea","who",[{"$":"x"}]]',
+  '['.repeat(100_000),
+])('a malformed message costs only its connection: %.20s', async (message) => {
+  const { url, page } = await start();
+  const socket = new WebSocket(url);
+  await once(socket, 'open');
+  socket.send(message);
+  expect((await once(socket, 'close'))[0]).toBe(1008);
+  expect(await page().clock().now()).toBe(12);
+});
+
+it('the server answers other requests as before, also those that offer an upgrade', async () => {
+  const { port } = await start();
+  const headers = { connection: 'Upgrade', upgrade: 'h2c' };
+  const [response] = await once(
+    request({ host: '127.0.0.1', port, method: 'POST', headers, agent: false }).end('body'),
+    'response',
+  );
+  expect(await text(response)).toBe('page body');
+  response.socket?.destroy();
+});
+
+it('a silent page leaves the list of users', async () => {
+  const { url, page } = await start(byName, { entities: [Room], netTickTime: 2_000 });
+  const socket = new WebSocket(`${url}?Ben`);
+  await once(socket, 'message');
+  await page('Ada').room('tea').who();
+  socket.send(JSON.stringify(['call', 1, 'room', 'tea', 'people', []]));
+  socket.on('message', (data) => String(data).includes('stream') && socket.send('["more",1,64]'));
+  await once(socket, 'close');
+  for await (const people of page('Ada').room('tea').people()) if (String(people) === 'Ada') break;
+});
+
+it('when a node drains, its pages go on at another node, and no call fails and no event is lost', async () => {
+  const options = { entities: [Room.with({ storage: memory() })] };
+  const [stays, leaves] = [await start({}, options), await start({}, options)];
+  await stays.node.connect(leaves.node.name);
+  await expect.poll(async () => (await stays.node.locate(Room('tea'))).node).toBeDefined();
+  const room = leaves.page('', [leaves.url, stays.url]).room('tea');
+  const said = Array.from({ length: 200 }, (_, n) => String(n));
+  const heard: string[] = [];
+  const messages = await room.messages();
+  const hearing = (async () => {
+    for await (const message of messages) if (heard.push(message) === said.length) break;
+  })();
+  for (const message of said) {
+    if (message === '50') void leaves.node.stop({ drain: 60_000 });
+    await room.say(message);
+  }
+  await hearing;
+  expect([heard, messages.missed, stays.serving.pages]).toEqual([said, 0, 1]);
+});
+
+it('wrong options are refused', async () => {
+  const node = await nodes.start();
+  expect(() => serve(node, (() => {}) as never, { actors: {} })).toThrow('server: expected an HTTP server');
+  expect(() => serve(node, createServer(), { actors: { clock: Clock as never } })).toThrow(
+    'actors.clock: expected an entity',
+  );
+  expect(() => serve(node, createServer(), { actors: {}, origins: ['*'] })).toThrow(
+    'origins: expected sites',
+  );
+});

@@ -1,0 +1,113 @@
+/**
+ * `beamish/browser`: a page calls actors and entities over one WebSocket. `web/` is the other end. This
+ * folder uses nothing of Node.js, and no package.
+ *
+ * `socket.ts` keeps a connection. `call.ts` is one call: it waits while there is no connection, and fails if
+ * the connection is lost before its answer. The call of a feed is repeated instead, with its position.
+ */
+import type { EntityAddress } from '../process/destination.ts';
+import type { Client } from '../process/types.ts';
+import { Call, type LiveCallOptions } from './call.ts';
+import { LiveError } from './error.ts';
+import { type LiveStatus, Socket, type WebSocketLike } from './socket.ts';
+
+export type { LiveCallOptions } from './call.ts';
+export { LiveError } from './error.ts';
+export type { LiveErrorCode } from './protocol.ts';
+export type { LiveStatus, WebSocketLike } from './socket.ts';
+
+/** Options of `connect()`. */
+export interface LiveOptions {
+  /** The default of `timeout` for all calls. */
+  readonly timeout?: number;
+  /** Called when the connection opens or is lost. */
+  readonly onStatus?: (status: LiveStatus) => void;
+  /** The class of WebSockets, for Node.js 20. @default that of the platform */
+  readonly WebSocket?: new (
+    url: string,
+  ) => WebSocketLike;
+}
+
+/** For each actor that the server lists, a function that returns its client. An entity needs its key. */
+export type Live<Actors> = {
+  readonly [Name in keyof Actors]: Actors[Name] extends () => EntityAddress<infer A>
+    ? (options?: LiveCallOptions) => Client<A>
+    : Actors[Name] extends (key: string) => EntityAddress<infer A>
+      ? (key: string, options?: LiveCallOptions) => Client<A>
+      : (options?: LiveCallOptions) => Client<Answering<Actors[Name]>>;
+} & {
+  /** Closes the connection. Calls that wait, and open streams, end with a `ConnectionError`. */
+  close(): void;
+};
+
+type Answering<To> = '__answers' extends keyof To
+  ? NonNullable<To['__answers']> extends (type: never) => infer T
+    ? T
+    : unknown
+  : unknown;
+
+/** Code that looks at any object calls these, so they are no names of actors or methods. */
+const isName = (key: string | symbol): key is string =>
+  typeof key === 'string' && key !== 'then' && key !== 'toJSON' && key[0] !== '$' && !(key in {});
+
+/**
+ * Connects a page to the actors that a server lists with `serve()` of `beamish/web`. After a lost connection
+ * it reconnects, and feeds go on where they were.
+ *
+ * ```js
+ * const live = connect('/live'); // in TypeScript: connect<typeof actors>('/live')
+ * await live.room('tea').say('hello');
+ * for await (const message of live.room('tea').messages()) console.log(message);
+ * ```
+ *
+ * Arguments and results can be JSON values, `undefined`, `bigint`, `Date`, `Map`, `Set` and `Uint8Array`.
+ *
+ * @param url - a path or an address. Of several, it tries one after the other
+ * @throws TypeError if the address is wrong, or there is no class for WebSockets
+ */
+export function connect<Actors = Record<string, (key: string) => EntityAddress>>(
+  url: string | readonly string[],
+  { onStatus, WebSocket, ...defaults }: LiveOptions = {},
+): Live<Actors> {
+  const calls = new Map<number, Call>();
+  const urls = [url].flat();
+  if (urls.length === 0 || urls.some((one) => typeof one !== 'string'))
+    throw new TypeError(`connect: expected a path such as '/live', got ${JSON.stringify(url)}`);
+  const socket = new Socket(urls, WebSocket, {
+    opened: () => {
+      for (const call of calls.values()) call.send();
+    },
+    received: (message) => calls.get(message[1]!)?.received(message),
+    lost: (isClean, refusal) => {
+      for (const call of calls.values()) call.lost(isClean, refusal);
+    },
+    status: (status) => onStatus?.(status),
+  });
+  const close = (): void => {
+    for (const call of calls.values()) {
+      call.answer.catch(() => {});
+      call.cancel(new LiveError({ code: 'ConnectionError', message: 'the page has closed the connection' }));
+    }
+    socket.close();
+  };
+  const client = (actor: string, ...given: readonly unknown[]): object => {
+    const hasKey = typeof given[0] === 'string' || typeof given[0] === 'number';
+    const [key, options] = hasKey ? given : ['', ...given];
+    const method =
+      (name: string) =>
+      (...args: unknown[]) => {
+        // After `close` or a refusal, the next call connects again.
+        socket.open();
+        return new Call(socket, calls, [actor, String(key), name, args], {
+          ...defaults,
+          ...(options as object),
+        }).answer;
+      };
+    return new Proxy({}, { get: (plain, name) => (isName(name) ? method(name) : Reflect.get(plain, name)) });
+  };
+  socket.open();
+  return new Proxy({ close } as Live<Actors>, {
+    get: (plain, name) =>
+      isName(name) && name !== 'close' ? client.bind(undefined, name) : Reflect.get(plain, name),
+  });
+}

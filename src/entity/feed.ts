@@ -1,0 +1,219 @@
+/**
+ * Feeds: numbered events in the saved state of an entity.
+ *
+ * Readers get an event only after the save that contains it, so no crash takes back what a reader has seen.
+ * A restore or a split can. To notice that, the feed remembers which process has pushed which events, and a
+ * position is `number@id`: the same number from another process is another event.
+ */
+import { checkInteger, checkOptions, show, wrongOption } from '../checks.ts';
+import { ReplyError } from '../errors.ts';
+import type { FeedPosition, FeedProgress } from '../inbox.ts';
+import { Mailbox } from '../process/mailbox.ts';
+import { Follower, RESUMES, type Resumable } from '../process/streams/index.ts';
+
+/** What `feed.state()` returns, for the saved state. */
+export interface FeedState<T> {
+  /** The number of the first kept event. The first event of a feed has the number 1. */
+  readonly first: number;
+  /** The kept events, the oldest first. */
+  readonly events: readonly T[];
+  /** The id of each process that has pushed these events, with the number of its first event. */
+  readonly writers: readonly (readonly [id: string, from: number])[];
+}
+
+/** Options of `self.feed()`. */
+export interface FeedOptions {
+  /** How many events are kept. Each save writes all of them. @default 1_000 */
+  readonly keep?: number;
+}
+
+/** The events of a feed after a position. Return it from a method. */
+export interface FeedReader<T> extends AsyncIterableIterator<T>, FeedProgress {}
+
+/** A numbered list of events in the saved state of an entity. Made by `self.feed()`. */
+export interface Feed<T> {
+  /**
+   * Adds an event. Readers get it after the next `self.save()`, or at once if the entity has no storage. Do
+   * not change the event afterwards.
+   */
+  push(event: T): void;
+  /** Returns what the function of `self.onSave()` must include. */
+  state(): FeedState<T>;
+  /**
+   * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
+   * loop goes on after moves, crashes and lost connections: the method is then called again.
+   * @param after - default: it begins with the first kept event
+   * @throws ReplyError if `after` is no position
+   */
+  since(after?: FeedPosition | null): FeedReader<T>;
+  /** The position of the last pushed event. `since(position)` gives only later events. */
+  readonly position: FeedPosition;
+}
+
+export interface FeedOwner {
+  /** The entity and the key. */
+  readonly address: string;
+  readonly hasStorage: boolean;
+  makeId(): string;
+}
+
+const POSITION = /^(\d{1,15})(?:@(\w*))?$/;
+
+export class EventFeed<T> implements Feed<T> {
+  readonly owner: FeedOwner;
+  readonly events = new Mailbox<T>();
+  readonly readers = new Set<Reader<T>>();
+  first: number;
+  /** The number of the last event that readers may get. */
+  saved: number;
+  /** The number of the last event in the latest result of `state()`. */
+  read: number | undefined;
+  readonly #keep: number;
+  readonly #writers: (readonly [id: string, from: number])[];
+  #hasPushed = false;
+
+  constructor(owner: FeedOwner, saved: FeedState<T> | undefined, options: FeedOptions = {}) {
+    const { keep = 1_000 } = checkOptions('', options, ['keep']);
+    const { first, events, writers } = saved ?? { first: 1, events: [], writers: [] };
+    if (!Number.isInteger(first) || !Array.isArray(events) || !Array.isArray(writers))
+      throw wrongOption('saved', 'what feed.state() has returned, or undefined', show(saved));
+    this.owner = owner;
+    this.#keep = checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
+    this.first = first;
+    this.#writers = [...writers];
+    for (const event of events) this.events.push(event);
+    this.saved = this.last;
+    this.#trim();
+  }
+
+  get last(): number {
+    return this.first + this.events.length - 1;
+  }
+
+  get position(): string {
+    return this.positionOf(this.last);
+  }
+
+  push(event: T): void {
+    if (!this.#hasPushed) this.#writers.push([this.owner.makeId(), this.last + 1]);
+    this.#hasPushed = true;
+    this.events.push(event);
+    this.#trim();
+    if (!this.owner.hasStorage) this.release(this.last);
+  }
+
+  #trim(): void {
+    for (; this.events.length > this.#keep; this.first += 1) this.events.shift();
+    // A reader may stand at the event before the first one, so its writer stays.
+    while (this.#writers.length > 1 && this.#writers[1]![1] < this.first) this.#writers.shift();
+  }
+
+  state(): FeedState<T> {
+    this.read = this.last;
+    const events = Array.from({ length: this.events.length }, (_, at) => this.events.at(at));
+    return { first: this.first, events, writers: [...this.#writers] };
+  }
+
+  /** The events up to this number are saved. */
+  release(number: number): void {
+    if (number <= this.saved) return;
+    this.saved = number;
+    for (const reader of this.readers) reader.wake();
+  }
+
+  since(after?: FeedPosition | null): FeedReader<T> {
+    return new Reader(this, after ?? 0);
+  }
+
+  positionOf(number: number): string {
+    return `${number}@${this.#writers.findLast(([, from]) => from <= number)?.[0] ?? ''}`;
+  }
+
+  /**
+   * Returns the number of the last event that a reader at this position shares with this feed. If that is
+   * less than `number`, the reader has seen events that the feed has lost.
+   */
+  shared(number: number, id: string): number {
+    const at = this.#writers.findIndex(([writer]) => writer === id);
+    if (at >= 0) return Math.min(number, (this.#writers[at + 1]?.[1] ?? this.last + 1) - 1);
+    const isTrusted = id === '' ? number <= this.last : number < this.first - 1;
+    return isTrusted ? number : this.first - 1;
+  }
+}
+
+class Reader<T> extends Follower<T> implements FeedReader<T>, Resumable {
+  readonly [RESUMES]: string;
+  position = '';
+  missed = 0;
+  readonly #feed: EventFeed<T>;
+  /** The number of the last event that it has given. */
+  #number = 0;
+
+  constructor(feed: EventFeed<T>, after: FeedPosition) {
+    super();
+    this[RESUMES] = feed.owner.address;
+    this.#feed = feed;
+    if (!isPosition(after))
+      throw new ReplyError(
+        `since: expected the position of a reader or the number of an event, got ${show(after)}`,
+      );
+    this.seek(after);
+  }
+
+  /** A text that is no position counts as a lost history. */
+  seek(position: FeedPosition): void {
+    const [, digits = 'Infinity', id = ''] = (isPosition(position) && POSITION.exec(String(position))) || [];
+    const number = Number(digits);
+    this.#number = this.#feed.shared(number, id);
+    // The event of the same number may also be another one.
+    const isLost = this.#number < number || (id !== '' && this.#isOther(number, id));
+    this.missed = isLost ? 1 : 0;
+    this.position = this.#feed.positionOf(this.#number);
+  }
+
+  #isOther(number: number, id: string): boolean {
+    return number >= this.#feed.first - 1 && this.#feed.positionOf(number) !== `${number}@${id}`;
+  }
+
+  protected take(): IteratorResult<T> | undefined {
+    const feed = this.#feed;
+    feed.readers.add(this);
+    const next = Math.max(this.#number + 1, feed.first);
+    if (next > feed.saved) return undefined;
+    this.missed += next - this.#number - 1;
+    this.#number = next;
+    this.position = feed.positionOf(next);
+    return { value: feed.events.at(next - feed.first) };
+  }
+
+  protected closed(): void {
+    this.#feed.readers.delete(this);
+  }
+}
+
+const isPosition = (value: unknown): value is FeedPosition =>
+  (typeof value === 'string' || typeof value === 'number') && POSITION.test(String(value));
+
+/** The feeds of one process. It finds out which of their events a saved state contains. */
+export class Feeds {
+  readonly all: EventFeed<unknown>[] = [];
+  readonly #contents = new WeakMap<object, readonly (number | undefined)[]>();
+
+  /** Returns the result of `read`, which calls the function of `onSave`. */
+  capture<State extends object>(read: () => State): State {
+    for (const feed of this.all) feed.read = undefined;
+    const state = read();
+    this.#contents.set(
+      state,
+      this.all.map((feed) => feed.read),
+    );
+    return state;
+  }
+
+  /** Gives the readers the events that are saved now. Returns false if the state has left out a feed. */
+  release(state: object): boolean {
+    const numbers = this.#contents.get(state) ?? [];
+    for (const [at, number] of numbers.entries()) if (number !== undefined) this.all[at]!.release(number);
+    return !numbers.includes(undefined);
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * The end of a stream that a loop reads. Nodes and browsers share this file, so it imports nothing.
+ *
+ * The reader asks for `WINDOW` items, and for more as the loop takes them. So a slow loop makes the producer
+ * wait, and at most `WINDOW` items wait here.
+ */
+
+/** How many items a producer may be ahead of the loop. */
+export const WINDOW = 64;
+
+/**
+ * The place of an event in a feed, as readers get it: its number, and the id of the process that pushed it.
+ * A plain number works too, but then a lost history may not be noticed.
+ */
+export type FeedPosition = string | number;
+
+/** How far the reader of a feed has come. */
+export interface FeedProgress {
+  /** The position of the last event that the loop has got. Give it to `since()` to go on after that event. */
+  readonly position: FeedPosition | undefined;
+  /**
+   * How many events the reader has missed, because the feed no longer keeps them. It also grows if the saved
+   * state was lost or replaced by an older one.
+   */
+  readonly missed: number;
+}
+
+/** What the loop tells the other end of the stream. */
+export interface Upstream {
+  /** The loop has room for that many more items. */
+  more(count: number): void;
+  /** After it is aborted, the loop gets none of the items that wait here. */
+  readonly signal: AbortSignal | undefined;
+  /** The loop has ended before the stream. */
+  close(): void;
+  /** Called when the loop begins to wait for an item, and when it gets one. */
+  waits?(isWaiting: boolean): void;
+}
+
+type Result = IteratorResult<unknown, unknown>;
+
+interface Entry {
+  /** False if only the position has changed. */
+  readonly isItem: boolean;
+  readonly value: unknown;
+  readonly progress: FeedProgress | undefined;
+}
+
+const DISPOSE: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose');
+
+export class Inbox {
+  readonly #upstream: Upstream;
+  readonly #entries: Entry[] = [];
+  readonly #waiting: { resolve(result: Result): void; reject(error: unknown): void }[] = [];
+  /** Items that the loop has taken since it last asked for more. */
+  #taken = WINDOW;
+  #end: { readonly value: unknown } | { readonly error: unknown } | undefined;
+  #progress: FeedProgress | undefined;
+  /** What the program gets. It has the methods of an async generator. */
+  readonly reader: AsyncGenerator<unknown, unknown> & FeedProgress;
+
+  constructor(upstream: Upstream, start?: FeedProgress) {
+    this.#upstream = upstream;
+    this.#progress = start;
+    const inbox = this;
+    const close = (value?: unknown): Promise<Result> => {
+      this.#close({ value: undefined });
+      return Promise.resolve({ done: true, value });
+    };
+    this.reader = {
+      next: () => this.#next(),
+      return: close,
+      throw: (error) => close().then(() => Promise.reject(error)),
+      [Symbol.asyncIterator]: () => this.reader,
+      [DISPOSE as typeof Symbol.asyncDispose]: async () => void close(),
+      get position() {
+        return inbox.#progress?.position;
+      },
+      get missed() {
+        return inbox.#progress?.missed ?? 0;
+      },
+    };
+  }
+
+  item(value: unknown, progress?: FeedProgress): void {
+    this.#add({ isItem: true, value, progress });
+  }
+
+  moved(progress: FeedProgress): void {
+    this.#add({ isItem: false, value: undefined, progress });
+  }
+
+  done(value: unknown): void {
+    this.#end ??= { value };
+    this.#deliver();
+  }
+
+  /** The loop gets the error after the items that have arrived. */
+  failed(error: unknown): void {
+    this.#end ??= { error };
+    this.#deliver();
+  }
+
+  /** The loop gets the error at once, and the producer stops. */
+  abort(error: unknown): void {
+    this.#close({ error });
+  }
+
+  #close(end: { readonly value: unknown } | { readonly error: unknown }): void {
+    const isOpen = this.#end === undefined;
+    this.#entries.length = 0;
+    this.#end = end;
+    if (isOpen) this.#upstream.close();
+    this.#deliver();
+  }
+
+  #add(entry: Entry): void {
+    if (this.#end !== undefined) return;
+    this.#entries.push(entry);
+    if (entry.isItem && this.#waiting.length > 0) this.#upstream.waits?.(this.#waiting.length > 1);
+    this.#deliver();
+  }
+
+  #next(): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const { signal } = this.#upstream;
+      if (this.#entries.length > 0 && signal?.aborted) this.abort(signal.reason);
+      this.#waiting.push({ resolve, reject });
+      this.#deliver();
+      if (this.#end === undefined && this.#waiting.length === 1) this.#upstream.waits?.(true);
+    });
+  }
+
+  #deliver(): void {
+    const entries = this.#entries;
+    while (entries.length > 0 && (this.#waiting.length > 0 || !entries[0]!.isItem)) {
+      const { isItem, value, progress } = entries.shift()!;
+      this.#progress = progress;
+      if (!isItem) continue;
+      this.#taken += 1;
+      this.#waiting.shift()!.resolve({ done: false, value });
+    }
+    if (this.#end === undefined) {
+      if (this.#taken >= WINDOW / 2) this.#askForMore();
+      return;
+    }
+    if (entries.length > 0) return;
+    for (const { resolve, reject } of this.#waiting.splice(0)) {
+      const end = this.#end;
+      this.#end = { value: undefined };
+      if ('error' in end) reject(end.error);
+      else resolve({ done: true, value: end.value });
+    }
+  }
+
+  #askForMore(): void {
+    const count = this.#taken;
+    // Nothing is asked for until the loop begins.
+    if (count === WINDOW && this.#waiting.length === 0) return;
+    this.#taken = 0;
+    this.#upstream.more(count);
+  }
+}
+
+const iterated = new WeakSet<object>();
+
+/** Whether a loop has begun with the promise of a call. */
+export const isIterated = (answer: Promise<unknown>): boolean => iterated.has(answer);
+
+/** Lets `for await` read the promise of a call whose answer is a stream. */
+export function iterable<P extends Promise<unknown>>(answer: P): P {
+  (answer as P & AsyncIterable<unknown>)[Symbol.asyncIterator] = iterate;
+  return answer;
+}
+
+function iterate(this: Promise<unknown>): AsyncIterableIterator<unknown> {
+  iterated.add(this);
+  let stream: Partial<AsyncIterable<unknown> & FeedProgress> | undefined;
+  let items: AsyncIterator<unknown> | undefined;
+  const opened = this.then((answer) => {
+    stream = answer as typeof stream;
+    items = stream?.[Symbol.asyncIterator]?.();
+    if (items === undefined)
+      throw new TypeError(
+        'for await needs a method that yields, but this one has returned a value. Use await',
+      );
+  });
+  opened.catch(() => {});
+  Object.defineProperties(this, {
+    position: { get: () => stream?.position, configurable: true },
+    missed: { get: () => stream?.missed ?? 0, configurable: true },
+  });
+  return {
+    next: () => items?.next() ?? opened.then(() => items!.next()),
+    return: async (value) => {
+      if (items === undefined) opened.then(() => items!.return?.()).catch(() => {});
+      else await items.return?.();
+      return { done: true, value };
+    },
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+  };
+}

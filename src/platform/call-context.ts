@@ -1,0 +1,93 @@
+/**
+ * The context of a call: values such as the user or a request id, which travel with the call and with all
+ * calls that its method makes. Nothing here costs time until a program uses `withContext`, or a call arrives
+ * with a context.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { checkPlain, isPlain, wrongOption } from '../checks.ts';
+import { shared } from '../copies.ts';
+import { messageOf } from '../errors.ts';
+import type { TraceContext, Tracing } from './tracing.ts';
+
+/**
+ * The values that travel with a call. To give them types, add them here:
+ * `declare module 'beamish' { interface CallContext { readonly user?: string } }`.
+ */
+export interface CallContext {
+  readonly [name: string]: unknown;
+}
+
+export const NO_CONTEXT: CallContext = Object.freeze({});
+
+/** The line with the context, in the header of a call. Nodes that do not know it ignore it. */
+const LINE = 'beamish-context:';
+const MAX_CHARACTERS = 16_384;
+
+const state = shared<{ storage?: AsyncLocalStorage<CallContext | undefined> }>('callContext', () => ({}));
+
+export const activeContext = (): CallContext | undefined => state.storage?.getStore();
+
+/** Calls `run` with exactly this context, or with none. */
+export function inContext<T>(context: CallContext | undefined, run: () => T): T {
+  if (context === activeContext()) return run();
+  state.storage ??= new AsyncLocalStorage();
+  return state.storage.run(context, run);
+}
+
+/**
+ * Calls `run`, and adds values to the context of all calls and casts that it makes, also after an `await`.
+ * The methods read them as `self.context`, on any Beamish node, and their own calls carry them on.
+ *
+ * ```ts
+ * import { actor, startNode, withContext } from 'beamish';
+ *
+ * const Door = actor('door', (self) => ({ open: () => `opened for ${self.context.user}` }));
+ * const node = await startNode();
+ * const door = node.client(Door, node.spawn(Door));
+ * console.log(await withContext({ user: 'Ada' }, () => door.open())); // opened for Ada
+ * await node.stop();
+ * ```
+ *
+ * It uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the program slower.
+ *
+ * @param values - are copied as JSON, of at most 16,384 characters
+ * @throws OptionsError if the values are too long, or are no JSON
+ */
+export function withContext<T>(values: CallContext, run: () => T): T {
+  return inContext(contextOf({ ...activeContext(), ...checkPlain('context', values) }), run);
+}
+
+/** Returns a copy, so that methods see the same values on every node. @throws OptionsError */
+export function contextOf(values: CallContext): CallContext {
+  let text: string;
+  try {
+    text = JSON.stringify(values);
+  } catch (error) {
+    throw wrongOption('context', 'values that JSON can hold', messageOf(error));
+  }
+  if (text.length > MAX_CHARACTERS)
+    throw wrongOption('context', `at most ${MAX_CHARACTERS} characters of JSON`, text.length);
+  return Object.freeze(JSON.parse(text));
+}
+
+/** Returns the lines that go to another node or a worker beside a call. Undefined if there are none. */
+export function toHeader(
+  tracing: Tracing | undefined,
+  trace: TraceContext | undefined,
+  context: CallContext | undefined,
+): string | undefined {
+  const lines = trace && tracing?.toText(trace);
+  if (context === undefined) return lines;
+  return `${lines === undefined ? '' : `${lines}\n`}${LINE}${JSON.stringify(context)}`;
+}
+
+export function contextIn(header: string): CallContext | undefined {
+  const last = header.slice(header.lastIndexOf('\n') + 1);
+  if (!last.startsWith(LINE)) return undefined;
+  try {
+    const context: unknown = JSON.parse(last.slice(LINE.length));
+    return isPlain(context) ? Object.freeze(context as CallContext) : undefined;
+  } catch {
+    return undefined;
+  }
+}

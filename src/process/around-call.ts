@@ -1,0 +1,71 @@
+/** The option `aroundCall`: one function of the program that sees each call and cast to its actors. */
+import { messageOf, ReplyError } from '../errors.ts';
+import { activeContext, type CallContext, NO_CONTEXT } from '../platform/call-context.ts';
+import { isPromise } from '../platform/listeners.ts';
+import { isOfProgram } from './drain.ts';
+import type { Process } from './process.ts';
+
+/** A call or a cast that is about to run. */
+export interface IncomingCall {
+  /** The name of the actor or the entity. */
+  readonly actor: string;
+  /** The key of an entity. Undefined for other actors. */
+  readonly key: string | undefined;
+  /** The name of the method. */
+  readonly method: string;
+  /** The arguments of the method. */
+  readonly args: readonly unknown[];
+  /** What the caller has set with `withContext()`. Empty for callers on Erlang and Elixir nodes. */
+  readonly context: CallContext;
+}
+
+/** Call `next()` to run the method, and return its result. Throw an error to refuse the call. */
+export type AroundCall = (call: IncomingCall, next: () => unknown) => unknown;
+
+/** Runs a method of a process inside the hook. The processes of Beamish itself have no hook. */
+export function runAround(
+  process: Process,
+  method: string,
+  args: readonly unknown[],
+  run: () => unknown,
+): unknown {
+  const { system, label, behaviour } = process;
+  if (system.aroundCall === undefined || !isOfProgram(process)) return run();
+  const key = behaviour?.key;
+  const actor = key ? label.slice(0, -key.length - 1) : label;
+  return around(system.aroundCall, { actor, key, method, args }, run);
+}
+
+/** Errors of the method stay as they are. Errors of the hook become a `ReplyError`, so the actor goes on. */
+export function around(hook: AroundCall, call: Omit<IncomingCall, 'context'>, run: () => unknown): unknown {
+  let hasRun = false;
+  let failure: { readonly error: unknown } | undefined;
+  const failed = (error: unknown): never => {
+    failure = { error };
+    throw error;
+  };
+  const next = (): unknown => {
+    hasRun = true;
+    return settle(run, (value) => value, failed);
+  };
+  const refused = (error: unknown): never => {
+    if (error instanceof ReplyError || (failure !== undefined && failure.error === error)) throw error;
+    throw new ReplyError(messageOf(error), { cause: error });
+  };
+  const answered = (value: unknown): unknown => {
+    if (hasRun || value !== undefined) return value;
+    throw new ReplyError(`${call.method} was not run: the function aroundCall must return next(), or throw`);
+  };
+  return settle(() => hook({ ...call, context: activeContext() ?? NO_CONTEXT }, next), answered, refused);
+}
+
+/** Like `then`, but a function that is not async gets its answer at once. */
+function settle(run: () => unknown, done: (value: unknown) => unknown, failed: (error: unknown) => never) {
+  let result: unknown;
+  try {
+    result = run();
+  } catch (error) {
+    failed(error);
+  }
+  return isPromise(result) ? result.then(done, failed) : done(result);
+}

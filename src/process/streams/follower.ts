@@ -1,0 +1,59 @@
+/** The base of iterators that wait for changes inside a process: feeds, lists of users, and topics. */
+import { limitWait } from '../../platform/wait.ts';
+import { runningStream } from './producer.ts';
+
+const END: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: undefined });
+
+export abstract class Follower<T> implements AsyncIterableIterator<T> {
+  #isOver = false;
+  #waiting: (() => void)[] = [];
+  readonly #unlisten: (() => void) | undefined;
+
+  constructor() {
+    // A generator that waits for this iterator can only return when the wait ends.
+    const signal = runningStream?.signal;
+    if (signal?.aborted === false) this.#unlisten = limitWait([signal], () => this.close());
+  }
+
+  /** Returns the next item, or undefined if there is none yet. */
+  protected abstract take(): IteratorResult<T> | undefined;
+
+  /** Called once, when the iteration ends. */
+  protected abstract closed(): void;
+
+  /** Call it when `take` may have an item. */
+  wake(): void {
+    if (this.#waiting.length > 0) for (const wake of this.#waiting.splice(0)) wake();
+  }
+
+  close(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#unlisten?.();
+    this.closed();
+    this.wake();
+  }
+
+  async next(): Promise<IteratorResult<T>> {
+    while (!this.#isOver) {
+      const result = this.take();
+      if (result === undefined) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+      else if (result.done === true) this.close();
+      else return result;
+    }
+    return END;
+  }
+
+  return(): Promise<IteratorResult<T>> {
+    this.close();
+    return Promise.resolve(END);
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+}

@@ -1,0 +1,27 @@
+/**
+ * Streams: the items that a method yields, for a caller on any node.
+ *
+ * When a method returns an async iterable, its actor starts a *producer* (`producer.ts`), a process that
+ * takes the items. The answer to the call is a *handle* with the pid of the producer. So entities, pools and
+ * Erlang nodes pass a stream on like any other answer. The node of the caller starts a *link* (`link.ts`), a
+ * process that asks the producer for items. Both monitor each other.
+ *
+ * | From | Message | Meaning |
+ * |---|---|---|
+ * | actor | `{'$stream', Producer}` | the handle |
+ * | actor | `{'$stream', Producer, Address, Position, Missed}` | the handle of a stream that resumes |
+ * | reader | `{more, Reader, Count}` | send that many more items. The first names the reader, also with 0 |
+ * | reader | `{from, Position}` | begin after this position. Sent before any item is asked for |
+ * | reader | `stop` | stop, as when the reader ends |
+ * | producer | `{item, Producer, Value}` | an item |
+ * | producer | `{item, Producer, Value, Position, Missed}` | an item of a stream that resumes |
+ * | producer | `{at, Producer, Position, Missed}` | the answer to `from` |
+ * | producer | `{done, Producer, Value}`, `{error, Producer, Reason}` | the last message |
+ *
+ * A stream that *resumes*, such as a feed, does not depend on one process. If its producer ends without a
+ * last message, the link repeats the call at `Address`, and gives the new producer its position.
+ */
+export { Follower } from './follower.ts';
+export { Link, type LinkedCall, readerOf, type Sink } from './link.ts';
+export { Producer, runningStream } from './producer.ts';
+export { isHandle, isStream, producerOf, RESUMES, type Resumable } from './protocol.ts';

@@ -1,0 +1,240 @@
+/** The side of a stream where its items arrive. `index.ts` tells the protocol. */
+import { CallTimeoutError, ExitError, MovedError, type ReplyError } from '../../errors.ts';
+import { type FeedPosition, type FeedProgress, Inbox } from '../../inbox.ts';
+import { type CallContext, inContext } from '../../platform/call-context.ts';
+import type { TimerHandle } from '../../platform/clock.ts';
+import { backoffMs, limitWait } from '../../platform/wait.ts';
+import type { Pid } from '../../term/identifiers.ts';
+import { Tuple, tuple } from '../../term/tuple.ts';
+import { isMissingMethod } from '../call-errors.ts';
+import { addressOf } from '../destination.ts';
+import { deadError } from '../exits.ts';
+import { type CallOptions, DEFAULT_CALL_TIMEOUT_MS } from '../options.ts';
+import type { Caller } from '../pending-calls.ts';
+import { Process } from '../process.ts';
+import { describeReason, exitError, NOCONNECTION, NORMAL, replyErrorOf, SHUTDOWN } from '../reasons.ts';
+import type { ProcessSystem } from '../system.ts';
+import { Down } from '../system-messages.ts';
+import { AT, DONE, ERROR, FROM, handling, ITEM, isHandle, MORE, producerOf } from './protocol.ts';
+
+/** The pauses before a call is repeated. */
+const FIRST_PAUSE_MS = 20;
+const LONGEST_PAUSE_MS = 1_000;
+/** With these reasons, the process of a key ends because another one takes its place. */
+const MOVES: readonly unknown[] = ['moved', 'conflict', 'merge', 'fenced', 'partition'];
+
+/** Gets what a producer sends. */
+export type Sink = Pick<Inbox, 'item' | 'moved' | 'done' | 'failed'>;
+
+/** The call whose answer is the stream. */
+export interface LinkedCall {
+  /** The called process, for errors. */
+  readonly target: string;
+  readonly method: string | undefined;
+  readonly args: readonly unknown[];
+  readonly context: CallContext | undefined;
+}
+
+export class Link {
+  /** How far the items have come that the sink has got. Undefined if the stream does not resume. */
+  progress: FeedProgress | undefined;
+  readonly #process: Process;
+  readonly #call: LinkedCall;
+  readonly #sink: Sink;
+  readonly #address: string;
+  /** Undefined while the call is repeated. */
+  #producer: Pid | undefined;
+  /** How many items were asked for and have not arrived. */
+  #wanted = 0;
+  /** What was missed with earlier producers. */
+  #missedBefore = 0;
+  #failures = 0;
+  #timer: TimerHandle;
+
+  /**
+   * @param from - the position after which a stream that resumes begins. By default, its method decides
+   * @throws ExitError while the node stops
+   */
+  constructor(system: ProcessSystem, handle: Tuple, call: LinkedCall, sink: Sink, from?: FeedPosition) {
+    const [, , address, position, missed] = handle.elements;
+    this.#call = call;
+    this.#sink = sink;
+    this.#address = typeof address === 'string' && call.method !== undefined ? address : '';
+    const process = system.start(
+      handling('stream reader', (message) => this.#receive(message)),
+      [],
+    );
+    this.#process = process;
+    if (address === undefined) process.extra.deferredReplies = 1;
+    else
+      this.progress = from === undefined ? this.#progressOf(position, missed) : { position: from, missed: 0 };
+    system.whenEnded(process, (reason) => {
+      system.clock.clearTimeout(this.#timer);
+      if (reason !== NORMAL) sink.failed(this.#errorOf(reason));
+    });
+    this.#attach(handle, from);
+  }
+
+  more(count: number): void {
+    this.#wanted += count;
+    this.#send(tuple(MORE, this.#process.pid, count));
+  }
+
+  /** The producer stops, because it monitors this process. */
+  close(): void {
+    this.#process.system.end(this.#process, NORMAL, undefined);
+  }
+
+  whenClosed(listener: () => void): void {
+    this.#process.system.whenEnded(this.#process, listener);
+  }
+
+  #attach(handle: Tuple, from: FeedPosition | undefined): void {
+    const { pid, system } = this.#process;
+    this.#producer = producerOf(handle);
+    system.signals.monitor(this.#process, this.#producer);
+    this.#send(tuple(MORE, pid, 0));
+    if (from !== undefined) this.#send(tuple(FROM, from));
+    if (this.#wanted > 0) this.#send(tuple(MORE, pid, this.#wanted));
+  }
+
+  #send(message: Tuple): void {
+    const process = this.#process;
+    if (this.#producer !== undefined && process.alive) process.system.send(this.#producer, message, process);
+  }
+
+  #receive(message: unknown): void {
+    if (!(message instanceof Tuple)) {
+      if (message instanceof Down) this.#lost(message.reason);
+      return;
+    }
+    const { elements } = message;
+    if (elements[1] !== this.#producer) return;
+    const what = elements[0];
+    if (what === ITEM) {
+      this.#wanted -= 1;
+      this.#failures = 0;
+      if (this.progress !== undefined) this.progress = this.#progressOf(elements[3], elements[4]);
+      this.#sink.item(elements[2], this.progress);
+    } else if (what === AT) {
+      this.progress = this.#progressOf(elements[2], elements[3]);
+      this.#sink.moved(this.progress);
+    } else if (what === DONE) {
+      this.close();
+      this.#sink.done(elements[2]);
+    } else if (what === ERROR) this.#fail(this.#errorOf(elements[2]));
+  }
+
+  #progressOf(position: unknown, missed: unknown): FeedProgress {
+    return {
+      position: typeof position === 'string' ? position : undefined,
+      missed: this.#missedBefore + Number(missed),
+    };
+  }
+
+  #fail(error: unknown): void {
+    this.close();
+    this.#sink.failed(error);
+  }
+
+  #lost(reason: unknown): void {
+    this.#producer = undefined;
+    if (this.#address === '') this.#fail(this.#errorOf(reason));
+    else this.#repeatSoon();
+  }
+
+  #repeatSoon(): void {
+    this.#failures += 1;
+    const pauseMs = backoffMs(this.#failures, FIRST_PAUSE_MS, LONGEST_PAUSE_MS);
+    this.#timer = this.#process.system.clock.setTimeout(() => void this.#repeat(), pauseMs);
+  }
+
+  async #repeat(): Promise<void> {
+    const process = this.#process;
+    const { method, args, context } = this.#call;
+    const to = addressOf(this.#address);
+    try {
+      const handle = await inContext(context, () => process.system.ask(process, to, method!, args, RELAYS));
+      if (!process.alive) return;
+      if (!isHandle(handle))
+        throw new TypeError(`${this.#what} cannot go on: the method now returns a value`);
+      this.#missedBefore = this.progress!.missed;
+      this.#attach(handle, this.progress!.position);
+    } catch (error) {
+      if (!process.alive) return;
+      const mayPass =
+        error instanceof CallTimeoutError || (error instanceof ExitError && !isMissingMethod(error.reason));
+      if (mayPass) this.#repeatSoon();
+      else this.#fail(error);
+    }
+  }
+
+  get #what(): string {
+    return describeStream(this.#call);
+  }
+
+  #errorOf(reason: unknown): ExitError | ReplyError | MovedError {
+    const { target } = this.#call;
+    if (reason instanceof Tuple && reason.at(0) === SHUTDOWN && MOVES.includes(reason.at(1)))
+      return new MovedError(
+        `${this.#what} has ended, because the key has moved to another process. Call it again`,
+      );
+    const why =
+      reason === NOCONNECTION ? 'the connection to its node was lost' : 'it has failed or was stopped';
+    const text = `${this.#what} has ended early: ${why} (${describeReason(reason)})`;
+    return replyErrorOf(reason) ?? exitError(reason, target, text);
+  }
+}
+
+const RELAYS = { relays: true };
+
+const describeStream = ({ method, target }: LinkedCall): string =>
+  `the stream of ${method ?? 'a request'} from ${target}`;
+
+/**
+ * Returns the object that a loop reads. It ends with its caller, with the signal, and if nobody begins to
+ * read within the timeout. A timeout that the caller has given also limits the wait for each item.
+ * @throws ExitError while the node stops
+ */
+export function readerOf(
+  system: ProcessSystem,
+  handle: Tuple,
+  caller: Caller,
+  call: LinkedCall,
+  { timeout, signal }: CallOptions = {},
+): AsyncGenerator<unknown, unknown> {
+  const { clock } = system;
+  const limit = (timeoutMs: number, what: string): (() => void) => {
+    const late = () =>
+      new CallTimeoutError(`${describeStream(call)} ${what} within ${timeoutMs} ms`, timeoutMs);
+    return limitWait([], (error) => inbox.abort(error), { clock, timeoutMs, late });
+  };
+  const sink: Sink = {
+    item: (value, progress) => inbox.item(value, progress),
+    moved: (progress) => inbox.moved(progress),
+    done: (value) => inbox.done(value),
+    failed: (error) => inbox.failed(error),
+  };
+  const link = new Link(system, handle, call, sink);
+  let endLimit: (() => void) | undefined = limit(timeout ?? DEFAULT_CALL_TIMEOUT_MS, 'was not read');
+  const inbox: Inbox = new Inbox(
+    {
+      more: (count) => link.more(count),
+      close: () => link.close(),
+      signal,
+      waits: (isWaiting) => {
+        endLimit?.();
+        endLimit = isWaiting && timeout !== undefined ? limit(timeout, 'had no item') : undefined;
+      },
+    },
+    link.progress,
+  );
+  const forget =
+    caller instanceof Process ? system.whenEnded(caller, () => inbox.abort(deadError(caller))) : undefined;
+  let unlisten: (() => void) | undefined;
+  link.whenClosed(() => {
+    for (const end of [endLimit, forget, unlisten]) end?.();
+  });
+  unlisten = limitWait([signal], (reason) => inbox.abort(reason));
+  return inbox.reader;
+}

@@ -1,0 +1,243 @@
+/** The side of a stream where its items come from. `index.ts` tells the protocol. */
+import type { FeedPosition } from '../../inbox.ts';
+import type { TimerHandle } from '../../platform/clock.ts';
+import { Pid } from '../../term/identifiers.ts';
+import { toTerm } from '../../term/json.ts';
+import { Tuple, tuple } from '../../term/tuple.ts';
+import { abortError } from '../cancel.ts';
+import type { OpenStream, Process } from '../process.ts';
+import { isUnsendable, NORMAL, reasonAsText, SHUTDOWN, unsendableReason } from '../reasons.ts';
+import { Down } from '../system-messages.ts';
+import {
+  AT,
+  DONE,
+  ERROR,
+  FROM,
+  handling,
+  ITEM,
+  MORE,
+  RESUMES,
+  type Resumable,
+  STOP,
+  STREAM,
+} from './protocol.ts';
+
+/** A producer ends if no reader has named itself after this time. */
+const UNREAD_MS = 5_000;
+
+/** The stream whose code runs now. After an `await`, it is unknown. */
+export let runningStream: Producer | undefined;
+
+export interface ProducerOptions {
+  /** The process whose method has returned the stream. */
+  readonly owner: Process;
+  readonly source: AsyncIterable<unknown>;
+  /** Aborts `callSignal`. */
+  readonly controller: AbortController;
+  /** Calls code of the stream with the context and the trace of its call. */
+  readonly within: <T>(run: () => T) => T;
+  /** Gets each error of the stream's code. Returns the reason for the reader, unless the owner ends. */
+  readonly thrown: (error: unknown) => unknown;
+}
+
+export class Producer implements OpenStream {
+  readonly owner: Process;
+  readonly signal: AbortSignal;
+  readonly resumes: boolean;
+  /** The answer to the call. */
+  readonly handle: Tuple;
+  readonly #options: ProducerOptions;
+  readonly #items: AsyncIterator<unknown> & Partial<Resumable>;
+  readonly #process: Process;
+  readonly #unread: TimerHandle;
+  #reader: Pid | undefined;
+  /** How many items the reader has asked for and not got. */
+  #wanted = 0;
+  #wake: (() => void) | undefined;
+  /** Set when no more items are taken. Resolves when the `finally` of the generator has run. */
+  #closed: Promise<void> | undefined;
+  /** The last message, while no reader has named itself. */
+  #last: Tuple | undefined;
+
+  /** @throws ExitError while the node stops */
+  constructor(options: ProducerOptions) {
+    const { owner, source, controller } = options;
+    const { system } = owner;
+    this.#options = options;
+    this.owner = owner;
+    this.signal = controller.signal;
+    this.#items = source[Symbol.asyncIterator]();
+    const { [RESUMES]: address, position, missed = 0 } = this.#items;
+    this.resumes = address !== undefined;
+    const process = system.start(
+      handling('stream', (message) => this.#receive(message)),
+      [],
+    );
+    this.#process = process;
+    this.handle = this.resumes
+      ? tuple(STREAM, process.pid, address, position, missed)
+      : tuple(STREAM, process.pid);
+    // A drain waits for processes that still owe an answer.
+    if (!this.resumes) process.extra.deferredReplies = 1;
+    this.#unread = system.clock.setTimeout(() => this.#exit(NORMAL), UNREAD_MS);
+    system.whenEnded(process, () => {
+      system.clock.clearTimeout(this.#unread);
+      this.#close();
+    });
+    owner.extra.streams ??= new Set();
+    owner.extra.streams.add(this);
+  }
+
+  /** Begins to take items. A generator runs up to its first `await` or `yield` before this returns. */
+  start(): void {
+    void this.#options.within(() => this.#produce());
+  }
+
+  stop(reason: unknown): Promise<void> {
+    if (this.#closed !== undefined) return this.#closed;
+    if (!this.resumes) this.#finish(ERROR, reason);
+    else if (this.#endsFor(reason)) this.#finish(DONE, undefined);
+    else this.#exit(reason);
+    return this.#close();
+  }
+
+  /** A reader that repeats its call would start a removed key again. */
+  #endsFor(reason: unknown): boolean {
+    const isRemoved = reason instanceof Tuple && reason.at(0) === SHUTDOWN && reason.at(1) === 'removed';
+    return isRemoved || (reason === NORMAL && this.#items[RESUMES] === '');
+  }
+
+  async #produce(): Promise<void> {
+    try {
+      // The reader may still give a position.
+      if (this.resumes) await this.#demand();
+      while (this.#closed === undefined) {
+        const { done, value } = await this.#next();
+        if (done !== true && this.#wanted === 0) await this.#demand();
+        if (this.#closed !== undefined) return;
+        if (done === true) {
+          this.#forget();
+          this.#finish(DONE, value);
+          return;
+        }
+        this.#wanted -= 1;
+        if (!this.#sendItem(value)) await this.#drained();
+      }
+    } catch (error) {
+      const isOpen = this.#closed === undefined;
+      const reason = this.#options.thrown(error);
+      if (!isOpen || reason === undefined) return;
+      this.#forget();
+      this.#finish(ERROR, reason);
+    }
+  }
+
+  #next(): Promise<IteratorResult<unknown>> {
+    const outer = runningStream;
+    runningStream = this;
+    try {
+      return this.#items.next();
+    } finally {
+      runningStream = outer;
+    }
+  }
+
+  /** Resolves when the reader wants an item, or the stream has ended. */
+  #demand(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+
+  async #drained(): Promise<void> {
+    if (this.#closed !== undefined) return;
+    await this.owner.system.sink.drained?.(this.#reader!.node, this.signal, undefined);
+  }
+
+  /** Returns false if the connection has too much unsent data. */
+  #sendItem(item: unknown): boolean {
+    const { pid, system } = this.#process;
+    try {
+      const value = this.owner.fromBeam !== undefined && system.isBeam(this.#reader!) ? toTerm(item) : item;
+      if (!this.resumes) return this.#send(tuple(ITEM, pid, value));
+      return this.#send(tuple(ITEM, pid, value, this.#items.position, this.#items.missed ?? 0));
+    } catch (error) {
+      if (!isUnsendable(error)) throw error;
+      this.#finish(ERROR, unsendableReason(error));
+      return true;
+    }
+  }
+
+  #send(message: Tuple): boolean {
+    return this.#process.system.send(this.#reader!, message, this.#process);
+  }
+
+  #receive(message: unknown): void {
+    if (message === STOP || message instanceof Down) {
+      this.#exit(NORMAL);
+      return;
+    }
+    const [what, first, count] = message instanceof Tuple ? message.elements : [];
+    if (what === MORE && first instanceof Pid && typeof count === 'number') this.#more(first, count);
+    else if (what === FROM && this.#reader !== undefined && this.#items.seek !== undefined) {
+      this.#items.seek(first as FeedPosition);
+      this.#send(tuple(AT, this.#process.pid, this.#items.position, this.#items.missed));
+    }
+  }
+
+  #more(reader: Pid, count: number): void {
+    if (this.#reader === undefined) {
+      const { signals, clock } = this.#process.system;
+      this.#reader = reader;
+      clock.clearTimeout(this.#unread);
+      signals.monitor(this.#process, reader);
+      if (this.#last !== undefined) this.#sendLast(this.#last);
+    }
+    if (reader !== this.#reader || !(count > 0)) return;
+    this.#wanted += count;
+    this.#wake?.();
+  }
+
+  #finish(what: typeof DONE, content: unknown): void {
+    const last = tuple(what, this.#process.pid, content);
+    if (this.#reader === undefined) this.#last = last;
+    else this.#sendLast(last);
+  }
+
+  #sendLast(last: Tuple): void {
+    if (!this.#process.alive) return;
+    try {
+      this.#send(last);
+    } catch (error) {
+      if (!isUnsendable(error)) throw error;
+      const [what, pid, content] = last.elements;
+      this.#send(tuple(ERROR, pid, what === DONE ? unsendableReason(error) : reasonAsText(content)));
+    }
+    this.#exit(NORMAL);
+  }
+
+  #exit(reason: unknown): void {
+    this.#process.system.end(this.#process, reason, undefined);
+  }
+
+  /** The source has ended by itself. */
+  #forget(): void {
+    this.#closed = Promise.resolve();
+    this.owner.extras!.streams!.delete(this);
+  }
+
+  /** Aborts `callSignal`, and then lets the generator return. */
+  #close(): Promise<void> {
+    if (this.#closed !== undefined) return this.#closed;
+    this.#forget();
+    const { controller, source, within, thrown } = this.#options;
+    this.#wake?.();
+    this.#closed = within(async () => {
+      controller.abort(abortError());
+      // A stream of Node.js would go on until its next chunk arrives.
+      (source as { destroy?: () => void }).destroy?.();
+      await this.#items.return?.();
+    }).catch((error) => void thrown(error));
+    return this.#closed;
+  }
+}
