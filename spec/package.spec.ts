@@ -59,6 +59,10 @@ describe('the package', () => {
     expect(files.sort()).toMatchInlineSnapshot(`
       [
         "dist/beamish-epmd.js",
+        "dist/browser/index.cjs",
+        "dist/browser/index.d.cts",
+        "dist/browser/index.d.ts",
+        "dist/browser/index.js",
         "dist/cli/main.js",
         "dist/dashboard.html",
         "dist/index.cjs",
@@ -76,6 +80,8 @@ describe('the package', () => {
         "dist/shared/LICENSE-msgpack.txt",
         "dist/shared/absent.js",
         "dist/shared/admin.js",
+        "dist/shared/destination.d.cts",
+        "dist/shared/destination.d.ts",
         "dist/shared/index.d.cts",
         "dist/shared/index.d.ts",
         "dist/shared/missing-nodes.js",
@@ -87,6 +93,10 @@ describe('the package', () => {
         "dist/testing/index.d.cts",
         "dist/testing/index.d.ts",
         "dist/testing/index.js",
+        "dist/web/index.cjs",
+        "dist/web/index.d.cts",
+        "dist/web/index.d.ts",
+        "dist/web/index.js",
       ]
     `);
     expect(packed.size).toBeLessThan(1_050_000);

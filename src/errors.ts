@@ -150,7 +150,9 @@ export class FencedError extends BeamishError {
   }
 }
 
-/** A stream has ended early, because its key of an entity has moved to another node. Call the method again. */
+/**
+ * A stream has ended early, because its key of an entity has moved to another node. Call the method again.
+ */
 export class MovedError extends BeamishError {
   readonly code = 'moved';
 }

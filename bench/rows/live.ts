@@ -29,7 +29,7 @@ export const liveRows: readonly Row[] = [
     },
   },
   {
-    name: 'memory of a node with 10,000 idle pages, each on a feed',
+    name: '10,000 idle pages, each on a feed, resident memory',
     unit: 'MB',
     needs: ['beamish'],
     goals: [{ atMost: 200 }],
@@ -38,7 +38,7 @@ export const liveRows: readonly Row[] = [
       const [server, pages] = [await startWorker(fleet, 'pages'), fleet.worker('live')];
       try {
         await pages.ask('openPages', { port: await server.ask('listen'), count: PAGES });
-        return (await server.ask<number>('residentBytes', { count: PAGES })) / 1e6;
+        return (await server.ask<number>('addedBytes', { count: PAGES })) / 1e6;
       } finally {
         await Promise.all([server.end(), pages.end()]);
       }

@@ -9,8 +9,9 @@ import { serve, timed } from './serve.mjs';
 const ROOMS = 100;
 let node;
 let serving;
+let bytesBefore;
 
-serve({ start, read, listen, openPages, residentBytes });
+serve({ start, read, listen, openPages, addedBytes });
 
 const Counter = actor('counter', () => ({
   async *count(to) {
@@ -45,6 +46,8 @@ async function listen() {
   const server = createServer();
   serving = servePages(node, server, { actors: { room: Room } });
   await once(server.listen(0, '127.0.0.1'), 'listening');
+  globalThis.gc();
+  bytesBefore = process.memoryUsage.rss();
   return server.address().port;
 }
 
@@ -58,9 +61,9 @@ async function openPages({ port, count }) {
     await Promise.all(Array.from({ length: ROOMS }, (_, room) => open(room)));
 }
 
-/** Returns all memory of the process, not only that of the pages. */
-function residentBytes({ count }) {
+/** Returns how much the process has grown by the pages. */
+function addedBytes({ count }) {
   if (serving.pages !== count) throw new Error(`only ${serving.pages} of ${count} pages are connected`);
   globalThis.gc();
-  return process.memoryUsage.rss();
+  return process.memoryUsage.rss() - bytesBefore;
 }

@@ -88,7 +88,7 @@ async function upgrade(url: string, headers: Record<string, string>): Promise<st
 it('a page calls entities and actors as its user, with types, and values arrive as they were', async () => {
   const live = (await start(byName)).page('Ada');
   expect(await live.room('tea').who()).toEqual(['tea', 'Ada']);
-  expectTypeOf(await live.clock().now()).toEqualTypeOf<number>();
+  expectTypeOf(await live.clock().now()).toEqualTypeOf<12>();
   const value = [
     undefined,
     1n,

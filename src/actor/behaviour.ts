@@ -414,7 +414,9 @@ export class ActorBehaviour implements Behaviour {
     return undefined;
   }
 
-  /** Code that has given `callSignal` to a library gets that library's error, which must not end the actor. */
+  /**
+   * Code that has given `callSignal` to a library gets that library's error, which must not end the actor.
+   */
   #afterAbort(error: unknown): undefined {
     if (!isAbort(error) && !(error instanceof ReplyError) && this.#process.alive) this.#warnOf(error);
     return undefined;

@@ -1,4 +1,7 @@
-/** `self.callSignal` of the calls that one actor has not answered yet. Only calls whose method reads it are here. */
+/**
+ * `self.callSignal` of the calls that one actor has not answered yet. Only calls whose method reads it are
+ * here.
+ */
 import { abortError, whenCancelled } from '../process/cancel.ts';
 import { deadError } from '../process/exits.ts';
 import { PendingCall } from '../process/pending-calls.ts';

@@ -1,4 +1,6 @@
-/** The method `snapshots` of a statechart: a stream of its present snapshot, and the latest after each change. */
+/**
+ * The method `snapshots` of a statechart: a stream of its present snapshot, and the latest after each change.
+ */
 import { Follower, RESUMES, type Resumable } from '../process/streams/index.ts';
 
 export class Snapshots extends Follower<unknown> implements Resumable {

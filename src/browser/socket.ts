@@ -31,7 +31,10 @@ const LONGEST_PAUSE_MS = 5_000;
 /** A server that has not said hello after this time counts as lost. */
 const HELLO_MS = 10_000;
 
-/** A pause that doubles with each failure. It is random, so that the pages of a lost node do not come together. */
+/**
+ * A pause that doubles with each failure. It is random, so that the pages of a lost node do not come
+ * together.
+ */
 export const pauseMs = (failures: number): number =>
   Math.min(FIRST_PAUSE_MS * 2 ** failures, LONGEST_PAUSE_MS) * (0.5 + Math.random() / 2);
 

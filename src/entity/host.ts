@@ -447,7 +447,10 @@ export class Entities {
 
   // ---- The end ----
 
-  /** Resolves when all keys have moved, when no other host can take them, or when `limitMs` is over. Keys with open streams move last, at the latest then. */
+  /**
+   * Resolves when all keys have moved, when no other host can take them, or when `limitMs` is over. Keys with
+   * open streams move last, at the latest then.
+   */
   async leave(limitMs: number): Promise<void> {
     if (!this.#machine.isOpen) return;
     this.#isDrained = true;

@@ -144,8 +144,8 @@ export class Calls {
   /**
    * A connected Beamish node usually gets the control message CALL. Otherwise a node gets MONITOR_P, which
    * makes a monitor, and then the request. The monitor also ends the call when the target is dead, unknown or
-   * unreachable. A call with a trace or a context is sent in two messages to every node, because CALL has no field for the
-   * trace.
+   * unreachable. A call with a trace or a context is sent in two messages to every node, because CALL has no
+   * field for the trace.
    */
   transmit(call: PendingCall, target: Pid | At): void {
     call.target = target;
@@ -203,7 +203,13 @@ export class Calls {
       system.router!.send(target, cast);
       return true;
     }
-    return this.sendWith(from.pid, target, tuple(GEN_CAST, requestTerm(method, args)), activeContext());
+    const message = tuple(GEN_CAST, requestTerm(method, args));
+    const context = activeContext();
+    if (context !== undefined) return this.sendWith(from.pid, target, message, context);
+    // Without a further function, so that the stack of an `EncodeError` still reaches the user's code.
+    return target instanceof Pid
+      ? system.sink.send(from.pid, target, message)
+      : system.sink.sendName(from.pid, target.node, target.name, message);
   }
 
   // ---- The answer ----

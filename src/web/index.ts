@@ -30,6 +30,9 @@ export type { PageLimits, PageRequest, ServedActors, ServeOptions } from './opti
 /** A page counts as lost after this many ticks without a message. One tick more is `netTickTime`. */
 const SILENT_TICKS = 3;
 
+/** A listener inside of `#upgrade` would keep the request in memory as long as its page. */
+const ignore = (): void => {};
+
 /** The pages of one `serve()`. */
 export interface Serving extends Disposable {
   /** How many pages are connected. */
@@ -148,7 +151,7 @@ class PageServer implements Serving, Pages {
       void socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`, () =>
         socket.destroy(),
       );
-    socket.on('error', () => {});
+    socket.on('error', ignore);
     const why = whyRefused(request, this.#settings);
     if (why !== undefined) {
       logger.oncePerMinute('node', 'page refused', `a page was refused, because ${why}`);
@@ -173,7 +176,7 @@ class PageServer implements Serving, Pages {
     if (this.#phase !== 'open') refuse('503 Service Unavailable');
     else
       this.#upgrader.handleUpgrade(request, socket, head, (webSocket) => {
-        webSocket.on('error', () => {});
+        webSocket.on('error', ignore);
         // A page cannot read the status of a refused request, but it gets the code and the reason of a close.
         if (isRefused)
           webSocket.close(CLOSE.unauthorized, 'the server has refused this page. Log in, and call again');

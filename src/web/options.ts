@@ -4,7 +4,9 @@ import { checkFunction, checkInteger, checkOptions, checkPlain, show, wrongOptio
 import { type AnyEntity, definitionOf } from '../entity/entity.ts';
 import { type AnyDestination, EntityAddress, isDestination } from '../process/destination.ts';
 
-/** What `authorize` gets: the HTTP request that opens the WebSocket. It is an `IncomingMessage` of Node.js. */
+/**
+ * What `authorize` gets: the HTTP request that opens the WebSocket. It is an `IncomingMessage` of Node.js.
+ */
 export type PageRequest = IncomingMessage;
 
 /** The limits of `serve()`. Each node counts for itself. Without a user, each connection counts by itself. */
@@ -49,7 +51,9 @@ export interface ServeOptions<Actors, User> {
     key: string,
     method: string,
   ) => boolean | PromiseLike<boolean>;
-  /** Other sites whose pages may connect, such as `https://app.example.com`. @default only the server's own */
+  /**
+   * Other sites whose pages may connect, such as `https://app.example.com`. @default only the server's own
+   */
   readonly origins?: readonly string[];
   /** Limits for each page and each user. */
   readonly limits?: PageLimits;

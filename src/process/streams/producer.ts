@@ -42,14 +42,13 @@ export interface ProducerOptions {
 
 export class Producer implements OpenStream {
   readonly owner: Process;
-  readonly signal: AbortSignal;
   readonly resumes: boolean;
   /** The answer to the call. */
   readonly handle: Tuple;
   readonly #options: ProducerOptions;
   readonly #items: AsyncIterator<unknown> & Partial<Resumable>;
   readonly #process: Process;
-  readonly #unread: TimerHandle;
+  #unread: TimerHandle;
   #reader: Pid | undefined;
   /** How many items the reader has asked for and not got. */
   #wanted = 0;
@@ -61,11 +60,10 @@ export class Producer implements OpenStream {
 
   /** @throws ExitError while the node stops */
   constructor(options: ProducerOptions) {
-    const { owner, source, controller } = options;
+    const { owner, source } = options;
     const { system } = owner;
     this.#options = options;
     this.owner = owner;
-    this.signal = controller.signal;
     this.#items = source[Symbol.asyncIterator]();
     const { [RESUMES]: address, position, missed = 0 } = this.#items;
     this.resumes = address !== undefined;
@@ -86,6 +84,11 @@ export class Producer implements OpenStream {
     });
     owner.extra.streams ??= new Set();
     owner.extra.streams.add(this);
+  }
+
+  /** Node.js makes the signal when it is first read, which most feeds never do. It takes a kilobyte. */
+  get signal(): AbortSignal {
+    return this.#options.controller.signal;
   }
 
   /** Begins to take items. A generator runs up to its first `await` or `yield` before this returns. */
@@ -190,6 +193,7 @@ export class Producer implements OpenStream {
       const { signals, clock } = this.#process.system;
       this.#reader = reader;
       clock.clearTimeout(this.#unread);
+      this.#unread = undefined;
       signals.monitor(this.#process, reader);
       if (this.#last !== undefined) this.#sendLast(this.#last);
     }
