@@ -42,7 +42,9 @@ export interface Serving extends Disposable {
 }
 
 /** An HTTP or HTTPS server of Node.js, or an object that has one, such as Fastify's. */
-export type HttpServer = Pick<Server, 'on' | 'listen'> | { readonly server: Pick<Server, 'on' | 'listen'> };
+export type HttpServer = Listening | { readonly server: Listening };
+
+type Listening = Pick<Server, 'listening' | 'maxConnections'>;
 
 /**
  * Lets pages call actors, with `connect()` of `beamish/browser`.
