@@ -67,12 +67,12 @@ export class Inbox {
       this.#close({ value: undefined });
       return Promise.resolve({ done: true, value });
     };
-    this.reader = {
+    const reader = {
       next: () => this.#next(),
       return: close,
-      throw: (error) => close().then(() => Promise.reject(error)),
+      throw: (error: unknown) => close().then(() => Promise.reject(error)),
       [Symbol.asyncIterator]: () => this.reader,
-      [DISPOSE as typeof Symbol.asyncDispose]: async () => void close(),
+      [DISPOSE]: async () => void close(),
       get position() {
         return inbox.#progress?.position;
       },
@@ -80,6 +80,7 @@ export class Inbox {
         return inbox.#progress?.missed ?? 0;
       },
     };
+    this.reader = reader as typeof reader & Inbox['reader'];
   }
 
   item(value: unknown, progress?: FeedProgress): void {

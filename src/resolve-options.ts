@@ -98,7 +98,6 @@ const OPTIONS = {
   entities: { check: checkHostedEntities },
   entityWeight: { check: (option, weight = 1) => checkNumber(option, weight, 0.01, 100) },
   exports: { check: (_, exports) => checkExports(exports) },
-  aroundCall: { check: optional((option, hook: AroundCall) => checkFunction(option, hook)) },
   registry: { default: true, check: checkBoolean },
   preventOverlappingPartitions: { default: true, check: checkBoolean },
   netTickTime: { default: 60_000, check: integer(100, MAX_TIMEOUT_MS) },
@@ -112,6 +111,7 @@ const OPTIONS = {
   admin: { check: optional(checkAdmin) },
   stopOnSignals: { check: checkStopOnSignals },
   asyncContext: { check: checkAsyncContext },
+  aroundCall: { check: optional((option, hook: AroundCall) => checkFunction(option, hook)) },
   log: { default: 'warn', check: checkLog },
   env: { check: checkEnv },
 } as const satisfies Table<NodeOptions>;

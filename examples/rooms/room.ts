@@ -1,5 +1,5 @@
 /** The rooms of the chat. For each room, one process runs somewhere in the cluster. */
-import { entity, type FeedState, files } from 'beamish';
+import { entity, type FeedState, files, ReplyError } from 'beamish';
 
 interface Message {
   /** The page chooses the id. If it does not know whether its message has arrived, it sends it again. */
@@ -18,8 +18,9 @@ export const Room = entity(
     console.log(`Room ${room} runs here.`);
     return {
       say: async (id: string, text: string) => {
+        if (typeof id !== 'string' || typeof text !== 'string') throw new ReplyError('a message is a text');
         const isNew = !messages.state().events.some((message) => message.id === id);
-        if (isNew) messages.push({ id, name: String(self.context.user), text: String(text) });
+        if (isNew) messages.push({ id, name: String(self.context.user), text });
         await self.save();
       },
       messages: () => messages.since(),

@@ -298,3 +298,34 @@ it('subscribers of a topic get its values on all nodes; a slow one loses the old
   await other.stop();
   expect(await rest).toEqual([]);
 });
+
+it('a context that aroundCall sets reaches a generator, and no method can change it', async () => {
+  const node = await nodes.start({
+    aroundCall: (_call, next) => withContext({ user: { name: 'checked' } }, next),
+  });
+  const { client } = await plain(node, node);
+  const [user] = await all(withContext({ user: 'claimed' }, () => client().users()));
+  expect([user, Object.isFrozen(user)]).toEqual([{ name: 'checked' }, true]);
+});
+
+it('break ends a web stream, and a generator that waits for a topic', async () => {
+  const [server, caller] = await nodes.pair();
+  const Waiter = actor('waiter', (self) => ({
+    web: () =>
+      new ReadableStream({ start: (items) => items.enqueue(1), cancel: () => void log.push('cancel') }),
+    async *news() {
+      try {
+        await Promise.resolve();
+        const news = self.subscribe(topic('news'));
+        self.publish(topic('news'), 1);
+        yield* news;
+      } finally {
+        log.push('finally');
+      }
+    },
+  }));
+  const waiter = caller.client(Waiter, server.spawn(Waiter));
+  for await (const _ of waiter.web()) break;
+  for await (const _ of waiter.news()) break;
+  await expect.poll(() => log).toEqual(['cancel', 'finally']);
+});

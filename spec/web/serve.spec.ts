@@ -254,3 +254,11 @@ it('wrong options are refused', async () => {
     'origins: expected sites',
   );
 });
+
+it('no value from a page keeps an entity from saving', async () => {
+  const room = (await start()).page().room('tea');
+  await room.say('😀'.slice(0, 1));
+  expect((await (await room.messages()).next()).value).toBe('\ufffd');
+  const deep = JSON.parse(`${'['.repeat(1_500)}${']'.repeat(1_500)}`);
+  await expect(room.say(deep)).rejects.toMatchObject({ code: 'EncodeError' });
+});

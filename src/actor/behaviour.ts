@@ -12,7 +12,7 @@
 import { shared } from '../copies.ts';
 import { ExitError, FencedError, isError, messageOf, ReplyError } from '../errors.ts';
 import { isIterated } from '../inbox.ts';
-import { type CallContext, inContext } from '../platform/call-context.ts';
+import { activeContext, type CallContext, inContext } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { runWorker } from '../pool/worker.ts';
@@ -95,6 +95,9 @@ class TermCaller {
     this.trace = trace;
   }
 }
+
+/** The context in which a method has run, if `aroundCall` has changed it. Its stream runs in the same. */
+const changedContexts = new WeakMap<PendingCall | TermCaller, CallContext | undefined>();
 
 const NO_HANDLERS: Handlers = Object.freeze({});
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
@@ -313,7 +316,11 @@ export class ActorBehaviour implements Behaviour {
   ): unknown {
     const process = this.#process;
     const { meter, tracing, node } = process.system;
-    const plain = (): unknown => handler.apply(this.#handlers, args as unknown[]);
+    const caller = this.#caller;
+    const plain = (): unknown => {
+      if (caller !== undefined && activeContext() !== context) changedContexts.set(caller, activeContext());
+      return handler.apply(this.#handlers, args as unknown[]);
+    };
     const measured = meter === undefined ? plain : () => meter.run(process, method, plain);
     const run = (): unknown => inContext(context, () => runAround(process, method, args, measured));
     return trace === undefined ? run() : tracing!.handle(trace, { node, actor: process.label, method }, run);
@@ -486,7 +493,8 @@ export class ActorBehaviour implements Behaviour {
       this.#refuse(caller, SHUTDOWN);
       return;
     }
-    const { context, trace } = caller;
+    const { trace, settled: isLate } = caller;
+    const context = changedContexts.get(caller) ?? caller.context;
     const within = <T>(run: () => T): T =>
       inContext(context, trace === undefined ? run : () => system.tracing!.within(trace, run));
     const thrown = (error: unknown): unknown => {
@@ -500,6 +508,7 @@ export class ActorBehaviour implements Behaviour {
     const producer = new Producer({ owner, source, controller, within, thrown });
     this.#answer(caller, producer.handle);
     producer.start();
+    if (isLate) void producer.stop(SHUTDOWN);
   }
 
   #answerError(caller: PendingCall | TermCaller, answer: ReplyError): void {

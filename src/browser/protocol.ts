@@ -73,34 +73,45 @@ export const CLOSE = {
 /** A value that JSON does not know is written as `{ "$": kind, "v": content }`. */
 const tagged = (kind: string, content?: unknown): object => ({ $: kind, v: content });
 
-function toJson(value: unknown): unknown {
+const MAX_DEPTH = 64;
+
+function toJson(value: unknown, depth = 0): unknown {
+  if (depth > MAX_DEPTH) throw new TypeError(`a value is nested more than ${MAX_DEPTH} levels deep`);
+  const inner = (one: unknown): unknown => toJson(one, depth + 1);
   if (value === undefined) return tagged('undefined');
   if (typeof value === 'bigint') return tagged('bigint', String(value));
   if (typeof value === 'number' && !Number.isFinite(value)) return tagged('number', String(value));
   if (typeof value === 'function' || typeof value === 'symbol')
     throw new TypeError(`a ${typeof value} cannot be sent`);
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return Array.from(value, toJson);
-  if (value instanceof Date) return tagged('date', toJson(value.getTime()));
-  if (value instanceof Map) return tagged('map', toJson([...value]));
-  if (value instanceof Set) return tagged('set', toJson([...value]));
+  if (Array.isArray(value)) return Array.from(value, inner);
+  if (value instanceof Date) return tagged('date', inner(value.getTime()));
+  if (value instanceof Map) return tagged('map', inner([...value]));
+  if (value instanceof Set) return tagged('set', inner([...value]));
   if (value instanceof Uint8Array)
     return tagged('bytes', btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join('')));
   const type: object | null = Object.getPrototypeOf(value);
   if (type !== null && Object.getPrototypeOf(type) !== null)
     throw new TypeError(`an object of the class ${value.constructor?.name} cannot be sent. Use plain data`);
   const entries = Object.entries(value).flatMap(([key, one]) =>
-    one === undefined ? [] : [[key, toJson(one)]],
+    one === undefined ? [] : [[key, inner(one)]],
   );
   return Object.hasOwn(value, '$') ? tagged('object', entries) : Object.fromEntries(entries);
 }
 
-function fromJson(json: unknown): unknown {
+/** Half of a surrogate pair, as in a text that was cut inside of an emoji, cannot be saved or sent on. */
+const wellFormed = (text: string): string => text.replace(/\p{Surrogate}/gu, '\ufffd');
+
+function fromJson(json: unknown, depth = 0): unknown {
+  // A tag adds up to two levels to each level of a value.
+  if (depth > 3 * MAX_DEPTH + 3) throw new TypeError('nested too deeply');
+  const inner = (one: unknown): unknown => fromJson(one, depth + 1);
+  if (typeof json === 'string') return wellFormed(json);
   if (typeof json !== 'object' || json === null) return json;
-  if (Array.isArray(json)) return json.map(fromJson);
+  if (Array.isArray(json)) return json.map(inner);
   if (!('$' in json))
-    return Object.fromEntries(Object.entries(json).map(([key, one]) => [key, fromJson(one)]));
-  const content = fromJson((json as { readonly v?: unknown }).v) as never;
+    return Object.fromEntries(Object.entries(json).map(([key, one]) => [wellFormed(key), inner(one)]));
+  const content = inner((json as { readonly v?: unknown }).v) as never;
   switch (json.$) {
     case 'undefined':
       return undefined;
@@ -123,7 +134,7 @@ function fromJson(json: unknown): unknown {
   }
 }
 
-/** @throws TypeError if a value cannot be sent; RangeError if it contains itself */
+/** @throws TypeError if a value cannot be sent */
 export function encode(message: FromPage | ToPage): string {
   const last = message.findLastIndex((part) => part !== undefined);
   return JSON.stringify(toJson(message.slice(0, last + 1)));

@@ -9,6 +9,7 @@ import { checkInteger, checkOptions, show, wrongOption } from '../checks.ts';
 import { ReplyError } from '../errors.ts';
 import type { FeedPosition, FeedProgress } from '../inbox.ts';
 import { Mailbox } from '../process/mailbox.ts';
+import { checkEndless } from '../process/options.ts';
 import { Follower, RESUMES, type Resumable } from '../process/streams/index.ts';
 
 /** What `feed.state()` returns, for the saved state. */
@@ -43,9 +44,10 @@ export interface Feed<T> {
    * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
    * loop goes on after moves, crashes and lost connections: the method is then called again.
    * @param after - default: it begins with the first kept event
+   * @param options - `signal` ends the iteration. A generator that reads the feed gives its `callSignal`
    * @throws ReplyError if `after` is no position
    */
-  since(after?: FeedPosition | null): FeedReader<T>;
+  since(after?: FeedPosition | null, options?: { readonly signal?: AbortSignal }): FeedReader<T>;
   /** The position of the last pushed event. `since(position)` gives only later events. */
   readonly position: FeedPosition;
 }
@@ -121,8 +123,9 @@ export class EventFeed<T> implements Feed<T> {
     for (const reader of this.readers) reader.wake();
   }
 
-  since(after?: FeedPosition | null): FeedReader<T> {
-    return new Reader(this, after ?? 0);
+  since(after?: FeedPosition | null, options: { readonly signal?: AbortSignal } = {}): FeedReader<T> {
+    checkEndless(options);
+    return new Reader(this, after ?? 0).endWith(options.signal);
   }
 
   positionOf(number: number): string {

@@ -67,8 +67,11 @@ export function contextOf(values: CallContext): CallContext {
   }
   if (text.length > MAX_CHARACTERS)
     throw wrongOption('context', `at most ${MAX_CHARACTERS} characters of JSON`, text.length);
-  return Object.freeze(JSON.parse(text));
+  return frozen(text) as CallContext;
 }
+
+/** Many calls share one context, so none may change it. */
+const frozen = (text: string): unknown => JSON.parse(text, (_name, value) => Object.freeze(value));
 
 /** Returns the lines that go to another node or a worker beside a call. Undefined if there are none. */
 export function toHeader(
@@ -85,8 +88,8 @@ export function contextIn(header: string): CallContext | undefined {
   const last = header.slice(header.lastIndexOf('\n') + 1);
   if (!last.startsWith(LINE)) return undefined;
   try {
-    const context: unknown = JSON.parse(last.slice(LINE.length));
-    return isPlain(context) ? Object.freeze(context as CallContext) : undefined;
+    const context = frozen(last.slice(LINE.length));
+    return isPlain(context) ? (context as CallContext) : undefined;
   } catch {
     return undefined;
   }

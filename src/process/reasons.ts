@@ -200,6 +200,9 @@ export function unsendableReason(error: EncodeError | LimitError): Tuple {
   return tuple(ENCODE_ERROR, error.message);
 }
 
+export const isUnsendableReason = (reason: unknown): boolean =>
+  reason instanceof Tuple && reason.elements[0] === ENCODE_ERROR;
+
 /** Whether a process with this exit reason did not crash: `normal`, `shutdown` and `{shutdown, Term}`. */
 export function isCleanExit(reason: unknown): boolean {
   if (reason === NORMAL || reason === SHUTDOWN) return true;

@@ -1,6 +1,5 @@
 /** Topics: values for all subscribers on all nodes. A topic is a group, and each subscriber is a member. */
 import { checkInteger, checkOptions, checkSignal, checkText, show, wrongOption } from '../checks.ts';
-import { limitWait } from '../platform/wait.ts';
 import { Mailbox } from './mailbox.ts';
 import type { Caller } from './pending-calls.ts';
 import { Process } from './process.ts';
@@ -84,13 +83,11 @@ export class Subscriber<T> extends Follower<T> implements Subscription<T> {
     this.#process = process;
     groups.join(name, process.pid).catch((error) => system.fail(process, error));
     const forget = caller instanceof Process ? system.whenEnded(caller, () => this.close()) : undefined;
-    let unlisten: (() => void) | undefined;
     system.whenEnded(process, () => {
       forget?.();
-      unlisten?.();
       this.close();
     });
-    unlisten = limitWait([signal], () => this.close());
+    this.endWith(signal);
   }
 
   protected take(): IteratorResult<T> | undefined {

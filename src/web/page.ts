@@ -6,12 +6,21 @@
  */
 import type { WebSocket } from 'ws';
 import { CLOSE, decode, encode, type Failure, type FromPage, type ToPage } from '../browser/protocol.ts';
-import { BeamishError, ExitError, MovedError, messageOf, ReplyError, stackOf } from '../errors.ts';
+import {
+  BeamishError,
+  EncodeError,
+  ExitError,
+  MovedError,
+  messageOf,
+  ReplyError,
+  stackOf,
+} from '../errors.ts';
 import { type FeedPosition, WINDOW } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isMissingMethod } from '../process/call-errors.ts';
 import { describeDestination } from '../process/destination.ts';
 import type { Caller } from '../process/pending-calls.ts';
+import { isUnsendableReason } from '../process/reasons.ts';
 import { isHandle, Link, type LinkedCall } from '../process/streams/index.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import type { Tuple } from '../term/tuple.ts';
@@ -266,7 +275,8 @@ export class Page {
       return failed('unknown', 'there is no such method');
     const text = error instanceof BeamishError ? error.message : stackOf(error);
     this.#o.system.logger.oncePerMinute('node', 'call of a page', `a page's call of ${what} failed: ${text}`);
-    const isUnsendable = error instanceof BeamishError && error.code === 'EncodeError';
+    const isUnsendable =
+      error instanceof ExitError ? isUnsendableReason(error.reason) : error instanceof EncodeError;
     return failed(isUnsendable ? 'EncodeError' : 'ExitError', 'the log of the server says why');
   }
 
@@ -307,8 +317,7 @@ const tooMany = (what: string, count: string, limit: string): Failure => ({
 });
 
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
-const isShort = (value: unknown): boolean =>
-  typeof value === 'string' && value.length <= MAX_KEY && value.isWellFormed();
+const isShort = (value: unknown): boolean => typeof value === 'string' && value.length <= MAX_KEY;
 
 /** Returns undefined for a malformed message. */
 function read(text: string): FromPage | undefined {

@@ -7,12 +7,12 @@ const END: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: 
 export abstract class Follower<T> implements AsyncIterableIterator<T> {
   #isOver = false;
   #waiting: (() => void)[] = [];
-  readonly #unlisten: (() => void) | undefined;
+  #unlisten: (() => void) | undefined;
 
-  constructor() {
-    // A generator that waits for this iterator can only return when the wait ends.
-    const signal = runningStream?.signal;
-    if (signal?.aborted === false) this.#unlisten = limitWait([signal], () => this.close());
+  /** Ends the iteration when the signal is aborted. Only the first signal counts. */
+  endWith(signal: AbortSignal | undefined): this {
+    if (signal !== undefined && !this.#isOver) this.#unlisten ??= limitWait([signal], () => this.close());
+    return this;
   }
 
   /** Returns the next item, or undefined if there is none yet. */
@@ -35,6 +35,8 @@ export abstract class Follower<T> implements AsyncIterableIterator<T> {
   }
 
   async next(): Promise<IteratorResult<T>> {
+    // A generator that waits for this iterator can only return when the wait ends.
+    if (runningStream?.reads(this) === false) this.endWith(runningStream.signal);
     while (!this.#isOver) {
       const result = this.take();
       if (result === undefined) await new Promise<void>((resolve) => this.#waiting.push(resolve));

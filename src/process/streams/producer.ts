@@ -64,7 +64,7 @@ export class Producer implements OpenStream {
     const { system } = owner;
     this.#options = options;
     this.owner = owner;
-    this.#items = source[Symbol.asyncIterator]();
+    this.#items = iteratorOf(source);
     const { [RESUMES]: address, position, missed = 0 } = this.#items;
     this.resumes = address !== undefined;
     const process = system.start(
@@ -89,6 +89,10 @@ export class Producer implements OpenStream {
   /** Node.js makes the signal when it is first read, which most feeds never do. It takes a kilobyte. */
   get signal(): AbortSignal {
     return this.#options.controller.signal;
+  }
+
+  reads(iterator: object): boolean {
+    return iterator === this.#items;
   }
 
   /** Begins to take items. A generator runs up to its first `await` or `yield` before this returns. */
@@ -244,4 +248,15 @@ export class Producer implements OpenStream {
     }).catch((error) => void thrown(error));
     return this.#closed;
   }
+}
+
+/** The own iterator of a web stream cancels it only after its next chunk has arrived. */
+function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
+  if (typeof (source as Partial<ReadableStream>).getReader !== 'function')
+    return source[Symbol.asyncIterator]();
+  const reader = (source as ReadableStream).getReader();
+  return {
+    next: () => reader.read() as Promise<IteratorResult<unknown>>,
+    return: () => reader.cancel().then(() => ({ done: true, value: undefined })),
+  };
 }
