@@ -1,12 +1,14 @@
 /**
  * The end of a stream that a loop reads. Nodes and browsers share this file, so it imports nothing.
  *
- * The reader asks for `WINDOW` items, and for more as the loop takes them. So a slow loop makes the producer
- * wait, and at most `WINDOW` items wait here.
+ * The reader asks for a window of items, and for more as the loop takes them. So a slow loop makes the
+ * producer wait. The window grows only while the loop is faster than the items arrive.
  */
 
 /** How many items a producer may be ahead of the loop. */
-export const WINDOW = 64;
+const FIRST_WINDOW = 64;
+export const MAX_WINDOW = 256;
+const FIRST_WAITS = 8;
 
 /**
  * The place of an event in a feed, as readers get it: its number, and the id of the process that pushed it.
@@ -52,8 +54,12 @@ export class Inbox {
   readonly #upstream: Upstream;
   readonly #entries: Entry[] = [];
   readonly #waiting: { resolve(result: Result): void; reject(error: unknown): void }[] = [];
+  /** 0 until the loop begins. */
+  #window = 0;
   /** Items that the loop has taken since it last asked for more. */
-  #taken = WINDOW;
+  #taken = 0;
+  /** How often the loop has found no item since the window last grew. */
+  #waits = 0;
   #end: { readonly value: unknown } | { readonly error: unknown } | undefined;
   #progress: FeedProgress | undefined;
   /** What the program gets. It has the methods of an async generator. */
@@ -128,7 +134,9 @@ export class Inbox {
       if (this.#entries.length > 0 && signal?.aborted) this.abort(signal.reason);
       this.#waiting.push({ resolve, reject });
       this.#deliver();
-      if (this.#end === undefined && this.#waiting.length === 1) this.#upstream.waits?.(true);
+      if (this.#end !== undefined || this.#waiting.length !== 1) return;
+      this.#waits += 1;
+      this.#upstream.waits?.(true);
     });
   }
 
@@ -142,7 +150,7 @@ export class Inbox {
       this.#waiting.shift()!.resolve({ done: false, value });
     }
     if (this.#end === undefined) {
-      if (this.#taken >= WINDOW / 2) this.#askForMore();
+      if (this.#taken >= this.#window / 2) this.#askForMore();
       return;
     }
     if (entries.length > 0) return;
@@ -155,9 +163,14 @@ export class Inbox {
   }
 
   #askForMore(): void {
-    const count = this.#taken;
-    // Nothing is asked for until the loop begins.
-    if (count === WINDOW && this.#waiting.length === 0) return;
+    const before = this.#window;
+    if (before === 0 && this.#waiting.length === 0) return;
+    // Every loop waits for its first items.
+    if (before === 0 || this.#waits > FIRST_WAITS) {
+      this.#window = Math.min(2 * before || FIRST_WINDOW, MAX_WINDOW);
+      this.#waits = 0;
+    }
+    const count = this.#taken + this.#window - before;
     this.#taken = 0;
     this.#upstream.more(count);
   }

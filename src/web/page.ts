@@ -15,7 +15,7 @@ import {
   ReplyError,
   stackOf,
 } from '../errors.ts';
-import { type FeedPosition, WINDOW } from '../inbox.ts';
+import { type FeedPosition, MAX_WINDOW } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isMissingMethod } from '../process/call-errors.ts';
 import { describeDestination } from '../process/destination.ts';
@@ -128,7 +128,7 @@ export class Page {
     } else if (message[0] === 'more') {
       const stream = this.#streams.get(message[1]);
       if (stream === undefined) return;
-      stream.wanted = Math.min(stream.wanted + message[2], WINDOW);
+      stream.wanted = Math.min(stream.wanted + message[2], MAX_WINDOW);
       this.#pull(stream);
     }
   }

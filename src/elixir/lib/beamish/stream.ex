@@ -15,7 +15,7 @@ defmodule Beamish.Stream do
         {:reply, Beamish.Stream.serve(File.stream!(path)), state}
       end
 
-  In both directions, the producer is at most 64 items ahead of its reader, and stops when the reader does.
+  In both directions, the producer waits for a slow reader, and stops when the reader does.
   """
 
   @window 64
