@@ -18,6 +18,7 @@ import {
   topic,
   withContext,
 } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
 let nodes: Nodes;
@@ -135,22 +136,14 @@ describe.each(Object.keys(PLACES))('a method %s', (place) => {
     expect(nodes.log.filter(({ level }) => level === 'error' || level === 'warn')).toEqual([]);
   });
 
-  it('ends its loop with the reason of a signal, or with a given timeout', async () => {
+  it('ends its loop with the reason of a signal', async () => {
     const { client } = await PLACES[place]!();
     const controller = new AbortController();
     const loop = async () => {
       for await (const _ of client({ signal: controller.signal }).think()) controller.abort('enough');
     };
     await expect(loop()).rejects.toBe('enough');
-    await expect(all(client({ timeout: 1_000 }).think())).rejects.toThrow(CallTimeoutError);
-    await expect.poll(() => log.filter((line) => line === 'finally')).toHaveLength(2);
-  });
-
-  it('ends if nobody reads it', async () => {
-    const { client } = await PLACES[place]!();
-    const reader = await client({ timeout: 1_000 }).think();
-    await expect.poll(() => log).toEqual(['finally']);
-    await expect(reader.next()).rejects.toThrow('was not read within 1000 ms');
+    await expect.poll(() => log).toContain('finally');
   });
 
   it('gives its errors to the loop, by the rules for calls', async () => {
@@ -183,6 +176,8 @@ describe.each(Object.keys(PLACES))('a method %s', (place) => {
 
   it('gets the context of its caller, also in a cast and a stream, and no other context', async () => {
     const { client, caller, to } = await PLACES[place]!();
+    // The first call must be the one that wakes the scheduler.
+    await new Promise((resolve) => setTimeout(resolve));
     const answers = [withContext({ user: 'Ada' }, () => client().user()), client().user()];
     expect(await Promise.all(answers)).toEqual(['Ada', undefined]);
     withContext({ user: 'Ben' }, () => caller.cast(to, 'note', 'cast of '));
@@ -328,4 +323,21 @@ it('break ends a web stream, and a generator that waits for a topic', async () =
   for await (const _ of waiter.web()) break;
   for await (const _ of waiter.news()) break;
   await expect.poll(() => log).toEqual(['cancel', 'finally']);
+});
+
+it('only a given timeout limits the wait for an item, and a stream that nobody reads ends', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const { client } = await plain(await cluster.start('a@a.sim'), await cluster.start('b@b.sim'));
+  const patient = await cluster.run(client().think());
+  await cluster.run(patient.next());
+  patient.next().catch(() => {});
+  await cluster.advance(600_000);
+  expect(log).toEqual([]);
+  await expect(cluster.run(all(client({ timeout: 1_000 }).think()))).rejects.toThrow(
+    'had no item within 1000 ms',
+  );
+  const unread = await cluster.run(client().think());
+  await cluster.advance(6_000);
+  expect(log).toEqual(['aborted', 'finally', 'finally']);
+  await expect(unread.next()).rejects.toThrow('was not read within 5000 ms');
 });

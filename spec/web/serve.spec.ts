@@ -214,7 +214,7 @@ it('the server answers other requests as before, also those that offer an upgrad
 });
 
 it('a silent page leaves the list of users', async () => {
-  const { url, page } = await start(byName, { entities: [Room], netTickTime: 2_000 });
+  const { url, page } = await start(byName, { entities: [Room], netTickTime: 8_000 });
   const socket = new WebSocket(`${url}?Ben`);
   await once(socket, 'message');
   await page('Ada').room('tea').who();
