@@ -11,7 +11,6 @@
  */
 import { shared } from '../copies.ts';
 import { ExitError, FencedError, isError, messageOf, ReplyError } from '../errors.ts';
-import { isIterated } from '../inbox.ts';
 import { activeContext, type CallContext, inContext } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
 import type { TraceContext } from '../platform/tracing.ts';
@@ -32,13 +31,14 @@ import {
   UNDEF,
   unsendableReason,
 } from '../process/reasons.ts';
-import { isStream, Producer, RESUMES, runningStream } from '../process/streams/index.ts';
+import { isStream, Producer, runningStream } from '../process/streams/index.ts';
 import { Down, Exit } from '../process/system-messages.ts';
 import type { Deferred } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { ActorSelf } from './actor-self.ts';
+import { type Asker, runsIn, staysAsItIs, TermCaller, withinCall } from './askers.ts';
 import { CallSignals } from './call-signals.ts';
 import { inheritedMethod, methodNames } from './methods.ts';
 import { isSystemRequest, replaceVisibleState, Sys, visibleState } from './sys.ts';
@@ -74,30 +74,8 @@ class Hooks {
   onReplaceState: ((state: unknown) => void) | undefined = undefined;
   signals: CallSignals | undefined = undefined;
   /** The caller of the running method, after `deferReply`. */
-  deferred: PendingCall | TermCaller | undefined = undefined;
+  deferred: Asker | undefined = undefined;
 }
-
-/**
- * A caller whose request is a `$gen_call` tuple, not a `PendingCall`. It gets `{Tag, Reply}` as a message.
- */
-class TermCaller {
-  readonly pid: Pid;
-  readonly tag: unknown;
-  readonly trace: TraceContext | undefined;
-  readonly context: CallContext | undefined;
-  isDeferred = false;
-  settled = false;
-
-  constructor(pid: Pid, tag: unknown, trace: TraceContext | undefined, context: CallContext | undefined) {
-    this.context = context;
-    this.pid = pid;
-    this.tag = tag;
-    this.trace = trace;
-  }
-}
-
-/** The context in which a method has run, if `aroundCall` has changed it. Its stream runs in the same. */
-const changedContexts = new WeakMap<PendingCall | TermCaller, CallContext | undefined>();
 
 const NO_HANDLERS: Handlers = Object.freeze({});
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
@@ -110,7 +88,7 @@ export class ActorBehaviour implements Behaviour {
   #hooks: Hooks | undefined = undefined;
   #sys: Sys | undefined = undefined;
   /** The caller of the running method. Undefined after `deferReply`. */
-  #caller: PendingCall | TermCaller | undefined = undefined;
+  #caller: Asker | undefined = undefined;
 
   /** @param onThrow - see `ActorOptions`; if it is undefined, even a `ReplyError` ends the process */
   constructor(process: Process, run: Setup, args: readonly unknown[], onThrow?: 'exit' | 'reply') {
@@ -251,7 +229,7 @@ export class ActorBehaviour implements Behaviour {
     return this.#handleRequest(caller, message.elements[2]);
   }
 
-  #handleRequest(caller: PendingCall | TermCaller, request: unknown): unknown {
+  #handleRequest(caller: Asker, request: unknown): unknown {
     const method = methodOf(request);
     if (method === undefined) {
       this.#refuse(caller, tuple(UNDEF, request));
@@ -267,7 +245,7 @@ export class ActorBehaviour implements Behaviour {
     return this.#handleCast(method, argsOf(request), this.#process.system.answers.contextOf(message));
   }
 
-  #handleCall(caller: PendingCall | TermCaller, method: string, args: readonly unknown[]): unknown {
+  #handleCall(caller: Asker, method: string, args: readonly unknown[]): unknown {
     const handlers = this.#handlers;
     // If a getter throws, the process ends, and the call must fail.
     if (caller instanceof PendingCall) this.#process.current = caller;
@@ -318,7 +296,7 @@ export class ActorBehaviour implements Behaviour {
     const { meter, tracing, node } = process.system;
     const caller = this.#caller;
     const plain = (): unknown => {
-      if (caller !== undefined && activeContext() !== context) changedContexts.set(caller, activeContext());
+      if (caller !== undefined && activeContext() !== context) runsIn(caller, activeContext());
       return handler.apply(this.#handlers, args as unknown[]);
     };
     const measured = meter === undefined ? plain : () => meter.run(process, method, plain);
@@ -327,7 +305,7 @@ export class ActorBehaviour implements Behaviour {
   }
 
   /** Answers the caller, unless the method has called `deferReply`. */
-  #finish(caller: PendingCall | TermCaller, value: unknown): void {
+  #finish(caller: Asker, value: unknown): void {
     const deferred = this.#caller !== caller;
     this.#caller = undefined;
     if (deferred) this.hooks.deferred = undefined;
@@ -405,7 +383,7 @@ export class ActorBehaviour implements Behaviour {
    * Answers the caller with an error that a handler has thrown. Without a caller, the error is logged.
    * @throws the same error, if it ends the process
    */
-  #thrown(caller: PendingCall | TermCaller | undefined, error: unknown): undefined {
+  #thrown(caller: Asker | undefined, error: unknown): undefined {
     const isAborted = caller !== undefined && this.#hooks?.signals?.isAborted(caller) === true;
     const answer = isAborted ? undefined : this.#answerFor(error);
     if (answer === undefined && !isAborted) throw error;
@@ -458,7 +436,7 @@ export class ActorBehaviour implements Behaviour {
    * If the value cannot be encoded, the call fails, but the actor goes on. Otherwise callers could crash an
    * actor by asking for such a value.
    */
-  #answer(caller: PendingCall | TermCaller, value: unknown): void {
+  #answer(caller: Asker, value: unknown): void {
     const process = this.#process;
     // If the process has ended, the call has failed already.
     if (!process.alive) return;
@@ -482,36 +460,29 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
-  #answerStream(
-    caller: PendingCall | TermCaller,
-    source: AsyncIterable<unknown>,
-    controller: AbortController,
-  ): void {
+  #answerStream(caller: Asker, source: AsyncIterable<unknown>, controller: AbortController): void {
     const owner = this.#process;
-    const { system } = owner;
-    if (system.stopping) {
+    if (owner.system.stopping) {
       this.#refuse(caller, SHUTDOWN);
       return;
     }
-    const { trace, settled: isLate } = caller;
-    const context = changedContexts.get(caller) ?? caller.context;
-    const within = <T>(run: () => T): T =>
-      inContext(context, trace === undefined ? run : () => system.tracing!.within(trace, run));
     const thrown = (error: unknown): unknown => {
       if (controller.signal.aborted) return this.#afterAbort(error);
       const answer = this.#answerFor(error);
       if (answer !== undefined) return replyReason(answer);
       // The host ends a process that another one has replaced, and its streams with it.
-      if (!(error instanceof FencedError && owner.behaviour?.key !== undefined)) system.fail(owner, error);
+      if (!(error instanceof FencedError && owner.behaviour?.key !== undefined))
+        owner.system.fail(owner, error);
       return undefined;
     };
-    const producer = new Producer({ owner, source, controller, within, thrown });
+    const isLate = caller.settled;
+    const producer = new Producer({ owner, source, controller, within: withinCall(owner, caller), thrown });
     this.#answer(caller, producer.handle);
     producer.start();
     if (isLate) void producer.stop(SHUTDOWN);
   }
 
-  #answerError(caller: PendingCall | TermCaller, answer: ReplyError): void {
+  #answerError(caller: Asker, answer: ReplyError): void {
     const process = this.#process;
     if (!process.alive) return;
     this.#hooks?.signals?.take(caller);
@@ -527,7 +498,7 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
-  #unsendable(caller: PendingCall | TermCaller, error: unknown): void {
+  #unsendable(caller: Asker, error: unknown): void {
     if (!isUnsendable(error)) throw error;
     const process = this.#process;
     const { logger, telemetry } = process.system;
@@ -544,7 +515,7 @@ export class ActorBehaviour implements Behaviour {
     if (caller.isDeferred) this.#process.extra.deferredReplies -= 1;
   }
 
-  #refuse(caller: PendingCall | TermCaller, reason: unknown): void {
+  #refuse(caller: Asker, reason: unknown): void {
     const { system } = this.#process;
     this.#hooks?.signals?.take(caller);
     if (caller instanceof PendingCall) system.calls.fail(caller, 'refused', reason);
@@ -610,17 +581,6 @@ export class ActorBehaviour implements Behaviour {
     }
     if (failure !== undefined) throw failure.error;
   }
-}
-
-/**
- * A caller on this node that awaits an object such as a `Readable` gets the object itself, with all its
- * methods. Generators and feeds are always streams.
- */
-function staysAsItIs({ system }: Process, caller: PendingCall | TermCaller, value: object): boolean {
-  if (!(caller instanceof PendingCall) || caller.options?.relays === true || isIterated(caller.promise))
-    return false;
-  const isGenerator = Object.prototype.toString.call(value) === '[object AsyncGenerator]';
-  return system.encodeLocal === undefined && !isGenerator && !(RESUMES in value);
 }
 
 export function argsOf(request: unknown): readonly unknown[] {

@@ -6,9 +6,7 @@ import { abortError, whenCancelled } from '../process/cancel.ts';
 import { deadError } from '../process/exits.ts';
 import { PendingCall } from '../process/pending-calls.ts';
 import type { Process } from '../process/process.ts';
-import type { Pid } from '../term/identifiers.ts';
-
-type Asker = PendingCall | { readonly pid: Pid; readonly tag: unknown };
+import type { Asker } from './askers.ts';
 
 export class CallSignals {
   readonly #process: Process;

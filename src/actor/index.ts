@@ -8,6 +8,7 @@
  * | Task | File |
  * |---|---|
  * | the object `self` of an actor | `actor-self.ts` |
+ * | `self.callSignal`; the callers of methods | `call-signals.ts`, `askers.ts` |
  * | restart children by the rules of OTP | `supervisor.ts` for the messages, `supervision.ts` for the rules |
  * | run XState logic | `statechart.ts`, `statechart-process.ts` |
  * | answer Erlang's module `sys` | `sys.ts`, `sys-debug.ts` |

@@ -1,0 +1,54 @@
+/** The two forms in which an actor knows the caller of a method, and what a stream needs to know of them. */
+import { isIterated } from '../inbox.ts';
+import { type CallContext, inContext } from '../platform/call-context.ts';
+import type { TraceContext } from '../platform/tracing.ts';
+import { PendingCall } from '../process/pending-calls.ts';
+import type { Process } from '../process/process.ts';
+import { RESUMES } from '../process/streams/index.ts';
+import type { Pid } from '../term/identifiers.ts';
+
+export type Asker = PendingCall | TermCaller;
+
+/**
+ * A caller whose request is a `$gen_call` tuple, not a `PendingCall`. It gets `{Tag, Reply}` as a message.
+ */
+export class TermCaller {
+  readonly pid: Pid;
+  readonly tag: unknown;
+  readonly trace: TraceContext | undefined;
+  readonly context: CallContext | undefined;
+  isDeferred = false;
+  settled = false;
+
+  constructor(pid: Pid, tag: unknown, trace: TraceContext | undefined, context: CallContext | undefined) {
+    this.context = context;
+    this.pid = pid;
+    this.tag = tag;
+    this.trace = trace;
+  }
+}
+
+const changedContexts = new WeakMap<Asker, CallContext | undefined>();
+
+/** Remembers that `aroundCall` has changed the context of a call. */
+export function runsIn(caller: Asker, context: CallContext | undefined): void {
+  changedContexts.set(caller, context);
+}
+
+/** Returns a function that runs code with the context and the trace in which the method of a call has run. */
+export function withinCall({ system }: Process, caller: Asker): <T>(run: () => T) => T {
+  const { trace } = caller;
+  const context = changedContexts.get(caller) ?? caller.context;
+  return (run) => inContext(context, trace === undefined ? run : () => system.tracing!.within(trace, run));
+}
+
+/**
+ * A caller on this node that awaits an object such as a `Readable` gets the object itself, with all its
+ * methods. Generators and feeds are always streams.
+ */
+export function staysAsItIs({ system }: Process, caller: Asker, value: object): boolean {
+  if (!(caller instanceof PendingCall) || caller.options?.relays === true || isIterated(caller.promise))
+    return false;
+  const isGenerator = Object.prototype.toString.call(value) === '[object AsyncGenerator]';
+  return system.encodeLocal === undefined && !isGenerator && !(RESUMES in value);
+}
