@@ -40,11 +40,7 @@ export type Live<Actors> = {
   close(): void;
 };
 
-type Answering<To> = '__answers' extends keyof To
-  ? NonNullable<To['__answers']> extends (type: never) => infer T
-    ? T
-    : unknown
-  : unknown;
+type Answering<To> = To extends { readonly __answers?: (type: never) => infer T } ? T : unknown;
 
 /** Code that looks at any object calls these, so they are no names of actors or methods. */
 const isName = (key: string | symbol): key is string =>
