@@ -10,7 +10,7 @@ import fc from 'fast-check';
 import { moneyIsKept } from './property.ts';
 import { SafeAccount, SimpleAccount } from './transfer.ts';
 
-const SEED = 12;
+const SEED = 4;
 
 const simple = await fc.check(moneyIsKept(SimpleAccount, process.argv[2]), {
   seed: SEED,

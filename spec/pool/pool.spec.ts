@@ -264,7 +264,9 @@ describe('a process of a worker', takesLong, () => {
     await node.connect(other.name);
     await expect.poll(() => client.nodesSeen()).toEqual([`up ${other.name}`]);
     node.disconnect(other.name);
-    await expect.poll(() => client.nodesSeen()).toEqual([`up ${other.name}`, `down ${other.name}`]);
+    // The nodes may still be exchanging their names, and then connect again.
+    const firstTwo = async () => (await client.nodesSeen()).slice(0, 2);
+    await expect.poll(firstTwo).toEqual([`up ${other.name}`, `down ${other.name}`]);
   });
 
   it('can spawn processes, which all processes of the node can call', async () => {

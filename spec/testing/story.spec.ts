@@ -139,7 +139,7 @@ describe('the report of a simulation', needs('Chromium'), () => {
 
   it('shows the run of the shortest plan of faults that fails', async () => {
     const { failed, errorInstance } = await fc.check(moneyIsKept(SimpleAccount, file), {
-      seed: 12,
+      seed: 4,
       numRuns: 100,
     });
     expect(failed).toBe(true);

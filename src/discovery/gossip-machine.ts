@@ -9,8 +9,8 @@
  *
  * `GOSSIP-MACHINE.md` has a drawing, made with `npm run docs:gossip`.
  */
+import type * as XState from 'xstate';
 import { backoffMs } from '../platform/wait.ts';
-import type { XState } from '../platform/xstate.ts';
 
 /**
  * The first heartbeats are sent at these times after the socket was opened, so that other nodes soon find a
@@ -74,7 +74,7 @@ const CHECKING_INTERFACES = {
   after: { interfaceCheck: { target: 'checking', reenter: true, actions: 'checkInterfaces' } },
 } as const;
 
-export const makeGossipMachine = ({ assign, setup }: XState) =>
+export const makeGossipMachine = ({ assign, setup }: typeof XState) =>
   setup({
     types: {
       context: {} as GossipMachineContext,

@@ -110,12 +110,13 @@ recognise(PendingCall, 'PendingCall');
 export class Cast {
   readonly method: string;
   readonly args: readonly unknown[];
-  readonly context: CallContext | undefined;
+  /** Absent in most casts, which keeps them small. */
+  declare readonly context?: CallContext;
 
   constructor(method: string, args: readonly unknown[], context?: CallContext) {
     this.method = method;
     this.args = args;
-    this.context = context;
+    if (context !== undefined) this.context = context;
   }
 
   toTerm(): unknown {
