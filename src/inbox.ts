@@ -65,9 +65,8 @@ export class Inbox {
   /** What the program gets. It has the methods of an async generator. */
   readonly reader: AsyncGenerator<unknown, unknown> & FeedProgress;
 
-  constructor(upstream: Upstream, start?: FeedProgress) {
+  constructor(upstream: Upstream) {
     this.#upstream = upstream;
-    this.#progress = start;
     const inbox = this;
     const close = (value?: unknown): Promise<Result> => {
       this.#close({ value: undefined });

@@ -263,10 +263,10 @@ describe('a process of a worker', takesLong, () => {
     const other = await nodes.start({ name: nodes.name('other') });
     await node.connect(other.name);
     await expect.poll(() => client.nodesSeen()).toEqual([`up ${other.name}`]);
+    // Nodes that are still exchanging their names and groups would connect again.
+    await Promise.all([node.joined({ nodes: 1 }), other.joined({ nodes: 1 })]);
     node.disconnect(other.name);
-    // The nodes may still be exchanging their names, and then connect again.
-    const firstTwo = async () => (await client.nodesSeen()).slice(0, 2);
-    await expect.poll(firstTwo).toEqual([`up ${other.name}`, `down ${other.name}`]);
+    await expect.poll(() => client.nodesSeen()).toEqual([`up ${other.name}`, `down ${other.name}`]);
   });
 
   it('can spawn processes, which all processes of the node can call', async () => {

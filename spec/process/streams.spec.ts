@@ -18,6 +18,7 @@ import {
   topic,
   withContext,
 } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -106,14 +107,19 @@ const PLACES: Record<string, () => Promise<Place>> = {
 describe.each(Object.keys(PLACES))('a method %s', (place) => {
   it('gives all items in order, and leaves no process behind', async () => {
     const { client, server, caller } = await PLACES[place]!();
-    await client().user();
-    const processes = () => server.inspect().processes + caller.inspect().processes;
-    const before = processes();
+    const left = () =>
+      [server, caller]
+        .flatMap((node) =>
+          runtimeOf(node)
+            .processes.all()
+            .map(({ label }) => label),
+        )
+        .filter((label) => label.startsWith('stream'));
     expect(await all(client().count(1_000))).toEqual(Array.from({ length: 1_000 }, (_, i) => i + 1));
     expect(await all(await client().count(2))).toEqual([1, 2]);
     expect(await all(client().count(0))).toEqual([]);
     expect(await all(client().readable())).toEqual(['a', 'b']);
-    await expect.poll(processes).toBeLessThanOrEqual(before);
+    await expect.poll(left).toEqual([]);
   });
 
   it('waits for a slow reader', async () => {
@@ -325,7 +331,7 @@ it('break ends a web stream, and a generator that waits for a topic', async () =
   await expect.poll(() => log).toEqual(['cancel', 'finally']);
 });
 
-it('only a given timeout limits the wait for an item, and a stream that nobody reads ends', async () => {
+it('only a given timeout limits the wait for an item, and an unread stream ends', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { client } = await plain(await cluster.start('a@a.sim'), await cluster.start('b@b.sim'));
   const patient = await cluster.run(client().think());

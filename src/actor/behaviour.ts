@@ -13,7 +13,6 @@ import { shared } from '../copies.ts';
 import { ExitError, FencedError, isError, messageOf, ReplyError } from '../errors.ts';
 import { activeContext, type CallContext, inContext } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
-import type { TraceContext } from '../platform/tracing.ts';
 import { runWorker } from '../pool/worker.ts';
 import { runAround } from '../process/around-call.ts';
 import { isAbort } from '../process/cancel.ts';
@@ -257,7 +256,7 @@ export class ActorBehaviour implements Behaviour {
     this.#caller = caller;
     let result: unknown;
     try {
-      result = this.#invoke(handler as Handler, method, args, caller.context, caller.trace);
+      result = this.#invoke(handler as Handler, method, args, caller.context);
     } catch (error) {
       return this.#thrown(caller, error);
     }
@@ -271,27 +270,15 @@ export class ActorBehaviour implements Behaviour {
     return undefined;
   }
 
-  #invoke(
-    handler: Handler,
-    method: string,
-    args: readonly unknown[],
-    context: CallContext | undefined,
-    trace: TraceContext | undefined,
-  ): unknown {
+  #invoke(handler: Handler, method: string, args: readonly unknown[], context?: CallContext): unknown {
     const { meter, aroundCall } = this.#process.system;
-    return meter === undefined && aroundCall === undefined && context === undefined && trace === undefined
+    return (meter ?? aroundCall ?? context ?? this.#caller?.trace) === undefined
       ? handler.apply(this.#handlers, args as unknown[])
-      : this.#invokeWrapped(handler, method, args, context, trace);
+      : this.#invokeWrapped(handler, method, args, context);
   }
 
   /** Not a part of `#invoke`, because a function that contains another one is slower. */
-  #invokeWrapped(
-    handler: Handler,
-    method: string,
-    args: readonly unknown[],
-    context: CallContext | undefined,
-    trace: TraceContext | undefined,
-  ): unknown {
+  #invokeWrapped(handler: Handler, method: string, args: readonly unknown[], context?: CallContext): unknown {
     const process = this.#process;
     const { meter, tracing, node } = process.system;
     const caller = this.#caller;
@@ -301,7 +288,8 @@ export class ActorBehaviour implements Behaviour {
     };
     const measured = meter === undefined ? plain : () => meter.run(process, method, plain);
     const run = (): unknown => inContext(context, () => runAround(process, method, args, measured));
-    return trace === undefined ? run() : tracing!.handle(trace, { node, actor: process.label, method }, run);
+    if (caller?.trace === undefined) return run();
+    return tracing!.handle(caller.trace, { node, actor: process.label, method }, run);
   }
 
   /** Answers the caller, unless the method has called `deferReply`. */
@@ -317,7 +305,7 @@ export class ActorBehaviour implements Behaviour {
     const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
     if (typeof handler !== 'function') return this.#dropCast();
     try {
-      return this.#survive(this.#invoke(handler as Handler, method, args, context, undefined));
+      return this.#survive(this.#invoke(handler as Handler, method, args, context));
     } catch (error) {
       return this.#thrown(undefined, error);
     }

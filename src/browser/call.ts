@@ -148,7 +148,8 @@ export class Call {
     };
     const waits = (isWaiting: boolean): void =>
       this.#limitTime(isWaiting ? timeout : undefined, 'had no item');
-    this.#inbox = new Inbox({ more, waits, signal, close: () => this.#leave() }, progress);
+    this.#inbox = new Inbox({ more, waits, signal, close: () => this.#leave() });
+    if (progress !== undefined) this.#inbox.moved(progress);
     this.#limitTime(timeout ?? TIMEOUT_MS, 'was not read');
     this.#resolve(this.#inbox.reader);
   }

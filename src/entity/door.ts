@@ -1,10 +1,10 @@
 import { argsOf } from '../actor/behaviour.ts';
 import { ExitError, messageOf, ReplyError } from '../errors.ts';
 import type { CallContext } from '../platform/call-context.ts';
-import type { TraceContext } from '../platform/tracing.ts';
 import { whenCancelled } from '../process/cancel.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { messageToJson, requestToJson } from '../process/json-messages.ts';
+import { RELAYS } from '../process/options.ts';
 import { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
 import type { Behaviour, Process } from '../process/process.ts';
 import { isUnsendable, unsendableReason } from '../process/reasons.ts';
@@ -16,12 +16,6 @@ import { Tuple, tuple } from '../term/tuple.ts';
 import type { Definition } from './entity.ts';
 import { ENTITY_MESSAGE, type Router, SENDS_AGAIN } from './router.ts';
 
-interface Carried {
-  readonly trace: TraceContext | undefined;
-  readonly context: CallContext | undefined;
-}
-
-const RELAYS = { relays: true };
 const CANCELLED = atom('cancelled');
 const BADARG = atom('badarg');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is text';
@@ -105,7 +99,7 @@ class Door implements Behaviour {
   #relay(
     caller: Caller,
     content: unknown,
-    { trace, context }: Carried,
+    { trace, context }: Pick<PendingCall, 'trace' | 'context'>,
     onCancel: (cancel: () => void) => void,
   ): Promise<unknown> {
     const wanted = this.#read(content);

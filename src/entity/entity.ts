@@ -7,7 +7,15 @@
  * This folder does not use the cluster-wide names of Erlang's module `global`, because no name can be
  * registered while a connected node does not answer.
  */
-import { checkInteger, checkMs, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
+import {
+  checkFunction,
+  checkInteger,
+  checkMs,
+  checkOneOf,
+  checkOptions,
+  show,
+  wrongOption,
+} from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { checkNamed } from '../process/options.ts';
@@ -237,8 +245,7 @@ function define(
         throw wrongOption('storage', `an object with the methods ${STORAGE.join(', ')}`, show(storage));
   if (idleTimeout !== undefined) checkMs('idleTimeout', idleTimeout, Number.POSITIVE_INFINITY);
   for (const [option, value] of Object.entries({ merge, upgrade }))
-    if (value !== undefined && typeof value !== 'function')
-      throw wrongOption(option, 'a function', show(value));
+    if (value !== undefined) checkFunction(option, value);
   if (version !== undefined) checkInteger('version', version, 1, Number.MAX_SAFE_INTEGER);
   if (members !== undefined) checkInteger('members', members, 1, 10_000);
   if (checkOneOf('onPartition', onPartition ?? 'run', ['run', 'stop']) === 'stop' && members === undefined)

@@ -250,9 +250,11 @@ export class HostedEntity implements EntityOwner {
     if (idleTimeout === Number.POSITIVE_INFINITY) return;
     for (const process of this.live.values()) {
       const behaviour = process.behaviour as EntityBehaviour;
-      if (process.extras?.streams?.size) behaviour.usedMs = nowMs;
-      const isIdle =
-        !isBusy(process) && !process.extras?.streams?.size && nowMs - behaviour.usedMs >= idleTimeout;
+      if (process.extras?.streams?.size) {
+        behaviour.usedMs = nowMs;
+        continue;
+      }
+      const isIdle = !isBusy(process) && nowMs - behaviour.usedMs >= idleTimeout;
       if (isIdle && (this.storage !== undefined || !behaviour.hasAlarms)) behaviour.leave('idle');
     }
   }

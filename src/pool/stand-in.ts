@@ -5,7 +5,7 @@ import { type CallContext, inContext, toHeader } from '../platform/call-context.
 import { runAround } from '../process/around-call.ts';
 import { whenCancelled } from '../process/cancel.ts';
 import { messageToJson } from '../process/json-messages.ts';
-import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall, requestTerm } from '../process/pending-calls.ts';
+import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
 import type { Behaviour, Process } from '../process/process.ts';
 import { isUnsendable, unsendableReason } from '../process/reasons.ts';
 import { Down, Exit, NodeDown, NodeUp } from '../process/system-messages.ts';
@@ -13,6 +13,8 @@ import type { AnyActor } from '../process/types.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type Packed, pack, packAnyway, type ToWorker } from './messages.ts';
+
+type Request = Pick<PendingCall, 'method' | 'args' | 'request' | 'trace' | 'context'>;
 
 /** Gets the answer to a call. */
 export interface Answered {
@@ -111,18 +113,23 @@ export class StandIn implements Behaviour {
         args: pack(args),
         trace: toHeader(undefined, undefined, context),
       });
-    if (process.system.aroundCall === undefined) {
-      send();
-      return;
-    }
-    const run = async (): Promise<unknown> =>
-      inContext(context, () => runAround(process, method, args, send));
-    run().catch((error) =>
-      process.system.logger.warn(
-        'process',
-        `a cast to ${process.describe()} was refused: ${messageOf(error)}`,
-      ),
-    );
+    if (process.system.aroundCall === undefined) send();
+    else
+      this.#around(method, args, context, send).catch((error) =>
+        process.system.logger.warn(
+          'process',
+          `a cast to ${process.describe()} was refused: ${messageOf(error)}`,
+        ),
+      );
+  }
+
+  async #around(
+    method: string,
+    args: readonly unknown[],
+    context: CallContext | undefined,
+    send: () => unknown,
+  ): Promise<unknown> {
+    return inContext(context, () => runAround(this.#process, method, args, send));
   }
 
   /** Passes on a call of this node. */
@@ -147,8 +154,7 @@ export class StandIn implements Behaviour {
         }),
     };
     try {
-      const request = call.method === undefined ? call.request : requestTerm(call.method, call.args);
-      call.onCancel = this.#ask(call.caller.pid, request, call, answered);
+      call.onCancel = this.#ask(call.caller.pid, call, answered);
     } catch (error) {
       once(() => calls.pending.reject(call, error));
     }
@@ -172,12 +178,11 @@ export class StandIn implements Behaviour {
         answers.refuseTerm(process, caller, tag, unsendableReason(error));
       }
     };
-    const carried = {
-      method: undefined,
-      trace: answers.traceOf(message),
-      context: answers.contextOf(message),
-    };
-    const cancel = this.#ask(caller, request, carried, {
+    const trace = answers.traceOf(message);
+    // A request stays the term that it is, unless a trace needs the name of its method.
+    const method = trace && methodOf(request);
+    const call = { method, args: argsOf(request), request, trace, context: answers.contextOf(message) };
+    const cancel = this.#ask(caller, call, {
       resolve: (value) => once(() => answers.answerTerm(process, caller, tag, value)),
       reject: (error) =>
         once(() =>
@@ -190,35 +195,29 @@ export class StandIn implements Behaviour {
   }
 
   /** Sends a request to the worker, inside of `aroundCall`. Returns a function that cancels it. */
-  #ask(
-    caller: Pid,
-    request: unknown,
-    { trace, context, method: named }: Pick<PendingCall, 'trace' | 'context' | 'method'>,
-    answered: Answered,
-  ): () => void {
+  #ask(caller: Pid, { method, args, request, trace, context }: Request, answered: Answered): () => void {
     const process = this.#process;
-    const method = methodOf(request);
-    const args = argsOf(request);
+    const { tracing, aroundCall } = process.system;
     let id: number | undefined;
     const send = (to: Answered): void => {
-      const header = toHeader(process.system.tracing, trace, context);
-      // A request stays the term that it is, unless a trace needs the name of its method.
-      const sent = named ?? (trace && method);
+      const data = pack(method === undefined ? request : args);
       id = this.#worker.ask(
         process.number,
-        sent,
-        pack(sent === undefined ? request : args),
+        method,
+        data,
         to,
         pack(caller),
-        header,
+        toHeader(tracing, trace, context),
       );
     };
-    if (method === undefined || process.system.aroundCall === undefined) send(answered);
+    const hooked = aroundCall && (method ?? methodOf(request));
+    if (hooked === undefined) send(answered);
     else {
       const next = () => new Promise((resolve, reject) => send({ resolve, reject }));
-      const run = async (): Promise<unknown> =>
-        inContext(context, () => runAround(process, method, args, next));
-      run().then(answered.resolve, answered.reject);
+      this.#around(hooked, method === undefined ? argsOf(request) : args, context, next).then(
+        answered.resolve,
+        answered.reject,
+      );
     }
     return () => {
       if (id !== undefined && process.alive) this.#worker.send({ kind: 'abort', id });

@@ -145,7 +145,7 @@ export class Calls {
    * A connected Beamish node usually gets the control message CALL. Otherwise a node gets MONITOR_P, which
    * makes a monitor, and then the request. The monitor also ends the call when the target is dead, unknown or
    * unreachable. A call with a trace or a context is sent in two messages to every node, because CALL has no
-   * field for the trace.
+   * field for them.
    */
   transmit(call: PendingCall, target: Pid | At): void {
     call.target = target;

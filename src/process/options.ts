@@ -43,6 +43,8 @@ export interface PlainCallOptions extends CallOptions {
   readonly relays?: boolean;
 }
 
+export const RELAYS: PlainCallOptions = { relays: true };
+
 /** Options of `self.receive()`. */
 export interface ReceiveOptions {
   /**

@@ -297,6 +297,7 @@ export class Page {
     const cancel = (): void => {
       for (const controller of this.#calls.values()) controller.abort();
     };
+    // Not the node's clock: its timers would keep the program running after `node.stop()`.
     if (this.#calls.size > 0) setTimeout(cancel, system.stopping ? 0 : LEFT_MS).unref();
     changed();
   }

@@ -9,7 +9,7 @@ import { Tuple, tuple } from '../../term/tuple.ts';
 import { isMissingMethod } from '../call-errors.ts';
 import { addressOf } from '../destination.ts';
 import { deadError } from '../exits.ts';
-import { type CallOptions, DEFAULT_CALL_TIMEOUT_MS } from '../options.ts';
+import { type CallOptions, DEFAULT_CALL_TIMEOUT_MS, RELAYS } from '../options.ts';
 import type { Caller } from '../pending-calls.ts';
 import { Process } from '../process.ts';
 import { describeReason, exitError, NOCONNECTION, NORMAL, replyErrorOf, SHUTDOWN } from '../reasons.ts';
@@ -186,14 +186,12 @@ export class Link {
   }
 }
 
-const RELAYS = { relays: true };
-
 const describeStream = ({ method, target }: LinkedCall): string =>
   `the stream of ${method ?? 'a request'} from ${target}`;
 
 /**
- * Returns the object that a loop reads. It ends with its caller, with the signal, and if nobody begins to
- * read within the timeout. A timeout that the caller has given also limits the wait for each item.
+ * Returns the object that a loop reads. It ends with its caller, with the signal, and if the loop does not
+ * begin to read within the timeout. A timeout that the caller has given also limits the wait for each item.
  * @throws ExitError while the node stops
  */
 export function readerOf(
@@ -209,26 +207,19 @@ export function readerOf(
       new CallTimeoutError(`${describeStream(call)} ${what} within ${timeoutMs} ms`, timeoutMs);
     return limitWait([], (error) => inbox.abort(error), { clock, timeoutMs, late });
   };
-  const sink: Sink = {
-    item: (value, progress) => inbox.item(value, progress),
-    moved: (progress) => inbox.moved(progress),
-    done: (value) => inbox.done(value),
-    failed: (error) => inbox.failed(error),
-  };
-  const link = new Link(system, handle, call, sink);
-  let endLimit: (() => void) | undefined = limit(timeout ?? DEFAULT_CALL_TIMEOUT_MS, 'was not read');
-  const inbox: Inbox = new Inbox(
-    {
-      more: (count) => link.more(count),
-      close: () => link.close(),
-      signal,
-      waits: (isWaiting) => {
-        endLimit?.();
-        endLimit = isWaiting && timeout !== undefined ? limit(timeout, 'had no item') : undefined;
-      },
+  let endLimit: (() => void) | undefined;
+  const inbox: Inbox = new Inbox({
+    more: (count) => link.more(count),
+    close: () => link.close(),
+    signal,
+    waits: (isWaiting) => {
+      endLimit?.();
+      endLimit = isWaiting && timeout !== undefined ? limit(timeout, 'had no item') : undefined;
     },
-    link.progress,
-  );
+  });
+  const link = new Link(system, handle, call, inbox);
+  if (link.progress !== undefined) inbox.moved(link.progress);
+  endLimit = limit(timeout ?? DEFAULT_CALL_TIMEOUT_MS, 'was not read');
   const forget =
     caller instanceof Process ? system.whenEnded(caller, () => inbox.abort(deadError(caller))) : undefined;
   let unlisten: (() => void) | undefined;

@@ -7,6 +7,7 @@
  */
 import {
   checkBoolean,
+  checkFunction,
   checkInteger,
   checkMs,
   checkOptions,
@@ -203,8 +204,8 @@ function scriptOf<Result>(exploration: Exploration<Result>, options: ExploreOpti
   } = checkOptions('', exploration, ['programs', 'client', 'check']);
   if (typeof programs !== 'function' && (typeof programs !== 'object' || Object.keys(programs).length === 0))
     throw wrongOption('programs', 'programs by their names', show(programs));
-  if (typeof client !== 'function') throw wrongOption('client', 'a function', show(client));
-  if (typeof check !== 'function') throw wrongOption('check', 'a function', show(check));
+  checkFunction('client', client);
+  checkFunction('check', check);
   const { recoverMs = 30_000, withinMs = 600_000, cluster = {}, report } = options;
   if (report !== undefined) checkText('report', report, 'the name of a file');
   return {
