@@ -12,11 +12,13 @@
  *   --limit S        a measurement fails after S seconds, and says what each process is doing (default 120)
  *   --json FILE      also write the results as JSON
  *   --markdown FILE  also write the results as Markdown (default RESULTS.md in this folder, but none with --only)
+ *   --actor-ts FOLDER  a checkout of actor-ts, whose benchmark then runs with it and with Beamish
  *   --profile        instead of measuring, show which functions take the most time, and how much memory each process allocates
  *   --list           only list the names of the rows
  */
+import { spawnSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { beamAvailable, otpAvailable } from '../spec/support/beam-node.ts';
@@ -26,6 +28,7 @@ import { missingFor } from './foreign-node.ts';
 import { profileEtf, profileRow } from './profile.ts';
 import { describeMachine, machineLines, markdownPage, table } from './report.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
+import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
 import { discoveryRows } from './rows/discovery.ts';
 import { elixirRows } from './rows/elixir.ts';
 import { entityRows } from './rows/entities.ts';
@@ -44,25 +47,6 @@ import { simulationRows } from './rows/simulation.ts';
 import { socketRows } from './rows/socket.ts';
 import { HangError, withinLimit } from './watchdog.ts';
 
-const ROWS: readonly Row[] = [
-  ...socketRows,
-  ...remoteRows,
-  ...foreignRows,
-  ...rpcRows,
-  ...elixirRows,
-  ...localRows,
-  ...peerRows,
-  ...poolRows,
-  ...millionRows,
-  ...discoveryRows,
-  ...globalRows,
-  ...groupRows,
-  ...entityRows,
-  ...liveRows,
-  ...meshRows,
-  ...simulationRows,
-];
-
 const ETF = 'codec';
 
 /** The guides link to this page instead of repeating its figures. */
@@ -75,10 +59,31 @@ const { values: options } = parseArgs({
     limit: { type: 'string', default: '120' },
     json: { type: 'string' },
     markdown: { type: 'string' },
+    'actor-ts': { type: 'string' },
     profile: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
   },
 });
+
+const ROWS: readonly Row[] = [
+  ...socketRows,
+  ...remoteRows,
+  ...foreignRows,
+  ...rpcRows,
+  ...elixirRows,
+  ...localRows,
+  ...peerRows,
+  ...actorTsRows(options['actor-ts']),
+  ...poolRows,
+  ...millionRows,
+  ...discoveryRows,
+  ...globalRows,
+  ...groupRows,
+  ...entityRows,
+  ...liveRows,
+  ...meshRows,
+  ...simulationRows,
+];
 
 if (options.list) for (const { name } of [...ROWS, { name: ETF }]) console.log(name);
 else process.exitCode = await run();
@@ -88,6 +93,12 @@ async function run(): Promise<number> {
   if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds needs a whole number from 1');
   const limitMs = Number(options.limit) * 1000;
   if (!(limitMs > 0)) throw new Error('--limit needs a number of seconds above 0');
+  const actorTs = options['actor-ts'];
+  for (const part of actorTs === undefined ? [] : [ACTOR_TS_ARMS, 'node_modules'])
+    if (!existsSync(join(actorTs!, part)))
+      throw new Error(
+        `--actor-ts: ${actorTs} has no ${part}. Give a checkout of actor-ts 0.16, and run npm install --omit=dev in it`,
+      );
   const rows = chosen(ROWS, options.only);
   const withEtf = wants(options.only, ETF);
   if (rows.length === 0 && !withEtf) {
@@ -190,6 +201,8 @@ function missingNeeds(rows: readonly Row[]): ReadonlyMap<Need, string> {
   if (!beamAvailable()) missing.set('erl', 'erl is not installed');
   if (needed('elixir') && !otpAvailable('elixir', '--version'))
     missing.set('elixir', 'elixir is not installed');
+  if (needed('bun') && spawnSync('bun', ['--version']).status !== 0) missing.set('bun', 'bun is not installed');
+  if (options['actor-ts'] === undefined) missing.set('actor-ts', 'needs --actor-ts FOLDER');
   if (!existsSync(new URL('../dist/index.js', import.meta.url)))
     missing.set('beamish', 'Beamish is not built');
   for (const [need, name] of [

@@ -4,6 +4,8 @@ import type { Fleet } from './fleet.ts';
 export type Need =
   | 'erl'
   | 'beamish'
+  | 'actor-ts'
+  | 'bun'
   | 'nact'
   | 'moleculer'
   | 'grpc'

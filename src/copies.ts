@@ -1,8 +1,8 @@
 /**
  * Lets two copies of this package work together in one program: two versions in `node_modules`, or one in a
  * bundle and one that is installed. The copies share objects under `Symbol.for` keys of `globalThis`: what
- * must exist only once, such as the table of atoms, and one marker object for each class that `instanceof`
- * must recognise.
+ * must exist only once, such as the table of atoms, and a prototype for each class that `instanceof` must
+ * recognise.
  */
 
 /** The copy that is loaded first creates the object, so other versions must be able to use it. */
@@ -17,19 +17,18 @@ const isInstance = Function.prototype[Symbol.hasInstance];
 const isBelow = Object.prototype.isPrototypeOf;
 
 /**
- * Makes `instanceof` true for instances of the same class from other copies: the prototypes of all copies
- * inherit from one marker object. A symbol on the prototype would also work, but reading it takes five times
- * as long as `instanceof`.
- *
- * @param type - the class. From now on it inherits from its base class in the copy that was loaded first
+ * Makes `instanceof` true for instances of the same class from other copies: the prototypes of later copies
+ * inherit from that of the first copy. So the first copy needs no `Symbol.hasInstance`, which makes each
+ * `instanceof` much slower.
  */
 export function recognise(type: abstract new (...args: never[]) => object, name: string): void {
-  const marker = shared(`class.${name}`, () => Object.create(Object.getPrototypeOf(type.prototype)));
-  Object.setPrototypeOf(type.prototype, marker);
+  const first: object = shared(`class.${name}`, () => type.prototype);
+  if (first === type.prototype) return;
+  Object.setPrototypeOf(type.prototype, first);
   Object.defineProperty(type, Symbol.hasInstance, {
     // Subclasses inherit this method. For them the usual rule of `instanceof` applies.
     value(this: unknown, value: unknown): boolean {
-      return this === type ? isBelow.call(marker, value as object) : isInstance.call(this as never, value);
+      return this === type ? isBelow.call(first, value as object) : isInstance.call(this as never, value);
     },
   });
 }

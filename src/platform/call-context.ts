@@ -34,6 +34,11 @@ export function inContext<T>(context: CallContext | undefined, run: () => T): T 
   return state.storage.run(context, run);
 }
 
+/** Calls `run` without a context, and outside of all spans of OpenTelemetry. */
+export function detached<T>(tracing: Tracing | undefined, run: () => T): T {
+  return tracing === undefined ? inContext(undefined, run) : tracing.detached(() => inContext(undefined, run));
+}
+
 /**
  * Calls `run`, and adds values to the context of all calls and casts that it makes, also after an `await`.
  * The methods read them as `self.context`, on any Beamish node, and their own calls carry them on.

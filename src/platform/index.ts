@@ -217,8 +217,18 @@ export interface Rejections {
    * and callbacks make later. If `owner` is undefined, they belong to no process.
    */
   run<T>(owner: RejectionOwner | undefined, fn: (arg: T) => void, arg: T): void;
+  /**
+   * Remembers the asynchronous context of the calling code, and `owner`. Up to 25 times as fast as `run`, but
+   * the scope takes memory.
+   */
+  scope(owner: RejectionOwner | undefined): Scope;
   /** Returns the owner of the code that calls it. */
   current(): RejectionOwner | undefined;
+}
+
+/** An asynchronous context: the stores of all `AsyncLocalStorage` objects at one moment. */
+export interface Scope {
+  run<T, R>(fn: (arg: T) => R, arg: T): R;
 }
 
 /** A process that gets the unhandled rejections of its own code. */

@@ -25,7 +25,7 @@ export interface Tracing {
   /** Calls `run` in the span of a context. */
   within<T>(context: TraceContext, run: () => T): T;
   /** Calls `run` outside of all spans. */
-  detached(run: () => void): void;
+  detached<T>(run: () => T): T;
   toText(context: TraceContext): string;
   /** Returns undefined if the text has no span. */
   fromText(text: string): TraceContext | undefined;

@@ -7,7 +7,7 @@
  * `Behaviour.terminate` if there is one. The constants `STARTING` to `DEAD` are its states.
  */
 import type { TimerHandle } from '../platform/clock.ts';
-import type { RejectionOwner } from '../platform/index.ts';
+import type { RejectionOwner, Scope } from '../platform/index.ts';
 import { isPromise } from '../platform/listeners.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
@@ -75,6 +75,8 @@ export const DEAD = 4;
 
 /** How many messages a process handles before other processes run. */
 const BATCH = 64;
+/** A process keeps its `Scope` after it has run this often. Processes that do little stay small. */
+const RUNS_WITHOUT_SCOPE = 4;
 
 /**
  * One monitor. The process that watches and the watched process both hold this object. All monitors on one
@@ -220,6 +222,8 @@ export class Process implements Runnable, Caller, RejectionOwner {
   busySinceMs = 0;
   /** Set as soon as the process begins to end. */
   exit: ExitCause | undefined = undefined;
+  /** Only with `asyncContext`. Until the process keeps a scope, this counts how often it has run. */
+  scope: Scope | number = 0;
 
   constructor(system: ProcessSystem, number: number, program: Pick<AnyActor, 'name' | 'fromBeam'>) {
     this.system = system;
@@ -449,9 +453,17 @@ export class Process implements Runnable, Caller, RejectionOwner {
  * process.
  */
 function runOwned(process: Process): void {
-  const { rejections } = process.system;
-  if (rejections === undefined) process.step();
-  else rejections.run(process, step, process);
+  const { startScope } = process.system;
+  if (startScope === undefined) process.step();
+  else if (typeof process.scope !== 'number') process.scope.run(step, process);
+  else startScope.run(runWithoutScope, process);
+}
+
+function runWithoutScope(process: Process): void {
+  const rejections = process.system.rejections!;
+  const runs = (process.scope as number) + 1;
+  process.scope = runs < RUNS_WITHOUT_SCOPE ? runs : rejections.scope(process);
+  rejections.run(process, step, process);
 }
 
 function step(process: Process): void {

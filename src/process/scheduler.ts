@@ -1,4 +1,4 @@
-import { inContext } from '../platform/call-context.ts';
+import { detached } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { Mailbox } from './mailbox.ts';
@@ -55,8 +55,7 @@ export class Scheduler {
     this.#clock = clock;
     // Otherwise all processes would run with the context and the OpenTelemetry span of the code that has
     // enqueued the first of them.
-    const drain = (): void => inContext(undefined, this.#drain);
-    this.#run = tracing === undefined ? drain : () => tracing.detached(drain);
+    this.#run = () => detached(tracing, this.#drain);
   }
 
   enqueue(runnable: Runnable): void {

@@ -5,9 +5,10 @@
  */
 import { show, wrongOption } from '../checks.ts';
 import { ConnectionError, ExitError } from '../errors.ts';
+import { detached } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
-import type { Random, Rejections, Watch } from '../platform/index.ts';
+import type { Random, Rejections, Scope, Watch } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
 import type { Tracing } from '../platform/tracing.ts';
@@ -86,6 +87,11 @@ export class ProcessSystem {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly rejections: Rejections | undefined;
+  /**
+   * With `rejections`, processes run in the asynchronous context in which the node has started. Otherwise a
+   * process would keep the stores of one of its callers.
+   */
+  readonly startScope: Scope | undefined;
   readonly watch: Watch | undefined;
   readonly tracing: Tracing | undefined;
   readonly encodeLocal: ((value: unknown) => unknown) | undefined;
@@ -142,6 +148,7 @@ export class ProcessSystem {
     this.rejections = options.rejections;
     this.watch = options.watch;
     options.rejections?.listen();
+    this.startScope = detached(options.tracing, () => options.rejections?.scope(undefined));
     this.encodeLocal = options.encodeLocal;
     this.tracing = options.tracing;
     this.aroundCall = options.aroundCall;

@@ -49,7 +49,7 @@ export function catchErrorsOf(owner: SimProcess): void {
 
 export function simRejections(owner: SimProcess, clock: VirtualClock): Rejections | undefined {
   if (rejections === undefined) return undefined;
-  const { onByDefault, listen, run, current } = rejections;
+  const { onByDefault, listen, run, scope, current } = rejections;
   return {
     onByDefault,
     listen() {
@@ -60,6 +60,15 @@ export function simRejections(owner: SimProcess, clock: VirtualClock): Rejection
     run(to, fn, arg) {
       clock.needRealTurn();
       run(to, fn, arg);
+    },
+    scope(to) {
+      const real = scope(to);
+      return {
+        run(fn, arg) {
+          clock.needRealTurn();
+          return real.run(fn, arg);
+        },
+      };
     },
     current,
   };

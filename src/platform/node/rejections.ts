@@ -5,11 +5,20 @@
  * All nodes of a program share one listener. It stays after the nodes have stopped, because code of their
  * processes may still run.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { inspect } from 'node:util';
-import type { RejectionOwner, Rejections } from '../index.ts';
+import type { RejectionOwner, Rejections, Scope } from '../index.ts';
 
 const context = new AsyncLocalStorage<RejectionOwner | undefined>();
+
+/** Does what `AsyncLocalStorage.snapshot()` does, which takes ten times as long to run. */
+class ResourceScope extends AsyncResource implements Scope {
+  run<T, R>(fn: (arg: T) => R, arg: T): R {
+    return this.runInAsyncScope(fn, undefined, arg);
+  }
+}
+
+const currentScope = (): Scope => new ResourceScope('BeamishProcess');
 
 /**
  * A program may load several copies of this package. Under this symbol, the listener of each copy has a
@@ -81,5 +90,6 @@ export const rejections: Rejections | undefined =
             process.on('unhandledRejection', onUnhandledRejection);
         },
         run: (owner, fn, arg) => context.run(owner, fn, arg),
+        scope: (owner) => context.run(owner, currentScope),
         current: () => context.getStore(),
       };

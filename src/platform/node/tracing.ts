@@ -99,9 +99,8 @@ class OpenTelemetryTracing implements Tracing {
     return this.#context.with(context as Context, run);
   }
 
-  detached(run: () => void): void {
-    if (this.#context.active() === this.#root) run();
-    else this.#context.with(this.#root, run);
+  detached<T>(run: () => T): T {
+    return this.#context.active() === this.#root ? run() : this.#context.with(this.#root, run);
   }
 
   /**
