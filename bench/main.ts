@@ -201,7 +201,8 @@ function missingNeeds(rows: readonly Row[]): ReadonlyMap<Need, string> {
   if (!beamAvailable()) missing.set('erl', 'erl is not installed');
   if (needed('elixir') && !otpAvailable('elixir', '--version'))
     missing.set('elixir', 'elixir is not installed');
-  if (needed('bun') && spawnSync('bun', ['--version']).status !== 0) missing.set('bun', 'bun is not installed');
+  if (needed('bun') && spawnSync('bun', ['--version']).status !== 0)
+    missing.set('bun', 'bun is not installed');
   if (options['actor-ts'] === undefined) missing.set('actor-ts', 'needs --actor-ts FOLDER');
   if (!existsSync(new URL('../dist/index.js', import.meta.url)))
     missing.set('beamish', 'Beamish is not built');

@@ -26,6 +26,11 @@ describe('a second copy of the package', () => {
     expect(second.Tuple).not.toBe(first.Tuple);
   });
 
+  it('does not slow down `instanceof` of the first copy', () => {
+    for (const type of [first.Tuple, first.Pid, first.EncodeError])
+      expect(type[Symbol.hasInstance]).toBe(Function.prototype[Symbol.hasInstance]);
+  });
+
   it('shares all atoms with the first copy', () => {
     expect(second.atom('made by the first')).toBe(first.atom('made by the first'));
     const late = second.atom('made by the second');

@@ -433,7 +433,8 @@ export class Runtime {
       processes: this.processes,
       logger: this.logger,
       net: {
-        connect: (nodeName) => connections.connect(nodeName),
+        connect: (nodeName, asksMapper = true) =>
+          this.#connectAt(nodeName, asksMapper ? undefined : this.addresses.known(nodeName)),
         disconnect: (nodeName) => void connections.disconnect(nodeName),
         isConnected: (nodeName) => connections.up(nodeName) !== undefined,
         isBeamish: (nodeName) => connections.up(nodeName)?.isBeamish === true,

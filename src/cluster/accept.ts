@@ -77,6 +77,10 @@ export class IncomingConnections {
     return this.#listener;
   }
 
+  get isListening(): boolean {
+    return this.#listener !== undefined;
+  }
+
   async stopListening(): Promise<void> {
     await this.#listener?.close();
   }

@@ -28,8 +28,11 @@ import { Capability, type HandshakeVersion, NONCE_BYTES } from '../wire/handshak
 import type { ConnectionSettings } from './connection-settings.ts';
 import { HandshakeDriver, type HandshakeQuestions } from './handshake-driver.ts';
 import { Session } from './session.ts';
+import { SwitchingStream } from './switching-stream.ts';
 
 const NOTHING = new Uint8Array(0);
+/** The most that Node.js reads from an accepted socket at once. */
+export const FULL_READ_BYTES = 64 * 1024;
 
 /**
  * TLS data begins with its type and its major version. A peer that speaks TLS first sends one of these two
@@ -49,8 +52,18 @@ export interface ConnectionOwner {
    */
   up(connection: Connection): void;
   drained(connection: Connection): void;
+  /** Called for each read of `FULL_READ_BYTES` that has taken new memory. */
+  readFully?(connection: Connection): void;
   /** Called exactly once. `reason` is one word, such as `nok`, `retry` or `net_tick_timeout`. */
   closed(connection: Connection, error: BeamishError | undefined, reason: string): void;
+}
+
+/** The peer to which this node has opened a stream. */
+interface Dialled {
+  readonly name: string;
+  readonly version?: HandshakeVersion | undefined;
+  /** Further bits of `Capability`. */
+  readonly capabilities?: number;
 }
 
 export class Connection {
@@ -58,7 +71,7 @@ export class Connection {
   /** Resolves when the stream has ended. The owner's `closed` may be called earlier. */
   readonly closed: Promise<void>;
   readonly #settings: ConnectionSettings;
-  readonly #stream: Stream;
+  readonly #stream: SwitchingStream;
   readonly #owner: ConnectionOwner;
   readonly #framer: LengthFramer;
   readonly #handshake: HandshakeDriver;
@@ -80,16 +93,16 @@ export class Connection {
   #reads = 0;
   #readBytes = 0;
 
-  /** `dialled` is the peer, if this node has opened the stream. */
   constructor(
     settings: ConnectionSettings,
-    stream: Stream,
+    first: Stream,
     questions: HandshakeQuestions,
     owner: ConnectionOwner,
-    dialled?: { readonly name: string; readonly version?: HandshakeVersion | undefined },
+    dialled?: Dialled,
   ) {
     const { limits, clock, random, cookieFor } = settings;
     this.#settings = settings;
+    const stream = new SwitchingStream(first);
     this.#stream = stream;
     this.#owner = owner;
     this.outgoing = dialled !== undefined;
@@ -99,7 +112,10 @@ export class Connection {
     this.closed = new Promise((resolve) => {
       this.#settleClosed = resolve;
     });
-    const capabilities = Capability.CALLS | (settings.payload === 'msgpack' ? Capability.MSGPACK : 0);
+    const capabilities =
+      Capability.CALLS |
+      (settings.payload === 'msgpack' ? Capability.MSGPACK : 0) |
+      (dialled === undefined ? Capability.REVERSIBLE : (dialled.capabilities ?? 0));
     const local: LocalNode = {
       name: settings.name,
       creation: settings.creation,
@@ -127,7 +143,7 @@ export class Connection {
     stream.start({
       borrows: true,
       data: (chunk, isOwn) => this.#data(chunk, isOwn),
-      drain: () => this.#session?.buffer.drain(),
+      drain: () => this.#session?.buffer.drain(true),
       closed: (error) => this.#streamClosed(error),
     });
     this.#handshake.start();
@@ -340,6 +356,8 @@ export class Connection {
     }
     if (this.#session === undefined) return;
     this.#session.decoder.release();
+    if (chunk.length >= FULL_READ_BYTES && this.#stream.allocatesReads && !this.#stream.isSwitching)
+      this.#owner.readFully?.(this);
     if (this.#settings.isBehind()) this.#pauseForOneTurn();
   }
 
@@ -454,6 +472,18 @@ export class Connection {
     const reason = action.retry ? 'retry' : this.#peerClosed ? 'peer_closed' : 'handshake';
     this.#end(action.error, action.status ?? reason);
     if (action.status === undefined) this.#stream.destroy();
+  }
+
+  /**
+   * Goes on in the stream of another connection to the same peer, which has just proven the cookie and ends.
+   * Returns false if this connection has ended, or the peer has restarted.
+   */
+  continueOn(other: Connection): boolean {
+    if (!this.isUp || other.peer.creation !== this.peer.creation) return false;
+    other.#end(undefined, 'reversed');
+    other.#settleClosed();
+    this.#stream.switchTo(other.#stream, other.outgoing);
+    return true;
   }
 
   /** First sends everything that is queued. */

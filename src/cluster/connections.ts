@@ -13,13 +13,15 @@ import type { Listener, Stream } from '../platform/streams.ts';
 import { type Signals, waitFor } from '../platform/wait.ts';
 import { DistFlag } from '../wire/handshake/flags.ts';
 import type { UpAction } from '../wire/handshake/handshake.ts';
-import type { HandshakeVersion } from '../wire/handshake/messages.ts';
+import { can } from '../wire/handshake/handshake.ts';
+import { Capability, type HandshakeVersion } from '../wire/handshake/messages.ts';
 import { IncomingConnections, type IncomingOptions } from './accept.ts';
 import { Backpressure } from './backpressure.ts';
 import { Connection } from './connection.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
 import { type DialOptions, dial } from './dial.ts';
 import { type PeerAction, type PeerEvent, PeerMachine } from './peer-machine.ts';
+import { Reversals } from './reversals.ts';
 import { WaitingSignals, type WriteSignal } from './waiting-signals.ts';
 
 /**
@@ -69,6 +71,7 @@ export class Connections {
   readonly #up = new Map<string, Connection>();
   readonly #incoming: IncomingConnections;
   readonly #backpressure: Backpressure;
+  readonly #reversals: Reversals;
   /** `stop` waits for these connections. */
   readonly #open = new Set<Connection>();
   /** Set while this node has no name, and asks a peer for one. */
@@ -81,6 +84,7 @@ export class Connections {
     },
     up: (connection: Connection) => this.#becameUp(connection),
     drained: (connection: Connection) => this.#backpressure.wake(connection.peerName),
+    readFully: (connection: Connection) => this.#reversals.readFully(connection),
     closed: (connection: Connection, error: BeamishError | undefined, reason: string) =>
       this.#closed(connection, error, reason),
     decide: (peerName: string) => this.#peers.get(peerName)?.machine.answer ?? 'ok',
@@ -89,6 +93,7 @@ export class Connections {
   constructor(options: ConnectionsOptions) {
     this.#options = options;
     this.#incoming = new IncomingConnections(options, this.#events);
+    this.#reversals = new Reversals(options);
     this.#backpressure = new Backpressure(
       (nodeName) => this.#isAboveHighWater(nodeName),
       options.settings.clock,
@@ -341,7 +346,9 @@ export class Connections {
   }
 
   #shakeHands(peer: Peer, stream: Stream, version: HandshakeVersion | undefined): Connection {
-    const { settings } = this.#options;
+    const { settings, addresses } = this.#options;
+    // An address from the user may be that of a tunnel or a proxy, which the messages must not bypass.
+    const isReversible = this.#incoming.isListening && !addresses.isSet(peer.name);
     return new Connection(
       this.#nameless?.settings ?? settings,
       stream,
@@ -357,7 +364,7 @@ export class Connections {
         },
       },
       this.#events,
-      { name: peer.name, version },
+      { name: peer.name, version, capabilities: isReversible ? Capability.REVERSIBLE : 0 },
     );
   }
 
@@ -374,6 +381,10 @@ export class Connections {
       return;
     }
     const { peerName } = connection;
+    if (can(connection.peer, Capability.REVERSES)) {
+      if (this.#up.get(peerName)?.continueOn(connection) !== true) connection.close(undefined, 'abandoned');
+      return;
+    }
     const peer = this.#peers.get(peerName) ?? this.#add(peerName);
     this.#step(peer, { type: 'up', connection });
     // The other connection of the peer stays.

@@ -36,6 +36,7 @@ export class HandshakeDriver {
   readonly #owner: HandshakeOwner;
   readonly #setupMs: number;
   readonly #lengthBytes: LengthBytes;
+  readonly #startedMs: number;
   #timer: TimerHandle;
   #isOver = false;
 
@@ -53,6 +54,7 @@ export class HandshakeDriver {
     this.#clock = clock;
     this.#owner = owner;
     this.#setupMs = setupMs;
+    this.#startedMs = clock.nowMs();
   }
 
   start(): void {
@@ -64,7 +66,8 @@ export class HandshakeDriver {
   }
 
   closed(cause?: unknown): void {
-    if (!this.#isOver) this.#perform(this.#machine.step({ type: 'closed', cause }));
+    const isLate = this.#clock.nowMs() - this.#startedMs >= this.#setupMs;
+    if (!this.#isOver) this.#perform(this.#machine.step({ type: 'closed', cause, isLate }));
   }
 
   unreadable(cause: BeamishError, peer: string): void {
@@ -86,11 +89,7 @@ export class HandshakeDriver {
           this.#stream.write(framed(action.body, this.#lengthBytes));
           break;
         case 'arm':
-          this.#clock.clearTimeout(this.#timer);
-          this.#timer = this.#clock.setTimeout(
-            () => this.#perform(this.#machine.step({ type: 'timeout', afterMs: this.#setupMs })),
-            this.#setupMs,
-          );
+          this.#arm();
           break;
         case 'ask':
           this.#answer(action);
@@ -107,6 +106,19 @@ export class HandshakeDriver {
           action satisfies never;
       }
     }
+  }
+
+  #arm(): void {
+    const machine = this.#machine;
+    const late = (): void => {
+      if (!this.#isOver) this.#perform(machine.step({ type: 'timeout', afterMs: this.#setupMs }));
+    };
+    this.#clock.clearTimeout(this.#timer);
+    // If this program was busy, the last message may have arrived unread. The peer then uses the connection
+    // already, and would report its loss to the whole cluster.
+    const afterReading = (): void => this.#clock.setImmediate(late);
+    const isLast = machine.stage === 'recv_challenge_ack';
+    this.#timer = this.#clock.setTimeout(isLast ? afterReading : late, this.#setupMs);
   }
 
   #answer(action: Extract<InitiatorAction | AcceptorAction, { type: 'ask' }>): void {

@@ -57,6 +57,10 @@ export class PeerAddresses {
     this.#set.set(nodeName, { host, port });
   }
 
+  isSet(nodeName: string): boolean {
+    return this.#set.has(nodeName);
+  }
+
   discovered(nodeName: string, address: PeerAddress): void {
     this.#discovered.delete(nodeName);
     this.#discovered.set(nodeName, address);

@@ -167,10 +167,12 @@ export class SendBuffer {
   /**
    * Called when the stream has sent everything, and every `CHECK_MS` while more than `limits.highWaterBytes`
    * are unsent.
+   * @param hasSpace - true if the stream has reported `drain`. While it switches, it may still have bytes
+   *   then
    */
-  drain(): void {
+  drain(hasSpace = false): void {
     this.#prepareWriter();
-    if (this.#streamBytes === 0) this.#isFull = false;
+    if (hasSpace || this.#streamBytes === 0) this.#isFull = false;
     if (this.#canSendBulk) this.#schedule();
     if (!this.#isAboveHighWater || this.#isClosed || this.unsentBytes > this.#highWaterBytes) return;
     this.#isAboveHighWater = false;

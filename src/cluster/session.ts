@@ -7,7 +7,7 @@ import { DistDecoder } from '../wire/control/decode.ts';
 import { DistEncoder } from '../wire/control/encode.ts';
 import { Ticker } from '../wire/control/ticker.ts';
 import { DistFlag, type DistFlags, hasFlag } from '../wire/handshake/flags.ts';
-import type { PeerNode, UpAction } from '../wire/handshake/handshake.ts';
+import { can, type PeerNode, type UpAction } from '../wire/handshake/handshake.ts';
 import { Capability } from '../wire/handshake/messages.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
@@ -45,7 +45,6 @@ export class Session {
     const { limits, clock, netTickTimeMs, netTickIntensity, binaries, payload } = settings;
     const { peer, given } = action;
     const has = (flag: DistFlags) => hasFlag(peer.flags, flag);
-    const can = (capability: number) => ((peer.capabilities ?? 0) & capability) !== 0;
     const hasAtomCache = has(DistFlag.DIST_HDR_ATOM_CACHE);
     const bulk = has(DistFlag.FRAGMENTS) ? new BulkQueue(limits.unsentBytes) : undefined;
     const headers = hasAtomCache || bulk !== undefined;
@@ -70,7 +69,7 @@ export class Session {
       headers,
       atoms: hasAtomCache ? new AtomWriter(given?.name ?? settings.name, peer.name) : undefined,
       bulk,
-      calls: can(Capability.CALLS),
+      calls: can(peer, Capability.CALLS),
       features: {
         DIST_MONITOR: has(DistFlag.DIST_MONITOR),
         DIST_MONITOR_NAME: has(DistFlag.DIST_MONITOR_NAME),
@@ -89,7 +88,7 @@ export class Session {
       terms,
       packed,
     });
-    if (can(Capability.MSGPACK)) this.encoder.packed = packed;
+    if (can(peer, Capability.MSGPACK)) this.encoder.packed = packed;
     this.#ticker = new Ticker({ netTickTimeMs, hidden: peer.hidden, tickIntensity: netTickIntensity });
   }
 

@@ -15,6 +15,7 @@ import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
 import { OTHER_KEY } from '../platform/streams.ts';
+import { isOtherCookie } from '../wire/handshake/handshake.ts';
 import { ConnectQueue, type MissingNode } from './connect-queue.ts';
 import type { SelfNode, Strategy, StrategyContext, Topology, Whereabouts } from './strategy.ts';
 import { SupervisedStrategy } from './supervised-strategy.ts';
@@ -413,9 +414,7 @@ const OTHER_COOKIE = 'other cookie';
 const UNRESOLVED = 'unresolved host';
 
 function kindOf(problem: unknown): string {
-  // An Erlang node with another cookie closes the connection at this stage.
-  if (problem instanceof HandshakeError && problem.stage === 'recv_challenge_ack') return OTHER_COOKIE;
-  if (hasCode(problem, OTHER_KEY)) return OTHER_COOKIE;
+  if (isOtherCookie(problem) || hasCode(problem, OTHER_KEY)) return OTHER_COOKIE;
   if (hasCode(problem, 'ENOTFOUND', 'EAI_AGAIN')) return UNRESOLVED;
   if (problem instanceof HandshakeError) return `${problem.code} ${problem.stage}`;
   if (problem instanceof BeamishError) return problem.code;

@@ -19,6 +19,7 @@
  */
 
 import { BeamishError, ConnectionError, messageOf, NameTakenError } from '../errors.ts';
+import { silentPortMapper } from '../platform/advice.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Host, Random } from '../platform/index.ts';
@@ -27,6 +28,7 @@ import type { Streams } from '../platform/streams.ts';
 import { delay, within } from '../platform/wait.ts';
 import {
   causeCode,
+  EPMD_TIMEOUT_MS,
   EpmdClient,
   type EpmdRegistration,
   type NodeToRegister,
@@ -64,6 +66,10 @@ const UNUSUAL_GAP_MS = 5_000;
 const RESTART_MS = 3_000;
 /** How long a starting node retries while another port mapper stops. */
 const START_LIMIT_MS = 5_000;
+/**
+ * How long a node waits for the answer to its registration. On a busy machine, that can take many seconds.
+ */
+const REGISTER_TIMEOUT_MS = 20_000;
 const LOOKUP_RETRY_MS = 1_000;
 /**
  * How long a new port mapper delays responses to lookups of unknown names. `takeOver`: another port mapper
@@ -137,12 +143,19 @@ export class EpmdKeeper {
     if (mode === 'embedded') await this.#startServer();
     if (mode === 'off' || node === undefined) return { creation: Math.max(random.u32(), LOWEST_CREATION) };
     this.#node = { ...node, askedAt: askedAt(this.#addresses) };
-    const giveUpMs = clock.nowMs() + START_LIMIT_MS;
+    let giveUpMs = clock.nowMs() + REGISTER_TIMEOUT_MS;
+    const warning = clock.setTimeout(() => {
+      const { port, host, logger } = this.#options;
+      const advice = silentPortMapper(loopbackOf(host)[0]!, port, EPMD_TIMEOUT_MS);
+      logger.warn('epmd', `this node still waits for its registration: ${advice}`);
+    }, EPMD_TIMEOUT_MS);
     const registering = this.#register(this.#node, (error) => {
+      clock.clearTimeout(warning);
+      giveUpMs = Math.min(giveUpMs, clock.nowMs() + START_LIMIT_MS);
       const mayPass = isGap(error) || causeCode(error) === 'EADDRINUSE';
-      if (!mayPass || clock.nowMs() > giveUpMs) throw error;
+      if (!mayPass || clock.nowMs() >= giveUpMs) throw error;
       if (mode === 'external' && causeCode(error) === 'ECONNREFUSED') throw error;
-    });
+    }).finally(() => clock.clearTimeout(warning));
     // stop() waits for this if the node is not registered yet.
     this.#keeping = registering.then(
       () => {},
@@ -207,7 +220,7 @@ export class EpmdKeeper {
     for (;;) {
       let pauseMs = random.between(RETRY_MS.min, RETRY_MS.max);
       try {
-        const registered = await this.#client.register(node, { signal });
+        const registered = await this.#client.register(node, { signal, timeoutMs: REGISTER_TIMEOUT_MS });
         if (signal.aborted) await registered.registration.close();
         signal.throwIfAborted();
         return registered;
@@ -315,7 +328,10 @@ export class EpmdKeeper {
     return refusedAt(error, host).some((address) => isThisMachine(address, this.#options.host));
   }
 
-  /** Retries a request while no port mapper runs on this machine, for at most `LOOKUP_RETRY_MS`. */
+  /**
+   * Retries a request while no port mapper runs on this machine, for `LOOKUP_RETRY_MS` after the first
+   * failure.
+   */
   async #retryHere<T>(
     host: string | undefined,
     options: WaitOptions,
@@ -323,6 +339,7 @@ export class EpmdKeeper {
   ): Promise<T> {
     const { clock, random } = this.#options;
     const startedMs = clock.nowMs();
+    let giveUpMs = startedMs + (options.timeoutMs ?? EPMD_TIMEOUT_MS);
     return within([options.signal, this.#stopping.signal], async (signal) => {
       for (;;) {
         const spentMs = clock.nowMs() - startedMs;
@@ -333,10 +350,10 @@ export class EpmdKeeper {
         try {
           return await ask(wait);
         } catch (error) {
-          const limitMs = Math.min(LOOKUP_RETRY_MS, options.timeoutMs ?? LOOKUP_RETRY_MS);
+          giveUpMs = Math.min(giveUpMs, clock.nowMs() + LOOKUP_RETRY_MS);
           const isHere =
             host === undefined || isThisMachine(host, this.#options.host) || this.#refusedHere(error, host);
-          if (!isHere || !isGap(error) || clock.nowMs() - startedMs >= limitMs) throw error;
+          if (!isHere || !isGap(error) || clock.nowMs() >= giveUpMs) throw error;
           await delay(clock, random.between(25, 50), signal);
         }
       }

@@ -36,7 +36,9 @@ export function inContext<T>(context: CallContext | undefined, run: () => T): T 
 
 /** Calls `run` without a context, and outside of all spans of OpenTelemetry. */
 export function detached<T>(tracing: Tracing | undefined, run: () => T): T {
-  return tracing === undefined ? inContext(undefined, run) : tracing.detached(() => inContext(undefined, run));
+  return tracing === undefined
+    ? inContext(undefined, run)
+    : tracing.detached(() => inContext(undefined, run));
 }
 
 /**

@@ -242,6 +242,8 @@ export interface Stream {
   readonly localPort: number;
   /** Undefined without TLS. */
   readonly tlsPeer?: TlsPeer | undefined;
+  /** Whether each read takes new memory, which it would not if this side had opened the stream. */
+  readonly allocatesReads?: boolean;
   /** Starts to read. Call it once, in the turn of the event loop in which the stream was received. */
   start(handlers: StreamHandlers): void;
   /**

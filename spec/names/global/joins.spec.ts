@@ -123,7 +123,7 @@ describe('a name server', () => {
 describe('the loss of a member', () => {
   it('is reported to the other members, even if an attempt to connect to it failed before', () => {
     const a = new SingleServer('b@h', 'z@h');
-    a.step({ type: 'unreachable', node: 'z@h' });
+    a.step({ type: 'unreachable', node: 'z@h', why: 'no answer' });
     expect(a.known).toEqual(['b@h', 'z@h']);
     a.sent();
     a.step({ type: 'nodedown', node: 'z@h' });

@@ -401,7 +401,7 @@ export class World {
         return;
       case 'connect':
         this.#reach(member, action.node, (isConnected) => {
-          if (!isConnected) this.notify(member, { type: 'unreachable', node: action.node });
+          if (!isConnected) this.notify(member, { type: 'unreachable', node: action.node, why: 'no answer' });
         });
         return;
       case 'disconnect':

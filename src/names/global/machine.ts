@@ -50,7 +50,7 @@ export type GlobalEvent =
   | { readonly type: 'nodeup'; readonly node: string }
   /** `replaced`: the node has connected again, and the new connection has replaced the old connection. */
   | { readonly type: 'nodedown'; readonly node: string; readonly replaced?: boolean }
-  | { readonly type: 'unreachable'; readonly node: string }
+  | { readonly type: 'unreachable'; readonly node: string; readonly why: string }
   /**
    * A message from another name server or locker. Of a cast, it is only the part inside `{'$gen_cast', …}`.
    */
@@ -195,7 +195,7 @@ export class GlobalMachine {
         if (this.#members.connected.has(event.node)) return;
         this.#actions.add({
           type: 'info',
-          text: `cannot connect to ${event.node}, although another node of the cluster is connected to it`,
+          text: `cannot connect to ${event.node}, although another node of the cluster is connected to it: ${event.why}`,
         });
         this.#nodeDown(event.node);
         return;

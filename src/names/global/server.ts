@@ -32,11 +32,13 @@ import { hold } from './locks.ts';
 import { type GlobalEvent, GlobalMachine, MALFORMED, MS_PER_NAME } from './machine.ts';
 import { GLOBAL_NAME_SERVER, inSync } from './messages.ts';
 import type { NameTable } from './names.ts';
+import { NewMembers } from './new-members.ts';
 import type { Change } from './registrar.ts';
 import { RESOLVE_LIMIT_MS, type Resolvers } from './resolvers.ts';
 
 export interface Net {
-  connect(node: string): Promise<void>;
+  /** @param asksMapper - false: use the address from discovery, if there is one. @default true */
+  connect(node: string, asksMapper?: boolean): Promise<void>;
   disconnect(node: string): void;
   isConnected(node: string): boolean;
   isBeamish(node: string): boolean;
@@ -89,6 +91,7 @@ class NameServer {
   readonly #o: ServerOptions;
   readonly #machine: GlobalMachine;
   readonly #roles: Readonly<Record<Role, Process>>;
+  readonly #newMembers: NewMembers;
   readonly #monitors = new Map<Pid, Ref>();
   readonly #timers = new Map<number, unknown>();
   readonly #requests = new Map<number, Deferred>();
@@ -123,6 +126,14 @@ class NameServer {
       // The lower 32 bits are the creation, and the 20 bits above them are random. Together they are a safe
       // integer.
       incarnation: (random.u32() & 0xfffff) * 2 ** 32 + processes.creation,
+    });
+    this.#newMembers = new NewMembers({
+      clock: processes.clock,
+      signal: self.signal,
+      limitMs: options.answerLimitMs / 2,
+      connect: (node, asksMapper) => net.connect(node, asksMapper),
+      isMember: (node) => this.#machine.known.includes(node),
+      unreachable: (node, error) => this.#stepLater({ type: 'unreachable', node, why: messageOf(error) }),
     });
     self.signal.addEventListener('abort', () => this.#stopTimers());
     self.onDown((down) => this.#down(down));
@@ -280,7 +291,7 @@ class NameServer {
         return;
       }
       case 'connect':
-        net.connect(action.node).catch(() => this.#stepLater({ type: 'unreachable', node: action.node }));
+        this.#newMembers.connect(action.node);
         return;
       case 'disconnect':
         net.disconnect(action.node);
@@ -331,7 +342,7 @@ class NameServer {
     const ask = async (node: string): Promise<void> => {
       try {
         // Without this wait, a request could be sent after its caller has given up.
-        if (!net.isConnected(node)) await net.connect(node);
+        if (!net.isConnected(node)) await (this.#newMembers.connecting(node) ?? net.connect(node));
         replies.push([node, await processes.askTerm(nameServerOf(node), request, options, holder)]);
       } catch (error) {
         if (error instanceof CallTimeoutError) late.push(node);

@@ -192,6 +192,7 @@ export class TcpStream implements Stream {
   readonly localHost: string;
   readonly localPort: number;
   readonly tlsPeer: TlsPeer | undefined;
+  readonly allocatesReads: boolean;
   readonly #socket: Socket;
   /**
    * Our own certificate, as long as the server may still refuse it: until it sends something, or we end the
@@ -223,6 +224,7 @@ export class TcpStream implements Stream {
     this.tlsPeer = secured?.peer;
     this.#unconfirmed = secured?.shown;
     this.#usesOnread = usesOnread;
+    this.allocatesReads = !usesOnread && secured === undefined;
     // A socket with `onread` reads at once. Other sockets wait for a listener of `data`.
     if (usesOnread) socket.pause();
     this.#socket.on('error', this.#onError);

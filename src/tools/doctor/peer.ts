@@ -8,6 +8,7 @@ import { HandshakeError, messageOf } from '../../errors.ts';
 import { aliveOf, hostOf, isLongName } from '../../node-name.ts';
 import { otherCookie } from '../../platform/advice.ts';
 import type { Env } from '../../platform/index.ts';
+import { isOtherCookie } from '../../wire/handshake/handshake.ts';
 import { type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback, outerAddress } from './machine.ts';
 import { askPortMapper, exchange, listNodes } from './port-mapper.ts';
@@ -263,8 +264,8 @@ async function explain(env: Env, question: PeerQuestion, at: PeerAddress, error:
 export function explainHandshake(peer: string, error: unknown, cookieIsNew = false): string | undefined {
   const handshake = chain(error).find((one) => one instanceof HandshakeError);
   if (handshake === undefined) return undefined;
-  const { message, stage } = handshake;
-  if (stage === 'recv_challenge_ack')
+  const { message } = handshake;
+  if (isOtherCookie(handshake))
     return `${otherCookie(peer, cookieIsNew)}${cookieIsNew ? '' : ' Projects can have their own cookie: run commands in the folder of the project.'}`;
   if (isNotAllowed(error))
     return `${peer} does not allow connections from this node. Add this node to its option allow (in Erlang: net_kernel:allow/1).`;

@@ -50,7 +50,8 @@ export type HandshakeEvent =
   /** `step` does not keep the bytes. */
   | { readonly type: 'frame'; readonly body: Uint8Array }
   | { readonly type: 'timeout'; readonly afterMs: number }
-  | { readonly type: 'closed'; readonly cause?: unknown };
+  /** `isLate`: the handshake has lasted so long that the peer may have stopped waiting. */
+  | { readonly type: 'closed'; readonly cause?: unknown; readonly isLate?: boolean };
 
 export type HandshakeAction =
   | { readonly type: 'send'; readonly body: Uint8Array }
@@ -97,11 +98,25 @@ export function peerNode(
   return { name, creation, flags, hidden: !hasFlag(flags, DistFlag.PUBLISHED), version, capabilities };
 }
 
+/** @param capability - a bit of `Capability` */
+export const can = (peer: PeerNode, capability: number): boolean =>
+  ((peer.capabilities ?? 0) & capability) !== 0;
+
 export const UNBOUND =
   "the peer proves the cookie as Erlang nodes do, and an attacker could pass on such a proof from another connection; this node refuses it (option authentication: 'bound')";
 
 /** `cluster/accept.ts` recognises the error by this text. */
 export const COOKIES_DIFFER = 'the cookies differ';
+export const COOKIES_MAY_DIFFER = 'the cookies may differ';
+
+/** Whether a connection that this node has opened has probably failed because of the cookie. */
+export function isOtherCookie(error: unknown): boolean {
+  return (
+    error instanceof HandshakeError &&
+    error.stage === 'recv_challenge_ack' &&
+    [COOKIES_DIFFER, COOKIES_MAY_DIFFER].some((text) => error.message.includes(text))
+  );
+}
 
 export function failure(
   stage: string,

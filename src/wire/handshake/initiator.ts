@@ -9,6 +9,7 @@ import {
   type Authentication,
   type CloseAction,
   COOKIES_DIFFER,
+  COOKIES_MAY_DIFFER,
   closedMessage,
   failure,
   type HandshakeAction,
@@ -91,7 +92,7 @@ export class Initiator {
   step(event: InitiatorEvent): readonly InitiatorAction[] {
     if (this.#stage === 'done') return [];
     if (event.type === 'timeout') return this.#fail(`no answer within ${event.afterMs} ms`);
-    if (event.type === 'closed') return this.#closed(event.cause);
+    if (event.type === 'closed') return this.#closed(event);
     try {
       return this.#next(event);
     } catch (error) {
@@ -244,8 +245,9 @@ export class Initiator {
     return this.#fail(message).map((action) => ({ ...action, retry: true }));
   }
 
-  #closed(cause: unknown): readonly InitiatorAction[] {
-    const guess = this.#stage === 'recv_challenge_ack' ? '; the cookies may differ' : '';
+  /** A node closes the connection if our proof is wrong, but also if it has waited too long for it. */
+  #closed({ cause, isLate }: Extract<InitiatorEvent, { type: 'closed' }>): readonly InitiatorAction[] {
+    const guess = this.#stage === 'recv_challenge_ack' && !isLate ? `; ${COOKIES_MAY_DIFFER}` : '';
     return this.#fail(closedMessage(cause, guess), cause);
   }
 

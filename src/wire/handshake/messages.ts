@@ -28,6 +28,10 @@ export const Capability = {
   MSGPACK: 1,
   /** The control messages CALL and REPLY. */
   CALLS: 2,
+  /** The connection may go on in a stream that the other node opens: see `cluster/reversals.ts`. */
+  REVERSIBLE: 4,
+  /** This stream is no new connection. The existing one will go on in it. */
+  REVERSES: 8,
 } as const;
 
 /**

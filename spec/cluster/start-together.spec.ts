@@ -1,0 +1,102 @@
+/** On a busy machine, programs get no processor for seconds. That must not separate nodes that have just met. */
+import { expect, it } from 'vitest';
+import type { Node } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/index.ts';
+import { isOtherCookie } from '../../src/wire/handshake/handshake.ts';
+
+const ALONE = { discovery: {} };
+
+function downsOf(nodes: readonly Node[]): string[] {
+  const downs: string[] = [];
+  for (const node of nodes) node.on('nodedown', (name) => downs.push(`${node.name} lost ${name}`));
+  return downs;
+}
+
+/** `a` and `b` share their names, and `c` joins them through `a`. But `b` and `c` cannot reach each other. */
+async function join(cluster: SimCluster) {
+  const a = await cluster.start('a@a.sim', ALONE);
+  const b = await cluster.start('b@b.sim', ALONE);
+  const c = await cluster.start('c@c.sim', ALONE);
+  const downs = downsOf([a, b, c]);
+  await cluster.run(a.connect(b.name));
+  await cluster.advance(1_000);
+  cluster.partition(b.name, c.name);
+  await cluster.run(a.connect(c.name));
+  return { a, b, c, downs };
+}
+
+it('no connection is lost if the first attempts to reach a new member fail', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const { b, c, downs } = await join(cluster);
+  await cluster.advance(1_000);
+  // A name that is registered meanwhile must reach the member too.
+  const pid = b.spawn((self) => self.receive());
+  const registered = b.global.register('late', pid);
+  await cluster.advance(19_000);
+  cluster.heal();
+  await cluster.run(registered);
+  await cluster.advance(100_000);
+  expect(downs).toEqual([]);
+  expect(c.nodes().sort()).toEqual(['a@a.sim', 'b@b.sim']);
+  expect(c.global.whereis('late')?.node).toBe(b.name);
+});
+
+it('a new member that stays out of reach is still disconnected', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const { downs } = await join(cluster);
+  await cluster.until(() => downs.some((text) => text.startsWith('a@a.sim')), { withinMs: 60_000 });
+});
+
+it('a node that was busy when the last message of the handshake arrived keeps the connection', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const a = await cluster.start('a@a.sim', ALONE);
+  const b = await cluster.start('b@b.sim', ALONE);
+  const downs = downsOf([a, b]);
+  cluster.link(b.name, a.name, { latencyMs: 100 });
+  b.on('nodeup', () => cluster.pause(a.name));
+  const connected = a.connect(b.name);
+  await cluster.advance(10_000);
+  cluster.resume(a.name);
+  await cluster.run(connected);
+  expect(downs).toEqual([]);
+});
+
+it.each([
+  ['does not answer in time', 20_000, /recv_challenge_ack: no answer/],
+  ['has stopped waiting', 2_000, /recv_challenge_ack: the peer closed the connection/],
+])('a busy peer that %s is not said to have another cookie', async (_, busyMs, expected) => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const a = await cluster.start('a@a.sim', ALONE);
+  const b = await cluster.start('b@b.sim', ALONE);
+  await cluster.advance(5_000);
+  cluster.link(b.name, a.name, { latencyMs: 100 });
+  const failed = a.connect(b.name).catch((error: Error) => error);
+  // The challenge is on its way now.
+  await cluster.advance(350);
+  for (const node of [a, b]) cluster.pause(node.name);
+  await cluster.advance(6_000);
+  cluster.resume(a.name);
+  await cluster.advance(busyMs);
+  cluster.resume(b.name);
+  const error = await cluster.run(failed);
+  expect(error?.message).toMatch(expected);
+  expect(error?.message).not.toContain('cookie');
+  expect(isOtherCookie(error)).toBe(false);
+});
+
+it('a node starts although the port mapper answers only after 15 seconds', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const owner = await cluster.start('owner@h.sim', ALONE);
+  cluster.pause(owner.name);
+  cluster.clock.setTimeout(() => cluster.resume(owner.name), 15_000);
+  const lines: string[] = [];
+  const keep = (text: unknown) => void lines.push(String(text));
+  await cluster.start('late@h.sim', { ...ALONE, log: { debug() {}, info() {}, warn: keep, error: keep } });
+  expect(lines).toEqual([expect.stringMatching(/still waits for its registration.*may be frozen/)]);
+});
+
+it('the start fails if the port mapper does not answer at all', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  cluster.pause((await cluster.start('owner@h.sim', ALONE)).name);
+  await expect(cluster.start('late@h.sim', ALONE)).rejects.toThrow(/did not answer within 20000 ms/);
+});
