@@ -62,9 +62,9 @@ it('a node that was busy when the last message of the handshake arrived keeps th
 });
 
 it.each([
-  ['does not answer in time', 20_000, /recv_challenge_ack: no answer/],
-  ['has stopped waiting', 2_000, /recv_challenge_ack: the peer closed the connection/],
-])('a busy peer that %s is not said to have another cookie', async (_, busyMs, expected) => {
+  ['does not answer in time', true, /recv_challenge_ack: no answer/],
+  ['has stopped waiting', false, /recv_challenge_ack: the peer closed the connection/],
+])('a busy peer that %s is not said to have another cookie', async (_, isPaused, expected) => {
   await using cluster = new SimCluster({ seed: 1 });
   const a = await cluster.start('a@a.sim', ALONE);
   const b = await cluster.start('b@b.sim', ALONE);
@@ -73,12 +73,13 @@ it.each([
   const failed = a.connect(b.name).catch((error: Error) => error);
   // The challenge is on its way now.
   await cluster.advance(350);
-  for (const node of [a, b]) cluster.pause(node.name);
+  cluster.pause(a.name);
   await cluster.advance(6_000);
+  cluster.link(a.name, b.name, { latencyMs: 2_000 });
+  if (isPaused) cluster.pause(b.name);
   cluster.resume(a.name);
-  await cluster.advance(busyMs);
-  cluster.resume(b.name);
   const error = await cluster.run(failed);
+  if (isPaused) cluster.resume(b.name);
   expect(error?.message).toMatch(expected);
   expect(error?.message).not.toContain('cookie');
   expect(isOtherCookie(error)).toBe(false);

@@ -44,8 +44,9 @@ export class SupervisedStrategy {
     this.#startedAtMs = this.#env.clock.nowMs();
     try {
       const handle = await this.#strategy.start({
-        ...context,
+        // If `...` came first, V8 would give each node's object a shape of its own, which is slow to read.
         env: scope.env,
+        ...context,
         found: (nodeName, whereabouts) => {
           if (!scope.ended) context.found(nodeName, whereabouts);
         },

@@ -338,17 +338,11 @@ export class EpmdKeeper {
     ask: (wait: WaitOptions) => Promise<T>,
   ): Promise<T> {
     const { clock, random } = this.#options;
-    const startedMs = clock.nowMs();
-    let giveUpMs = startedMs + (options.timeoutMs ?? EPMD_TIMEOUT_MS);
+    let giveUpMs = clock.nowMs() + (options.timeoutMs ?? EPMD_TIMEOUT_MS);
     return within([options.signal, this.#stopping.signal], async (signal) => {
       for (;;) {
-        const spentMs = clock.nowMs() - startedMs;
-        const wait: WaitOptions =
-          options.timeoutMs === undefined
-            ? { ...options, signal }
-            : { ...options, signal, timeoutMs: Math.max(1, options.timeoutMs - spentMs) };
         try {
-          return await ask(wait);
+          return await ask({ ...options, signal });
         } catch (error) {
           giveUpMs = Math.min(giveUpMs, clock.nowMs() + LOOKUP_RETRY_MS);
           const isHere =
