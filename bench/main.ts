@@ -17,7 +17,7 @@
  *   --list           only list the names of the rows
  */
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -25,8 +25,9 @@ import { beamAvailable, otpAvailable } from '../spec/support/beam-node.ts';
 import { etfRows } from './etf.ts';
 import { Fleet } from './fleet.ts';
 import { missingFor } from './foreign-node.ts';
+import { markdownPage } from './page.ts';
 import { profileEtf, profileRow } from './profile.ts';
-import { describeMachine, machineLines, markdownPage, table } from './report.ts';
+import { describeMachine, machineLines, table } from './report.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
 import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
 import { discoveryRows } from './rows/discovery.ts';
@@ -35,6 +36,7 @@ import { entityRows } from './rows/entities.ts';
 import { foreignRows } from './rows/foreign.ts';
 import { globalRows } from './rows/global.ts';
 import { groupRows } from './rows/groups.ts';
+import { importRows } from './rows/import.ts';
 import { liveRows } from './rows/live.ts';
 import { localRows } from './rows/local.ts';
 import { meshRows } from './rows/mesh.ts';
@@ -66,6 +68,7 @@ const { values: options } = parseArgs({
 });
 
 const ROWS: readonly Row[] = [
+  ...importRows,
   ...socketRows,
   ...remoteRows,
   ...foreignRows,
@@ -132,7 +135,8 @@ async function run(): Promise<number> {
   if (options.json !== undefined) {
     writeFileSync(options.json, `${JSON.stringify({ machine, rounds, results }, undefined, 2)}\n`);
   }
-  if (page !== undefined) writeFileSync(page, markdownPage(machine, rounds, results));
+  if (page !== undefined)
+    writeFileSync(page, markdownPage(readFileSync(page, 'utf8'), machine, rounds, results));
   const failed = [...measured.values()].some(
     (numbers) => typeof numbers === 'string' && numbers.startsWith('FAILED'),
   );

@@ -7,11 +7,12 @@ export interface Machine {
   /** `2026-01-31` */
   readonly date: string;
   readonly processor: string;
+  readonly isVirtual: boolean;
   readonly cores: number;
   readonly memoryGiB: number;
   readonly system: string;
   /** The algorithm that TCP uses has a strong effect on the results. */
-  readonly congestionControl?: string;
+  readonly congestionControl: string | undefined;
   readonly node: string;
   readonly v8: string;
   readonly beamish: string;
@@ -25,10 +26,11 @@ export function describeMachine(erlInstalled: boolean): Machine {
   return {
     date: new Date().toISOString().slice(0, 10),
     processor: cpus()[0]?.model ?? 'unknown processor',
+    isVirtual: /\bhypervisor\b/.test(systemFile('/proc/cpuinfo') ?? ''),
     cores: availableParallelism(),
     memoryGiB: Math.round((totalmem() / 2 ** 30) * 10) / 10,
     system: `${type()} ${release()}`,
-    ...congestionControl(),
+    congestionControl: systemFile('/proc/sys/net/ipv4/tcp_congestion_control'),
     node: process.versions.node,
     v8: process.versions.v8,
     beamish: manifest.version,
@@ -36,11 +38,12 @@ export function describeMachine(erlInstalled: boolean): Machine {
   };
 }
 
-function congestionControl(): Pick<Machine, 'congestionControl'> {
+/** Only Linux has these files. */
+function systemFile(path: string): string | undefined {
   try {
-    return { congestionControl: readFileSync('/proc/sys/net/ipv4/tcp_congestion_control', 'utf8').trim() };
+    return readFileSync(path, 'utf8').trim();
   } catch {
-    return {};
+    return undefined;
   }
 }
 
@@ -52,7 +55,7 @@ function otpVersion(): string {
 
 export function machineLines(machine: Machine): string {
   return [
-    `${machine.date}: ${machine.processor}, ${machine.cores} cores, ${machine.memoryGiB} GiB, ${machine.system}${
+    `${machine.date}: ${machine.isVirtual ? 'virtual machine on ' : ''}${machine.processor}, ${machine.cores} cores, ${machine.memoryGiB} GiB, ${machine.system}${
       machine.congestionControl === undefined ? '' : `, TCP ${machine.congestionControl}`
     }`,
     `Beamish ${machine.beamish}, Node.js ${machine.node} (V8 ${machine.v8}), ${
@@ -75,47 +78,18 @@ export function table(results: readonly (Result | Skipped)[]): string {
     .join('\n');
 }
 
-const INTRODUCTION = `# Results of the benchmark
-
-This table compares the speed and the memory of Beamish with Erlang and with other libraries. \`npm run bench\` writes it. BEAM is the virtual
-machine of Erlang and Elixir. The spread is half the distance between the lowest and the highest measurement. Compare only rows of one run.
-The file \`bench/NOTES.md\` in the repository says how to measure, and what takes the time.
-`;
-
-/** The whole text of `RESULTS.md`. */
-export function markdownPage(
-  machine: Machine,
-  rounds: number,
-  results: readonly (Result | Skipped)[],
-): string {
-  const rows = results.map((result) =>
-    'skipped' in result
-      ? `| ${result.name} | skipped: ${result.skipped} | | |`
-      : `| ${result.name} | ${number(result.median)} ${result.unit} | ${spread(result)} | ${verdicts(result).join('<br>')} |`,
-  );
-  return [
-    INTRODUCTION,
-    `${machineLines(machine).replaceAll('\n', '. ')}. Medians of ${rounds} rounds.`,
-    '',
-    '| row | median | spread | goals and comparisons |',
-    '|---|---|---|---|',
-    ...rows,
-    '',
-  ].join('\n');
-}
-
-function spread(result: Result): string {
+export function spread(result: Result): string {
   return result.measurements.length > 1 ? `±${(result.spread * 100).toFixed(0)}%` : '';
 }
 
-function verdicts({ goals }: Result): string[] {
+export function verdicts({ goals }: Result): string[] {
   const words = (met: boolean | undefined) => (met === undefined ? '' : met ? 'met: ' : 'NOT MET: ');
   return goals.map(
     ({ goal, ratio, met }) => `${words(met)}${number(ratio)}${met === undefined ? ' ' : ', goal '}${goal}`,
   );
 }
 
-function number(value: number): string {
+export function number(value: number): string {
   const digits = Math.abs(value) >= 100 ? 0 : 2;
   return value.toLocaleString('en-GB', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }

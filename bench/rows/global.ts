@@ -165,7 +165,7 @@ export const globalRows: readonly Row[] = [
     name: memory(MANY, 'Beamish'),
     unit: 'bytes',
     needs: ['beamish'],
-    goals: [{ against: memory(MANY_FOR_BEAM, 'BEAM'), atMost: 1 }],
+    goals: [{ atMost: 700 }, { against: memory(MANY_FOR_BEAM, 'BEAM') }],
     measure: (fleet) =>
       withNodes(fleet, 1, async ([one]) => await one!.ask<number>('globalFill', { count: MANY })),
   },

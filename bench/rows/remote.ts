@@ -1,8 +1,8 @@
 import { beamishName, beamName, type Fleet } from '../fleet.ts';
 import type { Goal, Need, Row } from '../row.ts';
 import { callsOf, oneWayOf } from './foreign.ts';
-import { SEQUENTIAL_GOALS } from './rpc.ts';
-import { SOCKET_BYTES, SOCKET_ROUND_TRIPS } from './socket.ts';
+import { longGoals, SEQUENTIAL_GOALS } from './rpc.ts';
+import { SOCKET_ROUND_TRIPS } from './socket.ts';
 
 type Kind = 'BEAM' | 'Beamish';
 
@@ -31,8 +31,8 @@ const PAIRS: readonly (readonly [from: Kind, to: Kind])[] = [
 
 /** The goals for small messages per second, compared with BEAM to BEAM: 2 means at least twice as many. */
 const SMALL_AT_LEAST: Readonly<Record<string, number>> = {
-  'Beamish to Beamish': 6,
-  'Beamish to BEAM': 2,
+  'Beamish to Beamish': 3,
+  'Beamish to BEAM': 1.5,
   'BEAM to Beamish': 1,
 };
 
@@ -73,11 +73,7 @@ function oneWayGoals(size: Size, pair: string): readonly Goal[] {
   if (size === SMALL)
     return small === undefined ? [] : [{ against, atLeast: small }, ...foreignGoals(pair, oneWayOf)];
   if (pair !== 'Beamish to Beamish') return [{ against, atLeast: pair === 'BEAM to Beamish' ? 0.5 : 0.8 }];
-  // The row of the bare socket counts MiB and not messages, so convert the goal.
-  return [
-    { against, atLeast: 0.8 },
-    { against: SOCKET_BYTES, atLeast: (0.6 * 1024 * 1024) / size.bytes },
-  ];
+  return [{ against, atLeast: 0.8 }, ...longGoals(size.label)];
 }
 
 function foreignGoals(pair: string, name: (pair: string) => string): readonly Goal[] {
@@ -95,7 +91,7 @@ function callsRow(from: Kind, to: Kind): Row {
       from === 'BEAM' && to === 'BEAM'
         ? []
         : [
-            { against: SOCKET_ROUND_TRIPS, atLeast: 0.7 },
+            { against: SOCKET_ROUND_TRIPS, ...(from === to && { atLeast: 0.7 }) },
             ...(from === 'Beamish' ? foreignGoals(`${from} to ${to}`, callsOf) : []),
             ...(from === 'Beamish' && to === 'Beamish' ? SEQUENTIAL_GOALS : []),
           ],

@@ -6,8 +6,7 @@ const FASTER_AT_LEAST = 1_000;
 const PLANS = 100;
 const STEPS = 20;
 const PLANS_AT_MOST_S = 30;
-// With 1,000 nodes, this takes more than a minute.
-const MEMBERS = 500;
+const MEMBERS = 1_000;
 const MEMBERS_AT_MOST_S = 30;
 const SERVICE_RUNS = 60;
 const SERVICE_RUNS_AT_LEAST = 5;

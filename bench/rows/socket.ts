@@ -2,7 +2,6 @@
 import type { Row } from '../row.ts';
 
 export const SOCKET_ROUND_TRIPS = 'bare socket, round trips';
-export const SOCKET_BYTES = 'bare socket, bytes';
 
 const ROUND_TRIPS = 10_000;
 const FRAMES = 10_000_000;
@@ -28,7 +27,7 @@ export const socketRows: readonly Row[] = [
     },
   },
   {
-    name: SOCKET_BYTES,
+    name: 'bare socket, bytes',
     unit: 'MiB/s',
     needs: [],
     async measure(fleet) {

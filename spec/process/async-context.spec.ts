@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { actor, withContext } from '../../src/index.ts';
+import { actor, type Pid, withContext } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -29,7 +29,7 @@ it('with asyncContext, a process keeps nothing of a caller, however often it has
     await request.run(`request ${i}`, async () => {
       const [store, seen, owner] = await (user === undefined ? call() : withContext({ user }, call));
       expect([store, seen, request.getStore()]).toEqual(['start', user, `request ${i}`]);
-      expect(owner === processes.lookup(pid)).toBe(true);
+      expect(owner === processes.lookup(pid as Pid)).toBe(true);
     });
   }
 });

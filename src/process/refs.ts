@@ -1,4 +1,4 @@
-import { Ref } from '../term/identifiers.ts';
+import { type Pid, Ref } from '../term/identifiers.ts';
 
 /** Old releases of Erlang keep only 18 bits of the first word of a reference. */
 const FIRST_WORD = 0x40000;
@@ -10,6 +10,17 @@ const CANCEL = 0xca12;
 export function isOfCall(ref: unknown): ref is Ref {
   return ref instanceof Ref && ref.words[2] === CALL && ref.words.length === 3;
 }
+
+/**
+ * Identifies a monitor among those of the watcher's node. For calls it is a number, because the text of
+ * `ref.key` takes long to make.
+ */
+export function watchKey(watcher: Pid, ref: Ref): string | number {
+  const isOwnCall = isOfCall(ref) && ref.node === watcher.node && ref.creation === watcher.creation;
+  return isOwnCall ? counterOf(ref) : (ref as Ref).key;
+}
+
+const counterOf = ({ words }: Ref): number => words[1]! * FIRST_WORD + words[0]!;
 
 /** Returns the reference of the call that a `cancelRef` cancels. Undefined for other references. */
 export function cancelledBy({ node, creation, words }: Ref): Ref | undefined {
@@ -75,6 +86,6 @@ export class RefSource {
     const { words } = ref;
     if (words[2] !== purpose || words.length !== 3) return undefined;
     if (ref.creation !== this.#creation || ref.node !== this.#node) return undefined;
-    return words[1]! * FIRST_WORD + words[0]!;
+    return counterOf(ref);
   }
 }

@@ -18,7 +18,7 @@ import { At } from './destination.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
 import { DEAD, Monitor, type Process } from './process.ts';
 import { copiedReason, KILL, KILLED, NOCONNECTION, NOPROC, NORMAL, reasonAsText } from './reasons.ts';
-import { cancelledBy, isOfCall } from './refs.ts';
+import { cancelledBy, isOfCall, watchKey } from './refs.ts';
 import type { ProcessSystem } from './system.ts';
 import { Down, Exit } from './system-messages.ts';
 
@@ -34,8 +34,8 @@ class Peer {
   readonly linked = new Set<Process>();
   /** The monitors with which our processes watch processes of that node. */
   readonly monitors = new Set<Monitor>();
-  /** The monitors with which processes of that node watch ours, by the key of the reference. */
-  readonly watchers = new Map<string, Monitor>();
+  /** The monitors with which processes of that node watch ours, by `watchKey`. */
+  readonly watchers = new Map<string | number, Monitor>();
   readonly calls = new Set<PendingCall>();
 }
 
@@ -287,11 +287,12 @@ export class Signals {
     }
     const { watchers } = this.peer(from.node);
     // A second monitor with the same reference would never be removed from its target.
-    if (watchers.has(ref.key)) return;
+    const key = watchKey(from, ref);
+    if (watchers.has(key)) return;
     const address = to instanceof Pid ? to : new At(system.node, to);
     const monitor = new Monitor(ref, 0, from, target, address);
     target.addWatcher(monitor);
-    watchers.set(ref.key, monitor);
+    watchers.set(key, monitor);
   }
 
   /** DEMONITOR_P: a process on another node removes its monitor, or cancels its call. */
@@ -302,7 +303,7 @@ export class Signals {
   }
 
   watcherOf(watcher: Pid, ref: Ref): Monitor | undefined {
-    return this.#peers.get(watcher.node)?.watchers.get(ref.key);
+    return this.#peers.get(watcher.node)?.watchers.get(watchKey(watcher, ref));
   }
 
   /** MONITOR_P_EXIT: a process on another node has ended. One of our processes monitors or calls it. */
@@ -345,7 +346,7 @@ export class Signals {
    * the caller has no monitor, or if its node does not understand REPLY.
    */
   reply(from: Pid, caller: Pid, ref: Ref, value: unknown): boolean {
-    if (this.#peers.get(caller.node)?.watchers.has(ref.key) !== true) return false;
+    if (this.#peers.get(caller.node)?.watchers.has(watchKey(caller, ref)) !== true) return false;
     if (this.#system.sink.sendReply?.(from, caller, ref, value) !== true) return false;
     this.#removeWatcher(caller, ref);
     return true;
@@ -353,9 +354,9 @@ export class Signals {
 
   #removeWatcher(watcher: Pid, ref: Ref): Monitor | undefined {
     const watchers = this.#peers.get(watcher.node)?.watchers;
-    const monitor = watchers?.get(ref.key);
+    const monitor = watchers?.get(watchKey(watcher, ref));
     if (monitor === undefined) return undefined;
-    watchers!.delete(ref.key);
+    watchers!.delete(watchKey(watcher, ref));
     monitor.target!.removeWatcher(monitor);
     return monitor;
   }
@@ -395,7 +396,7 @@ export class Signals {
       this.#sendDown(monitor, watcher, reason);
       return;
     }
-    this.#peers.get(watcher.node)?.watchers.delete(ref.key);
+    this.#peers.get(watcher.node)?.watchers.delete(watchKey(watcher, ref));
     sendReason(reason, (sent) => this.#system.sink.monitorExit(wireAddress(monitor), watcher, ref, sent));
   }
 

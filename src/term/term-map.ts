@@ -140,7 +140,8 @@ function textOf(term: unknown): string {
       return `<${simple.id}.${simple.serial}.${simple.creation}${sized('.', simple.node)}`;
     return sized('a', simple === null ? 'nil' : String(simple));
   }
-  if (term instanceof Tuple) return `{${term.elements.map(textOf).join('')}}`;
+  // `join` makes one string. A template would also keep its parts in memory.
+  if (term instanceof Tuple) return ['{', ...term.elements.map(textOf), '}'].join('');
   if (Array.isArray(term) || term instanceof ImproperList) return `[${elementsOf(term)}`;
   if (term instanceof Ref) return sized('r', term.key);
   if (term instanceof Uint8Array) return sized('b', Buffer.from(term).toString('latin1'));

@@ -47,3 +47,11 @@ recognise(Tuple, 'Tuple');
 export function tuple<const T extends readonly unknown[]>(...elements: T): Tuple<T> {
   return new Tuple(elements);
 }
+
+/**
+ * Returns an array for `count` elements, which the caller sets in order. An empty array would grow to 17
+ * places at once. But a large count may be a lie of the sender, so it gets no memory in advance.
+ */
+export function elementsFor(count: number): unknown[] {
+  return count <= 16 ? new Array(count) : [];
+}

@@ -18,7 +18,7 @@ import { ExternalFun, OpaqueFun } from '../fun.ts';
 import { Pid } from '../identifiers.ts';
 import { ImproperList } from '../list.ts';
 import { hasEqualKeys } from '../order.ts';
-import { Tuple } from '../tuple.ts';
+import { elementsFor, Tuple } from '../tuple.ts';
 import { encodeFun } from './encode.ts';
 import { IdentifierReader } from './identifier-reader.ts';
 import { type Shape, Shapes } from './shapes.ts';
@@ -287,9 +287,9 @@ export class TermDecoder extends IdentifierReader {
   private tuple(arity: number, depth: number): Tuple {
     this.need(arity);
     const inner = this.deeper(depth);
-    const elements: unknown[] = [];
+    const elements = elementsFor(arity);
     if (depth === 0) this.outermost ??= elements;
-    for (let i = 0; i < arity; i++) elements.push(this.term(inner));
+    for (let i = 0; i < arity; i++) elements[i] = this.term(inner);
     return new Tuple(elements);
   }
 

@@ -134,10 +134,10 @@ export class IdentifierReader extends TermCursor {
     if (count > tags.MAX_REF_WORDS)
       this.fail(`a reference of ${count} words is too long: the limit is ${tags.MAX_REF_WORDS}`);
     const node = this.readAtom().name;
-    const words: number[] = [];
-    if (tag === tags.REFERENCE_EXT) words.push(this.u32());
+    const words = new Array<number>(count);
+    if (tag === tags.REFERENCE_EXT) words[0] = this.u32();
     const creation = this.creation(tag === tags.NEWER_REFERENCE_EXT);
-    if (tag !== tags.REFERENCE_EXT) for (let i = 0; i < count; i++) words.push(this.u32());
+    if (tag !== tags.REFERENCE_EXT) for (let i = 0; i < count; i++) words[i] = this.u32();
     return new Ref(node, creation, words);
   }
 

@@ -10,7 +10,7 @@ import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
 import { float } from '../../term/float.ts';
 import { NEW_PID_EXT, NEWER_REFERENCE_EXT, type TermDecoder, textOf } from '../../term/index.ts';
-import { Tuple } from '../../term/tuple.ts';
+import { elementsFor, Tuple } from '../../term/tuple.ts';
 import { toError } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
 import { toBigInt, toFloat, toImproperList, toTypedArray } from './extensions.ts';
@@ -190,11 +190,10 @@ export class PackedReader {
     if (count > remain) this.#fail(`${count} values are announced, ${remain} bytes remain`);
   }
 
-  #list(count: number, depth: number): unknown[] {
+  #list(count: number, depth: number, elements: unknown[] = []): unknown[] {
     this.#enter(count, depth);
-    const elements: unknown[] = [];
     if (depth === this.#maxDepth) this.#terms.outermost ??= elements;
-    for (let i = 0; i < count; i++) elements.push(this.#value(depth - 1));
+    for (let i = 0; i < count; i++) elements[i] = this.#value(depth - 1);
     return elements;
   }
 
@@ -219,7 +218,7 @@ export class PackedReader {
     if (first === head.ARRAY_16) return this.#list(this.#u16(), depth);
     if (first === head.ARRAY_32) return this.#list(this.#u32(), depth);
     if ((first & 0xf0) !== head.FIX_ARRAY) this.#fail('expected a sequence inside an extension');
-    return this.#list(first & 15, depth);
+    return this.#list(first & 15, depth, elementsFor(first & 15));
   }
 
   #pairs(depth: number): unknown[] {
