@@ -18,6 +18,9 @@ function listen({ kind }) {
   return KINDS[kind].listen();
 }
 
+/** As many as Beamish sends in turn, so that they are not all in the cache of the processor. */
+const DIFFERENT_MESSAGES = 16;
+
 const clients = new Map();
 
 async function calls({ kind, port, count, callers, bytes }) {
@@ -25,8 +28,11 @@ async function calls({ kind, port, count, callers, bytes }) {
   const { add, take } = clients.get(kind);
   if (bytes === 0) return timed(() => callAll(add, count, callers));
   // The JSON of moleculer would make a list of numbers of a buffer, so it gets a text.
-  const data = kind === 'moleculer' ? 'x'.repeat(bytes) : Buffer.alloc(bytes, 200);
-  return timed(() => callAll(async (n) => n + 1 + bytes - (await take(data)), count, callers));
+  const make = () => (kind === 'moleculer' ? Buffer.alloc(bytes, 'x').toString() : Buffer.alloc(bytes, 200));
+  const data = Array.from({ length: DIFFERENT_MESSAGES }, make);
+  return timed(() =>
+    callAll(async (n) => n + 1 + bytes - (await take(data[n % data.length])), count, callers),
+  );
 }
 
 async function broker(nodeID, options) {
