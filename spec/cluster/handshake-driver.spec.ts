@@ -21,6 +21,7 @@ function pair(
       return lastTimer;
     },
     clearTimeout: (handle: unknown) => timers.delete(handle as number),
+    setImmediate: (fn: () => void) => fn(),
   } as unknown as Clock;
   const to = (peer: () => HandshakeDriver): Stream =>
     ({

@@ -75,6 +75,7 @@ export class Connection {
   readonly #owner: ConnectionOwner;
   readonly #framer: LengthFramer;
   readonly #handshake: HandshakeDriver;
+  readonly #openedMs: number;
   #settleClosed!: () => void;
   #ended = false;
   #isHeld = false;
@@ -105,6 +106,7 @@ export class Connection {
     const stream = new SwitchingStream(first);
     this.#stream = stream;
     this.#owner = owner;
+    this.#openedMs = clock.nowMs();
     this.outgoing = dialled !== undefined;
     this.#dialledName = dialled?.name ?? '';
     const lengthBytes = settings.tls === undefined ? 2 : 4;
@@ -418,7 +420,9 @@ export class Connection {
 
   #streamClosed(error: Error | undefined): void {
     this.#peerClosed = true;
-    if (this.#session === undefined) this.#handshake.closed(error);
+    const { clock, limits } = this.#settings;
+    if (this.#session === undefined)
+      this.#handshake.closed(error, clock.nowMs() - this.#openedMs >= limits.setupMs);
     this.#end(
       error === undefined
         ? undefined

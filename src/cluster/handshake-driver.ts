@@ -36,7 +36,6 @@ export class HandshakeDriver {
   readonly #owner: HandshakeOwner;
   readonly #setupMs: number;
   readonly #lengthBytes: LengthBytes;
-  readonly #startedMs: number;
   #timer: TimerHandle;
   #isOver = false;
 
@@ -54,7 +53,6 @@ export class HandshakeDriver {
     this.#clock = clock;
     this.#owner = owner;
     this.#setupMs = setupMs;
-    this.#startedMs = clock.nowMs();
   }
 
   start(): void {
@@ -65,8 +63,7 @@ export class HandshakeDriver {
     if (!this.#isOver) this.#perform(this.#machine.step({ type: 'frame', body }));
   }
 
-  closed(cause?: unknown): void {
-    const isLate = this.#clock.nowMs() - this.#startedMs >= this.#setupMs;
+  closed(cause?: unknown, isLate = false): void {
     if (!this.#isOver) this.#perform(this.#machine.step({ type: 'closed', cause, isLate }));
   }
 

@@ -27,6 +27,7 @@
  * | receive signals from other nodes | `inbound.ts` |
  * | send to a node that is not connected yet | `waiting-signals.ts` |
  * | batches, buffers, high-water mark, backpressure | `send-buffer.ts`, `backpressure.ts` |
+ * | move a connection to a socket that the receiver of long messages opens | `reversals.ts`, `switching-stream.ts` |
  * | TLS | `tls.ts` with certificates, `cookie-tls.ts` with the cookie |
  * | `nodeup` and `nodedown` | `node-events.ts` |
  */

@@ -495,7 +495,8 @@ export class DistDecoder {
         thrown instanceof DecodeError
           ? thrown
           : new DecodeError(messageOf(thrown), terms.position - this.#start, { cause: thrown });
-      return new Unreadable(this.#tooLong ?? error, new Tuple(terms.outermost ?? []));
+      // `filter` leaves out the places of elements that were not read.
+      return new Unreadable(this.#tooLong ?? error, new Tuple(terms.outermost?.filter(() => true) ?? []));
     }
   }
 

@@ -107,14 +107,15 @@ export const UNBOUND =
 
 /** `cluster/accept.ts` recognises the error by this text. */
 export const COOKIES_DIFFER = 'the cookies differ';
-export const COOKIES_MAY_DIFFER = 'the cookies may differ';
+export const NO_ANSWER = 'no answer within';
+export const WAITED_TOO_LONG = 'it may have waited too long';
 
 /** Whether a connection that this node has opened has probably failed because of the cookie. */
 export function isOtherCookie(error: unknown): boolean {
   return (
     error instanceof HandshakeError &&
     error.stage === 'recv_challenge_ack' &&
-    [COOKIES_DIFFER, COOKIES_MAY_DIFFER].some((text) => error.message.includes(text))
+    ![NO_ANSWER, WAITED_TOO_LONG].some((text) => error.message.includes(text))
   );
 }
 

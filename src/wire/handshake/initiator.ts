@@ -9,16 +9,17 @@ import {
   type Authentication,
   type CloseAction,
   COOKIES_DIFFER,
-  COOKIES_MAY_DIFFER,
   closedMessage,
   failure,
   type HandshakeAction,
   type HandshakeEvent,
   type LocalNode,
+  NO_ANSWER,
   type PeerNode,
   peerNode,
   UNBOUND,
   type UpAction,
+  WAITED_TOO_LONG,
 } from './handshake.ts';
 import {
   decodeChallenge,
@@ -91,7 +92,7 @@ export class Initiator {
 
   step(event: InitiatorEvent): readonly InitiatorAction[] {
     if (this.#stage === 'done') return [];
-    if (event.type === 'timeout') return this.#fail(`no answer within ${event.afterMs} ms`);
+    if (event.type === 'timeout') return this.#fail(`${NO_ANSWER} ${event.afterMs} ms`);
     if (event.type === 'closed') return this.#closed(event);
     try {
       return this.#next(event);
@@ -247,7 +248,8 @@ export class Initiator {
 
   /** A node closes the connection if our proof is wrong, but also if it has waited too long for it. */
   #closed({ cause, isLate }: Extract<InitiatorEvent, { type: 'closed' }>): readonly InitiatorAction[] {
-    const guess = this.#stage === 'recv_challenge_ack' && !isLate ? `; ${COOKIES_MAY_DIFFER}` : '';
+    const reason = isLate ? WAITED_TOO_LONG : 'the cookies may differ';
+    const guess = this.#stage === 'recv_challenge_ack' ? `; ${reason}` : '';
     return this.#fail(closedMessage(cause, guess), cause);
   }
 
