@@ -21,7 +21,7 @@ function pair(
       return lastTimer;
     },
     clearTimeout: (handle: unknown) => timers.delete(handle as number),
-    setImmediate: (fn: () => void) => fn(),
+    setImmediate: (fn: () => void) => queue.push(fn),
   } as unknown as Clock;
   const to = (peer: () => HandshakeDriver): Stream =>
     ({
@@ -120,6 +120,15 @@ describe('the handshake driver', () => {
     ]);
   });
 
+  it('reads the last message that has arrived while this program was busy, because the peer uses the connection already', () => {
+    const { start, queue, events, timers } = pair();
+    start();
+    while (!events.some((event) => event.startsWith('beta up'))) queue.shift()!();
+    for (const { fn } of [...timers.values()]) fn();
+    while (queue.length > 0) queue.shift()!();
+    expect(events.slice(2)).toEqual(['alpha up with beta@127.0.0.1']);
+  });
+
   it('has one timer of seven seconds for each step', () => {
     const { start, queue, events, timers } = pair();
     start();
@@ -129,6 +138,7 @@ describe('the handshake driver', () => {
       expect(timers.size).toBe(2);
     }
     for (const { fn } of [...timers.values()]) fn();
+    queue.pop()!();
     expect(events.slice(1)).toEqual([
       'beta failed at recv_challenge_reply, ' +
         'handshake with alpha@127.0.0.1 (127.0.0.1:5000) failed at recv_challenge_reply: no answer within 9000 ms',

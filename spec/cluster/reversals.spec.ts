@@ -75,20 +75,27 @@ async function startCounting(fails = false) {
   const counting: typeof streams = {
     ...streams,
     connect: (options) => {
-      if (options.port === nodes.epmdPort) return streams.connect(options);
       opened.push(options.port);
-      return fails ? Promise.reject(new Error('a firewall')) : streams.connect(options);
+      return fails && options.port !== nodes.epmdPort
+        ? Promise.reject(new Error('a firewall'))
+        : streams.connect(options);
     },
   };
-  return { node: await start({ env: { ...nodes.options().env!, streams: counting } }), opened };
+  const node = await start({ env: { ...nodes.options().env!, streams: counting } });
+  opened.length = 0;
+  return { node, opened };
 }
 
 it('a node that cannot reach the sender tries once, and goes on', async () => {
   const { node: b, opened } = await startCounting(true);
   const a = await start();
-  while (opened.length === 0) await stream(a, b);
+  while (opened.length < 2) await stream(a, b);
   await stream(a, b);
-  expect([opened, downs, nodes.log.filter(({ level }) => level !== 'info')]).toEqual([[a.port], [], []]);
+  expect([opened, downs, nodes.log.filter(({ level }) => level !== 'info')]).toEqual([
+    [nodes.epmdPort, a.port],
+    [],
+    [],
+  ]);
 });
 
 it('a node opens no socket to a sender that does not listen', async () => {

@@ -47,20 +47,6 @@ it('a new member that stays out of reach is still disconnected', async () => {
   await cluster.until(() => downs.some((text) => text.startsWith('a@a.sim')), { withinMs: 60_000 });
 });
 
-it('a node that was busy when the last message of the handshake arrived keeps the connection', async () => {
-  await using cluster = new SimCluster({ seed: 1 });
-  const a = await cluster.start('a@a.sim', ALONE);
-  const b = await cluster.start('b@b.sim', ALONE);
-  const downs = downsOf([a, b]);
-  cluster.link(b.name, a.name, { latencyMs: 100 });
-  b.on('nodeup', () => cluster.pause(a.name));
-  const connected = a.connect(b.name);
-  await cluster.advance(10_000);
-  cluster.resume(a.name);
-  await cluster.run(connected);
-  expect(downs).toEqual([]);
-});
-
 it.each([
   ['does not answer in time', true, /recv_challenge_ack: no answer/],
   ['has stopped waiting', false, /recv_challenge_ack: the peer closed the connection/],

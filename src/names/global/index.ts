@@ -12,8 +12,8 @@
  * *resolver* decides which process keeps it: the function that the name was registered with.
  *
  * This file is the API. `server.ts` is the name server, and `machine.ts` decides what the name server does.
- * Connections belong to `cluster/`: the name server only asks for them (`Net`). `runtime.ts` creates the one
- * `GlobalRegistry` of a node.
+ * Connections belong to `cluster/`: the name server only asks for them (`Net`, `new-members.ts`).
+ * `runtime.ts` creates the one `GlobalRegistry` of a node.
  */
 
 import { checkMs, checkOneOf, checkOptions } from '../../checks.ts';
