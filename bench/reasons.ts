@@ -1,5 +1,47 @@
 /** Why a goal can be missed. The first pattern that matches `row: goal` counts. */
-const REASONS: readonly (readonly [RegExp, string])[] = [];
+const REASONS: readonly (readonly [RegExp, string])[] = [
+  [
+    /^one-way (64 KiB|1 MiB), Beamish to Beamish: .*HTTP/,
+    'HTTP gives a long body to the system without a copy. Beamish copies it, because the sender may change a message after `send`.',
+  ],
+  [
+    /^one-way (64 KiB|1 MiB), Beamish to /,
+    'The sender copies each byte, because it may change a message after `send`. Erlang needs no copy, since its binaries never change.',
+  ],
+  [
+    /^one-way (64 KiB|1 MiB), BEAM to Beamish/,
+    'Node.js takes new memory for each read from a socket that it has accepted, and a connection with an Erlang node cannot be reversed.',
+  ],
+  [
+    /^one-way small, BEAM to Beamish/,
+    'The Erlang sender is the limit, as it is towards another Erlang node. So the ratio varies around 1.',
+  ],
+  [
+    /^sequential calls, Beamish to Beamish/,
+    'Two thirds of a call are system calls and waking up, as for a bare socket. The rest is spread over encoding, decoding, the monitor, the timeout and the mailbox.',
+  ],
+  [
+    /^entity calls, on another node/,
+    'Both nodes look up the key, and the call passes one more process on its way.',
+  ],
+  [
+    /^heartbeats of/,
+    'About half is waking up for each datagram, as the row of the bare socket shows. `node:dgram` cannot read several at once.',
+  ],
+  [
+    /^idle node/,
+    'The node wakes up for about five datagrams a second, and each time its code has left the caches of the processor.',
+  ],
+  [
+    /^simulation of 1,000 nodes/,
+    'Each node handles each datagram. The memory of all nodes does not fit into the caches, so the processor mostly waits for it.',
+  ],
+  [
+    /^(100 simulations|simulated cluster|HTTP service|import)/,
+    'The goal is an absolute time, so it depends on the speed of one core.',
+  ],
+  [/^codec/, '`JSON` is native code of V8, and our codec is JavaScript.'],
+];
 
 export function reasonFor(row: string, goal: string): string {
   const found = REASONS.find(([pattern]) => pattern.test(`${row}: ${goal}`));
