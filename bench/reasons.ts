@@ -30,7 +30,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^idle node/,
-    'The node wakes up for about five datagrams a second, and each time its code has left the caches of the processor.',
+    'The node wakes up for about five datagrams a second, and the system copies each of its own heartbeats to the ten other nodes.',
   ],
   [
     /^simulation of 1,000 nodes/,
@@ -38,7 +38,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^(100 simulations|simulated cluster|HTTP service|import)/,
-    'The goal is an absolute time, so it depends on the speed of one core.',
+    'The goal is a fixed time, and one core of this machine does not reach it.',
   ],
   [/^codec/, '`JSON` is native code of V8, and our codec is JavaScript.'],
 ];

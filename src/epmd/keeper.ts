@@ -66,9 +66,7 @@ const UNUSUAL_GAP_MS = 5_000;
 const RESTART_MS = 3_000;
 /** How long a starting node retries while another port mapper stops. */
 const START_LIMIT_MS = 5_000;
-/**
- * How long a node waits for the answer to its registration. On a busy machine, that can take many seconds.
- */
+/** On a busy machine, the answer to a registration can take many seconds. */
 const REGISTER_TIMEOUT_MS = 20_000;
 const LOOKUP_RETRY_MS = 1_000;
 /**
