@@ -1,8 +1,9 @@
 /** On a busy machine, programs get no processor for seconds. That must not separate nodes that have just met. */
 import { expect, it } from 'vitest';
-import type { Node } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+import type { Node, Pid } from '../../src/index.ts';
+import { all, converged, namesAgree, SeededRandom, SimCluster } from '../../src/testing/index.ts';
 import { isOtherCookie } from '../../src/wire/handshake/handshake.ts';
+import { seedsFor } from '../sim/seeds.ts';
 
 const ALONE = { discovery: {} };
 
@@ -18,16 +19,18 @@ async function join(cluster: SimCluster) {
   const b = await cluster.start('b@b.sim', ALONE);
   const c = await cluster.start('c@c.sim', ALONE);
   const downs = downsOf([a, b, c]);
+  const early = c.spawn((self) => self.receive());
+  await cluster.run(c.global.register('early', early));
   await cluster.run(a.connect(b.name));
   await cluster.advance(1_000);
   cluster.partition(b.name, c.name);
   await cluster.run(a.connect(c.name));
-  return { a, b, c, downs };
+  return { b, c, downs, early };
 }
 
 it('no connection is lost if the first attempts to reach a new member fail', async () => {
   await using cluster = new SimCluster({ seed: 1 });
-  const { b, c, downs } = await join(cluster);
+  const { b, c, downs, early } = await join(cluster);
   await cluster.advance(1_000);
   // A name that is registered meanwhile must reach the member too.
   const pid = b.spawn((self) => self.receive());
@@ -39,6 +42,10 @@ it('no connection is lost if the first attempts to reach a new member fail', asy
   expect(downs).toEqual([]);
   expect(c.nodes().sort()).toEqual(['a@a.sim', 'b@b.sim']);
   expect(c.global.whereis('late')?.node).toBe(b.name);
+  // The failed attempts have ended b's monitor on the process of c.
+  expect(b.global.whereis('early')).toBe(early);
+  c.exit(early, 'kill');
+  await cluster.until(() => b.global.whereis('early') === undefined, { withinMs: 1_000 });
 });
 
 it('a new member that stays out of reach is still disconnected', async () => {
@@ -87,3 +94,36 @@ it('the start fails if the port mapper does not answer at all', async () => {
   cluster.pause((await cluster.start('owner@h.sim', ALONE)).name);
   await expect(cluster.start('late@h.sim', ALONE)).rejects.toThrow(/did not answer within 20000 ms/);
 });
+
+it.for(seedsFor(20))(
+  'all nodes get the same names, whichever links fail while they meet: seed %i',
+  async (seed) => {
+    await using cluster = new SimCluster({ seed });
+    const random = new SeededRandom(seed);
+    const names = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'];
+    const any = () => names[random.between(0, names.length - 1)]!;
+    const nodes: Node[] = [];
+    for (const name of names) {
+      const other = any();
+      if (other !== name) cluster.partition(name, other);
+    }
+    for (const name of names) nodes.push(await cluster.start(name));
+    const pids: Pid[] = [];
+    const healStep = random.between(2, 11);
+    for (let step = 0; step < 12; step++) {
+      if (step === healStep) cluster.heal();
+      const node = cluster.node(any());
+      pids.push(node.spawn((self) => self.receive()) as Pid);
+      node.global.register(`name ${random.between(0, 8)}`, pids.at(-1)!).catch(() => {});
+      const victim = pids[random.between(0, 3 * step)];
+      if (victim !== undefined) cluster.node(victim.node).exit(victim, 'kill');
+      await cluster.advance(random.between(0, 4_000));
+    }
+    await cluster.advance(60_000);
+    await cluster.until(all(converged, namesAgree), { withinMs: 300_000 });
+    for (const name of nodes[0]!.global.registered()) {
+      const pid = nodes[0]!.global.whereis(name)!;
+      expect(cluster.node(pid.node).isAlive(pid)).toBe(true);
+    }
+  },
+);

@@ -152,6 +152,11 @@ export class GlobalMachine {
     return [...this.#members.known.keys()];
   }
 
+  /** Whether a node is a member to which this node has not connected yet. */
+  isNewMember(node: string): boolean {
+    return this.#members.known.has(node) && !this.#members.connected.has(node);
+  }
+
   get synced(): string[] {
     return [...this.#members.synced];
   }

@@ -17,7 +17,7 @@ import { At, mfa } from '../../process/destination.ts';
 import type { GlobalConflict } from '../../process/global-registry.ts';
 import { GEN_CAST } from '../../process/pending-calls.ts';
 import type { Process } from '../../process/process.ts';
-import { NORMAL } from '../../process/reasons.ts';
+import { NOCONNECTION, NORMAL } from '../../process/reasons.ts';
 import type { Self } from '../../process/self.ts';
 import type { ProcessSystem } from '../../process/system.ts';
 import { Down, NodeDown, NodeUp } from '../../process/system-messages.ts';
@@ -218,10 +218,21 @@ class NameServer {
     } else this.#step({ type: 'message', message });
   }
 
-  #down({ pid, ref }: Down): void {
-    if (!(pid instanceof Pid) || this.#monitors.get(pid)?.key !== ref.key) return;
-    this.#monitors.delete(pid);
-    this.#step({ type: 'down', pid });
+  #down({ pid, ref, reason }: Down): void {
+    if (!(pid instanceof Pid)) return;
+    const isCurrent = (): boolean => this.#roles.server.alive && this.#monitors.get(pid)?.key === ref.key;
+    const ended = (): void => {
+      if (isCurrent() && this.#monitors.delete(pid)) this.#stepLater({ type: 'down', pid });
+    };
+    const watchAgain = (): void => {
+      if (isCurrent()) this.#monitors.set(pid, this.#self.monitor(pid));
+    };
+    // A failed attempt to connect to a new member ends the monitor, but the process keeps its names.
+    const isNew = reason === NOCONNECTION && this.#machine.isNewMember(pid.node);
+    const connecting = isNew ? this.#newMembers.connecting(pid.node) : undefined;
+    if (connecting !== undefined) void connecting.then(watchAgain, ended);
+    else if (isNew && this.#o.net.isConnected(pid.node)) watchAgain();
+    else ended();
   }
 
   #step(event: GlobalEvent): void {
