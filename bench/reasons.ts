@@ -14,7 +14,31 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^one-way small, BEAM to Beamish/,
-    'The Erlang sender is the limit, as it is towards another Erlang node. So the ratio varies around 1.',
+    'The Erlang sender is the limit, as it is towards another Erlang node. So the ratio cannot be much above 1, and is often lower.',
+  ],
+  [
+    /^calls by 64 callers|^local calls|^local sends/,
+    'The ratio lies near its goal, and differs between runs by more than it misses it.',
+  ],
+  [
+    /^spawn and exit/,
+    'A process is several objects on the shared heap. With `asyncContext`, the default of Node.js 24, its start also makes a context.',
+  ],
+  [
+    /^workloads of actor-ts, tell/,
+    'Each message is two objects, which wait in a growing mailbox until the sender has finished. The garbage collector copies them meanwhile.',
+  ],
+  [
+    /^pool, small tasks/,
+    'piscina blocks its idle threads, which wakes them faster. Ours keep their timers and sockets running.',
+  ],
+  [
+    /^global names, memory/,
+    'Besides its key and its entry, each name has a monitor on its process, and places in five tables.',
+  ],
+  [
+    /^10,000 idle pages/,
+    'Resident memory includes the free space of the heap, of which newer versions of V8 probably keep more.',
   ],
   [
     /^sequential calls, Beamish to Beamish/,

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { freeUdpPort } from '../../spec/support/ports.ts';
 import type { GossipOptions } from '../../src/index.ts';
 import type { Fleet } from '../fleet.ts';
 import type { Row } from '../row.ts';
@@ -37,7 +38,7 @@ async function join(
   workers: readonly Worker[],
   options: GossipOptions = {},
 ): Promise<readonly Joined[]> {
-  const gossipOptions = { port: await fleet.gossipPort(), multicastIf: '127.0.0.1', ...options };
+  const gossipOptions = { port: await freeUdpPort(), multicastIf: '127.0.0.1', ...options };
   // Start Node.js in all processes first, because that would take most of the time.
   await Promise.all(workers.map((worker) => worker.ask('ready')));
   return await Promise.all(
