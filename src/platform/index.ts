@@ -218,8 +218,8 @@ export interface Rejections {
    */
   run<T>(owner: RejectionOwner | undefined, fn: (arg: T) => void, arg: T): void;
   /**
-   * Remembers the asynchronous context of the calling code, and `owner`. Up to 25 times as fast as `run`, but
-   * the scope takes memory.
+   * Remembers the asynchronous context of the calling code, and `owner`. The scope runs code much faster than
+   * `run` does, but takes memory.
    */
   scope(owner: RejectionOwner | undefined): Scope;
   /** Returns the owner of the code that calls it. */

@@ -10,7 +10,7 @@ import type { TraceContext } from '../platform/tracing.ts';
 import { limitWait, rejection } from '../platform/wait.ts';
 import { Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
-import { Tuple, tuple } from '../term/tuple.ts';
+import { Tuple } from '../term/tuple.ts';
 import { type At, type RoutedAddress, withKey } from './destination.ts';
 import type { PlainCallOptions } from './options.ts';
 import type { Process } from './process.ts';
@@ -135,7 +135,7 @@ export function methodOf(request: unknown): string | undefined {
 }
 
 export function requestTerm(method: string, args: readonly unknown[]): Atom | Tuple {
-  return args.length === 0 ? atom(method) : tuple(atom(method), ...args);
+  return args.length === 0 ? atom(method) : new Tuple([atom(method), ...args]);
 }
 
 /** Hears of all calls and casts of a node, and of the states that its entities save. */

@@ -354,9 +354,10 @@ export class Signals {
 
   #removeWatcher(watcher: Pid, ref: Ref): Monitor | undefined {
     const watchers = this.#peers.get(watcher.node)?.watchers;
-    const monitor = watchers?.get(watchKey(watcher, ref));
+    const key = watchKey(watcher, ref);
+    const monitor = watchers?.get(key);
     if (monitor === undefined) return undefined;
-    watchers!.delete(watchKey(watcher, ref));
+    watchers!.delete(key);
     monitor.target!.removeWatcher(monitor);
     return monitor;
   }
