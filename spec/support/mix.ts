@@ -1,4 +1,5 @@
 import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -64,9 +65,11 @@ export class ElixirPackage {
       stream.setEncoding('utf8').on('data', (more: string) => {
         output += more;
       });
-    const code = await new Promise((resolve) => child.once('close', resolve));
-    if (code !== 0) throw new Error(`mix ${args.join(' ')} has failed with status ${code}:\n${output}`);
-    return output;
+    const [code, signal] = await once(child, 'close');
+    if (code === 0) return output;
+    // This comes last, because a log that is cut keeps its end.
+    const failed = output.match(/^ +\d+\) (?:doc)?test .*(?:\n.+){0,3}/gm) ?? [];
+    throw new Error([output, `mix ${args.join(' ')} has ended with ${code ?? signal}`, ...failed].join('\n'));
   }
 
   /** Installs the npm package, as README.md says. */

@@ -259,6 +259,34 @@ defmodule Beamish.ProcessesTest do
       assert log =~ ~r/a Node.js process has ended( with status 3)?; another one takes its place/
     end
 
+    # Ends the Node.js process that takes calls. Returns its worker, which does not notice this until `:sys.resume/1`.
+    defp end_unnoticed(pool, messages) do
+      {worker, port, _} = eventually(fn -> pool |> Beamish.Pool.get() |> elem(0) |> List.first() end)
+      %{os_pid: os_pid} = :sys.get_state(worker)
+      :sys.suspend(worker)
+      for message <- messages, do: send(worker, message)
+      System.cmd("kill", ["-s", "KILL", "#{os_pid}"])
+      eventually(fn -> Port.info(port) == nil end)
+      worker
+    end
+
+    test "is reported with its status, even if the worker still wants to write to it", context do
+      worker = context |> pool() |> end_unnoticed([{:load, "math.js"}])
+      monitor = Process.monitor(worker)
+      :sys.resume(worker)
+      assert_receive {:DOWN, ^monitor, _, _, reason}, 60_000
+      assert reason == {:shutdown, {:status, 137}}
+    end
+
+    test "does not lose a cast that comes just after it", context do
+      pool = pool(context)
+      file = temporary_file()
+      worker = end_unnoticed(pool, [])
+      Beamish.cast({"calls.js", :blockThenWrite}, [0, file], name: pool)
+      :sys.resume(worker)
+      eventually(fn -> File.exists?(file) end)
+    end
+
     test "that an uncaught error causes waits for the running calls, while another process takes the next ones",
          context do
       pool = pool(context)

@@ -47,8 +47,8 @@ defmodule Beamish.WaitingTest do
     assert Beamish.call({"calls.js", :later}, [1], @options) == {:ok, 1}
   end
 
-  @preloaded Path.join(System.tmp_dir!(), "preloaded-#{System.pid()}.cjs")
-  @tag options: [env: [{"NODE_OPTIONS", "--require=#{@preloaded}"}]]
+  @mended Path.join(System.tmp_dir!(), "mended-#{System.pid()}")
+  @tag options: [node_args: ["--require", Path.expand("js/broken.cjs", __DIR__)], env: [{"MENDED", @mended}]]
   test "calls fail as soon as the first Node.js processes have ended before they were ready, and only calls start others" do
     {_, _, _, manager} = Beamish.Pool.get(__MODULE__)
     assert {:error, %Error{reason: :exit, message: message}} = Beamish.call({"calls.js", :pid}, [], @options)
@@ -61,13 +61,12 @@ defmodule Beamish.WaitingTest do
     send(manager, :balance)
     assert :sys.get_state(manager).workers == %{}
 
-    File.write!(@preloaded, "")
-    on_exit(fn -> File.rm!(@preloaded) end)
+    File.write!(@mended, "")
+    on_exit(fn -> File.rm!(@mended) end)
     assert {:ok, _} = Beamish.call({"calls.js", :pid}, [], @options)
   end
 
-  # On a busy machine, this process may end before it is ready. Then it counts as well.
-  @tag options: [env: [{"NODE_OPTIONS", "--import=data:text/javascript,setTimeout(process.exit,500,1)"}]]
+  @tag options: [node_args: ["--require", Path.expand("js/short-lived.cjs", __DIR__)]]
   test "processes that always end soon after they are ready count as failures in a row, so the pauses between them grow" do
     {_, _, _, manager} = Beamish.Pool.get(__MODULE__)
     wait = fn wait -> :sys.get_state(manager).failures > 3 || (Process.sleep(10) && wait.(wait)) end

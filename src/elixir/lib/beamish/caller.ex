@@ -47,8 +47,8 @@ defmodule Beamish.Caller do
       {pid, port, _running} ->
         ref = :erlang.alias([:reply])
 
-        # `write` returns false if this worker has just ended. It takes no more calls, so the next attempt finds another worker.
-        if write(port, Frame.call(ref, call)),
+        # A worker that has just ended takes no more calls, so the next attempt finds another worker.
+        if Frame.write(port, Frame.call(ref, call)),
           do: await(ref, pid, timeout),
           else: pool |> Pool.get(timeout) |> attempt(pool, call)
 
@@ -70,16 +70,15 @@ defmodule Beamish.Caller do
     ref = make_ref()
     frame = Frame.call(ref, Frame.call(function, args, flags))
 
-    case :atomics.get(waiting, 1) == 0 && take(workers, concurrency) do
-      {pid, port, _} ->
-        Worker.watch(pid, ref, nil)
-        write(port, frame)
-
-      _none ->
+    with {pid, port, _} <- :atomics.get(waiting, 1) == 0 && take(workers, concurrency),
+         Worker.watch(pid, ref, nil),
+         true <- Frame.write(port, frame) do
+      :ok
+    else
+      _ ->
         send(manager, {:wait, ref, nil, frame})
+        :ok
     end
-
-    :ok
   end
 
   @doc """
@@ -198,12 +197,6 @@ defmodule Beamish.Caller do
   end
 
   defp least([], _, best), do: best
-
-  def write(port, frame) do
-    Port.command(port, frame)
-  rescue
-    ArgumentError -> false
-  end
 
   defp await(ref, pid, timeout) do
     short = min(timeout, @short_ms)

@@ -7,6 +7,13 @@ defmodule Beamish.Frame do
   @stream 2
   @cast 4
 
+  @doc "Sends a frame. Returns false if the Node.js process has ended, which its worker may not know yet."
+  def write(port, frame) do
+    Port.command(port, frame)
+  rescue
+    ArgumentError -> false
+  end
+
   @doc "Returns the first frame: the folder of the modules, and the files that the Node.js process loads before its first call."
   def config(dir, files), do: frame(0, {dir, files})
 

@@ -4,7 +4,7 @@ defmodule Beamish.Manager do
   # the next calls wait here, in order.
   use GenServer
   require Logger
-  alias Beamish.{Caller, Error, Files, Worker}
+  alias Beamish.{Caller, Error, Files, Frame, Worker}
 
   def start_link(pool), do: GenServer.start_link(__MODULE__, pool)
 
@@ -271,7 +271,7 @@ defmodule Beamish.Manager do
          {pid, port, _} <- Caller.take(workers, concurrency),
          Worker.watch(pid, ref, caller),
          # `write` returns false if the worker has just ended. Then the call stays in the queue.
-         true <- Caller.write(port, frame) do
+         true <- Frame.write(port, frame) do
       if monitor, do: Process.demonitor(monitor, [:flush])
       send(ref, {ref, :sent, pid})
       dispatch(%{state | queue: queue})

@@ -8,7 +8,7 @@ defmodule Beamish.Requests do
     Task.Supervisor.start_child(pool.requests, fn ->
       Caller.represent(caller)
       {ok?, value} = result(pool.allow, module, function, args)
-      Caller.write(port, Frame.answer(id, ok?, value))
+      Frame.write(port, Frame.answer(id, ok?, value))
     end)
   end
 

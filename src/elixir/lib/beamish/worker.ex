@@ -64,7 +64,7 @@ defmodule Beamish.Worker do
     Process.flag(:priority, :high)
     Process.flag(:trap_exit, true)
     port = open_port(pool)
-    Port.command(port, Frame.config(pool.dir, options.files))
+    Frame.write(port, Frame.config(pool.dir, options.files))
     :proc_lib.init_ack({:ok, self()})
 
     loop(%{
@@ -215,12 +215,12 @@ defmodule Beamish.Worker do
   defp handle({:leave, ref}, state) when is_map_key(state.watched, ref), do: abort(state, ref)
 
   defp handle({:more, ref, parts}, state) do
-    Port.command(state.port, Frame.more(ref, parts))
+    Frame.write(state.port, Frame.more(ref, parts))
     state
   end
 
   defp handle({:load, file}, state) do
-    Port.command(state.port, Frame.load(file))
+    Frame.write(state.port, Frame.load(file))
     state
   end
 
@@ -258,7 +258,7 @@ defmodule Beamish.Worker do
   end
 
   defp abort(state, ref) do
-    Port.command(state.port, Frame.cancel(ref))
+    Frame.write(state.port, Frame.cancel(ref))
     forget(ref, state)
   end
 
@@ -285,7 +285,7 @@ defmodule Beamish.Worker do
 
   defp ask(%{unanswered: nil, pings: last} = state) do
     number = last + 1
-    Port.command(state.port, Frame.ping(number))
+    Frame.write(state.port, Frame.ping(number))
     Process.send_after(self(), {:suspend, number}, @suspend_ms)
     Process.send_after(self(), {:blocked, number}, @blocked_ms)
     %{state | pings: number, unanswered: number}
