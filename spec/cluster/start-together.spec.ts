@@ -1,6 +1,6 @@
 /** On a busy machine, programs get no processor for seconds. That must not separate nodes that have just met. */
 import { expect, it } from 'vitest';
-import type { Node, Pid } from '../../src/index.ts';
+import { hosts, type Node, type Pid } from '../../src/index.ts';
 import { all, converged, namesAgree, SeededRandom, SimCluster } from '../../src/testing/index.ts';
 import { isOtherCookie } from '../../src/wire/handshake/handshake.ts';
 import { seedsFor } from '../sim/seeds.ts';
@@ -52,6 +52,26 @@ it('a new member that stays out of reach is still disconnected', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { downs } = await join(cluster);
   await cluster.until(() => downs.some((text) => text.startsWith('a@a.sim')), { withinMs: 60_000 });
+});
+
+it('a new member is reached at its address from discovery, while the port mappers are too busy to answer', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const mappers = [await cluster.start('mapper@b.sim', ALONE), await cluster.start('mapper@c.sim', ALONE)];
+  const a = await cluster.start('a@a.sim', ALONE);
+  const b = await cluster.start('b@b.sim', { ...ALONE, listen: { port: 4370 } });
+  // The only attempt of discovery fails. Later both connect at once, and the greater name, `c`, wins.
+  cluster.partition(b.name, 'c@c.sim');
+  const discovery = hosts([{ name: b.name, port: 4370 }], { interval: 3_600_000 });
+  const c = await cluster.start('c@c.sim', { discovery });
+  await cluster.run(a.connect(b.name));
+  await cluster.advance(60_000);
+  cluster.heal();
+  await cluster.advance(60_000);
+  expect(b.nodes()).toEqual([a.name]);
+  await cluster.run(a.connect(c.name));
+  for (const { name } of mappers) cluster.pause(name);
+  await cluster.until(() => b.nodes().includes(c.name), { withinMs: 1_000 });
+  for (const { name } of mappers) cluster.resume(name);
 });
 
 it.each([
