@@ -4,10 +4,12 @@ defmodule Beamish.ProcessesTest do
   import ExUnit.CaptureLog
   alias Beamish.Error
 
+  # Tests with the tag :blocks get the usual pool, which replaces blocked processes.
   defp pool(context, options \\ []) do
     name = Module.concat(__MODULE__, "Pool#{context.line}")
     path = Keyword.get(options, :path, Path.expand("js", __DIR__))
-    start_supervised!({Beamish, Keyword.merge([name: name, path: path, size: 1], options)})
+    kind = if context[:blocks], do: Beamish, else: PatientPool
+    start_supervised!({kind, Keyword.merge([name: name, path: path, size: 1], options)})
     name
   end
 
@@ -187,6 +189,7 @@ defmodule Beamish.ProcessesTest do
       eventually(fn -> count.() == 0 end)
     end
 
+    @tag :blocks
     test "in an endless loop ends with its process, and another process takes the next calls", context do
       pool = pool(context)
       {:ok, os_pid} = call(pool, :pid)
@@ -196,6 +199,7 @@ defmodule Beamish.ProcessesTest do
       eventually(fn -> not alive?(os_pid) end)
     end
 
+    @tag :blocks
     test "that is slow, but ends before its time-out, does not end its process", context do
       pool = pool(context)
 
@@ -208,6 +212,7 @@ defmodule Beamish.ProcessesTest do
       for {:ok, os_pid} <- Enum.uniq(pids), do: assert(alive?(os_pid))
     end
 
+    @tag :blocks
     test "without an answer (a cast) can finish, even if it blocks its process", context do
       # Beamish stops a blocked process if nobody waits for its calls. It must not do this during a cast, for which nobody ever waits.
       pool = pool(context)
@@ -216,6 +221,7 @@ defmodule Beamish.ProcessesTest do
       eventually(fn -> File.read(file) == {:ok, "done"} end)
     end
 
+    @tag :blocks
     test "that never ends does not count as running after it was aborted", context do
       pool = pool(context, concurrency: 2)
       for _ <- 1..2, do: assert({:error, %Error{reason: :timeout}} = call(pool, :never, [], timeout: 10))
@@ -236,6 +242,7 @@ defmodule Beamish.ProcessesTest do
   end
 
   describe "the end of a process" do
+    @tag :blocks
     test "is not caused by a long computation", context do
       pool = pool(context)
 
@@ -370,6 +377,7 @@ defmodule Beamish.ProcessesTest do
       assert for(_ <- 1..5, do: receive(do: (n -> n))) == [1, 2, 3, 4, 5]
     end
 
+    @tag :blocks
     test "go to the processes that are not blocked", context do
       pool = pool(context, size: 2)
       eventually(fn -> match?({[_, _], _, _, _}, Beamish.Pool.get(pool)) end)
@@ -449,9 +457,7 @@ defmodule Beamish.ProcessesTest do
         capture_log([format: "<$level $message>"], fn ->
           {:ok, os_pid} = call(pool, :pid)
           call(pool, :loose)
-          # On a busy machine, another process may take the next call.
-          call(pool, :pid)
-          assert {_, 0} = System.cmd("kill", ["-0", "#{os_pid}"])
+          assert call(pool, :pid) == {:ok, os_pid}
         end)
 
       assert log =~ ~r/<error unhandled rejection: Error: nobody handles this\n    at loose \(.*calls.js/
@@ -564,6 +570,7 @@ defmodule Beamish.ProcessesTest do
   end
 
   describe "a module" do
+    @tag :blocks
     test "that takes long to load is loaded once by each process, even if its first caller gives up", context do
       [dir, loads, release] = [temporary_file(), temporary_file(), temporary_file()]
       File.mkdir!(dir)
@@ -752,7 +759,8 @@ defmodule Beamish.ProcessesTest do
     pool = pool(context)
 
     for signal <- ~w(TERM KILL ABRT) do
-      {:ok, node} = call(pool, :pid)
+      # The pool may not know yet that the last process has ended.
+      {:ok, node} = call(pool, :pid, [], idempotent: true)
       {:ok, program} = call(pool, :start, ["sleep", "100000"])
       System.cmd("kill", ["-s", signal, "#{node}"])
       eventually(fn -> not alive?(program) end)

@@ -8,7 +8,7 @@ defmodule Beamish.WaitingTest do
 
   setup context do
     options = [name: __MODULE__, path: Path.expand("js", __DIR__), size: 1, concurrency: 1] ++ context[:options]
-    start_supervised!({Beamish, options})
+    start_supervised!({PatientPool, options})
     :ok
   end
 

@@ -104,6 +104,8 @@ defmodule Beamish.Pool do
       node_args: options[:node_args],
       env: for({key, value} <- env, do: {to_charlist(key), to_charlist(value)}),
       program: program(),
+      # If a Node.js process does not answer a ping for this time, another one takes its place.
+      blocked_ms: 80,
       waiting: :atomics.new(1, [])
     }
   end

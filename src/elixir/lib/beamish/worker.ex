@@ -10,8 +10,6 @@ defmodule Beamish.Worker do
 
   # A Node.js process that does not answer a ping for this time gets no new calls.
   @suspend_ms 10
-  # After this time without an answer, another Node.js process takes its place.
-  @blocked_ms 80
   # After this time without an answer, the worker stops the Node.js process if no caller waits for it.
   @unwatched_stop_ms 300
   # After this time without an answer, the worker stops the Node.js process, even if callers still wait for it.
@@ -228,7 +226,7 @@ defmodule Beamish.Worker do
 
   defp handle({:blocked, number}, %{unanswered: number, blocked: nil} = state) do
     if state.loading && now() - state.loading < @stop_ms do
-      Process.send_after(self(), {:blocked, number}, @blocked_ms)
+      Process.send_after(self(), {:blocked, number}, state.pool.blocked_ms)
       state
     else
       send(state.manager, {:blocked, self()})
@@ -287,7 +285,7 @@ defmodule Beamish.Worker do
     number = last + 1
     Frame.write(state.port, Frame.ping(number))
     Process.send_after(self(), {:suspend, number}, @suspend_ms)
-    Process.send_after(self(), {:blocked, number}, @blocked_ms)
+    Process.send_after(self(), {:blocked, number}, state.pool.blocked_ms)
     %{state | pings: number, unanswered: number}
   end
 
