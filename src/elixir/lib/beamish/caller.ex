@@ -70,15 +70,14 @@ defmodule Beamish.Caller do
     ref = make_ref()
     frame = Frame.call(ref, Frame.call(function, args, flags))
 
-    with {pid, port, _} <- :atomics.get(waiting, 1) == 0 && take(workers, concurrency),
-         Worker.watch(pid, ref, nil),
-         true <- Frame.write(port, frame) do
-      :ok
-    else
-      _ ->
-        send(manager, {:wait, ref, nil, frame})
-        :ok
-    end
+    sent? =
+      with {pid, port, _} <- :atomics.get(waiting, 1) == 0 && take(workers, concurrency) do
+        Worker.watch(pid, ref, nil)
+        Frame.write(port, frame)
+      end
+
+    if !sent?, do: send(manager, {:wait, ref, nil, frame})
+    :ok
   end
 
   @doc """
