@@ -21,10 +21,10 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { UNSHARE } from './support/namespaces.ts';
+import { blocksOf, compile, expectToRun, filesIn, standalone } from './support/guides.ts';
 import { takesLong } from './support/needs.ts';
 import { describeNetns } from './support/netns/lab.ts';
-import { copyProject, DOCUMENTS, MODULES, type Packed, packInto } from './support/packed.ts';
+import { copyProject, DOCUMENTS, linkModules, MODULES, type Packed, packInto } from './support/packed.ts';
 import { freePort, freeUdpPort } from './support/ports.ts';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
@@ -37,10 +37,7 @@ beforeAll(async () => {
   const project = join(folder, 'project');
   copyProject(project);
   packed = await packInto(installed, project);
-  for (const name of ['xstate', 'ws', 'fast-check', 'pure-rand', '@types/node', 'undici-types']) {
-    mkdirSync(dirname(join(user, 'node_modules', name)), { recursive: true });
-    symlinkSync(join(MODULES, name), join(user, 'node_modules', name));
-  }
+  linkModules(user);
   cpSync(fileURLToPath(new URL('support/package', import.meta.url)), user, { recursive: true });
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -134,9 +131,7 @@ describe('the package', () => {
   });
 
   it('contains all files to which its documents link', () => {
-    const guides = (readdirSync(join(installed, 'examples'), { recursive: true }) as string[])
-      .filter((path) => path.endsWith('.md'))
-      .map((path) => join('examples', path));
+    const guides = filesIn(installed, 'examples', '.md');
     const missing = [...DOCUMENTS, ...guides].flatMap((document) =>
       [...readFileSync(join(installed, document), 'utf8').matchAll(/\]\((?!https?:|#)([^)#]+)/g)]
         .map((match) => match[1] as string)
@@ -313,58 +308,16 @@ it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
   await start((npm) => process.kill(-npm, 'SIGINT'));
 });
 
-/** Returns the complete programs in the guides and docstrings, each with the output that the guide shows after it. */
-function printedPrograms() {
-  const files = (folder: string, ending: string) =>
-    (readdirSync(join(ROOT, folder), { recursive: true }) as string[])
-      .filter((path) => path.endsWith(ending))
-      .map((path) => join(folder, path));
-  // These guides are left out, because specs in spec/examples check their programs.
-  const guides = files('examples', 'README.md').filter((path) => !/services|simulation|images/.test(path));
-  return ['README.md', ...guides, ...files('src', '.ts')].flatMap((file) => {
-    const text = readFileSync(join(ROOT, file), 'utf8');
-    const lines = file.endsWith('.ts') ? text.replace(/^ *\* ?/gm, '') : text;
-    const blocks = lines.matchAll(/(?:`([\w-]+\.ts)`:\n\n)?^```ts\n(.*?)^```\n(?:\s*```text\n(.*?)^```)?/gms);
-    return [...blocks].map(([, saved, code = '', output], index) => ({
-      name: `${file} ${index + 1}`,
-      code,
-      output,
-      /** The name that the guide gives to the file. */
-      file: saved,
-    }));
-  });
-}
-
 describeNetns('a program in the documentation', () => {
-  const programs = printedPrograms().map((program, index) => ({
-    ...program,
-    file: program.file ?? `printed${index}.ts`,
-  }));
-  // The other programs need a second program at the same time, so spec/examples/following.spec.ts runs them.
-  const alone = programs.filter(
-    ({ name, code }) =>
-      !name.includes('first-actor') && (!code.includes('startNode(') || code.includes('.stop(')),
+  // These guides are left out, because specs in spec/examples check their programs.
+  const guides = filesIn(ROOT, 'examples', 'README.md').filter(
+    (path) => !/services|simulation|images/.test(path),
   );
+  const documents = ['README.md', ...guides, ...filesIn(ROOT, 'src', '.ts')];
+  const programs = blocksOf(ROOT, documents).filter(({ language }) => language === 'ts');
+  const printed = join(user, 'printed');
 
-  beforeAll(async () => {
-    setKind('module');
-    for (const { file, code } of programs) writeFileSync(join(user, file), code);
-    const settings = ['--strict', '--module', 'nodenext', '--target', 'es2022', '--types', 'node'];
-    settings.push('--rewriteRelativeImportExtensions');
-    const names = programs.map(({ file }) => file);
-    await run(join(MODULES, '.bin/tsc'), [...settings, ...names]).catch((error) => {
-      throw new Error(error.stdout);
-    });
-  });
+  beforeAll(() => compile(printed, programs));
 
-  // Each program runs in its own network, because all of them use the default ports.
-  it.each(alone)('runs as printed: $name', async ({ file, output }) => {
-    const inNetwork = ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
-    const [unshare, ...args] = [...UNSHARE, ...inNetwork, process.execPath, file.replace(/ts$/, 'js')];
-    const { stdout } = await promisify(execFile)(unshare, args, {
-      cwd: user,
-      env: { PATH: process.env.PATH, HOME: user },
-    });
-    if (output !== undefined) expect(stdout).toBe(output);
-  });
+  it.each(standalone(programs))('runs as printed: $name', (block) => expectToRun(printed, block));
 });

@@ -1,7 +1,7 @@
 /** Packs the package with npm, as for a release. */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
@@ -52,4 +52,13 @@ export async function packInto(installed: string, project: string): Promise<Pack
   mkdirSync(installed, { recursive: true });
   await run('tar', ['xzf', packed.filename, '--strip-components=1', '-C', installed]);
   return { ...packed, filename: join(project, packed.filename), warnings: stderr };
+}
+
+/** Gives the project of a user the packages that Beamish and its types need, and some `others`, from the dependencies of this project. */
+export function linkModules(user: string, ...others: readonly string[]): void {
+  for (const name of ['xstate', 'ws', 'fast-check', 'pure-rand', '@types/node', 'undici-types', ...others]) {
+    const link = join(user, 'node_modules', name);
+    mkdirSync(dirname(link), { recursive: true });
+    symlinkSync(join(MODULES, name), link);
+  }
 }

@@ -1,11 +1,13 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import type { TestOptions } from 'vitest';
 import type { NodeOptions } from '../../../src/index.ts';
 import { compiled } from '../compiled.ts';
+import { skipBecause } from '../needs.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -19,6 +21,18 @@ export function hasCommit(commit: string): boolean {
   }
 }
 
+/** Returns options for `describe`. Without the commit, `npm test` skips the tests, and `.ci/run` fails. */
+export function needsCommit(commit: string): TestOptions {
+  return hasCommit(commit) ? {} : skipBecause(`this clone has no commit ${commit} (git fetch --unshallow)`);
+}
+
+/** Writes files and folders of this repository into `folder`, as they were at a commit. */
+export function extract(commit: string, paths: readonly string[], folder: string): void {
+  const archive = execFileSync('git', ['archive', commit, ...paths], { cwd: ROOT, maxBuffer: 2 ** 26 });
+  mkdirSync(folder, { recursive: true });
+  execFileSync('tar', ['x', '-C', folder], { input: archive });
+}
+
 /** Builds the package as it was at an earlier commit, as one file. */
 export class EarlierRelease {
   readonly #folder: string;
@@ -30,8 +44,7 @@ export class EarlierRelease {
   static async build(commit: string): Promise<EarlierRelease> {
     const folder = mkdtempSync(join(tmpdir(), 'beamish-earlier-'));
     const release = new EarlierRelease(folder);
-    const archive = execFileSync('git', ['archive', commit, 'src'], { cwd: ROOT, maxBuffer: 2 ** 26 });
-    execFileSync('tar', ['x', '-C', folder], { input: archive });
+    extract(commit, ['src'], folder);
     await build({
       entryPoints: [join(folder, 'src/index.ts')],
       outfile: release.#file,

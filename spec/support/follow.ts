@@ -1,0 +1,105 @@
+/** Follows a guide whose programs run at the same time: writes its files to an empty folder, and runs its commands in order. */
+import { spawn } from 'node:child_process';
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, onTestFinished } from 'vitest';
+import { freePort } from './ports.ts';
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url));
+/** A paragraph, a block of code, and what the code prints. */
+const STEPS =
+  /^(.+(?:\n.+)*\n\n)?```(ts|js|sh|erlang|elixir)\n([\s\S]+?)\n```(?:\n\n```text\n([\s\S]+?\n)```)?$/gm;
+
+/** A shell that keeps its variables, as `iex` does. It reads one block of code from each line, in base 64, and prints the value. */
+const SHELL = `
+  Enum.reduce(IO.stream(), [], fn line, variables ->
+    {value, variables} = line |> String.trim() |> Base.decode64!() |> Code.eval_string(variables)
+    IO.inspect(value, width: :infinity)
+    variables
+  end)`;
+
+/**
+ * @param sections - the headings of the parts to follow. Without them, follows the whole guide
+ * @param user - a project that has the packed package and tsx. Without it, the programs import the bundle of `compiled.ts`
+ * @returns the languages of the blocks that were run
+ */
+export async function follow(guide: string, sections?: readonly string[], user?: string): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'beamish-guide-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  await symlink(join(user ?? ROOT, 'node_modules'), join(folder, 'node_modules'));
+  await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
+  const { BEAMISH_COOKIE: _, TSX_TSCONFIG_PATH, ...variables } = process.env;
+  const env = {
+    ...variables,
+    ...(user === undefined && { TSX_TSCONFIG_PATH }),
+    HOME: folder,
+    ERL_EPMD_PORT: String(await freePort()),
+    LC_ALL: 'C.UTF-8',
+  };
+
+  const start = (file: string, ...args: string[]) => {
+    const child = spawn(file, args, { cwd: folder, env, stdio: ['pipe', 'pipe', 'inherit'] });
+    const ended = new Promise((resolve) => child.once('exit', resolve).once('error', resolve));
+    // The folder can only be removed when no program writes to it.
+    onTestFinished(async () => {
+      child.kill('SIGKILL');
+      await ended;
+    });
+    child.stdout.setEncoding('utf8');
+    return child;
+  };
+  /** Resolves with the next output when it is as long as expected, or when the program has ended. The program may continue. */
+  const outputOf = (child: ReturnType<typeof start>, expected: string): Promise<string> =>
+    new Promise((resolve, reject) => {
+      let output = '';
+      child.once('error', reject);
+      child.stdout.removeAllListeners('data').on('data', (text) => {
+        output += text;
+        if (output.length >= expected.length) resolve(output);
+      });
+      child.stdout.once('end', () => resolve(output));
+    });
+
+  let shell: ReturnType<typeof start> | undefined;
+  const done: string[] = [];
+  let text = await readFile(guide, 'utf8');
+  const ports = new Map<string, number>();
+  for (const port of ['8080', '8081']) ports.set(port, await freePort());
+  text = text.replace(/\b808[01]\b/g, (port) => String(ports.get(port)));
+  const section = (heading: string) => text.split(/^## /m).find((one) => one.startsWith(`${heading}\n`));
+  const part = sections?.map(section).join('') ?? text;
+  for (const [, before, kind, code, output] of part.matchAll(STEPS)) {
+    // A result can also be a comment in the last line.
+    const printed = output ?? /# (.+)$/.exec(code!)?.[1]?.concat('\n') ?? '';
+    const run = (file: string, ...args: string[]) => outputOf(start(file, ...args), printed);
+    const runFile = (...args: string[]) => run(process.execPath, '--import', 'tsx', ...args);
+    const [, command] = /^(?:npx tsx|node) (.+)$/.exec(code!) ?? [];
+    const [, method = '', url] = /^curl -X (\w+) '(.+)'$/.exec(code!) ?? [];
+    if (kind === 'ts' || kind === 'js') {
+      const [, saved] = /`(\w+\.m?[tj]s)`:$/m.exec(before ?? '') ?? [];
+      const file = saved ?? `program${done.length}.ts`;
+      await writeFile(join(folder, file), code!);
+      if (printed !== '') expect(await runFile(file)).toBe(printed);
+      else if (saved === undefined) {
+        // The reader sees nothing, but the test must know when the program is ready.
+        await writeFile(join(folder, file), `${code}\nconsole.log('ready');`);
+        expect(await outputOf(start(process.execPath, '--import', 'tsx', file), 'ready\n')).toBe('ready\n');
+      }
+    } else if (command !== undefined) expect(await runFile(...command.split(' '))).toBe(printed);
+    else if (url !== undefined) expect(await (await fetch(`http://${url}`, { method })).text()).toBe(printed);
+    else if (kind === 'erlang') {
+      const print = `io:format("~p~n", [${code!.replace(/\.$/, '')}])`;
+      // This node stays, as the shell of the reader does.
+      expect(await run('erl', '-noshell', '-name', 'joe@127.0.0.1', '-eval', print)).toBe(printed);
+    } else if (kind === 'elixir') {
+      shell ??= start('elixir', '--name', 'jose@127.0.0.1', '-e', SHELL);
+      const answer = outputOf(shell, printed);
+      shell.stdin.write(`${Buffer.from(code!).toString('base64')}\n`);
+      expect(await answer).toBe(printed);
+    } else throw new Error(`this test cannot run: ${code}`);
+    done.push(kind!);
+  }
+  return done.join(' ');
+}
