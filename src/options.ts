@@ -303,11 +303,12 @@ export interface NodeOptions {
   /**
    * A function that sees each call and cast to the actors, entities and pools of this node, from wherever it
    * comes. It returns `next()` to run the method. If it throws, the caller gets a `ReplyError`, and the actor
-   * goes on. It may be async; the actor handles nothing else meanwhile.
+   * goes on. A browser gets the text only if the function has thrown a `ReplyError` itself. It may be async;
+   * the actor handles nothing else meanwhile.
    *
    * ```js
    * aroundCall: ({ actor, method, context }, next) => {
-   *   if (actor === 'account' && context.user === undefined) throw new Error('log in first');
+   *   if (actor === 'account' && context.user === undefined) throw new ReplyError('log in first');
    *   return next();
    * }
    * ```

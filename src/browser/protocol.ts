@@ -6,11 +6,11 @@ import type { FeedPosition, FeedProgress } from '../inbox.ts';
 
 /** Why a call of a page has failed. */
 export type LiveErrorCode =
-  /** The method, or `aroundCall`, has answered with an error. It has the `message` and the `data`. */
+  /** The method, or `aroundCall`, has thrown a `ReplyError`. It has the `message` and the `data`. */
   | 'ReplyError'
   /** There was no answer in time. */
   | 'CallTimeoutError'
-  /** The actor has crashed, or cannot be reached. The log of the server says why. */
+  /** The actor has crashed or cannot be reached, or a hook has failed. The log of the server says why. */
   | 'ExitError'
   /** A value cannot be sent. */
   | 'EncodeError'

@@ -4,6 +4,7 @@ import { activeContext, type CallContext, NO_CONTEXT } from '../platform/call-co
 import { isPromise } from '../platform/listeners.ts';
 import { isOfProgram } from './drain.ts';
 import type { Process } from './process.ts';
+import { hookError } from './reasons.ts';
 
 /** A call or a cast that is about to run. */
 export interface IncomingCall {
@@ -19,7 +20,10 @@ export interface IncomingCall {
   readonly context: CallContext;
 }
 
-/** Call `next()` to run the method, and return its result. Throw an error to refuse the call. */
+/**
+ * Call `next()` to run the method, and return its result. Throw an error to refuse the call. A browser gets the
+ * error's text only if it is a `ReplyError`.
+ */
 export type AroundCall = (call: IncomingCall, next: () => unknown) => unknown;
 
 /** Runs a method of a process inside the hook. The processes of Beamish itself have no hook. */
@@ -50,11 +54,11 @@ export function around(hook: AroundCall, call: Omit<IncomingCall, 'context'>, ru
   };
   const refused = (error: unknown): never => {
     if (error instanceof ReplyError || (failure !== undefined && failure.error === error)) throw error;
-    throw new ReplyError(messageOf(error), { cause: error });
+    throw hookError(messageOf(error), { cause: error });
   };
   const answered = (value: unknown): unknown => {
     if (hasRun || value !== undefined) return value;
-    throw new ReplyError(`${call.method} was not run: the function aroundCall must return next(), or throw`);
+    throw hookError(`${call.method} was not run: the function aroundCall must return next(), or throw`);
   };
   return settle(() => hook({ ...call, context: activeContext() ?? NO_CONTEXT }, next), answered, refused);
 }

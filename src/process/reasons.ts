@@ -152,6 +152,20 @@ function thrownOf(reason: unknown): unknown {
   return what === NOCATCH ? value : undefined;
 }
 
+/** The `Name` in the reason for a `hookError`. In Erlang's format, an error has only a name and a message. */
+const HOOK_ERROR = 'AroundCallError';
+
+/**
+ * Makes the `ReplyError` that callers get if `aroundCall` fails with any other error. Nobody wrote its text
+ * for strangers, so it has a mark, which stays with it through other actors, workers and nodes.
+ */
+export function hookError(message: string, options?: { readonly cause: unknown }): ReplyError {
+  return Object.defineProperty(new ReplyError(message, options), 'isFromHook', { value: true });
+}
+
+export const isHookError = (error: unknown): error is ReplyError & { readonly isFromHook: true } =>
+  error instanceof ReplyError && 'isFromHook' in error;
+
 /**
  * Returns the reason `{{js_error, Name, Message}, {reply, Data}}`, with which one Beamish node tells another
  * that a handler has answered a call with a `ReplyError`.
@@ -160,7 +174,8 @@ function thrownOf(reason: unknown): unknown {
  * node that does not know this form rejects the call with an `ExitError`, whose `cause` is the error.
  */
 export function replyReason(error: ReplyError): Tuple {
-  return tuple(new ErrorReason(error), tuple(REPLY, error.data));
+  const what = new ErrorReason(error, isHookError(error) ? HOOK_ERROR : undefined);
+  return tuple(what, tuple(REPLY, error.data));
 }
 
 /** The reverse of `replyReason`. Returns undefined for any other reason. */
@@ -171,8 +186,14 @@ export function replyErrorOf(reason: unknown): ReplyError | undefined {
   if (!(reply instanceof Tuple && reply.length === 2 && reply.elements[0] === REPLY)) return undefined;
   if (what instanceof ErrorReason && what.error instanceof ReplyError) return what.error;
   // The error was encoded as a term, which contains only its name and text.
-  return new ReplyError(textOf(what.elements[2]), { data: reply.elements[1] });
+  const [, name, message] = what.elements;
+  if (textIn(name) === HOOK_ERROR) return hookError(textOf(message));
+  return new ReplyError(textOf(message), { data: reply.elements[1] });
 }
+
+/** With the option `binaries: 'bytes'`, a string in Erlang's format arrives as bytes. */
+const textIn = (term: unknown): unknown =>
+  term instanceof Uint8Array ? new TextDecoder().decode(term) : term;
 
 /** A reason that cannot be encoded becomes text. */
 export function copiedReason(reason: unknown, copy: (value: unknown) => unknown): unknown {

@@ -13,8 +13,8 @@ export const JS_ERROR = atom('js_error');
 export class ErrorReason extends Tuple {
   readonly #error: Error;
 
-  constructor(error: Error) {
-    super([JS_ERROR, nameOf(error), messageOf(error)]);
+  constructor(error: Error, name: string = nameOf(error)) {
+    super([JS_ERROR, name, messageOf(error)]);
     this.#error = error;
   }
 

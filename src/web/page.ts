@@ -20,8 +20,8 @@ import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isMissingMethod } from '../process/call-errors.ts';
 import { describeDestination } from '../process/destination.ts';
 import type { Caller } from '../process/pending-calls.ts';
-import { isUnsendableReason } from '../process/reasons.ts';
-import { isHandle, Link, type LinkedCall } from '../process/streams/index.ts';
+import { describeThrown, isHookError, isUnsendableReason } from '../process/reasons.ts';
+import { Floor, isHandle, Link, type LinkedCall } from '../process/streams/index.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import type { Tuple } from '../term/tuple.ts';
 import type { Settings } from './options.ts';
@@ -247,7 +247,8 @@ export class Page {
     try {
       this.send(message, sent);
     } catch (error) {
-      throw new Refusal('EncodeError', `its result cannot be sent: ${messageOf(error)}`);
+      // The error may come from a getter of the value, so its text is for the log.
+      throw new EncodeError(`its result cannot be sent: ${messageOf(error)}`);
     }
   }
 
@@ -268,13 +269,20 @@ export class Page {
       message: `the call of ${what} failed: ${why}`,
     });
     if (error instanceof Refusal) return failed(error.code, error.message);
+    const { logger } = this.#o.system;
+    if (isHookError(error)) {
+      const line = `aroundCall failed in a browser's call of ${what}: ${describeThrown(error.cause ?? error.message)}`;
+      logger.oncePerMinute('node', 'aroundCall', line);
+      // After this code, a browser repeats the call of a feed.
+      return failed('ExitError', 'the log of the server says why');
+    }
     if (error instanceof ReplyError) return { code: 'ReplyError', message: error.message, data: error.data };
     if (error instanceof MovedError)
       return failed('moved', 'its key has moved to another server. Call it again');
     if (error instanceof ExitError && isMissingMethod(error.reason))
       return failed('unknown', 'there is no such method');
     const text = error instanceof BeamishError ? error.message : stackOf(error);
-    this.#o.system.logger.oncePerMinute('node', 'call of a page', `a page's call of ${what} failed: ${text}`);
+    logger.oncePerMinute('node', 'call of a page', `a page's call of ${what} failed: ${text}`);
     const isUnsendable =
       error instanceof ExitError ? isUnsendableReason(error.reason) : error instanceof EncodeError;
     return failed(isUnsendable ? 'EncodeError' : 'ExitError', 'the log of the server says why');

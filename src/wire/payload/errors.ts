@@ -19,8 +19,8 @@ const CLASSES: Readonly<Record<string, { readonly prototype: Error }>> = {
 };
 const NAMES = new Map<unknown, string>(Object.entries(CLASSES).map(([name, type]) => [type.prototype, name]));
 
-/** Properties that are sent although JavaScript makes them not enumerable. */
-const HIDDEN = ['cause', 'errors'] as const;
+/** Properties that are sent although they are not enumerable. `isFromHook` marks a failure of `aroundCall`. */
+const HIDDEN = ['cause', 'errors', 'isFromHook'] as const;
 
 /** The number of elements before the properties in the result of `errorParts`. */
 const FIXED_PARTS = 5;
