@@ -22,7 +22,8 @@ export interface FeedProgress {
   readonly position: FeedPosition | undefined;
   /**
    * How many events the reader has missed, because the feed no longer keeps them. It also grows if the saved
-   * state was lost or replaced by an older one.
+   * state was lost or replaced by an older one, and if a browser resumes before the position that the method
+   * now chooses.
    */
   readonly missed: number;
 }

@@ -192,6 +192,7 @@ it.each([
   '["call",1]',
   '["more",1,-1]',
   '["call",1,"room","tea","who",[{"$":"x"}]]',
+  '["call",1,"room","tea","who",[{"$":"undefined","x":1}]]',
   '['.repeat(100_000),
 ])('a malformed message costs only its connection: %.20s', async (message) => {
   const { url, page } = await start();

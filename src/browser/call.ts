@@ -44,6 +44,7 @@ export class Call {
   #inbox: Inbox | undefined;
   /** How far the items have come that have arrived. Undefined if the stream does not resume. */
   #progress: FeedProgress | undefined;
+  #ticket: string | undefined;
   #missedBefore = 0;
   /** How many items were asked for and have not arrived. */
   #wanted = 0;
@@ -77,7 +78,7 @@ export class Call {
     if (this.#phase !== 'unsent' || this.#socket.status !== 'open') return;
     let text: string;
     try {
-      text = encode(['call', this.#id, ...this.#request, this.#progress?.position]);
+      text = encode(['call', this.#id, ...this.#request, this.#progress?.position, this.#ticket]);
     } catch (error) {
       this.#fail({ code: 'EncodeError', message: `${this.#what}: ${(error as Error).message}` });
       return;
@@ -95,6 +96,7 @@ export class Call {
   received(message: ToPage): void {
     switch (message[0]) {
       case 'stream':
+        this.#ticket = message[3] ?? this.#ticket;
         this.#opened(message[2]);
         break;
       case 'item':

@@ -34,7 +34,7 @@ export interface Failure {
 }
 
 export type FromPage =
-  /** `from` is given when the page repeats the call of a feed. */
+  /** `from` and `ticket` are given when the browser repeats the call of a feed. */
   | readonly [
       'call',
       id: number,
@@ -43,6 +43,7 @@ export type FromPage =
       method: string,
       args: readonly unknown[],
       from?: FeedPosition | undefined,
+      ticket?: string | undefined,
     ]
   | readonly ['more', id: number, count: number]
   | readonly ['cancel', id: number]
@@ -54,8 +55,11 @@ export type ToPage =
   | readonly ['hello', silentMs: number, messageBytes: number]
   | readonly ['tick']
   | readonly ['result', id: number, value: unknown]
-  /** The answer is a stream. With `progress`, the page repeats the call after a lost connection. */
-  | readonly ['stream', id: number, progress?: FeedProgress | undefined]
+  /**
+   * The answer is a stream. With `progress`, the browser repeats the call after a lost connection. `ticket`
+   * then proves where it began to read.
+   */
+  | readonly ['stream', id: number, progress?: FeedProgress | undefined, ticket?: string | undefined]
   | readonly ['item', id: number, value: unknown, progress?: FeedProgress | undefined]
   | readonly ['at', id: number, progress: FeedProgress]
   | readonly ['done', id: number, value: unknown]
@@ -111,6 +115,7 @@ function fromJson(json: unknown, depth = 0): unknown {
   if (Array.isArray(json)) return json.map(inner);
   if (!('$' in json))
     return Object.fromEntries(Object.entries(json).map(([key, one]) => [wellFormed(key), inner(one)]));
+  if (Object.keys(json).some((key) => key !== '$' && key !== 'v')) throw new TypeError('unknown field');
   const content = inner((json as { readonly v?: unknown }).v) as never;
   switch (json.$) {
     case 'undefined':

@@ -10,7 +10,9 @@ import { ReplyError } from '../errors.ts';
 import type { FeedPosition, FeedProgress } from '../inbox.ts';
 import { Mailbox } from '../process/mailbox.ts';
 import { checkEndless } from '../process/options.ts';
-import { Follower, RESUMES, type Resumable } from '../process/streams/index.ts';
+import { runningProcess } from '../process/process.ts';
+import { Follower, POSITION, RESUME, RESUMES, type Resumable } from '../process/streams/index.ts';
+import { Tuple } from '../term/tuple.ts';
 
 /** What `feed.state()` returns, for the saved state. */
 export interface FeedState<T> {
@@ -43,7 +45,8 @@ export interface Feed<T> {
   /**
    * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
    * loop goes on after moves, crashes and lost connections: the method is then called again.
-   * @param after - default: it begins with the first kept event
+   * A browser cannot ask for events before `after`.
+   * @param after - by default, and if the feed does not know the position, it begins with the first kept event
    * @param options - `signal` ends the iteration. A generator that reads the feed gives its `callSignal`
    * @throws ReplyError if `after` is no position
    */
@@ -59,7 +62,8 @@ export interface FeedOwner {
   makeId(): string;
 }
 
-const POSITION = /^(\d{1,15})(?:@(\w*))?$/;
+/** Differs for handlers that run in one microtask, because the scheduler counts each message. */
+const currentTurn = (): number => runningProcess?.system.scheduler.work ?? -1;
 
 export class EventFeed<T> implements Feed<T> {
   readonly owner: FeedOwner;
@@ -73,6 +77,8 @@ export class EventFeed<T> implements Feed<T> {
   readonly #keep: number;
   readonly #writers: (readonly [id: string, from: number])[];
   #hasPushed = false;
+  /** The turn in which `position` was read, until the code that read it has returned or awaits. */
+  #positionReadIn: number | undefined;
 
   constructor(owner: FeedOwner, saved: FeedState<T> | undefined, options: FeedOptions = {}) {
     const { keep = 1_000 } = checkOptions('', options, ['keep']);
@@ -93,6 +99,11 @@ export class EventFeed<T> implements Feed<T> {
   }
 
   get position(): string {
+    if (this.#positionReadIn === undefined)
+      void Promise.resolve().then(() => {
+        this.#positionReadIn = undefined;
+      });
+    this.#positionReadIn = currentTurn();
     return this.positionOf(this.last);
   }
 
@@ -125,7 +136,9 @@ export class EventFeed<T> implements Feed<T> {
 
   since(after?: FeedPosition | null, options: { readonly signal?: AbortSignal } = {}): FeedReader<T> {
     checkEndless(options);
-    return new Reader(this, after ?? 0).endWith(options.signal);
+    // A position that was stored earlier can equal the present one. It still hides all that came before it.
+    const isFromNow = this.#positionReadIn === currentTurn() && after === this.positionOf(this.last);
+    return new Reader(this, after ?? 0, isFromNow).endWith(options.signal);
   }
 
   positionOf(number: number): string {
@@ -149,13 +162,16 @@ class Reader<T> extends Follower<T> implements FeedReader<T>, Resumable {
   position = '';
   missed = 0;
   readonly #feed: EventFeed<T>;
+  /** Whether it was made by `since(feed.position)`, which means "only new events". */
+  readonly #isFromNow: boolean;
   /** The number of the last event that it has given. */
   #number = 0;
 
-  constructor(feed: EventFeed<T>, after: FeedPosition) {
+  constructor(feed: EventFeed<T>, after: FeedPosition, isFromNow: boolean) {
     super();
     this[RESUMES] = feed.owner.address;
     this.#feed = feed;
+    this.#isFromNow = isFromNow;
     if (!isPosition(after))
       throw new ReplyError(
         `since: expected the position of a reader or the number of an event, got ${show(after)}`,
@@ -163,8 +179,10 @@ class Reader<T> extends Follower<T> implements FeedReader<T>, Resumable {
     this.seek(after);
   }
 
-  /** A text that is no position counts as a lost history. */
-  seek(position: FeedPosition): void {
+  /** A value that is no position counts as a lost history. */
+  seek(request: unknown): void {
+    const resumes = this.#isFromNow && request instanceof Tuple && request.at(0) === RESUME;
+    const position = resumes ? request.at(1) : request;
     const [, digits = 'Infinity', id = ''] = (isPosition(position) && POSITION.exec(String(position))) || [];
     const number = Number(digits);
     this.#number = this.#feed.shared(number, id);

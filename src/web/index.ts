@@ -20,9 +20,10 @@ import { type CallContext, contextOf } from '../platform/call-context.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import { atMost } from '../platform/wait.ts';
 import type { Pages, Runtime } from '../runtime.ts';
-import { whyRefused } from './admission.ts';
+import { noAuthorizeWarning, whyRefused } from './admission.ts';
 import { type ServedActors, type ServeOptions, type Settings, settingsOf } from './options.ts';
 import { Page, Usage } from './page.ts';
+import { Tickets } from './tickets.ts';
 import { takePath } from './upgrades.ts';
 
 export type { PageLimits, PageRequest, ServedActors, ServeOptions } from './options.ts';
@@ -93,6 +94,7 @@ class PageServer implements Serving, Pages {
   readonly #runtime: Runtime;
   readonly #settings: Settings;
   readonly #upgrader: WebSocketServer;
+  readonly #tickets: Tickets;
   readonly #pages = new Set<Page>();
   readonly #users = new Map<string, Usage>();
   readonly #freePath: () => void;
@@ -104,6 +106,7 @@ class PageServer implements Serving, Pages {
   constructor(runtime: Runtime, server: Server, settings: Settings) {
     this.#runtime = runtime;
     this.#settings = settings;
+    this.#tickets = new Tickets(runtime.options.cookie.text);
     const maxPayload = settings.limits.messageBytes;
     this.#upgrader = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload });
     this.#freePath = takePath(server, settings.path, (...request) => void this.#upgrade(...request));
@@ -208,7 +211,9 @@ class PageServer implements Serving, Pages {
       system: this.#runtime.processes,
       settings,
       socket,
+      tickets: this.#tickets,
       user,
+      userId: id,
       context,
       usage,
       changed,

@@ -15,7 +15,7 @@ import {
   ReplyError,
   stackOf,
 } from '../errors.ts';
-import { type FeedPosition, MAX_WINDOW } from '../inbox.ts';
+import { MAX_WINDOW } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isMissingMethod } from '../process/call-errors.ts';
 import { describeDestination } from '../process/destination.ts';
@@ -25,6 +25,7 @@ import { Floor, isHandle, Link, type LinkedCall } from '../process/streams/index
 import type { ProcessSystem } from '../process/system.ts';
 import type { Tuple } from '../term/tuple.ts';
 import type { Settings } from './options.ts';
+import type { Tickets } from './tickets.ts';
 
 const AHEAD = 8;
 const METHOD = /^[\p{ID_Continue}$]{1,100}$/u;
@@ -43,7 +44,10 @@ export interface PageOptions {
   readonly system: ProcessSystem;
   readonly settings: Settings;
   readonly socket: WebSocket;
+  readonly tickets: Tickets;
   readonly user: unknown;
+  /** The same for all connections of a user. Undefined without a user. */
+  readonly userId: string | undefined;
   readonly context: CallContext | undefined;
   readonly usage: Usage;
   /** Called when the connection has closed, and again when its last call has ended. */
@@ -121,7 +125,7 @@ export class Page {
       (message[0] === 'call' && (this.#calls.has(message[1]) || this.#streams.has(message[1])))
     )
       socket.close(CLOSE.malformed, 'this is no message of beamish/browser');
-    else if (message[0] === 'call') void this.#call(message);
+    else if (message[0] === 'call') void this.#call(message, text);
     else if (message[0] === 'cancel') {
       this.#calls.get(message[1])?.abort();
       this.#end(message[1]);
@@ -133,7 +137,7 @@ export class Page {
     }
   }
 
-  async #call(message: CallMessage): Promise<void> {
+  async #call(message: CallMessage, text: string): Promise<void> {
     const [, id, actor, , method] = message;
     const { usage, settings, changed } = this.#o;
     const { callsPerUser } = settings.limits;
@@ -149,7 +153,7 @@ export class Page {
     this.#calls.set(id, controller);
     usage.calls += 1;
     try {
-      await this.#run(message, controller.signal);
+      await this.#run(message, text, controller.signal);
     } catch (error) {
       if (!controller.signal.aborted) this.#fail(id, `${actor}.${method}`, error);
     }
@@ -159,7 +163,8 @@ export class Page {
     if (this.#phase === 'closed') changed();
   }
 
-  async #run([, id, actor, key, method, args, from]: CallMessage, signal: AbortSignal): Promise<void> {
+  async #run(message: CallMessage, text: string, signal: AbortSignal): Promise<void> {
+    const [, id, actor, key, method, args] = message;
     const { system, settings, user, context } = this.#o;
     const addressOf = settings.actors.get(actor);
     const to = addressOf?.(key);
@@ -182,19 +187,18 @@ export class Page {
     this.#turn = begun.catch(() => {});
     const value = await (await begun).answer;
     if (isHandle(value))
-      this.#open(
-        id,
-        `${actor}.${method}`,
-        value,
-        { target: describeDestination(to), method, args, context },
-        from,
-      );
+      this.#open(message, text, value, { target: describeDestination(to), method, args, context });
     // The call counts until its answer has left, so a page that does not read cannot make more.
     else await new Promise<void>((resolve) => this.#sendValue(['result', id, value], () => resolve()));
   }
 
-  #open(id: number, what: string, handle: Tuple, call: LinkedCall, from: FeedPosition | undefined): void {
-    const { system, usage, settings } = this.#o;
+  #open(message: CallMessage, text: string, handle: Tuple, call: LinkedCall): void {
+    const [, id, actor, , method, , from, ticket] = message;
+    const { system, usage, settings, tickets, userId } = this.#o;
+    const what = `${actor}.${method}`;
+    // The call as it was sent, because the method may have changed its arguments.
+    const subject = JSON.stringify([userId, call.target, JSON.parse(text).slice(2, 6)]);
+    const floor = new Floor(tickets.verify(subject, ticket));
     const guarded = (send: () => void): void => {
       try {
         send();
@@ -220,7 +224,7 @@ export class Page {
           }),
         failed: (error) => this.#fail(id, what, error),
       },
-      from,
+      { floor, from },
     );
     const stream: Stream = { link, wanted: 0, ahead: 0 };
     this.#streams.set(id, stream);
@@ -229,7 +233,8 @@ export class Page {
     if (usage.streams > streamsPerUser)
       this.send(['error', id, tooMany(what, `${streamsPerUser} streams`, 'streamsPerUser')]);
     else if (this.#phase !== 'closed') {
-      this.send(['stream', id, link.progress]);
+      const issued = floor.first === undefined ? undefined : tickets.issue(subject, floor.first);
+      this.send(['stream', id, link.progress, issued]);
       return;
     }
     this.#end(id);
@@ -338,7 +343,7 @@ function read(text: string): FromPage | undefined {
   }
   if (!Array.isArray(message)) return undefined;
   const [what, id, ...rest] = message as unknown[];
-  const [actor, key, method, args, from] = rest;
+  const [actor, key, method, args, from, ticket] = rest;
   const isCall = () =>
     isShort(actor) &&
     isShort(key) &&
@@ -346,7 +351,7 @@ function read(text: string): FromPage | undefined {
     METHOD.test(method) &&
     Array.isArray(args) &&
     args.length <= 255 &&
-    (from === undefined || isShort(from));
+    [from, ticket].every((part) => part === undefined || isShort(part));
   const isRight =
     what === 'tick' ||
     (isCount(id) &&

@@ -12,6 +12,7 @@
  * | actor | `{'$stream', Producer, Address, Position, Missed}` | the handle of a stream that resumes |
  * | reader | `{more, Reader, Count}` | send that many more items. The first names the reader, also with 0 |
  * | reader | `{from, Position}` | begin after this position. Sent before any item is asked for |
+ * | reader | `{from, {resume, Position}}` | the same, if the method chose "only new events": see `floor.ts` |
  * | reader | `stop` | stop, as when the reader ends |
  * | producer | `{item, Producer, Value}` | an item |
  * | producer | `{item, Producer, Value, Position, Missed}` | an item of a stream that resumes |
@@ -21,6 +22,7 @@
  * A stream that *resumes*, such as a feed, does not depend on one process. If its producer ends without a
  * last message, the link repeats the call at `Address`, and gives the new producer its position.
  */
+export { Floor, POSITION, RESUME } from './floor.ts';
 export { Follower } from './follower.ts';
 export { Link, type LinkedCall, readerOf, type Sink } from './link.ts';
 export { Producer, runningStream } from './producer.ts';

@@ -15,6 +15,7 @@ import { Process } from '../process.ts';
 import { describeReason, exitError, NOCONNECTION, NORMAL, replyErrorOf, SHUTDOWN } from '../reasons.ts';
 import type { ProcessSystem } from '../system.ts';
 import { Down } from '../system-messages.ts';
+import type { Floor } from './floor.ts';
 import { AT, DONE, ERROR, FROM, handling, ITEM, isHandle, MORE, producerOf } from './protocol.ts';
 
 /** The pauses before a call is repeated. */
@@ -42,8 +43,12 @@ export class Link {
   readonly #call: LinkedCall;
   readonly #sink: Sink;
   readonly #address: string;
+  /** Undefined for a trusted reader. */
+  readonly #floor: Floor | undefined;
   /** Undefined while the call is repeated. */
   #producer: Pid | undefined;
+  /** True until the floor has checked where the producer stands. No item is asked for meanwhile. */
+  #isUnchecked = false;
   /** How many items were asked for and have not arrived. */
   #wanted = 0;
   /** What was missed with earlier producers. */
@@ -52,11 +57,19 @@ export class Link {
   #timer: TimerHandle;
 
   /**
-   * @param from - the position after which a stream that resumes begins. By default, its method decides
+   * @param untrusted - for a browser. `from` is the position at which it asks to resume
    * @throws ExitError while the node stops
    */
-  constructor(system: ProcessSystem, handle: Tuple, call: LinkedCall, sink: Sink, from?: FeedPosition) {
+  constructor(
+    system: ProcessSystem,
+    handle: Tuple,
+    call: LinkedCall,
+    sink: Sink,
+    untrusted?: { readonly floor: Floor; readonly from: FeedPosition | undefined },
+  ) {
     const [, , address, position, missed] = handle.elements;
+    const from = untrusted?.from;
+    this.#floor = untrusted?.floor;
     this.#call = call;
     this.#sink = sink;
     this.#address = typeof address === 'string' && call.method !== undefined ? address : '';
@@ -77,7 +90,7 @@ export class Link {
 
   more(count: number): void {
     this.#wanted += count;
-    this.#send(tuple(MORE, this.#process.pid, count));
+    if (!this.#isUnchecked) this.#send(tuple(MORE, this.#process.pid, count));
   }
 
   /** The producer stops, because it monitors this process. */
@@ -94,8 +107,28 @@ export class Link {
     this.#producer = producerOf(handle);
     system.signals.monitor(this.#process, this.#producer);
     this.#send(tuple(MORE, pid, 0));
-    if (from !== undefined) this.#send(tuple(FROM, from));
-    if (this.#wanted > 0) this.#send(tuple(MORE, pid, this.#wanted));
+    const request = this.#floor === undefined ? from : this.#floor.request(handle.elements[3], from);
+    if (request !== undefined) this.#send(tuple(FROM, request));
+    this.#isUnchecked = this.#floor !== undefined && request !== undefined;
+    if (!this.#isUnchecked) this.#askForWanted();
+  }
+
+  #askForWanted(): void {
+    if (this.#wanted > 0) this.#send(tuple(MORE, this.#process.pid, this.#wanted));
+  }
+
+  /** The producer has answered `from`. */
+  #at(position: unknown, missed: unknown): void {
+    if (this.#isUnchecked) {
+      this.#isUnchecked = false;
+      const correction = this.#floor!.correction(position, missed);
+      if (correction !== undefined) this.#send(tuple(FROM, correction.from));
+      this.#askForWanted();
+      this.#missedBefore += correction?.missed ?? 0;
+      if (correction !== undefined) return;
+    }
+    this.progress = this.#progressOf(position, missed);
+    this.#sink.moved(this.progress);
   }
 
   #send(message: Tuple): void {
@@ -116,10 +149,8 @@ export class Link {
       this.#failures = 0;
       if (this.progress !== undefined) this.progress = this.#progressOf(elements[3], elements[4]);
       this.#sink.item(elements[2], this.progress);
-    } else if (what === AT) {
-      this.progress = this.#progressOf(elements[2], elements[3]);
-      this.#sink.moved(this.progress);
-    } else if (what === DONE) {
+    } else if (what === AT) this.#at(elements[2], elements[3]);
+    else if (what === DONE) {
       this.close();
       this.#sink.done(elements[2]);
     } else if (what === ERROR) this.#fail(this.#errorOf(elements[2]));

@@ -1,0 +1,202 @@
+/** Where a browser's feed begins: never before the position that the method chose. */
+import { on, once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../src/browser/index.ts';
+import { entity, type FeedPosition, type FeedState, memory, type Node } from '../../src/index.ts';
+import { serve } from '../../src/web/index.ts';
+import { Nodes } from '../support/nodes.ts';
+
+let nodes: Nodes;
+beforeEach(async () => {
+  nodes = await Nodes.open();
+});
+afterEach(() => nodes.close());
+
+const Room = entity('room', (self, _key, saved?: { events: FeedState<string>; joined: FeedPosition }) => {
+  const feed = self.feed(saved?.events);
+  const people = self.presence<unknown>();
+  let joined = saved?.joined ?? 0;
+  self.onSave(() => ({ events: feed.state(), joined }));
+  return {
+    say: async (...texts: string[]) => {
+      for (const text of texts) feed.push(text);
+      await self.save();
+      return feed.position;
+    },
+    join: () => {
+      joined = feed.position;
+    },
+    joinLater: async () => {
+      await self.save();
+      joined = feed.position;
+    },
+    /** The user joins again after the event, and the process ends. */
+    sayAndCrash: async (text: string) => {
+      feed.push(text);
+      joined = feed.position;
+      await self.save();
+      self.exit('crash');
+    },
+    sinceJoin: () => feed.since(joined),
+    sinceJoinLater: async () => {
+      await null;
+      return feed.since(joined);
+    },
+    news: (_channel?: string) => feed.since(feed.position),
+    newsLater: async () => {
+      await null;
+      return feed.since(feed.position);
+    },
+    people: () => people.enter(self.context.user),
+  };
+});
+const actors = { room: Room };
+
+async function listen(node: Node) {
+  const server = createServer();
+  const serving = serve(node, server, { actors, authorize: ({ url }) => url!.split('?')[1] });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  nodes.atEnd(() => server.close());
+  return { serving, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live` };
+}
+
+async function start() {
+  const node = await nodes.start({ entities: [Room.with({ storage: memory() })] });
+  const room = node.client(Room('tea'));
+  const hidden = await room.say('hidden 1', 'hidden 2');
+  await room.say('hidden 3');
+  return { node, room, id: String(hidden).split('@')[1], ...(await listen(node)) };
+}
+
+/** Sends calls in one go, and asks at once for items of the last one. */
+async function open(url: string, ...calls: unknown[][]) {
+  const socket = new WebSocket(url);
+  nodes.atEnd(() => socket.terminate());
+  const messages = on(socket, 'message');
+  const next = async (kind: string) => {
+    for (;;) {
+      const message = JSON.parse((await messages.next()).value[0]);
+      if (message[0] === kind) return message;
+      expect(message[0]).not.toBe('error');
+    }
+  };
+  await next('hello');
+  for (const [id, call] of calls.entries()) socket.send(JSON.stringify(['call', id, 'room', ...call]));
+  const [, id, { position }, ticket] = await next('stream');
+  const read = async () => {
+    socket.send(JSON.stringify(['more', id, 1]));
+    const [, , value, { missed }] = await next('item');
+    return [value, missed];
+  };
+  return { position, ticket, read };
+}
+
+it('no forged position gives a browser an event before the position that the method chose', async () => {
+  const { room, url, id } = await start();
+  await room.join();
+  await room.say('welcome');
+  const missedAt = {
+    '0': 3,
+    '0@': 3,
+    '2': 1,
+    [`1@${id}`]: 2,
+    '1@other': 2,
+    '3@other': 1,
+    '4@other': 1,
+    '99': 1,
+    '999999999999999@': 1,
+    '9999999999999999': 1,
+    '-1': 1,
+    '1e0': 1,
+    '3\n': 1,
+    '': 1,
+    soon: 1,
+    '3': 0,
+    [`3@${id}`]: 0,
+  };
+  for (const [from, missed] of Object.entries(missedAt)) {
+    const { read } = await open(`${url}?${encodeURIComponent(from)}.`, ['tea', 'sinceJoin', [], from]);
+    expect([from, ...(await read())]).toEqual([from, 'welcome', missed]);
+  }
+});
+
+it('a position changes nothing for a list of users', async () => {
+  const { url } = await start();
+  expect(await (await open(`${url}?Ben`, ['tea', 'people', [], '0'])).read()).toEqual([['Ben'], 0]);
+});
+
+it('a ticket holds only for its user and its call, and only back to the event at which it was issued', async () => {
+  const { node, room, url } = await start();
+  const { position, ticket } = await open(`${url}?Ben`, ['tea', 'news', []]);
+  const ticketOf = async (user: string, ...call: unknown[]) => (await open(`${url}?${user}`, call)).ticket;
+  const others = [
+    await ticketOf('Ada', 'tea', 'news', []),
+    await ticketOf('Ben', 'empty', 'news', []),
+    await ticketOf('Ben', 'tea', 'newsLater', []),
+    await ticketOf('Ben', 'tea', 'news', ['other']),
+  ];
+  await room.say('gap');
+  const resume = (...rest: unknown[]) => open(`${url}?Ben`, ['tea', 'news', [], ...rest]);
+  const honest = await resume(position, ticket);
+  const forged = [await resume(position), await resume('0', ticket), await resume('3@other', ticket)];
+  for (const wrong of [...others, '', ticket.replace('3.', '0.'), `0${ticket}`, `3.${'é'.repeat(43)}`])
+    forged.push(await resume(position, wrong));
+  await node.client(Room('tea')).say('new');
+  expect(await honest.read()).toEqual(['gap', 0]);
+  for (const { read } of forged) expect(await read()).toEqual(['new', expect.toSatisfy((n) => n > 0)]);
+});
+
+it.each([
+  ['join', 'sinceJoin'],
+  ['join', 'sinceJoinLater'],
+  ['joinLater', 'sinceJoin'],
+  ['joinLater', 'sinceJoinLater'],
+])('a user who comes back with %s gets nothing of the absence from %s', async (join, method) => {
+  const { room, url } = await start();
+  await room.join();
+  const { position, ticket } = await open(`${url}?Ben`, ['tea', method, []]);
+  await room.say('absent 1', 'absent 2');
+  const { read } = await open(`${url}?Ben`, ['tea', join, []], ['tea', method, [], position, ticket]);
+  await room.say('welcome back');
+  expect(await read()).toEqual(['welcome back', 2]);
+});
+
+it.each(['news', 'newsLater'] as const)(
+  'a browser that follows %s, only new events, loses none when it goes on at another server',
+  async (method) => {
+    const { node, room } = await start();
+    const [one, two] = [await nodes.start(), await nodes.start()];
+    for (const web of [one, two]) await web.connect(node.name);
+    const [first, second] = [await listen(one), await listen(two)];
+    const live = connect<typeof actors>([`${first.url}?Ben`, `${second.url}?Ben`], { WebSocket });
+    nodes.atEnd(() => live.close());
+    const news = await live.room('tea')[method]();
+    first.serving.close();
+    await room.say('gap');
+    await expect.poll(() => second.serving.pages).toBe(1);
+    await live.room('tea').say('new');
+    expect([(await news.next()).value, (await news.next()).value, news.missed]).toEqual(['gap', 'new', 0]);
+  },
+);
+
+it.each([
+  ['news', 'browser', ['gap', 0]],
+  ['sinceJoin', 'browser', ['new', 1]],
+  ['sinceJoin', 'node', ['gap', 0]],
+] as const)(
+  'after a crash, %s chooses a later position, and a reader on a %s gets %j',
+  async (method, where, first) => {
+    const { room, url } = await start();
+    await room.join();
+    const live = connect<typeof actors>(`${url}?Ben`, { WebSocket });
+    nodes.atEnd(() => live.close());
+    const events = await (where === 'node' ? room : live.room('tea'))[method]();
+    await room.sayAndCrash('gap').catch(() => {});
+    const next = events.next();
+    await room.say('new');
+    expect([(await next).value, events.missed]).toEqual(first);
+  },
+);

@@ -1,0 +1,57 @@
+/**
+ * Keeps an untrusted reader, a browser, from reading a feed before the position that the method chose.
+ *
+ * A feed obeys any `from`, and goes back to its first event if it does not know the position. So the link
+ * asks for no item until the feed has said where it stands, and a `Floor` has accepted that. This works with
+ * feeds of every release.
+ *
+ * A method that returns `since(feed.position)` chooses a later position each time it is called. A reader that
+ * has followed it before may resume where it was, but not before the position of its first call.
+ */
+import type { FeedPosition } from '../../inbox.ts';
+import { atom } from '../../term/atom.ts';
+import { tuple } from '../../term/tuple.ts';
+
+/** A position is `number@id`, or a plain number. */
+export const POSITION = /^(\d{1,15})(?:@(\w*))?$/;
+
+/** `{resume, Position}`: only a reader of `since(feed.position)` takes it. Others report a lost history. */
+export const RESUME = atom('resume');
+
+/** Returns NaN for a malformed position. */
+const numberOf = (position: unknown): number =>
+  typeof position === 'string' ? Number(POSITION.exec(position)?.[1]) : Number.NaN;
+
+export class Floor {
+  /** The event number that the method chose in the reader's first call. Undefined if the stream is no feed. */
+  first: number | undefined;
+  /** The event number that the method chose in the latest call. */
+  #chosen = 0;
+  /** The event number that the reader has asked for. */
+  #asked = 0;
+  #resumes = false;
+
+  /** @param first - must be proven, if the first call was made elsewhere */
+  constructor(first: number | undefined) {
+    this.first = first;
+  }
+
+  /**
+   * Returns the content of the message `from`, or undefined if the stream begins where it stands.
+   * @param chosen - the position in the handle
+   */
+  request(chosen: unknown, from: FeedPosition | undefined): unknown {
+    this.#chosen = numberOf(chosen);
+    if (Number.isNaN(this.#chosen)) return undefined;
+    this.first ??= this.#chosen;
+    this.#asked = numberOf(from);
+    this.#resumes = this.first <= this.#asked && this.#asked < this.#chosen;
+    return this.#resumes ? tuple(RESUME, from) : from;
+  }
+
+  /** Checks the answer to `request`. Returns where the feed must begin instead, and what the reader misses. */
+  correction(position: unknown, missed: unknown): { from: number; missed: number } | undefined {
+    if (this.#resumes ? missed === 0 : numberOf(position) >= this.#chosen) return undefined;
+    return { from: this.#chosen, missed: this.#asked < this.#chosen ? this.#chosen - this.#asked : 1 };
+  }
+}
