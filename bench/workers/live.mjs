@@ -44,7 +44,7 @@ function read({ from, count }) {
 
 async function listen() {
   const server = createServer();
-  serving = servePages(node, server, { actors: { room: Room } });
+  serving = servePages(node, server, { actors: { room: Room }, authorize: () => true });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   globalThis.gc();
   bytesBefore = process.memoryUsage.rss();

@@ -23,5 +23,10 @@ const server = createServer((request, response) => {
   const [type, content] = files.get(request.url!) ?? [];
   response.writeHead(type ? 200 : 404, { 'content-type': type ?? 'text/plain' }).end(content);
 });
-serve(node, server, { actors: { conversation: Conversation }, origins });
+serve(node, server, {
+  actors: { conversation: Conversation },
+  // This keeps other sites in your browser out. It is no login: any script can send this header.
+  authorize: ({ headers }) => origins.includes(headers.origin ?? ''),
+  origins,
+});
 server.listen(Number(ports[0]), 'localhost', () => console.log(`Open ${origins[0]}`));

@@ -132,7 +132,7 @@ it('nothing is reachable that is not listed or not allowed', async () => {
   await expect(page().room('Ada').who()).rejects.toMatchObject({ code: 'unauthorized' });
 });
 
-it('pages of other sites are refused, and without authorize all that do not come from this machine', async () => {
+it('pages of other sites are refused, and without authorize all that do not look local', async () => {
   const { url, port } = await start({ origins: ['https://app.example.com'] });
   for (const origin of [`http://127.0.0.1:${port}`, 'https://app.example.com'])
     expect(await upgrade(url, { origin })).toBe('open');
@@ -144,6 +144,22 @@ it('pages of other sites are refused, and without authorize all that do not come
   ])
     expect(await upgrade(url, headers as never)).toContain('403');
   await nodes.logged(/add it to the option origins/);
+});
+
+it('serve() warns once at the start if authorize is left out, and says what to write', async () => {
+  const warnings = () => nodes.log.filter(({ message }) => message.includes('authorize'));
+  await (await start({ authorize: () => 'Ada' })).page().clock().now();
+  expect(warnings()).toEqual([]);
+  const { page } = await start();
+  const atStart = warnings();
+  expect(atStart).toMatchObject([
+    {
+      level: 'warn',
+      message: expect.stringMatching(/deprecated.*nginx, any script.*authorize: \(\) => true/),
+    },
+  ]);
+  for (const live of [page(), page()]) await live.clock().now();
+  expect(warnings()).toEqual(atStart);
 });
 
 it('each limit has a clear error, and counts for each user', async () => {

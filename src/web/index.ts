@@ -2,7 +2,7 @@
  * `beamish/web`: lets pages call the actors that a program lists, on the program's own HTTP server.
  * `browser/` is the other end, and has the protocol.
  *
- * `upgrades.ts` takes the request from the server. `admission.ts` checks where it comes from, and the option
+ * `upgrades.ts` takes the request from the server. `admission.ts` checks its headers, and the option
  * `authorize` finds its user. From then on, a `Page` handles the connection. When the node drains, each page
  * leaves as soon as it has only feeds, which go on at another node.
  *
@@ -75,8 +75,18 @@ type Listening = Pick<Server, 'listening' | 'maxConnections'>;
 export function serve<const Actors extends ServedActors, User = undefined>(
   node: Node,
   server: HttpServer,
+  options: ServeOptions<Actors, User> & { readonly authorize: object },
+): Serving;
+/**
+ * Lets browsers call actors without a login, and logs a warning.
+ * @deprecated Pass `authorize`. Without it, any script can connect through a reverse proxy on this machine.
+ */
+export function serve<const Actors extends ServedActors, User = undefined>(
+  node: Node,
+  server: HttpServer,
   options: ServeOptions<Actors, User>,
-): Serving {
+): Serving;
+export function serve(node: Node, server: HttpServer, options: object): Serving {
   if (!(node instanceof Node)) throw wrongOption('node', 'the result of await startNode()', show(node));
   const http = [server, (server as { readonly server?: unknown } | undefined)?.server].find(
     (one) => one instanceof EventEmitter && 'listen' in one,
@@ -113,6 +123,7 @@ class PageServer implements Serving, Pages {
     this.#tickMs = runtime.options.netTickTime / (SILENT_TICKS + 1);
     this.#tick();
     runtime.pages.add(this);
+    if (settings.authorize === undefined) runtime.logger.warn('node', noAuthorizeWarning(settings.path));
   }
 
   get pages(): number {

@@ -36,7 +36,9 @@ export interface ServeOptions<Actors, User> {
    * Returns the user of a page that connects, for example from its cookie: a JSON value. To refuse the page,
    * return undefined, null or false. Methods get the user as `self.context.user`. Users count as the same if
    * they have the same `id`, or are equal. `true` lets a page in without a user.
-   * @default only pages on this machine can connect
+   *
+   * Leaving it out is deprecated, and logs a warning. The server then admits every request that looks local,
+   * which includes any script behind a reverse proxy on this machine, such as nginx.
    */
   readonly authorize?: (
     request: PageRequest,
@@ -52,7 +54,8 @@ export interface ServeOptions<Actors, User> {
     method: string,
   ) => boolean | PromiseLike<boolean>;
   /**
-   * Other sites whose pages may connect, such as `https://app.example.com`. @default only the server's own
+   * Other sites whose scripts may connect from a browser, such as `https://app.example.com`. This is no login:
+   * other clients can send any `Origin` header, or none. @default only the server's own
    */
   readonly origins?: readonly string[];
   /** Limits for each page and each user. */
