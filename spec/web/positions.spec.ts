@@ -2,10 +2,14 @@
 import { on, once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, type FeedPosition, type FeedState, memory, type Node } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
+import { RELAYS } from '../../src/process/options.ts';
+import { Floor, Link } from '../../src/process/streams/index.ts';
 import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -40,6 +44,8 @@ const Room = entity('room', (self, _key, saved?: { events: FeedState<string>; jo
       await self.save();
       self.exit('crash');
     },
+    /** The next calls gather in the mailbox, and then run in one microtask. */
+    pause: () => sleep(20),
     sinceJoin: () => feed.since(joined),
     sinceJoinLater: async () => {
       await null;
@@ -123,6 +129,20 @@ it('no forged position gives a browser an event before the position that the met
   }
 });
 
+it('a browser gains nothing by asking for items before its position is checked', async () => {
+  const { node, room } = await start();
+  await room.join();
+  await room.say('welcome');
+  const system = runtimeOf(node).processes;
+  const handle = await system.ask(system.outside, Room('tea'), 'sinceJoin', [], RELAYS);
+  const call = { target: 'room/tea', method: 'sinceJoin', args: [], context: undefined };
+  const first = new Promise((item, failed) => {
+    const sink = { item, failed, moved() {}, done() {} };
+    new Link(system, handle as never, call, sink, { floor: new Floor(undefined), from: '0' }).more(1);
+  });
+  expect(await first).toBe('welcome');
+});
+
 it('a position changes nothing for a list of users', async () => {
   const { url } = await start();
   expect(await (await open(`${url}?Ben`, ['tea', 'people', [], '0'])).read()).toEqual([['Ben'], 0]);
@@ -159,7 +179,12 @@ it.each([
   await room.join();
   const { position, ticket } = await open(`${url}?Ben`, ['tea', method, []]);
   await room.say('absent 1', 'absent 2');
-  const { read } = await open(`${url}?Ben`, ['tea', join, []], ['tea', method, [], position, ticket]);
+  const { read } = await open(
+    `${url}?Ben`,
+    ['tea', 'pause', []],
+    ['tea', join, []],
+    ['tea', method, [], position, ticket],
+  );
   await room.say('welcome back');
   expect(await read()).toEqual(['welcome back', 2]);
 });
