@@ -133,7 +133,9 @@ it('a browser gains nothing by asking for items before its position is checked',
   const { node, room } = await start();
   await room.join();
   await room.say('welcome');
-  const system = runtimeOf(node).processes;
+  const web = await nodes.start();
+  await web.connect(node.name);
+  const system = runtimeOf(web).processes;
   const handle = await system.ask(system.outside, Room('tea'), 'sinceJoin', [], RELAYS);
   const call = { target: 'room/tea', method: 'sinceJoin', args: [], context: undefined };
   const first = new Promise((item, failed) => {
