@@ -46,7 +46,7 @@ export interface Feed<T> {
    * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
    * loop goes on after moves, crashes and lost connections: the method is then called again.
    * A browser cannot ask for events before `after`.
-   * @param after - by default, and if the feed does not know the position, it begins with the first kept event
+   * @param after - without it, or with an unknown position, it begins with the first kept event
    * @param options - `signal` ends the iteration. A generator that reads the feed gives its `callSignal`
    * @throws ReplyError if `after` is no position
    */

@@ -21,8 +21,8 @@ export interface IncomingCall {
 }
 
 /**
- * Call `next()` to run the method, and return its result. Throw an error to refuse the call. A browser gets the
- * error's text only if it is a `ReplyError`.
+ * Call `next()` to run the method, and return its result. Throw an error to refuse the call. A browser gets
+ * the error's text only if it is a `ReplyError`.
  */
 export type AroundCall = (call: IncomingCall, next: () => unknown) => unknown;
 

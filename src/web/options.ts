@@ -54,8 +54,8 @@ export interface ServeOptions<Actors, User> {
     method: string,
   ) => boolean | PromiseLike<boolean>;
   /**
-   * Other sites whose scripts may connect from a browser, such as `https://app.example.com`. This is no login:
-   * other clients can send any `Origin` header, or none. @default only the server's own
+   * Other sites whose scripts may connect from a browser, such as `https://app.example.com`. This is no
+   * login: other clients can send any `Origin` header, or none. @default only the server's own
    */
   readonly origins?: readonly string[];
   /** Limits for each page and each user. */

@@ -23,7 +23,7 @@ const numberOf = (position: unknown): number =>
   typeof position === 'string' ? Number(POSITION.exec(position)?.[1]) : Number.NaN;
 
 export class Floor {
-  /** The event number that the method chose in the reader's first call. Undefined if the stream is no feed. */
+  /** The event number that the method chose in the reader's first call. Undefined for other streams. */
   first: number | undefined;
   /** The event number that the method chose in the latest call. */
   #chosen = 0;
@@ -49,7 +49,7 @@ export class Floor {
     return this.#resumes ? tuple(RESUME, from) : from;
   }
 
-  /** Checks the answer to `request`. Returns where the feed must begin instead, and what the reader misses. */
+  /** Checks the answer to `request`. Returns where to begin instead, and what the reader misses. */
   correction(position: unknown, missed: unknown): { from: number; missed: number } | undefined {
     if (this.#resumes ? missed === 0 : numberOf(position) >= this.#chosen) return undefined;
     return { from: this.#chosen, missed: this.#asked < this.#chosen ? this.#chosen - this.#asked : 1 };

@@ -19,7 +19,7 @@ const CLASSES: Readonly<Record<string, { readonly prototype: Error }>> = {
 };
 const NAMES = new Map<unknown, string>(Object.entries(CLASSES).map(([name, type]) => [type.prototype, name]));
 
-/** Properties that are sent although they are not enumerable. `isFromHook` marks a failure of `aroundCall`. */
+/** Properties that are sent although they are not enumerable. `hookError()` sets the last one. */
 const HIDDEN = ['cause', 'errors', 'isFromHook'] as const;
 
 /** The number of elements before the properties in the result of `errorParts`. */
