@@ -50,7 +50,7 @@ import { messageOf, OptionsError } from './errors.ts';
 import { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER, GlobalRegistry } from './names/global/index.ts';
 import { Groups, SCOPES_SUPERVISOR } from './names/groups/groups.ts';
 import { aliveOf, hostOf, isLongName } from './node-name.ts';
-import { inContext } from './platform/call-context.ts';
+import { detachedScope } from './platform/call-context.ts';
 import { Telemetry } from './platform/events.ts';
 import type { Env, Rejections, Watch, Workers } from './platform/index.ts';
 import { Logger } from './platform/logger.ts';
@@ -199,6 +199,8 @@ export class Runtime {
       buffers: new BufferPool(),
       isBehind: () => this.processes.scheduler.isBehind,
     };
+    if (env.tracing !== undefined) this.#tracing = await env.tracing();
+    const scope = detachedScope(this.#tracing, this.#rejections);
     this.connections = new Connections({
       settings,
       allowed: new AllowedNodes({ self: settings, longNames: isLongName(this.name), allow }),
@@ -206,17 +208,16 @@ export class Runtime {
       cookieIsNew: this.options.cookie.isNew,
       hasDiscovery: Object.keys(this.options.discovery).length > 0,
       streams: env.streams,
-      rejections: this.#rejections,
+      scope,
       logger: this.logger,
       owner: {
-        // A socket keeps the context of the call that has opened it, which listeners must not get.
-        nodeUp: (connection) => inContext(undefined, () => this.#nodeUp(connection)),
-        nodeDown: (connection, reason) => inContext(undefined, () => this.#nodeDown(connection, reason)),
+        // A call may end a connection. Listeners must not get its stores.
+        nodeUp: (connection) => scope.run(() => this.#nodeUp(connection)),
+        nodeDown: (connection, reason) => scope.run(() => this.#nodeDown(connection, reason)),
         // A node that gets its name from another node connects to that node before it has processes.
         unreachable: (nodeName, error) => this.processes?.unreachable(nodeName, error),
       },
     });
-    if (env.tracing !== undefined) this.#tracing = await env.tracing();
     try {
       let isStarted = false;
       const { stopOnSignals } = this.options;

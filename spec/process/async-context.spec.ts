@@ -1,17 +1,220 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { afterEach, beforeEach, expect, it } from 'vitest';
-import { actor, type Pid, withContext } from '../../src/index.ts';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import {
+  actor,
+  type Deferred,
+  entity,
+  memory,
+  type NodeOptions,
+  type Pid,
+  withContext,
+} from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import { Nodes } from '../support/nodes.ts';
 
 let nodes: Nodes;
+let request: AsyncLocalStorage<unknown>;
+let seen: Record<string, unknown>;
 beforeEach(async () => {
   nodes = await Nodes.open();
+  request = new AsyncLocalStorage();
+  seen = {};
 });
 afterEach(() => nodes.close());
 
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+const as = <T>(user: string, run: () => T) =>
+  request.run(`request of ${user}`, () => withContext({ user }, run));
+const see = (what: string) => {
+  seen[what] = request.getStore();
+};
+
+async function all(items: AsyncIterable<unknown>) {
+  const got = [];
+  for await (const item of items) got.push(item);
+  return got;
+}
+
+async function* stores() {
+  yield request.getStore();
+  await turn();
+  yield request.getStore();
+}
+
+const setup = (self: Parameters<Parameters<typeof actor>[1]>[0]) => {
+  let waiting: Deferred<AsyncIterable<unknown>>;
+  see('setup');
+  self.onMessage(() => see('message'));
+  self.onStop(() => see('onStop'));
+  self.signal.addEventListener('abort', () => see('signal'));
+  return {
+    store: () => request.getStore(),
+    note: (what: string) => see(what),
+    enter: (store: string) => request.enterWith(store),
+    stores,
+    async *endless(user: string) {
+      self.callSignal.addEventListener('abort', () => see(`abort of ${user}`));
+      try {
+        for (;;) yield 1;
+      } finally {
+        see(`finally of ${user}`);
+      }
+    },
+    wait: (user: string) => {
+      self.callSignal.addEventListener('abort', () => see(`abort of ${user}`));
+      return self.deferReply();
+    },
+    later: () => (waiting = self.deferReply()),
+    release: () => request.run('of release', () => waiting.reply(stores())),
+  };
+};
+const Reader = actor('reader', setup);
+
+const HOOKS: Record<string, NonNullable<NodeOptions['aroundCall']>> = {
+  run: ({ context }, next) => request.run(context.user, next),
+  'run after an await': async ({ context }, next) => {
+    await turn();
+    return request.run(context.user, next);
+  },
+  enterWith: ({ context }, next) => {
+    if (context.user !== undefined) request.enterWith(context.user);
+    return next();
+  },
+};
+
+describe.each([false, true])('with asyncContext: %s', (asyncContext) => {
+  async function start(options: NodeOptions = {}) {
+    const node = await request.run('start', () => nodes.start({ asyncContext, ...options }));
+    const pid = as('spawner', () => node.spawn(Reader));
+    // The next caller must be the one that wakes the scheduler.
+    await turn();
+    return { node, pid, reader: node.client(Reader, pid) };
+  }
+
+  it("each handler sees the store of the node's start, and not that of a caller", async () => {
+    const { node, pid, reader } = await start();
+    const calls = ['Ada', 'Ben'].map((user) => as(user, () => reader.store()));
+    expect(await Promise.all(calls)).toEqual(['start', 'start']);
+    expect(await as('Ada', () => all(reader.stores()))).toEqual(['start', 'start']);
+    await turn();
+    as('Ada', () => [node.cast(pid, 'note', 'cast'), node.send(pid, 'hello')]);
+    await turn();
+    await as('Ada', () => node.stop());
+    expect(seen).toEqual({
+      setup: 'start',
+      cast: 'start',
+      message: 'start',
+      onStop: 'start',
+      signal: 'start',
+    });
+  });
+
+  it('the listeners of self.signal do not see the store of the code that kills the process', async () => {
+    const { node, pid } = await start();
+    as('Ada', () => node.exit(pid, 'kill'));
+    expect(seen.signal).toBe('start');
+  });
+
+  it('a stream that answers a deferred call does not see the store of the method that replies', async () => {
+    const { reader } = await start();
+    const items = as('Ada', async () => all(await reader.later()));
+    await as('Ben', () => reader.release());
+    expect(await items).toEqual(['start', 'start']);
+  });
+
+  it('a store that a method sets with enterWith does not stay', async () => {
+    const { reader } = await start();
+    for (let i = 0; i < 8; i++) {
+      await reader.enter('Ada');
+      await turn();
+      expect(await reader.store()).toBe('start');
+    }
+  });
+
+  it('listeners and log lines about a connection do not see the store of the call that opens or ends it', async () => {
+    const write = (line: string) => void (line.includes('no connection to') && see('log'));
+    const log = { debug: write, info: write, warn: write, error: write, isLevelEnabled: () => true };
+    const far = await nodes.start({ asyncContext });
+    const { node } = await start({ log });
+    node.on('nodeup', () => see('up'));
+    node.on('nodedown', () => see('down'));
+    await as('Ada', () => node.client(Reader, far.spawn(Reader)).store());
+    await as('Ada', () => node.connect(nodes.name('absent')).catch(() => {}));
+    expect(seen).toMatchObject({ up: 'start', log: 'start' });
+    as('Ben', () => node.disconnect(far.name));
+    await expect.poll(() => seen.down).toBe('start');
+  });
+
+  it('an entity that a request starts does not give its store to the setup, the storage or an alarm', async () => {
+    const real = memory();
+    const storage = { ...real, open: (key: string) => real.open(key).finally(() => see('open')) };
+    const Timer = entity(
+      'timer',
+      (self) => {
+        see('entity');
+        self.onAlarm(() => see('alarm'));
+        return { set: () => self.alarm(Date.now()) };
+      },
+      { storage },
+    );
+    const { node } = await start({ entities: [Timer], aroundCall: HOOKS.run! });
+    await as('Ada', () => node.call(Timer('a'), 'set'));
+    await expect.poll(() => seen).toMatchObject({ entity: 'start', open: 'start', alarm: 'start' });
+  });
+
+  describe.each(Object.keys(HOOKS))('and an aroundCall that uses %s', (hook) => {
+    const aroundCall = HOOKS[hook]!;
+
+    it.each(['the same node', 'another node'])(
+      'a generator sees the store of its own call from %s',
+      async (from) => {
+        const { node, pid } = await start({ aroundCall });
+        const reader = (from === 'the same node' ? node : await nodes.start({ asyncContext })).client(
+          Reader,
+          pid,
+        );
+        const streams = ['Ada', 'Ben'].map((user) => as(user, () => all(reader.stores())));
+        expect(await Promise.all(streams)).toEqual([
+          ['Ada', 'Ada'],
+          ['Ben', 'Ben'],
+        ]);
+      },
+    );
+
+    it('a deferred stream sees the store of its own call', async () => {
+      const { reader } = await start({ aroundCall });
+      const items = as('Ada', async () => all(await reader.later()));
+      await as('Ben', () => reader.release());
+      expect(await items).toEqual(['Ada', 'Ada']);
+    });
+
+    it('the next message does not see the store of a call', async () => {
+      const { node, pid, reader } = await start({ aroundCall });
+      await Promise.all([as('Ada', () => reader.store()), node.send(pid, 'hello'), reader.note('call')]);
+      expect([seen.message, seen.call === 'Ada']).toEqual(['start', false]);
+    });
+
+    it('abort listeners and finally blocks see the store of their own call, whoever ends it', async () => {
+      const { node, pid, reader } = await start({ aroundCall });
+      const controller = new AbortController();
+      const aborted = as('Ada', () => node.client(Reader, pid, { signal: controller.signal }).wait('Ada'));
+      const killed = as('Ben', () => node.client(Reader, pid, { timeout: Infinity }).wait('Ben'));
+      await (await as('Cyd', () => reader.endless('Cyd'))).next();
+      as('Eve', () => [controller.abort(), node.exit(pid, 'kill')]);
+      await Promise.allSettled([aborted, killed]);
+      await expect
+        .poll(() => seen)
+        .toMatchObject({
+          'abort of Ada': 'Ada',
+          'abort of Ben': 'Ben',
+          'abort of Cyd': 'Cyd',
+          'finally of Cyd': 'Cyd',
+        });
+    });
+  });
+});
+
 it('with asyncContext, a process keeps nothing of a caller, however often it has run', async () => {
-  const request = new AsyncLocalStorage<string>();
   const options = { asyncContext: true, listen: false } as const;
   const node = await request.run('start', () => withContext({ user: 'starter' }, () => nodes.start(options)));
   const { processes } = runtimeOf(node);

@@ -18,10 +18,13 @@ export class ActorSelf extends Self {
   }
 
   /**
-   * A signal that is aborted when the caller of the running method no longer waits: its timeout is over, its
-   * signal is aborted, or it has left the loop of a stream. The end of this process aborts it too. Read it
-   * before the first `await`, and give it to `fetch` or other work that can stop. After it is aborted, an
-   * error of the method does not end the actor. Outside of calls, it is `self.signal`.
+   * A signal that is aborted when the caller no longer waits: its timeout is over, its signal is aborted, or
+   * it has left the loop of a stream. The end of this process aborts it too. Give it to `fetch` or other work
+   * that can stop. After it is aborted, an error of the method does not end the actor.
+   *
+   * It belongs to the call whose code reads it, also after an `await`. Outside of calls, and after the
+   * answer, it is `self.signal`. An actor that reads it uses `AsyncLocalStorage`. Up to Node.js 22, that
+   * makes each `await` of the program slower.
    */
   get callSignal(): AbortSignal {
     return this.#behaviour.callSignal ?? this.signal;

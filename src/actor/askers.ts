@@ -1,6 +1,7 @@
 /** The two forms in which an actor knows the caller of a method, and what a stream needs to know of them. */
 import { isIterated } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
+import { currentScope, type Scope } from '../platform/scope.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { PendingCall } from '../process/pending-calls.ts';
 import type { Process } from '../process/process.ts';
@@ -28,18 +29,21 @@ export class TermCaller {
   }
 }
 
-const changedContexts = new WeakMap<Asker, CallContext | undefined>();
+const scopes = new WeakMap<Asker, Scope>();
 
-/** Remembers that `aroundCall` has changed the context of a call. */
-export function runsIn(caller: Asker, context: CallContext | undefined): void {
-  changedContexts.set(caller, context);
+/** Remembers the stores with which a method begins: its context, and what `aroundCall` has set. */
+export function rememberScope(caller: Asker): void {
+  scopes.set(caller, currentScope());
 }
 
-/** Returns a function that runs code with the context and the trace in which the method of a call has run. */
-export function withinCall({ system }: Process, caller: Asker): <T>(run: () => T) => T {
-  const { trace } = caller;
-  const context = changedContexts.get(caller) ?? caller.context;
-  return (run) => inContext(context, trace === undefined ? run : () => system.tracing!.within(trace, run));
+/** Returns a function that runs code with the stores and the trace of a call, whoever calls it. */
+export function withinCall(process: Process, caller: Asker): <T>(run: () => T) => T {
+  const { trace, context } = caller;
+  const scope = scopes.get(caller);
+  return (run) => {
+    const traced = trace === undefined ? run : () => process.system.tracing!.within(trace, run);
+    return scope === undefined ? process.ownScope.run(() => inContext(context, traced)) : scope.run(traced);
+  };
 }
 
 /**

@@ -11,13 +11,14 @@
  */
 import { shared } from '../copies.ts';
 import { ExitError, FencedError, isError, messageOf, ReplyError } from '../errors.ts';
-import { activeContext, type CallContext, inContext } from '../platform/call-context.ts';
+import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
+import { isolated } from '../platform/scope.ts';
 import { runWorker } from '../pool/worker.ts';
 import { runAround } from '../process/around-call.ts';
 import { isAbort } from '../process/cancel.ts';
 import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
-import type { Behaviour, Process } from '../process/process.ts';
+import { type Behaviour, type Process, runningProcess } from '../process/process.ts';
 import {
   CALLING_SELF,
   describePid,
@@ -37,9 +38,9 @@ import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { ActorSelf } from './actor-self.ts';
-import { type Asker, runsIn, staysAsItIs, TermCaller, withinCall } from './askers.ts';
-import { CallSignals } from './call-signals.ts';
-import { inheritedMethod, methodNames } from './methods.ts';
+import { type Asker, rememberScope, staysAsItIs, TermCaller, withinCall } from './askers.ts';
+import { CallSignals, type Tracking, trackFromNow, trackingOf } from './call-signals.ts';
+import { inheritedMethod, methodsOf } from './methods.ts';
 import { isSystemRequest, replaceVisibleState, Sys, visibleState } from './sys.ts';
 import type { SysDebug } from './sys-debug.ts';
 
@@ -79,6 +80,9 @@ class Hooks {
 const NO_HANDLERS: Handlers = Object.freeze({});
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
 
+/** The actor whose method runs now, up to its first `await`. */
+let beginning: ActorBehaviour | undefined;
+
 export class ActorBehaviour implements Behaviour {
   readonly #process: Process;
   readonly #onThrow: 'exit' | 'reply' | undefined;
@@ -86,6 +90,8 @@ export class ActorBehaviour implements Behaviour {
   #setup: { readonly run: Setup; readonly args: readonly unknown[] } | undefined;
   #hooks: Hooks | undefined = undefined;
   #sys: Sys | undefined = undefined;
+  /** Undefined until the setup has returned the methods. */
+  #tracking: Tracking | undefined = undefined;
   /** The caller of the running method. Undefined after `deferReply`. */
   #caller: Asker | undefined = undefined;
 
@@ -117,8 +123,8 @@ export class ActorBehaviour implements Behaviour {
         `the setup of ${this.#process.label} returned a method called \`then\`, so JavaScript takes the object for a promise: rename the method`,
       );
     }
-    if (isPromise(made)) return made.then((handlers) => this.#adopt(handlers));
-    this.#adopt(made);
+    if (isPromise(made)) return made.then((handlers) => this.#adopt(run, handlers));
+    this.#adopt(run, made);
     return undefined;
   }
 
@@ -126,7 +132,7 @@ export class ActorBehaviour implements Behaviour {
     return new ActorSelf(process, this);
   }
 
-  #adopt(handlers: unknown): void {
+  #adopt(setup: Setup, handlers: unknown): void {
     if (handlers === undefined || handlers === null) return;
     if (typeof handlers !== 'object') {
       throw new TypeError(
@@ -134,6 +140,8 @@ export class ActorBehaviour implements Behaviour {
       );
     }
     this.#handlers = handlers as Handlers;
+    // The methods of supervisors and statecharts are our own.
+    if (this.#onThrow !== undefined) this.#tracking = trackingOf(setup, handlers);
   }
 
   handle(message: unknown): unknown {
@@ -187,7 +195,7 @@ export class ActorBehaviour implements Behaviour {
   }
 
   get methods(): readonly string[] {
-    return methodNames(this.#handlers);
+    return [...methodsOf(this.#handlers).keys()];
   }
 
   observe(listener: (event: Tuple) => void): () => void {
@@ -272,9 +280,18 @@ export class ActorBehaviour implements Behaviour {
 
   #invoke(handler: Handler, method: string, args: readonly unknown[], context?: CallContext): unknown {
     const { meter, aroundCall } = this.#process.system;
-    return (meter ?? aroundCall ?? context ?? this.#caller?.trace) === undefined
-      ? handler.apply(this.#handlers, args as unknown[])
+    return (meter ?? aroundCall ?? context ?? this.#caller?.trace) === undefined && !this.#isTracked
+      ? this.#apply(handler, args)
       : this.#invokeWrapped(handler, method, args, context);
+  }
+
+  #apply(handler: Handler, args: readonly unknown[]): unknown {
+    beginning = this;
+    try {
+      return handler.apply(this.#handlers, args as unknown[]);
+    } finally {
+      beginning = undefined;
+    }
   }
 
   /** Not a part of `#invoke`, because a function that contains another one is slower. */
@@ -283,13 +300,14 @@ export class ActorBehaviour implements Behaviour {
     const { meter, tracing, node } = process.system;
     const caller = this.#caller;
     const plain = (): unknown => {
-      if (caller !== undefined && activeContext() !== context) runsIn(caller, activeContext());
-      return handler.apply(this.#handlers, args as unknown[]);
+      if (caller !== undefined) rememberScope(caller);
+      return this.#apply(handler, args);
     };
     const measured = meter === undefined ? plain : () => meter.run(process, method, plain);
-    const run = (): unknown => inContext(context, () => runAround(process, method, args, measured));
-    if (caller?.trace === undefined) return run();
-    return tracing!.handle(caller.trace, { node, actor: process.label, method }, run);
+    const hooked = (): unknown => inContext(context, () => runAround(process, method, args, measured));
+    const run = this.#isTracked ? () => this.#signals.track(caller!, hooked) : hooked;
+    if (caller?.trace === undefined) return isolated(run);
+    return isolated(() => tracing!.handle(caller.trace!, { node, actor: process.label, method }, run));
   }
 
   /** Answers the caller, unless the method has called `deferReply`. */
@@ -428,11 +446,12 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     // If the process has ended, the call has failed already.
     if (!process.alive) return;
-    const controller = this.#hooks?.signals?.take(caller);
+    const signals = this.#hooks?.signals;
     if (isStream(value) && !staysAsItIs(process, caller, value)) {
-      this.#answerStream(caller, value, controller ?? new AbortController());
+      this.#answerStream(caller, value, signals?.close(caller, 'streams') ?? new AbortController());
       return;
     }
+    signals?.close(caller);
     try {
       if (caller instanceof PendingCall) process.system.answers.answer(caller, value);
       else {
@@ -473,7 +492,7 @@ export class ActorBehaviour implements Behaviour {
   #answerError(caller: Asker, answer: ReplyError): void {
     const process = this.#process;
     if (!process.alive) return;
-    this.#hooks?.signals?.take(caller);
+    this.#hooks?.signals?.close(caller);
     const { answers } = process.system;
     try {
       if (caller instanceof PendingCall) answers.answerError(caller, answer);
@@ -505,7 +524,7 @@ export class ActorBehaviour implements Behaviour {
 
   #refuse(caller: Asker, reason: unknown): void {
     const { system } = this.#process;
-    this.#hooks?.signals?.take(caller);
+    this.#hooks?.signals?.close(caller);
     if (caller instanceof PendingCall) system.calls.fail(caller, 'refused', reason);
     else {
       this.#settle(caller);
@@ -513,13 +532,27 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
-  /** Returns undefined if no call runs. */
-  get callSignal(): AbortSignal | undefined {
-    if (runningStream?.owner === this.#process) return runningStream.signal;
-    const caller = this.#caller ?? this.#hooks?.deferred;
-    if (caller === undefined || !this.#process.alive) return undefined;
+  get #isTracked(): boolean {
+    return this.#caller !== undefined && this.#tracking?.isOn === true;
+  }
+
+  get #signals(): CallSignals {
     this.hooks.signals ??= new CallSignals(this.#process);
-    return this.hooks.signals.signalOf(caller);
+    return this.hooks.signals;
+  }
+
+  /** Returns undefined if the running code belongs to no call, or if its call is unknown. */
+  get callSignal(): AbortSignal | undefined {
+    const process = this.#process;
+    if (runningStream?.owner === process) return runningStream.signal;
+    if (!process.alive) return undefined;
+    const hooks = this.#hooks;
+    const caller =
+      hooks?.signals?.trackedCaller ?? (beginning === this ? (this.#caller ?? hooks?.deferred) : undefined);
+    if (caller !== undefined) return this.#signals.signalOf(caller);
+    const isLate = beginning !== this && runningProcess !== process;
+    if (isLate && this.#tracking !== undefined) trackFromNow(this.#tracking, process);
+    return undefined;
   }
 
   deferReply(): Deferred {

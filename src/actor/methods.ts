@@ -14,14 +14,15 @@ function holdersOf(handlers: object): object[] {
   }
 }
 
-export function methodNames(handlers: object): readonly string[] {
-  const names = new Set<string>();
+export function methodsOf(handlers: object): ReadonlyMap<string, unknown> {
+  const methods = new Map<string, unknown>();
   for (const holder of holdersOf(handlers)) {
     // This calls no getters, because they may throw.
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(holder)))
-      if (typeof value === 'function' && name !== 'constructor') names.add(name);
+      if (typeof value === 'function' && name !== 'constructor' && !methods.has(name))
+        methods.set(name, value);
   }
-  return [...names];
+  return methods;
 }
 
 /**

@@ -8,7 +8,7 @@
  */
 import { BeamishError, ConnectionError, EncodeError, messageOf } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
-import type { Rejections } from '../platform/index.ts';
+import type { Scope } from '../platform/scope.ts';
 import type { Listener, Stream } from '../platform/streams.ts';
 import { type Signals, waitFor } from '../platform/wait.ts';
 import { DistFlag } from '../wire/handshake/flags.ts';
@@ -45,7 +45,8 @@ export interface ConnectionsOwner {
 
 export interface ConnectionsOptions extends IncomingOptions, DialOptions {
   readonly owner: ConnectionsOwner;
-  readonly rejections: Rejections | undefined;
+  /** The stores with which the node has started. */
+  readonly scope: Scope;
 }
 
 export type GivenName = NonNullable<UpAction['given']>;
@@ -270,14 +271,13 @@ export class Connections {
   }
 
   #perform(peer: Peer, action: PeerAction<Connection>): void {
-    const { settings, rejections, logger, owner } = this.#options;
+    const { settings, scope, logger, owner } = this.#options;
     const { clock, telemetry } = settings;
     switch (action.type) {
       case 'dial':
-        // An attempt starts while a process sends a message, for example. It must not run as a part of this
-        // process, because its unhandled rejections would then be blamed on the process.
-        if (rejections === undefined) this.#dial(peer);
-        else rejections.run(undefined, () => this.#dial(peer), undefined);
+        // A process or a request may cause the attempt. The socket must not keep their stores, and its
+        // unhandled rejections must not be blamed on the process.
+        scope.run(() => this.#dial(peer));
         break;
       case 'wait': {
         const timer = clock.setTimeout(() => this.#step(peer, { type: 'waited' }), action.forMs);

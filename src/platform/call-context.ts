@@ -7,6 +7,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { checkPlain, isPlain, wrongOption } from '../checks.ts';
 import { shared } from '../copies.ts';
 import { messageOf } from '../errors.ts';
+import type { Rejections } from './index.ts';
+import { currentScope, type Scope } from './scope.ts';
 import type { TraceContext, Tracing } from './tracing.ts';
 
 /**
@@ -34,11 +36,10 @@ export function inContext<T>(context: CallContext | undefined, run: () => T): T 
   return state.storage.run(context, run);
 }
 
-/** Calls `run` without a context, and outside of all spans of OpenTelemetry. */
-export function detached<T>(tracing: Tracing | undefined, run: () => T): T {
-  return tracing === undefined
-    ? inContext(undefined, run)
-    : tracing.detached(() => inContext(undefined, run));
+/** Returns the current scope without its call context, its span of OpenTelemetry, and its process. */
+export function detachedScope(tracing: Tracing | undefined, rejections: Rejections | undefined): Scope {
+  const capture = (): Scope => inContext(undefined, () => rejections?.scope(undefined) ?? currentScope());
+  return tracing === undefined ? capture() : tracing.detached(capture);
 }
 
 /**

@@ -14,6 +14,7 @@
 import type { Clock } from './clock.ts';
 import type { Datagrams } from './datagrams.ts';
 import type { Log } from './logger.ts';
+import type { Scope } from './scope.ts';
 import type { Streams } from './streams.ts';
 import type { Tracing } from './tracing.ts';
 
@@ -224,11 +225,6 @@ export interface Rejections {
   scope(owner: RejectionOwner | undefined): Scope;
   /** Returns the owner of the code that calls it. */
   current(): RejectionOwner | undefined;
-}
-
-/** An asynchronous context: the stores of all `AsyncLocalStorage` objects at one moment. */
-export interface Scope {
-  run<T, R>(fn: (arg: T) => R, arg: T): R;
 }
 
 /** A process that gets the unhandled rejections of its own code. */

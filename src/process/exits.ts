@@ -101,21 +101,11 @@ export class Exits {
     if (extras?.streams !== undefined) for (const stream of extras.streams) void stream.stop(reason);
     signals.announceEnd(process, reason);
     this.#event.emit(() => ({ pid: process.pid, label: process.label, reason }));
-    if (extras?.controller !== undefined) this.#abort(process, extras.controller);
+    const controller = extras?.controller;
+    if (controller !== undefined) process.ownScope.run(() => controller.abort(deadError(process)));
     if (extras?.onEnd !== undefined) for (const listener of extras.onEnd) listener(reason);
     process.behaviour = undefined;
     process.current = undefined;
-  }
-
-  /**
-   * Aborts `Self.signal`. Its listeners are code of the process, so their unhandled rejections belong to the
-   * process.
-   */
-  #abort(process: Process, controller: AbortController): void {
-    const { rejections } = this.#system;
-    const error = deadError(process);
-    if (rejections === undefined) controller.abort(error);
-    else rejections.run(process, () => controller.abort(error), undefined);
   }
 }
 

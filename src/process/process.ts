@@ -7,8 +7,9 @@
  * `Behaviour.terminate` if there is one. The constants `STARTING` to `DEAD` are its states.
  */
 import type { TimerHandle } from '../platform/clock.ts';
-import type { RejectionOwner, Scope } from '../platform/index.ts';
+import type { RejectionOwner } from '../platform/index.ts';
 import { isPromise } from '../platform/listeners.ts';
+import type { Scope } from '../platform/scope.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
 import type { At } from './destination.ts';
@@ -260,6 +261,13 @@ export class Process implements Runnable, Caller, RejectionOwner {
     return this.extras?.keepsFloats ?? false;
   }
 
+  /** For code of this process that runs outside of the scheduler, such as the listeners of its signals. */
+  get ownScope(): Scope {
+    const { rejections, startScope } = this.system;
+    if (rejections === undefined) return startScope;
+    return typeof this.scope === 'number' ? startScope.run(rejections.scope, this) : this.scope;
+  }
+
   get isReceiving(): boolean {
     return this.extras?.receives?.isWaiting === true;
   }
@@ -453,8 +461,8 @@ export class Process implements Runnable, Caller, RejectionOwner {
  * process.
  */
 function runOwned(process: Process): void {
-  const { startScope } = process.system;
-  if (startScope === undefined) process.step();
+  const { rejections, startScope } = process.system;
+  if (rejections === undefined) process.step();
   else if (typeof process.scope !== 'number') process.scope.run(step, process);
   else startScope.run(runWithoutScope, process);
 }

@@ -1,6 +1,5 @@
-import { detached } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
-import type { Tracing } from '../platform/tracing.ts';
+import type { Scope } from '../platform/scope.ts';
 import { Mailbox } from './mailbox.ts';
 
 /** A process. It does a limited piece of work, and enqueues itself again if more is left. */
@@ -51,11 +50,10 @@ export class Scheduler {
 
   readonly #run: () => void;
 
-  constructor(clock: Clock, tracing?: Tracing) {
+  /** @param scope - otherwise all processes would see the stores of the code that has enqueued the first */
+  constructor(clock: Clock, scope: Scope) {
     this.#clock = clock;
-    // Otherwise all processes would run with the context and the OpenTelemetry span of the code that has
-    // enqueued the first of them.
-    this.#run = () => detached(tracing, this.#drain);
+    this.#run = () => scope.run(this.#drain);
   }
 
   enqueue(runnable: Runnable): void {

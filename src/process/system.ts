@@ -5,12 +5,13 @@
  */
 import { show, wrongOption } from '../checks.ts';
 import { ConnectionError, ExitError } from '../errors.ts';
-import { detached } from '../platform/call-context.ts';
+import { detachedScope } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
-import type { Random, Rejections, Scope, Watch } from '../platform/index.ts';
+import type { Random, Rejections, Watch } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
+import type { Scope } from '../platform/scope.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { addLocalNode, internPid, Pid, type Ref } from '../term/identifiers.ts';
 import { tuple } from '../term/tuple.ts';
@@ -87,11 +88,8 @@ export class ProcessSystem {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly rejections: Rejections | undefined;
-  /**
-   * With `rejections`, processes run in the asynchronous context in which the node has started. Otherwise a
-   * process would keep the stores of one of its callers.
-   */
-  readonly startScope: Scope | undefined;
+  /** The stores with which the node has started. Processes run with them, never with a caller's. */
+  readonly startScope: Scope;
   readonly watch: Watch | undefined;
   readonly tracing: Tracing | undefined;
   readonly encodeLocal: ((value: unknown) => unknown) | undefined;
@@ -148,11 +146,11 @@ export class ProcessSystem {
     this.rejections = options.rejections;
     this.watch = options.watch;
     options.rejections?.listen();
-    this.startScope = detached(options.tracing, () => options.rejections?.scope(undefined));
+    this.startScope = detachedScope(options.tracing, options.rejections);
     this.encodeLocal = options.encodeLocal;
     this.tracing = options.tracing;
     this.aroundCall = options.aroundCall;
-    this.scheduler = new Scheduler(options.clock, options.tracing);
+    this.scheduler = new Scheduler(options.clock, this.startScope);
     this.stopTime = new StopTime(options.clock);
     this.refs = options.refs ?? new RefSource(options.node, options.creation);
     this.signals = new Signals(this);

@@ -5,20 +5,12 @@
  * All nodes of a program share one listener. It stays after the nodes have stopped, because code of their
  * processes may still run.
  */
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { inspect } from 'node:util';
-import type { RejectionOwner, Rejections, Scope } from '../index.ts';
+import type { RejectionOwner, Rejections } from '../index.ts';
+import { currentScope } from '../scope.ts';
 
 const context = new AsyncLocalStorage<RejectionOwner | undefined>();
-
-/** Does what `AsyncLocalStorage.snapshot()` does, which takes ten times as long to run. */
-class ResourceScope extends AsyncResource implements Scope {
-  run<T, R>(fn: (arg: T) => R, arg: T): R {
-    return this.runInAsyncScope(fn, undefined, arg);
-  }
-}
-
-const currentScope = (): Scope => new ResourceScope('BeamishProcess');
 
 /**
  * A program may load several copies of this package. Under this symbol, the listener of each copy has a
