@@ -157,7 +157,10 @@ export class MovedError extends BeamishError {
   readonly code = 'moved';
 }
 
-/** There was no reply in time. A method that has begun may still run; its `callSignal` is aborted. */
+/**
+ * There was no reply in time. A method that has begun may still run; its `callSignal` is aborted. A call that
+ * still waited in the mailbox is dropped, so use a longer timeout or `cast()` for work that must happen.
+ */
 export class CallTimeoutError extends BeamishError {
   readonly code = 'CallTimeoutError';
   /** How long the caller has waited, in milliseconds. */

@@ -23,6 +23,9 @@ export interface CallOptions {
   /**
    * How many milliseconds to wait for the answer. Then the promise rejects with `CallTimeoutError`.
    * `Infinity` sets no limit. For a stream, a given timeout also limits the wait for each item.
+   *
+   * A call of a method that still waits in the mailbox at its timeout is dropped. For work that must happen,
+   * use a longer timeout or `cast()`.
    * @default 5000
    */
   readonly timeout?: number;
