@@ -37,6 +37,7 @@ import { ProcessRef } from './actor-ref.ts';
 import type { ActorSelf } from './actor-self.ts';
 import { eventOf } from './statechart-event.ts';
 import { hideRefs } from './statechart-refs.ts';
+import { fitted } from './statechart-restore.ts';
 import { snapshotData } from './statechart-snapshot.ts';
 import { Snapshots } from './statechart-snapshots.ts';
 import { MachineState, type StatechartState } from './statechart-state.ts';
@@ -78,7 +79,7 @@ export class StatechartProcess {
   constructor(parts: StatechartParts) {
     const { self, keeper } = parts;
     this.#parts = parts;
-    this.#saved = keeper?.saved as StatechartState | undefined;
+    this.#saved = keeper?.saved === undefined ? undefined : this.#fit(keeper.saved);
     this.#isUnsaved = this.#saved === undefined;
     this.#state = keeper && this.#makeState(keeper);
     this.#root = this.#makeRoot();
@@ -108,17 +109,20 @@ export class StatechartProcess {
 
   readonly #snapshot = (): unknown => snapshotData(this.#root.getSnapshot());
 
+  #fit(saved: unknown): StatechartState {
+    const { system, label } = this.#parts.process;
+    return fitted(this.#parts.logic, saved, {
+      label,
+      lost: (cause, what) =>
+        system.logger.oncePerMinute('process', `lost ${cause}`, `${label} has lost ${what}`),
+    });
+  }
+
   #makeState(keeper: Keeper): MachineState {
     const { system, label } = this.#parts.process;
     return new MachineState({
       keeper,
       label,
-      lost: (id, src) =>
-        system.logger.oncePerMinute(
-          'process',
-          `lost ${src}`,
-          `${label} has lost its child actor ${id}: the machine has no actor "${src}" any more. Add it to setup({ actors }) again`,
-        ),
       wallMs: () => system.clock.wallMs(),
       run: (work) => this.#handle(work),
       changed: () => {

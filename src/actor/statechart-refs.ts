@@ -4,15 +4,20 @@
  * undefined after a restart, such as the reference to the parent that a child has got as its input. So this
  * file also saves the path of the actor.
  */
-import type { AnyActorRef, Snapshot } from 'xstate';
+import type { AnyActorRef, AnyMachineSnapshot, Snapshot, StateValue } from 'xstate';
 import { EncodeError } from '../errors.ts';
 import { ProcessRef } from './actor-ref.ts';
+import type { SavedAfter } from './statechart-after.ts';
 import { isActorRef, replaceInside } from './statechart-snapshot.ts';
 
 /** The ids of an actor and of the actors around it. Empty for the machine itself. */
 export type ActorPath = readonly string[];
 
-type Persisted = Snapshot<unknown> & {
+/** The saved snapshot of an actor. Only that of a machine has `value`. */
+export type Persisted = Snapshot<unknown> & {
+  readonly value?: StateValue;
+  readonly historyValue?: Readonly<Record<string, readonly { readonly id: string }[]>>;
+  readonly after?: readonly SavedAfter[];
   readonly context?: unknown;
   readonly children?: Readonly<Record<string, { readonly src: string; readonly snapshot: Persisted }>>;
 };
@@ -45,37 +50,51 @@ export function descendant(root: AnyActorRef, path: ActorPath): AnyActorRef | un
  * Returns the state of a machine and its children as plain data.
  *
  * @param paths - the path of each actor, from `pathsOf`
+ * @param aftersOf - returns the field `after` of a machine
  * @throws EncodeError if a child has no name in `setup({ actors })`, or if the state contains an `actorRef()`
  */
-export function persisted(root: AnyActorRef, paths: ReadonlyMap<AnyActorRef, ActorPath>): Snapshot<unknown> {
+export function persisted(
+  root: AnyActorRef,
+  paths: ReadonlyMap<AnyActorRef, ActorPath>,
+  aftersOf: (machine: AnyActorRef) => readonly SavedAfter[],
+): Persisted {
   for (const [{ src }, path] of paths)
     if (path.length > 0 && typeof src !== 'string')
       throw new EncodeError(
         'an inline child actor cannot be persisted. Give its logic a name in setup({ actors }), and spawn it by this name',
         `children.${path.join('.children.')}`,
       );
-  return withPaths(root, root.getPersistedSnapshot() as Persisted, paths);
+  return withPaths(root, root.getPersistedSnapshot() as Persisted, paths, aftersOf);
 }
 
 function withPaths(
   actor: AnyActorRef,
   { children, ...own }: Persisted,
   paths: ReadonlyMap<AnyActorRef, ActorPath>,
+  aftersOf: (machine: AnyActorRef) => readonly SavedAfter[],
 ): Persisted {
-  const live = actor.getSnapshot() as { readonly machine?: unknown; readonly context?: unknown };
+  const { machine, context, historyValue } = actor.getSnapshot() as Partial<AnyMachineSnapshot>;
   // XState has already replaced the references in the context of a machine.
-  const state = live.machine === undefined ? own : { ...own, context: live.context };
+  const state = machine === undefined ? own : { ...own, context, historyValue: historyIds(historyValue) };
   return {
     ...withoutActors(state, paths),
+    ...(machine !== undefined && { after: aftersOf(actor) }),
     ...(children && {
       children: Object.fromEntries(
         Object.entries(children).map(([id, child]) => {
-          const snapshot = withPaths(childrenOf(actor)![id]!, child.snapshot, paths);
+          const snapshot = withPaths(childrenOf(actor)![id]!, child.snapshot, paths, aftersOf);
           return [id, { ...child, snapshot }];
         }),
       ),
     }),
   };
+}
+
+/** Older versions of XState leave the states themselves in a persisted history, and those are no data. */
+function historyIds(history: Persisted['historyValue'] = {}): NonNullable<Persisted['historyValue']> {
+  return Object.fromEntries(
+    Object.entries(history).map(([key, states]) => [key, states.map(({ id }) => ({ id }))]),
+  );
 }
 
 /** @throws EncodeError if `data` contains an `actorRef()` */
@@ -126,6 +145,11 @@ export function hideRefs<T>(data: T): T {
   return replaceInside(data, hasPath, ({ path }) => new SavedRef(path)) as T;
 }
 
+/** Changes the paths of the saved references. */
+export function moveRefs<T>(data: T, move: (path: ActorPath) => ActorPath): T {
+  return replaceInside(data, hasPath, (ref) => ({ ...ref, path: move(ref.path) })) as T;
+}
+
 const hasPath = (value: object): value is { readonly path: ActorPath } =>
   'xstate$$type' in value && 'path' in value;
 
@@ -139,27 +163,19 @@ const isSavedRef = (value: object): value is SavedRef => value instanceof SavedR
 /**
  * Prepares a machine that was made from its saved state, and has not started yet.
  *
- * @param lost - called for each child that XState could not restore, with the name of its logic
- * @returns the ids of all actors
+ * @returns each actor with its path and its saved snapshot
  */
-export function reconnect(
-  root: AnyActorRef,
-  saved: Snapshot<unknown>,
-  lost: (id: string, src: string) => void,
-): ReadonlySet<string> {
-  const ids = new Set<string>();
-  const visit = (actor: AnyActorRef, { children = {} }: Persisted): void => {
-    ids.add(actor.id);
-    // For example, its state does not exist in the machine any more. The actor reports this when it starts.
+export function reconnect(root: AnyActorRef, saved: Persisted): [AnyActorRef, ActorPath, Persisted][] {
+  const actors: [AnyActorRef, ActorPath, Persisted][] = [];
+  const visit = (actor: AnyActorRef, path: ActorPath, snapshot: Persisted): void => {
+    actors.push([actor, path, snapshot]);
+    // The actor reports its error when it starts.
     if (actor.getSnapshot().status === 'error') return;
-    const { children: live, machine, ...own } = actor.getSnapshot() as Record<string, unknown>;
+    const { children, machine, ...own } = actor.getSnapshot() as Record<string, unknown>;
     Object.assign(actor.getSnapshot(), revealRefs(own, root));
-    for (const [id, { src, snapshot }] of Object.entries(children)) {
-      const child = childrenOf(actor)?.[id];
-      if (child === undefined) lost(id, src);
-      else visit(child, snapshot);
-    }
+    for (const [id, child] of Object.entries(childrenOf(actor) ?? {}))
+      visit(child, [...path, id], snapshot.children![id]!.snapshot);
   };
-  visit(root, saved as Persisted);
-  return ids;
+  visit(root, [], saved);
+  return actors;
 }

@@ -1,28 +1,32 @@
 /**
  * The state of a statechart that is an entity. XState's `getPersistedSnapshot` holds the states of the
  * machine and of its child actors, but no delays: a restored machine would wait for ever in a state with
- * `after`. So this file saves the delays too.
+ * `after`. So this file saves the delays too. If the machine has changed since, `statechart-after.ts` decides
+ * which timers it gets.
  */
-import type { Actor, AnyActorLogic, AnyActorRef, EventObject, Snapshot } from 'xstate';
+import type { Actor, AnyActorLogic, AnyActorRef, EventObject } from 'xstate';
 import { EncodeError } from '../errors.ts';
 import { type AnyDestination, At, EntityAddress, Global } from '../process/destination.ts';
 import type { Keeper } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { ProcessRef } from './actor-ref.ts';
+import { isAfterEvent, restoredAfters, type SavedAfter, savedAfters } from './statechart-after.ts';
 import {
   type ActorPath,
   childrenOf,
   descendant,
   hideRefs,
+  type Persisted,
   pathsOf,
   persisted,
   reconnect,
   revealRefs,
   withoutActors,
 } from './statechart-refs.ts';
+import { restoreError } from './statechart-restore.ts';
 
 export interface StatechartState {
-  readonly snapshot: Snapshot<unknown>;
+  readonly snapshot: Persisted;
   readonly delays: readonly SavedDelay[];
 }
 
@@ -45,6 +49,8 @@ interface Scheduled {
   readonly id: string | undefined;
 }
 
+type Restored = Scheduled & { readonly dueMs: number };
+
 interface Timer {
   /** Undefined if the program has started the timer, and not XState. */
   readonly scheduled: Scheduled | undefined;
@@ -57,8 +63,6 @@ interface StateOptions {
   readonly keeper: Keeper;
   /** The name of the process for errors: `order/7`. */
   readonly label: string;
-  /** Called for each child actor that cannot be restored, with its id and the name of its logic. */
-  readonly lost: (id: string, src: string) => void;
   wallMs(): number;
   run(fire: () => void): unknown;
   changed(): void;
@@ -78,6 +82,8 @@ export class MachineState {
   /** The event for which XState starts a timer now. */
   #scheduled: Scheduled | undefined;
   readonly #snapshots = new WeakMap<object, unknown>();
+  /** For each machine, when it has entered the state of each `after`, by the type of the event. */
+  readonly #startsMs = new WeakMap<AnyActorRef, Map<string, number | undefined>>();
   #root: Actor<AnyActorLogic> | undefined;
   #isRestoring = false;
   #restoredIds: ReadonlySet<string> = new Set();
@@ -102,7 +108,11 @@ export class MachineState {
       fire,
       cancel: keeper.after(Math.max(0, delayMs), () => {
         this.#timers.delete(timer);
-        return run(fire);
+        return run(() => {
+          // Even if the event changes nothing, it must not come again after a crash.
+          changed();
+          fire();
+        });
       }),
     };
     this.#timers.add(timer);
@@ -118,9 +128,15 @@ export class MachineState {
     const { schedule } = scheduler;
     scheduler.schedule = (source, target, event, delayMs, id) => {
       this.#scheduled = { source, target, event, id };
+      if (!this.#isRestoring && isAfterEvent(event))
+        this.#noteStart(source, event.type, this.#options.wallMs());
       schedule(source, target, event, delayMs, id);
       this.#scheduled = undefined;
     };
+  }
+
+  #noteStart(machine: AnyActorRef, type: string, startMs: number | undefined): void {
+    this.#startsMs.set(machine, (this.#startsMs.get(machine) ?? new Map()).set(type, startMs));
   }
 
   /**
@@ -145,21 +161,18 @@ export class MachineState {
   /**
    * Starts the machine, and continues the saved delays. Delays that have ended before the start fire now, the
    * earliest first.
+   *
+   * @throws Error if the time of a new delay cannot be computed. Then nothing has started
    */
   start(root: Actor<AnyActorLogic>, saved: StatechartState | undefined): void {
     this.#root = root;
     this.#noteEvents(root.system);
-    if (saved !== undefined) this.#restoredIds = reconnect(root, saved.snapshot, this.#options.lost);
-    root.start();
+    const delays = startActor(root, saved === undefined ? [] : this.#restore(root, saved));
     if (root.getSnapshot().status !== 'active') return;
     const nowMs = this.#options.wallMs();
     this.#isRestoring = true;
-    for (const { id, event, dueMs, from, to } of saved?.delays ?? []) {
-      const source = descendant(root, from);
-      const target = 'process' in to ? processRef(to.process) : descendant(root, to);
-      if (source !== undefined && target !== undefined)
-        root.system.scheduler.schedule(source, target, revealRefs(hideRefs(event), root), dueMs - nowMs, id);
-    }
+    for (const { source, target, event, dueMs, id } of delays)
+      root.system.scheduler.schedule(source, target, event, dueMs - nowMs, id);
     this.#isRestoring = false;
     const ended = [...this.#timers].filter(({ dueMs }) => dueMs < nowMs).sort((a, b) => a.dueMs - b.dueMs);
     for (const timer of ended) {
@@ -169,6 +182,50 @@ export class MachineState {
       this.#options.changed();
       timer.fire();
     }
+  }
+
+  /** Returns the delays that a restored machine must have, before it starts. */
+  #restore(root: AnyActorRef, { snapshot, delays }: StatechartState): Restored[] {
+    const { label, wallMs, changed } = this.#options;
+    const actors = reconnect(root, snapshot);
+    this.#restoredIds = new Set(actors.map(([{ id }]) => id));
+    const restored = new Set<Restored>();
+    const afters = new Map<AnyActorRef, Restored[]>();
+    for (const { id, event, dueMs, from, to } of delays) {
+      const source = descendant(root, from);
+      const target = 'process' in to ? processRef(to.process) : descendant(root, to);
+      if (source === undefined || target === undefined) continue;
+      const delay = { source, target, event: revealRefs(hideRefs(event), root), dueMs, id };
+      restored.add(delay);
+      if (source === target && isAfterEvent(event))
+        afters.set(source, [...(afters.get(source) ?? []), delay]);
+    }
+    for (const [actor, path, { value, after }] of actors) {
+      const { machine, status } = actor.getSnapshot();
+      if (machine === undefined || status !== 'active') continue;
+      const stale = new Set(afters.get(actor));
+      const timers = restoredAfters({
+        actor,
+        saved: { value: value!, ...(after && { after }) },
+        delays: [...stale],
+        nowMs: wallMs(),
+        fail: (problem, cause) => restoreError(label, path, problem, cause),
+      });
+      for (const { type, startMs, dueMs } of timers) {
+        this.#noteStart(actor, type, startMs);
+        const same = [...stale].find(
+          (old) => old.id === type && old.event.type === type && old.dueMs === dueMs,
+        );
+        if (same !== undefined) stale.delete(same);
+        else if (dueMs !== undefined) {
+          restored.add({ source: actor, target: actor, event: { type }, dueMs, id: type });
+          changed();
+        }
+      }
+      for (const delay of stale) restored.delete(delay);
+      if (stale.size > 0) changed();
+    }
+    return [...restored];
   }
 
   /** @throws EncodeError if the machine contains something that cannot be restored */
@@ -189,9 +246,11 @@ export class MachineState {
   #read(root: AnyActorRef): StatechartState {
     const paths = new Map(pathsOf(root));
     const delays: SavedDelay[] = [];
+    const pending = new Set<string>();
     for (const { scheduled, dueMs } of this.#timers) {
       if (scheduled === undefined) continue;
       const { id, event, source, target } = scheduled;
+      pending.add(`${source.sessionId} ${event.type}`);
       const from = paths.get(source);
       const to =
         (target as unknown) instanceof ProcessRef
@@ -200,7 +259,12 @@ export class MachineState {
       if (from !== undefined && to !== undefined)
         delays.push({ id, ...withoutActors({ event }, paths), dueMs, from, to });
     }
-    return { snapshot: persisted(root, paths), delays };
+    const aftersOf = (machine: AnyActorRef): SavedAfter[] =>
+      savedAfters(machine.getSnapshot(), (type) => ({
+        startMs: this.#startsMs.get(machine)?.get(type),
+        hasFired: !pending.has(`${machine.sessionId} ${type}`),
+      }));
+    return { snapshot: persisted(root, paths, aftersOf), delays };
   }
 
   /** When the machine must run again: now if a child actor works, else at the end of the next delay. */
@@ -213,6 +277,27 @@ export class MachineState {
   isWorking(): boolean {
     return this.#root !== undefined && isWorking(this.#root);
   }
+}
+
+/**
+ * Starts an actor, and returns the delays that still hold. A restored child may send an event at once, which
+ * leaves a state or cancels a delay. XState would start each delay twice that is scheduled before the start.
+ */
+function startActor(root: Actor<AnyActorLogic>, delays: readonly Restored[]): Restored[] {
+  const { scheduler } = root.system;
+  const { cancel, cancelAll } = scheduler;
+  let left = [...delays];
+  scheduler.cancel = (source, id) => {
+    left = left.filter((delay) => delay.source !== source || delay.id !== id);
+    cancel(source, id);
+  };
+  scheduler.cancelAll = (source) => {
+    left = left.filter((delay) => delay.source !== source);
+    cancelAll(source);
+  };
+  root.start();
+  Object.assign(scheduler, { cancel, cancelAll });
+  return left;
 }
 
 function isWorking(actor: AnyActorRef): boolean {

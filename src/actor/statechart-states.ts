@@ -69,3 +69,23 @@ function describeEvent(type: string, transitions: readonly Transition[]): ChartE
     targets: [...new Set(transitions.flatMap(({ target }) => target?.map(({ key }) => key) ?? []))],
   };
 }
+
+/** Returns the name and the value of each state that a value names directly. */
+export function innerStates(value: StateValue): [key: string, value: StateValue][] {
+  return typeof value === 'string' ? [[value, {}]] : (Object.entries(value) as [string, StateValue][]);
+}
+
+/** Returns a state, and the states inside of it that `value` names. */
+export function activeStates(state: AnyStateNode, value: StateValue): AnyStateNode[] {
+  return [state, ...innerStates(value).flatMap(([key, rest]) => activeStates(state.states[key]!, rest))];
+}
+
+/** A state counts as inside of itself. */
+export function isInside(state: AnyStateNode, outer: AnyStateNode): boolean {
+  return outer.path.every((key, i) => state.path[i] === key);
+}
+
+/** Unless a state has an `id` of its own, its id is that of the machine and its path: `order.open.unpaid`. */
+export const pathOfId = (id: string): string[] => id.split('.').slice(1);
+
+export const stateName = (path: readonly string[]): string => `"${path.join('.') || '(root)'}"`;

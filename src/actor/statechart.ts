@@ -97,13 +97,14 @@ export interface StatechartOptions {
  *   machine's own actors. Spawn these by their names in `setup({ actors })`. Instead of an `actorRef()`, keep
  *   the name or key of the process.
  * - A delay continues in the new process with the time that was left. If no process runs when a delay ends, a
- *   process is started.
+ *   process is started. If a deploy has changed an `after`, the restored machine gets the new timer.
  * - Invoked promises, callbacks and observables start again after a move or a crash, so a promise may run
  *   twice. The process is not stopped for being idle while one of them runs, or while another process watches
  *   the statechart.
  * - In a final state the process goes on. It answers with the last snapshot, and ignores events.
  * - The options `upgrade` and `merge` of the entity get `{ snapshot, delays }`, with the persisted snapshot
- *   of XState.
+ *   of XState. If the machine no longer has the saved state, calls to that key fail until `upgrade` replaces
+ *   it.
  *
  * An event is an object with a `type`. Erlang nodes can also send an atom, or a tuple of the type and a map.
  * Other messages are ignored, and so are types that XState reserves (`xstate.…`).

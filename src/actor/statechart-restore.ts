@@ -1,0 +1,206 @@
+/**
+ * Fits a saved state to the machine of the running code, before XState restores it. XState would crash on a
+ * missing state without saying what to do, and would ignore one in a child machine or in a history.
+ *
+ * XState derives the ids of states, and of invoked actors, from the id of the machine and the names of the
+ * states. So this file also replaces the ids that a deploy has changed.
+ */
+import type { AnyActorLogic, AnyStateMachine, AnyStateNode, StateValue } from 'xstate';
+import { show } from '../checks.ts';
+import { type ActorPath, moveRefs, type Persisted } from './statechart-refs.ts';
+import type { StatechartState } from './statechart-state.ts';
+import { activeStates, innerStates, isInside, pathOfId, stateName } from './statechart-states.ts';
+
+/** The prefix of the `src` that XState gives to logic that is written in an `invoke`. */
+const INLINE = 'xstate.invoke.';
+
+const UPGRADE = "Raise the entity's `version`, and let `upgrade`";
+
+export interface RestoreOptions {
+  /** The name of the process for errors: `order/7`. */
+  readonly label: string;
+  /** Reports a part of the state that is dropped. */
+  readonly lost: (cause: string, what: string) => void;
+}
+
+/** An actor in the saved state. */
+interface Place extends RestoreOptions {
+  readonly path: ActorPath;
+  /** The new id of each child whose id has changed, by its old path as JSON. */
+  readonly newIds: Map<string, string>;
+}
+
+type Children = NonNullable<Persisted['children']>;
+
+/** @param path - the actor that has the problem */
+export function restoreError(label: string, path: ActorPath, problem: string, cause?: unknown): Error {
+  const where = path.length === 0 ? '' : `in its child actor "${path.join('/')}", `;
+  return new Error(
+    `the state of ${label} cannot be restored, and stays as it is: ${where}${problem}`,
+    cause === undefined ? undefined : { cause },
+  );
+}
+
+const fail = ({ label, path }: Place, problem: string): Error => restoreError(label, path, problem);
+
+/** Returns where `upgrade` finds a field of an actor's snapshot. */
+const field = ({ path }: Place, name: string): string =>
+  `snapshot${path.map((id) => `.children[${JSON.stringify(id)}].snapshot`).join('')}.${name}`;
+
+/** @throws Error if the saved state names a state that the machine does not have */
+export function fitted(logic: AnyActorLogic, saved: unknown, options: RestoreOptions): StatechartState {
+  const place: Place = { ...options, path: [], newIds: new Map() };
+  const { snapshot, delays = [] } = (saved ?? {}) as Partial<StatechartState>;
+  if (typeof snapshot !== 'object' || snapshot === null || !Array.isArray(delays))
+    throw fail(place, `it is ${show(saved)}. ${UPGRADE} return { snapshot, delays }`);
+  const state = { snapshot: fitActor(logic, snapshot, place), delays };
+  if (place.newIds.size === 0) return state;
+  const move = (path: ActorPath): ActorPath =>
+    path.map((id, i) => place.newIds.get(JSON.stringify(path.slice(0, i + 1))) ?? id);
+  const moved = delays.map(({ from, to, ...rest }) => ({
+    ...rest,
+    from: move(from),
+    to: 'process' in to ? to : move(to),
+  }));
+  return moveRefs({ ...state, delays: moved }, move);
+}
+
+function fitActor(logic: unknown, saved: Persisted, place: Place): Persisted {
+  const machine = logic as AnyStateMachine | undefined;
+  if (machine?.root?.states === undefined || saved.status === 'error') return saved;
+  checkValue(machine.root, saved.value, place);
+  return {
+    ...saved,
+    historyValue: saved.status === 'active' ? fitHistory(machine.root, saved.historyValue ?? {}, place) : {},
+    children: fitChildren(machine, saved, place),
+  };
+}
+
+function checkValue(state: AnyStateNode, value: StateValue | undefined, place: Place): void {
+  const refuse = (problem: string): Error =>
+    fail(place, `${problem}. ${UPGRADE} change ${field(place, 'value')} to a state that exists`);
+  if (typeof value !== 'string' && (typeof value !== 'object' || value === null))
+    throw refuse(`${show(value)} is not the name of a state`);
+  const inner = innerStates(value);
+  for (const [key, rest] of inner) {
+    if (!Object.hasOwn(state.states, key) || state.states[key]!.type === 'history')
+      throw refuse(`the machine has no state ${stateName([...state.path, key])}`);
+    checkValue(state.states[key]!, rest, place);
+  }
+  if (inner.length > 1 && state.type !== 'parallel') {
+    const names = inner.map(([key]) => stateName([...state.path, key]));
+    throw refuse(`the states ${names.join(' and ')} are not parallel`);
+  }
+}
+
+function allStates(state: AnyStateNode): AnyStateNode[] {
+  return [state, ...Object.values<AnyStateNode>(state.states).flatMap(allStates)];
+}
+
+const hasPathOf = (state: AnyStateNode, id: string): boolean =>
+  state.path.join('.') === pathOfId(id).join('.');
+
+/** Returns the states themselves, and not their ids: older versions of XState accept only those. */
+function fitHistory(
+  root: AnyStateNode,
+  saved: NonNullable<Persisted['historyValue']>,
+  place: Place,
+): Record<string, AnyStateNode[]> {
+  const find = (states: AnyStateNode[], id: string): AnyStateNode | undefined =>
+    states.find((state) => state.id === id) ?? states.find((state) => hasPathOf(state, id));
+  const history: Record<string, AnyStateNode[]> = {};
+  for (const [historyId, remembered] of Object.entries(saved)) {
+    const states = allStates(root);
+    const owner = find(states, historyId);
+    if (owner?.type !== 'history') {
+      place.lost(historyId, `its history "${historyId}": the machine has no such history state any more`);
+      continue;
+    }
+    const inner = states.filter((state) => state !== owner.parent && isInside(state, owner.parent!));
+    history[owner.id] = remembered.map(({ id }) => {
+      const state = find(inner, id);
+      if (state !== undefined) return state;
+      throw fail(
+        place,
+        `the machine has no state "${id}", which the history state ${stateName(owner.path)} remembers. ${UPGRADE} change or delete ${field(place, 'historyValue')}[${JSON.stringify(historyId)}]`,
+      );
+    });
+  }
+  return history;
+}
+
+/** One `invoke` of a state. */
+interface Invoke {
+  readonly state: AnyStateNode;
+  readonly index: number;
+  readonly id: string;
+  readonly src: string;
+  readonly logic: unknown;
+}
+
+function invokesOf(states: readonly AnyStateNode[], machine: AnyStateMachine): Invoke[] {
+  return states.flatMap((state) =>
+    state.invoke.map(({ id, src }, index) => {
+      const given = [state.config.invoke].flat()[index]!.src;
+      const logic: unknown = typeof given === 'string' ? machine.implementations.actors[given] : given;
+      return { state, index, id, src: src as string, logic };
+    }),
+  );
+}
+
+function fitChildren(machine: AnyStateMachine, { value, children = {} }: Persisted, place: Place): Children {
+  const active = invokesOf(activeStates(machine.root, value!), machine);
+  const free = new Set(active.filter(({ id, src }) => children[id]?.src !== src));
+  const entries: [string, Children[string]][] = [];
+  for (const [id, child] of Object.entries(children)) {
+    const path = [...place.path, id];
+    const isInline = child.src.startsWith(INLINE);
+    const isCurrent = active.some((one) => one.id === id && one.src === child.src);
+    const next = isCurrent ? undefined : successor(id, child, [...free], place);
+    const logic: unknown =
+      next?.logic ??
+      (isInline
+        ? invokesOf(allStates(machine.root), machine).find(({ src }) => src === child.src)?.logic
+        : machine.implementations.actors[child.src]);
+    if (logic === undefined) {
+      const why = isInline
+        ? 'no state invokes it any more'
+        : `the machine has no actor "${child.src}" any more. Add it to setup({ actors }) again`;
+      place.lost(child.src, `its child actor ${id}: ${why}`);
+      continue;
+    }
+    if (next !== undefined) {
+      free.delete(next);
+      place.newIds.set(JSON.stringify(path), next.id);
+    }
+    const snapshot = fitActor(logic, child.snapshot, { ...place, path });
+    entries.push([next?.id ?? id, { ...child, src: next?.src ?? child.src, snapshot }]);
+  }
+  return Object.fromEntries(entries);
+}
+
+/**
+ * Returns the `invoke` that continues a child whose state has got another id or name.
+ *
+ * @param free - the invokes of the active states that have no child
+ */
+function successor(id: string, child: Children[string], free: Invoke[], place: Place): Invoke | undefined {
+  const isInline = child.src.startsWith(INLINE);
+  const [, index, stateId] = /^(\d+)\.(.*)$/s.exec(isInline ? child.src.slice(INLINE.length) : id) ?? [];
+  if (stateId === undefined) return undefined;
+  const similar = free.filter(({ src }) => (isInline ? src.startsWith(INLINE) : src === child.src));
+  const sameIndex = similar.filter((one) => one.index === Number(index));
+  const same =
+    similar.find((one) => one.id === id) ?? sameIndex.find(({ state }) => hasPathOf(state, stateId));
+  if (same !== undefined || !isInline) return same ?? similar[0];
+  const [guess] = sameIndex;
+  if (guess === undefined || allStates(guess.state.machine.root).some((state) => state.id === stateId))
+    return undefined;
+  // The states of a machine are checked next. Other logic might run with an input that was not meant for it.
+  if (sameIndex.length === 1 && child.snapshot.value !== undefined && 'root' in (guess.logic as object))
+    return guess;
+  throw fail(
+    place,
+    `the machine has no state "${stateId}", which has invoked the child actor "${id}". ${UPGRADE} delete it from ${field(place, 'children')}, or give it the key "${guess.id}" and the src "${guess.src}"`,
+  );
+}
