@@ -287,11 +287,10 @@ export interface NodeOptions {
    * without `await` causes such a rejection, for example. Errors of handlers end only their process in any
    * case.
    *
-   * Beamish then runs each process in a context of `AsyncLocalStorage`, with the stores of the code that has
-   * started the node. To pass values from a caller to a method, use `withContext`. Up to Node.js 22, the
-   * option makes every `await` of the program take about four times as long. To avoid this cost, set the
-   * option to `false`, and start work that you do not await with `self.spawn(work, [], { link: true })`. If
-   * `work` fails, this ends the actor, and not the program.
+   * Beamish then runs each process in a context of `AsyncLocalStorage`. Up to Node.js 22, that makes every
+   * `await` of the program take about four times as long. To avoid this cost, set the option to `false`, and
+   * start work that you do not await with `self.spawn(work, [], { link: true })`. If `work` fails, this ends
+   * the actor, and not the program.
    *
    * Unhandled rejections outside of all processes end the program as usual, but `uncaughtException` listeners
    * get the origin `"uncaughtException"` instead of `"unhandledRejection"`.

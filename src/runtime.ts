@@ -321,6 +321,7 @@ export class Runtime {
       watch: this.#watch,
       tracing: this.#tracing,
       aroundCall: this.options.aroundCall,
+      whenCollected: env.whenCollected,
       encodeLocal: this.options.encodeLocal
         ? copier(payload === 'etf' ? new EtfPayload({ binaries }) : new MsgpackPayload())
         : undefined,

@@ -20,6 +20,7 @@ import {
 } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { collect } from '../support/collected.ts';
 import { Nodes } from '../support/nodes.ts';
 
 let nodes: Nodes;
@@ -331,7 +332,7 @@ it('break ends a web stream, and a generator that waits for a topic', async () =
   await expect.poll(() => log).toEqual(['cancel', 'finally']);
 });
 
-it('only a given timeout limits the wait for an item, and an unread stream ends', async () => {
+it('only a given timeout limits the wait for an item, and an unread stream from another node ends', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { client } = await plain(await cluster.start('a@a.sim'), await cluster.start('b@b.sim'));
   const patient = await cluster.run(client().think());
@@ -346,4 +347,34 @@ it('only a given timeout limits the wait for an item, and an unread stream ends'
   await cluster.advance(6_000);
   expect(log).toEqual(['aborted', 'finally', 'finally']);
   await expect(unread.next()).rejects.toThrow('was not read within 5000 ms');
+});
+
+it.each([
+  ['an actor', (node: Node) => node.spawn(Speaker)],
+  ['an entity that stops when it is idle', () => Keyed('42') as never],
+])('a generator of %s on the same node does not expire before it is read', async (_kind, address) => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const node = await cluster.start('a@a.sim', { entities: [Keyed.with({ idleTimeout: 10_000 })] });
+  await cluster.advance(10_000);
+  const to = address(node);
+  const call = (options?: CallOptions) => cluster.run(node.client(Speaker, to, options).count(2));
+  const readers = [await call(), await call({ timeout: 300 })];
+  await cluster.advance(600_000);
+  for (const reader of readers) expect(await cluster.run(all(reader))).toEqual([1, 2]);
+});
+
+it('a generator on the same node ends when the program has dropped it unread, and not while it is held', async () => {
+  const { client } = await PLACES['on the same node']!();
+  const held = (await client().think())[Symbol.asyncIterator]();
+  const waiting = (await client().think()).next();
+  await client()
+    .think()
+    .then(() => {});
+  await expect
+    .poll(() => {
+      collect();
+      return log;
+    })
+    .toEqual(['finally']);
+  expect([(await held.next()).value, (await waiting).value]).toEqual(['first', 'first']);
 });

@@ -47,6 +47,13 @@ const Room = entity('room', (self, _key, saved?: { events: FeedState<string>; jo
     /** The next calls gather in the mailbox, and then run in one microtask. */
     pause: () => sleep(20),
     sinceJoin: () => feed.since(joined),
+    leave: () => {
+      joined = 0;
+    },
+    joinAndRead: () => {
+      joined ||= feed.position;
+      return feed.since(joined);
+    },
     sinceJoinLater: async () => {
       await null;
       return feed.since(joined);
@@ -187,6 +194,16 @@ it.each([
     ['tea', join, []],
     ['tea', method, [], position, ticket],
   );
+  await room.say('welcome back');
+  expect(await read()).toEqual(['welcome back', 2]);
+});
+
+it('a user who comes back gets nothing of the absence from a method that also stores the position', async () => {
+  const { room, url } = await start();
+  const { position, ticket } = await open(`${url}?Ben`, ['tea', 'joinAndRead', []]);
+  await room.leave();
+  await room.say('absent 1', 'absent 2');
+  const { read } = await open(`${url}?Ben`, ['tea', 'joinAndRead', [], position, ticket]);
   await room.say('welcome back');
   expect(await read()).toEqual(['welcome back', 2]);
 });

@@ -546,13 +546,9 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     if (runningStream?.owner === process) return runningStream.signal;
     if (!process.alive) return undefined;
-    const hooks = this.#hooks;
-    const caller =
-      hooks?.signals?.trackedCaller ?? (beginning === this ? (this.#caller ?? hooks?.deferred) : undefined);
-    if (caller !== undefined) return this.#signals.signalOf(caller);
-    const isLate = beginning !== this && runningProcess !== process;
-    if (isLate && this.#tracking !== undefined) trackFromNow(this.#tracking, process);
-    return undefined;
+    if (beginning === this) return this.#signals.signalOf(this.#caller ?? this.#hooks?.deferred);
+    if (runningProcess !== process && this.#tracking !== undefined) trackFromNow(this.#tracking, process);
+    return this.#hooks?.signals?.signalOf(undefined);
   }
 
   deferReply(): Deferred {

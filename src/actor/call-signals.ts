@@ -36,7 +36,7 @@ export function trackingOf(setup: object, handlers: object): Tracking {
   return tracking;
 }
 
-/** Called when code reads the signal after an `await`, and belongs to no tracked call. */
+/** Called when code reads the signal after an `await`. */
 export function trackFromNow(tracking: Tracking, { system, label }: Process): void {
   if (tracking.isOn) return;
   tracking.isOn = true;
@@ -48,7 +48,8 @@ export function trackFromNow(tracking: Tracking, { system, label }: Process): vo
 
 interface Call {
   readonly signals: CallSignals;
-  readonly caller: Asker;
+  /** Undefined after the answer, which a stream or a timer of the call would otherwise keep in memory. */
+  caller: Asker | undefined;
   readonly controller: AbortController;
   /** While a call `streams`, its producer aborts the signal. */
   phase: 'open' | 'aborted' | 'streams' | 'answered';
@@ -71,21 +72,19 @@ export class CallSignals {
     });
   }
 
-  /** Runs a method so that `trackedCaller` finds its call. */
+  /** Runs a method so that `signalOf` finds its call. */
   track<T>(caller: Asker, run: () => T): T {
     return tracked.run(this.#callOf(caller), run);
   }
 
-  /** Undefined if the running code belongs to no tracked call of this process. */
-  get trackedCaller(): Asker | undefined {
-    const call = tracked.getStore();
-    return call?.signals === this ? call.caller : undefined;
-  }
-
-  /** Returns undefined if the call is answered. */
-  signalOf(caller: Asker): AbortSignal | undefined {
-    const call = this.#callOf(caller);
-    if (call.phase === 'answered') return undefined;
+  /**
+   * Returns the signal of the running code's call. Undefined if there is none, or if it is answered.
+   * @param beginning - the caller of the method that runs now, before its first `await`
+   */
+  signalOf(beginning: Asker | undefined): AbortSignal | undefined {
+    const store = tracked.getStore();
+    const call = store?.signals === this ? store : beginning && this.#callOf(beginning);
+    if (call === undefined || call.phase === 'answered') return undefined;
     call.isRead = true;
     if (call.phase === 'open') this.#read.add(call);
     return call.controller.signal;
@@ -102,6 +101,7 @@ export class CallSignals {
     const call = this.#calls.get(caller);
     if (call?.phase !== 'open') return undefined;
     call.phase = phase;
+    call.caller = undefined;
     this.#read.delete(call);
     return call.controller;
   }
@@ -124,6 +124,6 @@ export class CallSignals {
     if (call.phase !== 'open') return;
     call.phase = 'aborted';
     this.#read.delete(call);
-    withinCall(this.#process, call.caller)(() => call.controller.abort(reason));
+    withinCall(this.#process, call.caller!)(() => call.controller.abort(reason));
   }
 }

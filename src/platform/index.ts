@@ -78,6 +78,8 @@ export interface Env {
    * @internal
    */
   readonly tracing?: (() => Promise<Tracing | undefined>) | undefined;
+  /** Undefined in a simulation, whose runs must not depend on the garbage collector. @internal */
+  readonly whenCollected?: WhenCollected | undefined;
   /** Called when a node that uses this environment has started. @internal */
   readonly started?: ((node: unknown) => void) | undefined;
   /**
@@ -86,6 +88,9 @@ export interface Env {
    */
   readonly isSimulated?: boolean;
 }
+
+/** Calls `listener` after the garbage collector has freed `target`. Returns a function that cancels it. */
+export type WhenCollected = (target: object, listener: () => void) => () => void;
 
 /** Random numbers. In a simulation, they follow from the seed. */
 export interface Random {

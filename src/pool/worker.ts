@@ -88,7 +88,7 @@ class Worker implements Parent {
     this.#port = port;
     this.#nextNumber = numbers;
     this.#endOfNumbers = numbers + NUMBERS;
-    const { clock, random, rejections } = platformEnv();
+    const { clock, random, rejections, whenCollected } = platformEnv();
     const telemetry = new Telemetry(node);
     const log = { write: (record: LogRecord) => this.#send({ kind: 'log', record }) };
     this.#system = new WorkerSystem(
@@ -102,6 +102,7 @@ class Worker implements Parent {
         logger: new Logger(log, clock, node, telemetry),
         rejections: asyncContext ? rejections : undefined,
         tracing,
+        whenCollected,
         // The number of the process is unique, so the references are unique too.
         refs: new RefSource(node, creation, process * REFERENCES),
       },

@@ -8,7 +8,7 @@ import { ConnectionError, ExitError } from '../errors.ts';
 import { detachedScope } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
-import type { Random, Rejections, Watch } from '../platform/index.ts';
+import type { Random, Rejections, Watch, WhenCollected } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
 import type { Scope } from '../platform/scope.ts';
@@ -70,6 +70,8 @@ export interface ProcessSystemOptions {
   /** Continues traces in the handlers of calls. */
   readonly tracing?: Tracing | undefined;
   readonly aroundCall?: AroundCall | undefined;
+  /** Ends the streams that the program has dropped unread. */
+  readonly whenCollected?: WhenCollected | undefined;
   /** Copies each message between two processes of this node. Without it, they share the objects. */
   readonly encodeLocal?: ((value: unknown) => unknown) | undefined;
   /**
@@ -94,6 +96,7 @@ export class ProcessSystem {
   readonly tracing: Tracing | undefined;
   readonly encodeLocal: ((value: unknown) => unknown) | undefined;
   readonly aroundCall: AroundCall | undefined;
+  readonly whenCollected: WhenCollected | undefined;
   readonly scheduler: Scheduler;
   readonly refs: RefSource;
   readonly signals: Signals;
@@ -150,6 +153,7 @@ export class ProcessSystem {
     this.encodeLocal = options.encodeLocal;
     this.tracing = options.tracing;
     this.aroundCall = options.aroundCall;
+    this.whenCollected = options.whenCollected;
     this.scheduler = new Scheduler(options.clock, this.startScope);
     this.stopTime = new StopTime(options.clock);
     this.refs = options.refs ?? new RefSource(options.node, options.creation);

@@ -4,7 +4,7 @@
  */
 import { randomBytes, randomInt } from 'node:crypto';
 import { isMainThread } from 'node:worker_threads';
-import type { Env, Random } from '../index.ts';
+import type { Env, Random, WhenCollected } from '../index.ts';
 import { clock } from './clock.ts';
 import { host } from './host.ts';
 import { resolver } from './lookups.ts';
@@ -25,6 +25,13 @@ export const random: Random = {
   between: (min, max) => randomInt(min, max + 1),
 };
 
+const collected = new FinalizationRegistry<() => void>((listener) => listener());
+
+const whenCollected: WhenCollected = (target, listener) => {
+  collected.register(target, listener, listener);
+  return () => void collected.unregister(listener);
+};
+
 /** The environment has no state of its own, so several nodes can share it. */
 export function platformEnv(): Env {
   return {
@@ -42,5 +49,6 @@ export function platformEnv(): Env {
     // Other threads get no signals.
     stopSignals: isMainThread ? stopSignals : undefined,
     tracing,
+    whenCollected,
   };
 }

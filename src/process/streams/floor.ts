@@ -6,7 +6,9 @@
  * feeds of every release.
  *
  * A method that returns `since(feed.position)` chooses a later position each time it is called. A reader that
- * has followed it before may resume where it was, but not before the position of its first call.
+ * has followed it before may resume where it was, but not before the position of its first call. A
+ * method that stores `feed.position` when a user joins looks the same in that call, but not in the next one.
+ * So only a second call resumes.
  */
 import type { FeedPosition } from '../../inbox.ts';
 import { atom } from '../../term/atom.ts';
@@ -30,6 +32,8 @@ export class Floor {
   /** The event number that the reader has asked for. */
   #asked = 0;
   #resumes = false;
+  /** Whether the link must drop the stream of the last `request`, and call the method again. */
+  needsSecondCall = false;
 
   /** @param first - must be proven, if the first call was made elsewhere */
   constructor(first: number | undefined) {
@@ -46,6 +50,7 @@ export class Floor {
     this.first ??= this.#chosen;
     this.#asked = numberOf(from);
     this.#resumes = this.first <= this.#asked && this.#asked < this.#chosen;
+    this.needsSecondCall = this.#resumes && !this.needsSecondCall;
     return this.#resumes ? tuple(RESUME, from) : from;
   }
 

@@ -1,22 +1,20 @@
 /** The side of a stream where its items arrive. `index.ts` tells the protocol. */
 import { CallTimeoutError, ExitError, MovedError, type ReplyError } from '../../errors.ts';
-import { type FeedPosition, type FeedProgress, Inbox } from '../../inbox.ts';
+import type { FeedPosition, FeedProgress, Inbox } from '../../inbox.ts';
 import { type CallContext, inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
-import { backoffMs, limitWait } from '../../platform/wait.ts';
+import { backoffMs } from '../../platform/wait.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import { isMissingMethod } from '../call-errors.ts';
 import { addressOf } from '../destination.ts';
-import { deadError } from '../exits.ts';
-import { type CallOptions, DEFAULT_CALL_TIMEOUT_MS, RELAYS } from '../options.ts';
-import type { Caller } from '../pending-calls.ts';
-import { Process } from '../process.ts';
+import { RELAYS } from '../options.ts';
+import type { Process } from '../process.ts';
 import { describeReason, exitError, NOCONNECTION, NORMAL, replyErrorOf, SHUTDOWN } from '../reasons.ts';
 import type { ProcessSystem } from '../system.ts';
 import { Down } from '../system-messages.ts';
 import type { Floor } from './floor.ts';
-import { AT, DONE, ERROR, FROM, handling, ITEM, isHandle, MORE, producerOf } from './protocol.ts';
+import { AT, DONE, ERROR, FROM, handling, ITEM, isHandle, MORE, producerOf, STOP } from './protocol.ts';
 
 /** The pauses before a call is repeated. */
 const FIRST_PAUSE_MS = 20;
@@ -104,10 +102,15 @@ export class Link {
 
   #attach(handle: Tuple, from: FeedPosition | undefined): void {
     const { pid, system } = this.#process;
+    const request = this.#floor === undefined ? from : this.#floor.request(handle.elements[3], from);
+    if (this.#floor?.needsSecondCall === true) {
+      system.send(producerOf(handle), STOP, this.#process);
+      void this.#repeat();
+      return;
+    }
     this.#producer = producerOf(handle);
     system.signals.monitor(this.#process, this.#producer);
     this.#send(tuple(MORE, pid, 0));
-    const request = this.#floor === undefined ? from : this.#floor.request(handle.elements[3], from);
     if (request !== undefined) this.#send(tuple(FROM, request));
     this.#isUnchecked = this.#floor !== undefined && request !== undefined;
     if (!this.#isUnchecked) this.#askForWanted();
@@ -217,46 +220,5 @@ export class Link {
   }
 }
 
-const describeStream = ({ method, target }: LinkedCall): string =>
+export const describeStream = ({ method, target }: LinkedCall): string =>
   `the stream of ${method ?? 'a request'} from ${target}`;
-
-/**
- * Returns the object that a loop reads. It ends with its caller, with the signal, and if the loop does not
- * begin to read within the timeout. A timeout that the caller has given also limits the wait for each item.
- * @throws ExitError while the node stops
- */
-export function readerOf(
-  system: ProcessSystem,
-  handle: Tuple,
-  caller: Caller,
-  call: LinkedCall,
-  { timeout, signal }: CallOptions = {},
-): AsyncGenerator<unknown, unknown> {
-  const { clock } = system;
-  const limit = (timeoutMs: number, what: string): (() => void) => {
-    const late = () =>
-      new CallTimeoutError(`${describeStream(call)} ${what} within ${timeoutMs} ms`, timeoutMs);
-    return limitWait([], (error) => inbox.abort(error), { clock, timeoutMs, late });
-  };
-  let endLimit: (() => void) | undefined;
-  const inbox: Inbox = new Inbox({
-    more: (count) => link.more(count),
-    close: () => link.close(),
-    signal,
-    waits: (isWaiting) => {
-      endLimit?.();
-      endLimit = isWaiting && timeout !== undefined ? limit(timeout, 'had no item') : undefined;
-    },
-  });
-  const link = new Link(system, handle, call, inbox);
-  if (link.progress !== undefined) inbox.moved(link.progress);
-  endLimit = limit(timeout ?? DEFAULT_CALL_TIMEOUT_MS, 'was not read');
-  const forget =
-    caller instanceof Process ? system.whenEnded(caller, () => inbox.abort(deadError(caller))) : undefined;
-  let unlisten: (() => void) | undefined;
-  link.whenClosed(() => {
-    for (const end of [endLimit, forget, unlisten]) end?.();
-  });
-  unlisten = limitWait([signal], (reason) => inbox.abort(reason));
-  return inbox.reader;
-}
