@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { type EntitySelf, entity, memory, startNode, statechart } from '../../src/index.ts';
+import { copies, type EntitySelf, entity, memory, startNode, statechart } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -140,5 +140,134 @@ describe('an alarm', () => {
     expect(timers.size).toBe(1);
     await node.stop();
     expect(timers.size).toBe(0);
+  });
+});
+
+describe('an overdue alarm', () => {
+  const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+  type Hooks = Partial<Record<'setup' | 'ring', (self: EntitySelf, name?: string) => unknown>>;
+
+  /** Sets the alarms `x` and `y`, and starts a new node after their time. Its process is still loading. */
+  async function overdue(hooks: Hooks = {}) {
+    const states = memory();
+    const storage = {
+      ...states,
+      isDown: false,
+      open: (key: string) => sleep(100).then(() => states.open(key)),
+      save: (...args: Parameters<typeof states.save>) =>
+        storage.isDown ? Promise.reject(new Error('the disk is full')) : states.save(...args),
+    };
+    let isRestarted = false;
+    const Clock = entity(
+      'clock',
+      async (self: EntitySelf) => {
+        self.onAlarm(async (name) => {
+          rung.push(name);
+          await hooks.ring?.(self, name);
+        });
+        if (isRestarted) await hooks.setup?.(self);
+        return { set: (at: Time, name: string) => self.alarm(at, name) };
+      },
+      { storage },
+    );
+    const atMs = cluster.clock.wallMs() + 5_000;
+    const a = await cluster.start(A, { entities: [Clock] });
+    for (const name of ['x', 'y']) await cluster.run(a.call(Clock('k'), 'set', atMs, name));
+    await cluster.stop(A);
+    await cluster.advance(10_000);
+    isRestarted = true;
+    const b = await cluster.start(B, { entities: [Clock] });
+    return { atMs, storage, set: (at: Time) => cluster.run(b.call(Clock('k'), 'set', at, 'x')) };
+  }
+
+  async function expectRung(soon: string[], later: string[]) {
+    await cluster.advance(70_000);
+    expect(rung.splice(0).sort()).toEqual(soon);
+    await cluster.advance(30_000);
+    expect(rung).toEqual(later);
+  }
+
+  it('rings only at its new time if a call replaces it', async () => {
+    await (await overdue()).set({ in: 90_000 });
+    await expectRung(['y'], ['x']);
+  });
+
+  it('rings once if a call sets the same time again', async () => {
+    const { set, atMs } = await overdue();
+    await set(atMs);
+    await expectRung(['x', 'y'], []);
+  });
+
+  it('does not ring if the handler of another alarm replaces it', async () => {
+    await overdue({ ring: (self) => rung.length === 1 && self.alarm({ in: 90_000 }, 'y') });
+    await expectRung(['x'], ['y']);
+  });
+
+  it('is not repeated after a failure if a call replaces it', async () => {
+    let fails = 1;
+    const { set } = await overdue({ ring: () => fails-- > 0 && Promise.reject(new Error('down')) });
+    await cluster.advance(5_000);
+    expect(rung.splice(0)).toEqual(['x']);
+    await set({ in: 90_000 });
+    await expectRung(['y'], ['x']);
+  });
+
+  it('still rings if the call that replaces it cannot save', async () => {
+    const { set, storage } = await overdue();
+    storage.isDown = true;
+    await expect(set({ in: 90_000 })).rejects.toThrow('the disk is full');
+    storage.isDown = false;
+    await expectRung(['x', 'y'], []);
+  });
+
+  it('still rings if the setup sets the next one', async () => {
+    let starts = 0;
+    await overdue({ setup: (self) => starts++ === 0 && self.alarm({ in: 90_000 }, 'x') });
+    await expectRung(['x', 'y'], ['x']);
+  });
+
+  it('rings once if the setup sets the same time again', async () => {
+    const { atMs } = await overdue({ setup: (self) => self.alarm(atMs, 'x') });
+    await expectRung(['x', 'y'], []);
+  });
+});
+
+describe('an alarm that was postponed', () => {
+  it('in onStop moves with its new time, also without a storage', async () => {
+    const Leaving = entity('leaving', (self: EntitySelf) => {
+      self.onAlarm((name) => void rung.push(name));
+      self.onStop(() => self.alarm({ in: 90_000 }));
+      return { set: () => self.alarm({ in: 30_000 }) };
+    });
+    const a = await cluster.start(A, { entities: [Leaving] });
+    await cluster.run(a.call(Leaving('k'), 'set'));
+    await cluster.start(B, { entities: [Leaving] });
+    await cluster.advance(5_000);
+    await cluster.run(a.stop({ drain: 10_000 }));
+    await cluster.advance(70_000);
+    expect(rung).toEqual([]);
+    await cluster.advance(30_000);
+    expect(rung).toEqual(['alarm']);
+  });
+
+  it.each([
+    ['no storage', () => ({})],
+    ['copies()', () => ({ storage: copies(2) })],
+    ['a shared storage', () => ({ storage: memory() })],
+  ])('in one part of a split cluster keeps its new time after a merge, with %s', async (_, options) => {
+    const entities = [Ringing.with({ ...options(), merge: (mine) => mine })];
+    const nodes = [await cluster.start(A, { entities }), await cluster.start(B, { entities })];
+    await cluster.advance(10_000);
+    cluster.partition([A], [B]);
+    await cluster.advance(20_000);
+    for (let key = 0; key < 8; key += 1) {
+      await cluster.run(nodes[key % 2]!.call(Bell(`${key}`), 'set', { in: 30_000 }));
+      await cluster.run(nodes[1 - (key % 2)]!.call(Bell(`${key}`), 'set', { in: 50_000 }));
+    }
+    cluster.heal();
+    await cluster.advance(40_000);
+    expect(rung).toEqual([]);
+    await cluster.advance(15_000);
+    expect(rung).toHaveLength(8);
   });
 });

@@ -22,6 +22,35 @@ export function firstAlarm({ alarms, moreAlarms = [] }: SavedAlarms): number | u
   return first;
 }
 
+type Entry = readonly [name: string, atMs: number];
+
+function entriesOf({ alarms, moreAlarms = [] }: SavedAlarms): Entry[] {
+  return [...Object.entries(alarms), ...moreAlarms.map(([name, atMs]): Entry => [JSON.parse(name), atMs])];
+}
+
+function toSaved(entries: readonly Entry[]): SavedAlarms {
+  const alarms = new Map<string, number>();
+  const moreAlarms: Entry[] = [];
+  for (const [name, atMs] of entries)
+    if (alarms.has(name) || name === '__proto__' || !name.isWellFormed())
+      moreAlarms.push([JSON.stringify(name), atMs]);
+    else alarms.set(name, atMs);
+  return { alarms: Object.fromEntries(alarms), ...(moreAlarms.length > 0 && { moreAlarms }) };
+}
+
+/**
+ * Unites the alarms of two parts of a split cluster. Nothing records which part has set a name last. The
+ * later time wins, because an alarm that rings early can delete what a caller has extended.
+ */
+export function mergeAlarms(mine: SavedAlarms, theirs: SavedAlarms): SavedAlarms {
+  const [ours, others] = [entriesOf(mine), entriesOf(theirs)];
+  // The first entry of a name is its next alarm.
+  const [ourMs, otherMs] = [new Map(ours.toReversed()), new Map(others.toReversed())];
+  const isOurs = (name: string): boolean =>
+    !otherMs.has(name) || (ourMs.has(name) && ourMs.get(name)! >= otherMs.get(name)!);
+  return toSaved([...ours.filter(([name]) => isOurs(name)), ...others.filter(([name]) => !isOurs(name))]);
+}
+
 export class Alarms {
   readonly #clock: Clock;
   readonly #ring: (name: string) => void;
@@ -31,6 +60,8 @@ export class Alarms {
    * that a crash does not lose them, even if the handler has already set the next alarm of the same name.
    */
   readonly #due = new Map<string, number>();
+  /** The alarm whose handler runs. */
+  #ringing: string | undefined;
   #timer: TimerHandle | undefined;
 
   /** @param ring - called when an alarm is due. Its handler must run between `begin` and `done` */
@@ -52,34 +83,35 @@ export class Alarms {
   }
 
   saved(): SavedAlarms {
-    const alarms = new Map<string, number>();
-    const moreAlarms: [string, number][] = [];
-    for (const [name, atMs] of [...this.#next, ...this.#due])
-      if (alarms.has(name) || name === '__proto__' || !name.isWellFormed())
-        moreAlarms.push([JSON.stringify(name), atMs]);
-      else alarms.set(name, atMs);
-    return { alarms: Object.fromEntries(alarms), ...(moreAlarms.length > 0 && { moreAlarms }) };
+    return toSaved([...this.#next, ...this.#due]);
   }
 
-  set(name: string, atMs: number | undefined): void {
-    if (atMs === undefined) {
-      this.#next.delete(name);
-      this.#due.delete(name);
-    } else this.#next.set(name, atMs);
+  /**
+   * Replaces the alarm of this name, even if it is due. But its own handler and the setup only plan the next
+   * one: the handler may still fail, and the setup also runs when the process starts for that alarm.
+   */
+  set(name: string, atMs: number | undefined, isSetup: boolean): void {
+    const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
+    if (!isNext) this.#due.delete(name);
+    if (atMs === undefined) this.#next.delete(name);
+    else this.#next.set(name, atMs);
     this.restart();
   }
 
   /** Returns false if the alarm was removed or postponed since `ring` was called. */
   begin(name: string): boolean {
-    if (this.#due.has(name)) return true;
-    const atMs = this.#next.get(name);
-    if (atMs === undefined || atMs > this.#clock.wallMs()) return false;
-    this.#next.delete(name);
-    this.#due.set(name, atMs);
+    if (!this.#due.has(name)) {
+      const atMs = this.#next.get(name);
+      if (atMs === undefined || atMs > this.#clock.wallMs()) return false;
+      this.#next.delete(name);
+      this.#due.set(name, atMs);
+    }
+    this.#ringing = name;
     return true;
   }
 
   done(name: string): void {
+    this.#ringing = undefined;
     this.#due.delete(name);
     this.restart();
   }
@@ -87,6 +119,7 @@ export class Alarms {
   clear(): void {
     this.#next.clear();
     this.#due.clear();
+    this.#ringing = undefined;
     this.stop();
   }
 

@@ -9,14 +9,15 @@ import { EncodeError, FencedError, messageOf } from '../errors.ts';
 import { isPromise } from '../platform/listeners.ts';
 import { atMost } from '../platform/wait.ts';
 import { deadError } from '../process/exits.ts';
-import type { Behaviour, Process } from '../process/process.ts';
+import { type Behaviour, type Process, READY } from '../process/process.ts';
 import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../process/reasons.ts';
 import type { Keeper, Kept } from '../process/types.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import { Alarms, Delays, firstAlarm } from './alarms.ts';
 import type { Definition } from './entity.ts';
-import { type Envelope, mergeStates, upgraded } from './envelope.ts';
+import { type Envelope, merged, ONLY_IF_STORED, upgraded } from './envelope.ts';
 import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from './feed.ts';
+import { Removal } from './removal.ts';
 import { EntitySelf } from './self.ts';
 import { fullKey } from './shards.ts';
 import type { Storage } from './storage/index.ts';
@@ -68,6 +69,9 @@ const WAKE = Symbol('wake');
 /** How long a process that leaves waits for the `finally` of its generators. */
 const FINALLY_MS = 1_000;
 
+/** The number of the setup among the handlers of a process. */
+const SETUP = 1;
+
 /** The name of the alarm for the time when a statechart must run again. */
 const KEPT = 'wake';
 
@@ -115,8 +119,13 @@ export class EntityBehaviour implements Behaviour {
   #kept: Kept | undefined;
   #onAlarm: ((name: string) => unknown) | undefined;
   #stored: StoredKey | undefined;
-  /** Whether the key was removed, and nothing was saved since. */
-  #isRemoved = false;
+  /** The state for the next process, while `onStop` runs. Undefined if that process reads the storage. */
+  #leaving: Envelope | undefined;
+  #removal: Removal | undefined;
+  /** Counts the runs of the user's handlers. */
+  #handlers = 0;
+  /** Whether the process has turned to its own work since the last handler began. */
+  #isBetweenHandlers = false;
   #alarms: Alarms | undefined;
   #delays: Delays | undefined;
   #feeds: Feeds | undefined;
@@ -169,8 +178,7 @@ export class EntityBehaviour implements Behaviour {
   }
 
   async #load(): Promise<void> {
-    const { storage, definition, copiesStates } = this.#owner;
-    const { options } = definition;
+    const { storage, copiesStates } = this.#owner;
     if (copiesStates && !this.key.isWellFormed())
       throw new EncodeError(
         'copies() cannot send a key with half of a surrogate pair to other nodes; use toWellFormed() of it',
@@ -180,47 +188,43 @@ export class EntityBehaviour implements Behaviour {
     this.#arriving = undefined;
     while (!this.#hasLease && this.#order === undefined) await this.#lease();
     if (this.#order !== undefined) return;
-    if (storage !== undefined) {
-      const arrived = this.#saved;
-      this.#stored = new StoredKey({
-        storage,
-        fullKey: this.fullKey,
-        shard: this.#owner.shardOf(this.key),
-        saved: (alarmMs) => {
-          this.#keepKey();
-          this.#owner.alarmSet(this.key, alarmMs);
-        },
-      });
-      const stored = await this.#stored.open();
+    const arrived = this.#saved;
+    this.#saved = arrived === ONLY_IF_STORED ? undefined : arrived;
+    if (storage !== undefined) await this.#open(storage, this.#saved);
+    if (arrived === undefined || this.#saved !== undefined) {
+      await this.#begin();
+      return;
+    }
+    // The key was removed. Its setup must not create it again, unless a message asks for the key.
+    this.#saved = ONLY_IF_STORED;
+    if (this.#order === undefined) this.leave('removed');
+  }
+
+  /** Chooses between the stored state and the one that has arrived. */
+  async #open(storage: Storage, arrived: Envelope | undefined): Promise<void> {
+    const { definition, copiesStates, logError } = this.#owner;
+    this.#stored = new StoredKey({
+      storage,
+      fullKey: this.fullKey,
+      shard: this.#owner.shardOf(this.key),
+      saved: (alarmMs) => this.#owner.alarmSet(this.key, alarmMs),
+    });
+    const stored = await this.#stored.open();
+    this.#saved = stored;
+    if (arrived === undefined || arrived.isStored) return;
+    if (arrived.isFenced) {
+      // A third process had already replaced the old process. What it has saved or removed must hold.
+      if (stored === undefined) return;
+      this.#saved = merged(arrived, stored, definition.options, this.fullKey, logError);
+    } else {
       // With `copies()`, the received state was saved too. So `stored` contains it, and perhaps also what
       // another part of the cluster has saved.
-      const isContained = copiesStates
-        ? stored !== undefined && arrived?.isFenced !== true
-        : arrived?.isStored === true;
-      this.#saved = isContained ? stored : (arrived ?? stored);
-      if (arrived !== undefined && !isContained) {
-        // `isFenced` means that a third process had already replaced the old process. The state that the
-        // third process has saved must not be lost.
-        if (arrived.isFenced && stored !== undefined)
-          this.#saved =
-            options.merge === undefined
-              ? stored
-              : {
-                  ...arrived,
-                  state: mergeStates(
-                    arrived.state,
-                    stored.state,
-                    options,
-                    this.fullKey,
-                    this.#owner.logError,
-                  ),
-                };
-        await this.#write(this.#saved!).catch((error) => {
-          if (!isUnsendable(error)) throw error;
-        });
-      }
+      if (copiesStates && stored !== undefined) return;
+      this.#saved = arrived;
     }
-    await this.#begin();
+    await this.#write(this.#saved!).catch((error) => {
+      if (!isUnsendable(error)) throw error;
+    });
   }
 
   get #hasLease(): boolean {
@@ -242,6 +246,7 @@ export class EntityBehaviour implements Behaviour {
       this.#inner =
         program.restore?.(process, input, this.#keeper(saved)) ?? program.behave(process, [input]);
     }
+    this.beginHandler();
     return this.#inner.init();
   }
 
@@ -269,17 +274,40 @@ export class EntityBehaviour implements Behaviour {
   handle(message: unknown): unknown {
     const nowMs = this.process.system.clock.nowMs();
     this.usedMs = nowMs;
+    this.#endHandler();
+    if (this.#removal?.isActive && this.#order === undefined) return this.#handleAfterRemoval(message);
     if (this.#order !== undefined) return this.#leave(message, this.#order);
     if (message === WAKE) return undefined;
     if (nowMs >= this.#owner.leaseMs)
       return this.#lease()
         .then(() => this.#check())
         .then(() => this.handle(message));
+    this.beginHandler();
     if (message instanceof Due) return message.run();
     const result = this.#inner!.handle(message);
     return this.#stored !== undefined && isPromise(result)
       ? result.then(undefined, (error) => this.#fenced(error))
       : result;
+  }
+
+  async #handleAfterRemoval(message: unknown): Promise<unknown> {
+    await this.#removal!.settled();
+    if (this.#removal!.isRemoved) this.#order ??= 'removed';
+    return this.process.alive ? this.handle(message) : undefined;
+  }
+
+  beginHandler(): void {
+    this.#handlers += 1;
+    this.#isBetweenHandlers = false;
+  }
+
+  #endHandler(): void {
+    this.#isBetweenHandlers = true;
+    this.#removal?.handlerEnded();
+  }
+
+  #runningHandler(): number | undefined {
+    return this.#isBetweenHandlers || this.process.state === READY ? undefined : this.#handlers;
   }
 
   /**
@@ -302,6 +330,7 @@ export class EntityBehaviour implements Behaviour {
 
   async #check(): Promise<void> {
     if (this.#owner.storage === undefined || !this.keepsState || this.#order !== undefined) return;
+    if (this.#removal?.isActive) return;
     try {
       await this.#write(this.#envelope());
     } catch (error) {
@@ -359,18 +388,22 @@ export class EntityBehaviour implements Behaviour {
       if (this.#order === 'idle') this.#order = undefined;
       return;
     }
+    this.#leaving = left?.envelope;
     try {
       await this.#inner?.terminate(why);
     } catch (error) {
       logger.error('process', `${process.describe()} failed while it stopped: ${describeThrown(error)}`);
     }
+    this.#endHandler();
+    if (this.#removal?.isActive) await this.#removal.settled();
     if (!process.alive) return;
     this.stopTimers();
     const rest = [message];
     for (const { mailbox } = process; mailbox !== undefined && mailbox.length > 0; )
       rest.push(mailbox.shift());
     const isForNext = (one: unknown): boolean => one !== WAKE && !(one instanceof Due);
-    this.#owner.left(this, this.#order ?? why, left?.envelope, rest.filter(isForNext));
+    const envelope = this.#removal?.isRemoved ? ONLY_IF_STORED : this.#leaving;
+    this.#owner.left(this, this.#order ?? why, envelope, rest.filter(isForNext));
   }
 
   /**
@@ -380,7 +413,9 @@ export class EntityBehaviour implements Behaviour {
    */
   async #finalState(why: Leave): Promise<{ readonly envelope: Envelope | undefined } | undefined> {
     const { storage } = this.#owner;
-    if (this.#isRemoved || why === 'fenced') return { envelope: undefined };
+    if (this.#removal?.isActive) await this.#removal.settled();
+    if (this.#removal?.isRemoved) return { envelope: ONLY_IF_STORED };
+    if (why === 'fenced') return { envelope: undefined };
     // If the user's code has not started, the received state is still the current state.
     const envelope = this.#inner === undefined ? this.#saved : this.#envelope();
     if (storage === undefined || this.#inner === undefined) return { envelope };
@@ -435,7 +470,17 @@ export class EntityBehaviour implements Behaviour {
     return feed;
   }
 
-  async save(): Promise<void> {
+  save(): Promise<void> {
+    return this.#change('create', () => this.#saveAndWarn());
+  }
+
+  /** Runs `write` at once, unless `self.remove()` was called. */
+  async #change(kind: 'create' | 'update', write: () => Promise<void>): Promise<void> {
+    if (!this.process.alive) throw deadError(this.process);
+    await (this.#removal?.isActive ? this.#removal[kind](write) : write());
+  }
+
+  async #saveAndWarn(): Promise<void> {
     const saved = await this.#save();
     if (saved === undefined || (this.#read !== undefined && saved.state !== undefined)) return;
     const { name } = this.#owner.definition;
@@ -450,12 +495,13 @@ export class EntityBehaviour implements Behaviour {
   async #save(): Promise<Envelope | undefined> {
     if (!this.process.alive) throw deadError(this.process);
     if (this.#owner.storage === undefined) {
-      this.#keepKey();
+      if (this.#leaving !== undefined) this.#leaving = this.#envelope();
       return undefined;
     }
     try {
       const envelope = this.#envelope();
       await this.#write(envelope);
+      if (this.#leaving !== undefined) this.#leaving = { ...envelope, isStored: !!this.#leaving.isStored };
       return envelope;
     } catch (error) {
       if (error instanceof FencedError) this.leave('fenced');
@@ -465,26 +511,20 @@ export class EntityBehaviour implements Behaviour {
 
   async remove(): Promise<void> {
     if (!this.process.alive) throw deadError(this.process);
-    const removed = (): void => {
+    this.#removal ??= new Removal(this.process.system.clock, () => this.#runningHandler());
+    // The process ends at its next message.
+    this.process.post(WAKE);
+    await this.#removal.remove(async () => {
+      try {
+        await this.#stored?.remove();
+      } catch (error) {
+        if (error instanceof FencedError) this.leave('fenced');
+        throw error;
+      }
       this.#alarms?.clear();
       this.#owner.alarmSet(this.key, undefined);
       this.#saved = undefined;
-      this.#isRemoved = true;
-      if (this.#order === undefined) this.leave('removed');
-    };
-    try {
-      if (this.#stored === undefined) removed();
-      else await this.#stored.remove(removed);
-    } catch (error) {
-      if (error instanceof FencedError) this.leave('fenced');
-      throw error;
-    }
-  }
-
-  /** Called when a method has removed its key, and then saves it again. So the process goes on. */
-  #keepKey(): void {
-    this.#isRemoved = false;
-    if (this.#order === 'removed') this.#order = undefined;
+    });
   }
 
   #envelope(): Envelope {
@@ -517,10 +557,12 @@ export class EntityBehaviour implements Behaviour {
     }
   }
 
-  async alarm(name: string, atMs: number | undefined): Promise<void> {
-    if (!this.process.alive) throw deadError(this.process);
-    this.#makeAlarms().set(name, atMs);
-    await this.#save();
+  alarm(name: string, atMs: number | undefined): Promise<void> {
+    const isSetup = this.#runningHandler() === SETUP;
+    return this.#change(atMs === undefined ? 'update' : 'create', async () => {
+      this.#makeAlarms().set(name, atMs, isSetup);
+      await this.#save();
+    });
   }
 
   #makeAlarms(): Alarms {
@@ -555,6 +597,7 @@ export class EntityBehaviour implements Behaviour {
 
   /** Called when the process has ended. A timer would keep the process in memory, and the program running. */
   stopTimers(): void {
+    this.#endHandler();
     this.#alarms?.stop();
     this.#delays?.stop();
   }
@@ -564,8 +607,10 @@ export class EntityBehaviour implements Behaviour {
     if (this.#onAlarm === undefined)
       this.#owner.logError(`${this.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
     await this.#onAlarm?.(name);
-    if (this.#isRemoved) return;
-    this.#alarms!.done(name);
-    await this.#save();
+    this.#endHandler();
+    await this.#change('update', async () => {
+      this.#alarms!.done(name);
+      await this.#save();
+    });
   }
 }

@@ -1,6 +1,6 @@
 import { messageOf } from '../errors.ts';
 import { isPromise } from '../platform/listeners.ts';
-import type { SavedAlarms } from './alarms.ts';
+import { mergeAlarms, type SavedAlarms } from './alarms.ts';
 import type { EntityOptions } from './entity.ts';
 
 export interface Envelope extends SavedAlarms {
@@ -17,6 +17,12 @@ export interface Envelope extends SavedAlarms {
    */
   readonly isStored?: boolean;
 }
+
+/**
+ * Takes the place of the state of a key that was removed, or may have been. The process that gets it runs the
+ * user's code only if the storage has a state.
+ */
+export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, version: 1, alarms: {} });
 
 /**
  * Marks a stored value that contains a version and alarms besides the state. A value without this mark is the
@@ -63,7 +69,7 @@ function noState(result: unknown): string | undefined {
 }
 
 /** Calls the option `merge`. If it fails, only one state is lost. */
-export function mergeStates(
+function mergeStates(
   mine: unknown,
   theirs: unknown,
   { merge }: EntityOptions,
@@ -92,15 +98,19 @@ export function merged(
   report: (text: string) => void,
 ): Envelope | undefined {
   if (mine === undefined || theirs === undefined) return mine ?? theirs;
+  if (mine === ONLY_IF_STORED) return theirs;
+  if (theirs === ONLY_IF_STORED) return mine;
   // Only the process that was not replaced could save its last state.
   if (options.merge === undefined) return mine.isFenced === true ? theirs : mine;
   const [ours, others] = [upgraded(mine, options, key)!, upgraded(theirs, options, key)!];
-  const moreAlarms = [...new Map([...(others.moreAlarms ?? []), ...(ours.moreAlarms ?? [])])];
+  // A process that was replaced has not seen the latest changes of the alarms.
+  const current = ours.isFenced ? others : ours;
+  const { alarms, moreAlarms } = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : current;
   return {
     state: mergeStates(ours.state, others.state, options, key, report),
     version: ours.version,
-    alarms: { ...others.alarms, ...ours.alarms },
-    ...(moreAlarms.length > 0 && { moreAlarms }),
+    alarms,
+    ...(moreAlarms && { moreAlarms }),
     isFenced: ours.isFenced === true && others.isFenced === true,
     isStored: ours.isStored === true && others.isStored === true,
   };

@@ -13,7 +13,7 @@ import type { ProcessSystem } from '../process/system.ts';
 import { Arrivals, type Sending } from './arrivals.ts';
 import { EntityBehaviour, type EntityOwner, type Leave } from './behaviour.ts';
 import type { Definition } from './entity.ts';
-import { type Envelope, merged, open, pack } from './envelope.ts';
+import { type Envelope, merged, ONLY_IF_STORED, open, pack } from './envelope.ts';
 import { Holdings } from './holdings.ts';
 import type { Outbox } from './outbox.ts';
 import { fullKey, shardOf, shardsOf } from './shards.ts';
@@ -47,7 +47,13 @@ export interface EntityLinks {
   readonly codec: StateCodec;
   readonly outbox: Outbox;
   /** Returns false if the next state should wait. */
-  sendState(to: string, entity: string, key: string, envelope: Envelope | undefined): boolean;
+  sendState(
+    to: string,
+    entity: string,
+    key: string,
+    envelope: Envelope | undefined,
+    onlyIfStored?: true,
+  ): boolean;
   redeliver(to: EntityAddress, messages: readonly unknown[]): void;
   /** Asks another host whether it will send the states of these keys. */
   willSend(from: string, entity: string, keys: readonly string[]): Promise<readonly Sending[]>;
@@ -187,7 +193,7 @@ export class HostedEntity implements EntityOwner {
   #startDue(): void {
     const { clock } = this.#links.system;
     const [nowMs, wallMs] = [clock.nowMs(), clock.wallMs()];
-    for (const [key, atMs] of this.alarms) if (atMs <= wallMs && this.owns(key)) this.startIfNone(key);
+    for (const [key, atMs] of this.alarms) if (atMs <= wallMs && this.owns(key)) this.#startForAlarm(key);
     if (nowMs - this.#askedMs < ASK_MS) return;
     this.#askedMs = nowMs;
     void this.#findAlarms([...this.holdings.owned]);
@@ -206,7 +212,7 @@ export class HostedEntity implements EntityOwner {
           if (key === this.name) this.startSingleton();
           // The process sets its own timer, so it may start a little before the alarm.
           else if (key.startsWith(prefix) && this.holdings.owned.has(shard))
-            this.startIfNone(key.slice(prefix.length));
+            this.#startForAlarm(key.slice(prefix.length));
       }
     } catch (error) {
       this.#askedMs = clock.nowMs() - ASK_MS + ASK_AGAIN_MS;
@@ -218,8 +224,9 @@ export class HostedEntity implements EntityOwner {
     }
   }
 
-  startIfNone(key: string): void {
-    if (!this.live.has(key) && !this.#links.system.stopping) this.start(key);
+  /** The key may have been removed since its alarm was read. */
+  #startForAlarm(key: string): void {
+    if (!this.live.has(key) && !this.#links.system.stopping) this.start(key, Promise.resolve(ONLY_IF_STORED));
   }
 
   startSingleton(): void {
@@ -466,6 +473,8 @@ export class HostedEntity implements EntityOwner {
 
   #send(to: string, key: string, envelope: Envelope | undefined): boolean {
     try {
+      // Earlier releases would take this envelope for a state. They ignore the last argument.
+      if (envelope === ONLY_IF_STORED) return this.#links.sendState(to, this.name, key, undefined, true);
       return this.#links.sendState(to, this.name, key, envelope);
     } catch (error) {
       if (!isUnsendable(error)) throw error;

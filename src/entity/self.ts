@@ -15,6 +15,7 @@ interface EntityProcess {
   alarm(name: string, atMs: number | undefined): Promise<void>;
   usesTimer(): void;
   onAlarm(handler: (name: string) => unknown): void;
+  beginHandler(): void;
 }
 
 /**
@@ -108,7 +109,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
 
   /**
    * Deletes the saved state and the alarms, and ends the process after the running handler. If the handler
-   * then calls `save()` or `alarm()`, the key exists again, and the process goes on.
+   * then saves or sets an alarm, the key exists again, and the process goes on. After that handler, `save()`
+   * and `alarm()` do nothing, also in `onStop`.
    */
   remove(): Promise<void> {
     return this.#entity.remove();
@@ -117,6 +119,9 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   /**
    * Calls the `onAlarm` handler at the given time. If the process does not run then, it is started. An alarm
    * that was missed is handled as soon as a node can run the key. Resolves when the alarm is saved.
+   *
+   * The new time replaces the old one of this name, even if that is overdue. Only the setup and the alarm's
+   * own handler set the next alarm without cancelling the one that is due.
    *
    * Without `storage`, an alarm is kept only when the process moves because a node joins or stops. So without
    * `storage`, a process that has an alarm does not stop when it is idle.
@@ -160,5 +165,16 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    */
   onAlarm(handler: (name: string) => unknown): void {
     this.#entity.onAlarm(handler);
+  }
+
+  /**
+   * Adds a handler that runs before the process ends, as for an actor. The state is saved before it runs, so
+   * a change needs its own `await self.save()`.
+   */
+  override onStop(handler: (reason: unknown) => unknown): void {
+    super.onStop((reason) => {
+      this.#entity.beginHandler();
+      return handler(reason);
+    });
   }
 }

@@ -77,13 +77,11 @@ export class StoredKey {
     throw new FencedError(this.#options.fullKey);
   }
 
-  /** @param removed - called before the next write begins */
-  remove(removed: () => void): Promise<void> {
+  remove(): Promise<void> {
     this.#waiting = undefined;
     return this.#afterWrites(async () => {
       if (this.#isOpen) await this.#options.storage.remove(this.#options.fullKey, this.#token);
       this.#isOpen = false;
-      removed();
     });
   }
 
