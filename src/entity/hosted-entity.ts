@@ -321,9 +321,9 @@ export class HostedEntity implements EntityOwner {
     // If our process waits for the state of the other host, which has not got our answer in time, both would
     // wait for each other.
     this.arrived(to, key, undefined);
-    // The process has crashed since the move began, so there is no state to send.
+    // The process has ended since the move began, so there is no state to send.
     if (behaviour === undefined) {
-      this.#sendState(to, key, undefined);
+      this.#sendState(to, key, ONLY_IF_STORED);
       return;
     }
     this.#heirs.set(key, to);
@@ -505,7 +505,7 @@ export class HostedEntity implements EntityOwner {
     if (this.alarms.get(key)! <= this.#links.system.clock.wallMs()) this.alarms.delete(key);
     if (this.definition.isSingleton) this.#crashed();
     const heir = this.#takeHeir(key);
-    if (heir !== undefined) this.#sendState(heir, key, undefined);
+    if (heir !== undefined) this.#sendState(heir, key, ONLY_IF_STORED);
     const theirs = this.#theirs.get(key) ?? this.#arrivals.get(key);
     this.#theirs.delete(key);
     if (theirs !== undefined && !this.#links.system.stopping) this.start(key, theirs);
