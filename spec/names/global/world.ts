@@ -374,12 +374,11 @@ export class World {
       case 'call': {
         const { id, from, nodes, request } = action;
         member.calls.set(id, { replies: [], left: new Set(nodes) });
-        for (const node of nodes) {
-          this.#reach(member, node, (isConnected) => {
-            if (isConnected) this.#send(name, node, { kind: 'call', id, from, request });
-            else this.#answered(member, id, node);
-          });
-        }
+        const unanswered: string[] = [];
+        for (const node of nodes)
+          if (this.isConnected(name, node)) this.#send(name, node, { kind: 'call', id, from, request });
+          else unanswered.push(node);
+        for (const node of unanswered) this.#answered(member, id, node);
         return;
       }
       case 'end_holder':

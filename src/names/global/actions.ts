@@ -32,7 +32,10 @@ export type Action =
   /** Sent to the name server of the node without `$gen_cast`. Dropped if the node is not connected. */
   | { readonly type: 'send'; readonly node: string; readonly message: Tuple }
   | { readonly type: 'send_pid'; readonly from: Role; readonly to: Pid; readonly message: Tuple }
-  /** Call the name servers of several nodes. The event `replies` returns the answers that arrived. */
+  /**
+   * Call the name servers of those nodes that are connected. The event `replies` returns the answers that
+   * arrived.
+   */
   | {
       readonly type: 'call';
       readonly id: number;

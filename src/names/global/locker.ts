@@ -21,8 +21,10 @@ import { backoffMs } from '../../platform/wait.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { compareTerms } from '../../term/order.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
+import { LockGate } from './lock-gate.ts';
 import { bossOf, ClusterLock, type LockContext } from './locks.ts';
 import { GLOBAL, type Lock, type LockSet, lockSet, PROXY_VSN, VERIFY_CONNECT_VSN } from './messages.ts';
+import type { Members } from './partitions.ts';
 
 /**
  * How long a locker waits before it locks its partition. The time is random, so that two lockers do not
@@ -31,6 +33,11 @@ import { GLOBAL, type Lock, type LockSet, lockSet, PROXY_VSN, VERIFY_CONNECT_VSN
 const START_DELAY_MS = [5, 40] as const;
 /** As in OTP. */
 const LONGEST_DELAY_MS = 3_000;
+/**
+ * How long joins wait for the connection to a new member. The attempts to connect normally end sooner. Joins
+ * do not cut them short, because joins always wait when many nodes start together.
+ */
+const CONNECT_WAIT_MS = 90_000;
 
 interface Peer {
   readonly node: string;
@@ -54,17 +61,20 @@ type Phase =
   | { readonly kind: 'freeing' };
 
 export interface LockerOptions extends LockContext {
+  readonly members: Members;
   readonly pid: Pid;
   readonly random: Random;
   readonly joinLimitMs: () => number;
   readonly locked: (node: string, myTag: number, lock: Lock) => void;
   /** Called when the join with `node` has kept the lock for too long. */
   readonly stuck: (node: string) => void;
+  readonly giveUp: (node: string, why: string) => void;
 }
 
 const IDLE: Phase = { kind: 'idle' };
 
 export class Locker {
+  readonly gate: LockGate;
   readonly #o: LockerOptions;
   /** The other members of our partition. */
   readonly #known = new Set<string>();
@@ -79,6 +89,12 @@ export class Locker {
 
   constructor(options: LockerOptions) {
     this.#o = options;
+    this.gate = new LockGate({
+      ...options,
+      limitMs: CONNECT_WAIT_MS,
+      isWanted: () => this.#queue.length > 0,
+      resume: () => this.#next(),
+    });
   }
 
   get isIdle(): boolean {
@@ -146,6 +162,11 @@ export class Locker {
       this.#o.actions.add({ type: 'send_pid', from: 'locker', to: locker, message });
       return;
     }
+    // The peer keeps its own partition locked until it has an answer.
+    if (!this.gate.pass()) {
+      this.#send(peer, false);
+      return;
+    }
     this.#lockFor(peer, false, (lock) => {
       this.#send(peer, true);
       this.#locked(peer, lock);
@@ -183,7 +204,7 @@ export class Locker {
 
   #start(): void {
     this.#queue = this.#queue.filter(({ node }) => !this.#known.has(node));
-    if (this.#queue.length === 0) return;
+    if (this.#queue.length === 0 || !this.gate.pass()) return;
     const peer = this.#queue[this.#o.random.between(0, this.#queue.length - 1)]!;
     this.#lockFor(peer, true, (lock) => {
       const phase = { kind: 'awaiting', peer, lock } as const;

@@ -103,8 +103,11 @@ export class GlobalMachine {
     const writer = new NameWriter(table, locks, actions);
     this.#writer = writer;
     const joinLimitMs = () => options.joinLimitMs + MS_PER_NAME * table.size;
+    const giveUp = (node: string, why: string): void => this.#unreachable(node, why);
     const locker = new Locker({
       self,
+      members,
+      giveUp,
       locks,
       actions,
       startHolder,
@@ -125,6 +128,7 @@ export class GlobalMachine {
       requester: pids.server,
       random,
       isAlive: options.isAlive,
+      giveUp,
     });
     this.#joins = new Joins({
       members,
@@ -154,7 +158,7 @@ export class GlobalMachine {
 
   /** Whether a node is a member to which this node has not connected yet. */
   isNewMember(node: string): boolean {
-    return this.#members.known.has(node) && !this.#members.connected.has(node);
+    return this.#members.isUnconnected(node);
   }
 
   get synced(): string[] {
@@ -177,6 +181,8 @@ export class GlobalMachine {
 
   step(event: GlobalEvent): Action[] {
     this.#handle(event);
+    this.#registrar.gate.check();
+    this.#locker.gate.check();
     return this.#actions.take();
   }
 
@@ -197,12 +203,7 @@ export class GlobalMachine {
         if (this.#members.connected.delete(event.node)) this.#nodeDown(event.node, event.replaced);
         return;
       case 'unreachable':
-        if (this.#members.connected.has(event.node)) return;
-        this.#actions.add({
-          type: 'info',
-          text: `cannot connect to ${event.node}, although another node of the cluster is connected to it: ${event.why}`,
-        });
-        this.#nodeDown(event.node);
+        if (this.#members.isUnconnected(event.node)) this.#unreachable(event.node, event.why);
         return;
       case 'message':
         this.#receive(event.message);
@@ -250,6 +251,12 @@ export class GlobalMachine {
     const text = `disconnecting ${node}: ${why}. Check whether that node is suspended or overloaded`;
     this.#actions.add({ type: 'warn', text });
     this.#actions.add({ type: 'disconnect', node });
+  }
+
+  #unreachable(node: string, why: string): void {
+    const text = `cannot connect to ${node}, although another node of the cluster is connected to it: ${why}`;
+    this.#actions.add({ type: 'info', text });
+    this.#nodeDown(node);
   }
 
   #nodeDown(node: string, replaced = false): void {

@@ -3,7 +3,8 @@
  *
  * If this fails, the node counts as lost, and all members disconnect it (`partitions.ts`). But on a busy
  * machine an attempt can fail although both nodes are well, and each disconnection makes the machine busier.
- * So only several failures in a row count.
+ * So only several failures in a row count. Meanwhile this node does not take the lock on names
+ * (`lock-gate.ts`).
  */
 import type { Clock } from '../../platform/clock.ts';
 import { backoffMs, delay } from '../../platform/wait.ts';

@@ -38,6 +38,15 @@ export class Members {
     return this.known.get(node) ?? this.pending.get(node) ?? 0;
   }
 
+  /** Whether a join has made the node a member, and this node has not connected to it yet. */
+  isUnconnected(node: string): boolean {
+    return this.known.has(node) && !this.connected.has(node);
+  }
+
+  unconnected(): string[] {
+    return [...this.known.keys()].filter((node) => !this.connected.has(node));
+  }
+
   list(): Member[] {
     return [...this.known];
   }

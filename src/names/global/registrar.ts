@@ -9,6 +9,7 @@ import type { Random } from '../../platform/index.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { tuple } from '../../term/tuple.ts';
 import type { Outcome } from './actions.ts';
+import { LockGate } from './lock-gate.ts';
 import { bossOf, ClusterLock, type LockContext, retryPauseMs } from './locks.ts';
 import { GLOBAL, type Lock, type NameEntry, register, unregister } from './messages.ts';
 import type { NameTable } from './names.ts';
@@ -22,6 +23,11 @@ const BATCH_SIZE = 256;
  * too.
  */
 const MAX_BATCHES = 33;
+/**
+ * How long changes wait for the connection to a new member. It allows for three attempts without an answer
+ * and the start of a fourth.
+ */
+const CONNECT_WAIT_MS = 25_000;
 
 /** A change that this node's program asks for. */
 export type Change =
@@ -50,9 +56,11 @@ export interface RegistrarOptions extends LockContext {
   readonly requester: Pid;
   readonly random: Random;
   readonly isAlive: (pid: Pid) => boolean;
+  readonly giveUp: (node: string, why: string) => void;
 }
 
 export class Registrar {
+  readonly gate: LockGate;
   readonly #o: RegistrarOptions;
   readonly #lock: Lock;
   /**
@@ -67,6 +75,12 @@ export class Registrar {
   constructor(options: RegistrarOptions) {
     this.#o = options;
     this.#lock = tuple(GLOBAL, options.requester);
+    this.gate = new LockGate({
+      ...options,
+      limitMs: CONNECT_WAIT_MS,
+      isWanted: () => this.#waiting.length > 0,
+      resume: () => this.#next(),
+    });
   }
 
   /** @param request - the number of the `settle` action that will report the outcome */
@@ -108,7 +122,7 @@ export class Registrar {
   }
 
   #next(): void {
-    if (this.#isBusy || this.#waiting.length === 0) return;
+    if (this.#isBusy || this.#waiting.length === 0 || !this.gate.pass()) return;
     this.#isBusy = true;
     const { self, members } = this.#o;
     const known = [...members.known.keys()];

@@ -351,9 +351,9 @@ class NameServer {
     const replies: [string, unknown][] = [];
     const late: string[] = [];
     const ask = async (node: string): Promise<void> => {
+      // The node is lost. An attempt to connect to it would keep the lock on all other nodes.
+      if (!net.isConnected(node)) return;
       try {
-        // Without this wait, a request could be sent after its caller has given up.
-        if (!net.isConnected(node)) await (this.#newMembers.connecting(node) ?? net.connect(node));
         replies.push([node, await processes.askTerm(nameServerOf(node), request, options, holder)]);
       } catch (error) {
         if (error instanceof CallTimeoutError) late.push(node);
