@@ -320,8 +320,8 @@ class Supervisor {
   }
 
   /** Stops a running child, and starts it again. This does not count as a failure. */
-  async #replace(pid: Pid): Promise<Pid | StartFailure> {
-    const child = this.#supervision.byPid(pid);
+  async #replace(pid: unknown): Promise<Pid | StartFailure> {
+    const child = pid instanceof Pid ? this.#supervision.byPid(pid) : undefined;
     if (child === undefined) return { reason: atom('not_found') };
     if (child.spec.restart === 'temporary') return { reason: atom('temporary') };
     await this.#supervision.stop(child);
@@ -412,7 +412,7 @@ class Supervisor {
       delete_child: (id: unknown) => done(this.#delete(id)),
       // Only the dashboard sends this request. Unlike `restart_child`, it also works for children without an
       // id.
-      replace_child: async (pid: Pid) => result(await this.#replace(pid)),
+      replace_child: async (pid: unknown) => result(await this.#replace(pid)),
       get_childspec: (id: unknown) => {
         const child = id instanceof Pid ? supervision.byPid(id) : this.#find(id);
         return child === undefined
@@ -443,7 +443,7 @@ class Supervisor {
       [...this.#supervision.children].find((child) => child.spec.actor.name === module)?.spec.actor ??
       this.#process.system.remoteSpawner?.listed(module ?? '');
     if (actor === undefined) return { reason: tuple(atom('undef'), mfa.elements[0]) };
-    const restart = textOf(fields.restart);
+    const restart = textOf(fields.restart) ?? fields.restart ?? undefined;
     const shutdown = fields.shutdown instanceof Atom ? fields.shutdown.name : fields.shutdown;
     const id = 'id' in fields ? idOf(fields.id) : undefined;
     try {

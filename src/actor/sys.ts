@@ -111,7 +111,7 @@ export class Sys {
         this.#answerWith(from, 'debug', () => this.debug.command(request, (from.elements[0] as Pid).node));
         return undefined;
     }
-    answer(tuple(ERROR, tuple(atom('unknown_system_msg'), request)));
+    this.#answerWith(from, 'system_request', () => tuple(ERROR, tuple(atom('unknown_system_msg'), request)));
     return undefined;
   }
 

@@ -1,6 +1,7 @@
 import { argsOf } from '../actor/behaviour.ts';
 import { ExitError, messageOf, ReplyError } from '../errors.ts';
 import type { CallContext } from '../platform/call-context.ts';
+import { asService } from '../process/as-service.ts';
 import { whenCancelled } from '../process/cancel.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { messageToJson, requestToJson } from '../process/json-messages.ts';
@@ -74,11 +75,13 @@ class Door implements Behaviour {
       { trace: answers.traceOf(message), context: answers.contextOf(message) },
       (cancel) => whenCancelled(process.system, caller, tag, cancel),
     ).then(
-      (value) => this.#answer(caller, tag, value),
+      (value) => this.#answer(caller, tag, () => answers.answerTerm(process, caller, tag, value)),
       (error) => {
         if (error === CANCELLED) return;
-        if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
-        else answers.refuseTerm(process, caller, tag, error instanceof ExitError ? error.reason : error);
+        this.#answer(caller, tag, () => {
+          if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
+          else answers.refuseTerm(process, caller, tag, error instanceof ExitError ? error.reason : error);
+        });
       },
     );
   }
@@ -116,10 +119,10 @@ class Door implements Behaviour {
     return call.promise;
   }
 
-  #answer(caller: Pid, tag: unknown, value: unknown): void {
+  #answer(caller: Pid, tag: unknown, send: () => void): void {
     const { answers, logger } = this.#process.system;
     try {
-      answers.answerTerm(this.#process, caller, tag, value);
+      send();
     } catch (error) {
       if (!isUnsendable(error)) throw error;
       logger.error(
@@ -167,5 +170,5 @@ export function doorOf(definition: Definition, router: Router): AnyActor {
   const behave = (process: Process): Door => new Door(definition, router, process);
   const { name, isSingleton, usesJson } = definition;
   const fromBeam = isSingleton ? messageToJson : keyedToJson;
-  return { name, behave, ...(usesJson && { fromBeam }) } as unknown as AnyActor;
+  return asService({ name, behave, ...(usesJson && { fromBeam }) } as unknown as AnyActor);
 }

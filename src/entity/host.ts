@@ -2,10 +2,12 @@
  * Carries out what `host-machine.ts` decides: it keeps the timers, exchanges messages with other nodes, and
  * starts and moves processes.
  */
+
 import { actor } from '../actor/actor.ts';
 import { messageOf } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import { atMost } from '../platform/wait.ts';
+import { asService } from '../process/as-service.ts';
 import { At } from '../process/destination.ts';
 import { STOP_MS } from '../process/shutdown.ts';
 import type { ProcessSystem } from '../process/system.ts';
@@ -26,6 +28,7 @@ import { HostedEntity } from './hosted-entity.ts';
 import { Moves } from './moves.ts';
 import { Outbox } from './outbox.ts';
 import { Places } from './places.ts';
+import { checkAnswer, checkingArguments, type HostMethod } from './protocol.ts';
 import { Router } from './router.ts';
 import { Routes } from './routes.ts';
 import { CopyKeeper, holderOf } from './storage/copy-keeper.ts';
@@ -189,7 +192,7 @@ export class Entities {
       moves: this.#moves,
       coordinator: () => this.#hearing.view(clock.nowMs(), this.#machine.isOpen)?.coordinator,
       peers: () => options.peers(),
-      call: (peer, method, args) => this.#call(peer, method, args),
+      call: (peer, method, args) => this.#call(peer, method as HostMethod, args),
     });
   }
 
@@ -207,42 +210,44 @@ export class Entities {
       actor: doorOf(definition, this.router),
       args: [] as const,
     }));
-    return [{ name: ENTITIES, actor: this.#service(), args: [] }, ...doors];
+    return [{ name: ENTITIES, actor: asService(this.#service()), args: [] }, ...doors];
   }
 
   #service(): AnyActor {
-    return actor(ENTITIES, (self) => ({
-      ...this.view.methods(self),
-      beat: (beat: Beat) => this.#step({ type: 'beat', beat }),
-      report: (report: Report, hops: number) => {
-        const reply = self.deferReply<Reply | undefined>();
-        this.#reports += 1;
-        const id = this.#reports;
-        this.#answers.set(id, reply.reply);
-        if (this.#machine.isCoordinator) this.#checkKinds(report);
-        this.#step({ type: 'reported', report, hops, id });
-        return reply;
-      },
-      reportNow: () => this.#step({ type: 'report' }),
-      take: (transfer: Transfer) => this.#transfers.take(transfer),
-      state: (from: string, entity: string, key: string, envelope: Envelope | undefined) => {
-        this.#moves.arrived(entity, from);
-        this.#hosted.get(entity)?.arrived(from, key, envelope);
-      },
-      willSend: (to: string, entity: string, keys: readonly string[]) =>
-        keys.map((key) => this.#hosted.get(entity)?.sends(key, to) ?? 'none'),
-      waits: (path: readonly string[], to: string) => this.#deadlocks.follow(path, to),
-      deadlock: (path: readonly string[]) => this.#deadlocks.found(path),
-      findMark: (entity: string, mark: string) => this.#places.find(entity, mark),
-      storagesDiffer: (text: string) => this.#places.report(text),
-      whereis: (entity: string, key: string) => this.#hosted.get(entity)?.live.get(key)?.pid,
-      left: (node: string, table: TableData) => {
-        this.#routes.replace(node, table);
-        this.#step({ type: 'left', node });
-        return true;
-      },
-      copies: (method: never, args: readonly unknown[]) => this.#copies.answer(method, args),
-    }));
+    return actor(ENTITIES, (self) =>
+      checkingArguments({
+        ...this.view.methods(self),
+        beat: (beat: Beat) => this.#step({ type: 'beat', beat }),
+        report: (report: Report, hops: number) => {
+          const reply = self.deferReply<Reply | undefined>();
+          this.#reports += 1;
+          const id = this.#reports;
+          this.#answers.set(id, reply.reply);
+          if (this.#machine.isCoordinator) this.#checkKinds(report);
+          this.#step({ type: 'reported', report, hops, id });
+          return reply;
+        },
+        reportNow: () => this.#step({ type: 'report' }),
+        take: (transfer: Transfer) => this.#transfers.take(transfer),
+        state: (from: string, entity: string, key: string, envelope: Envelope | undefined) => {
+          this.#moves.arrived(entity, from);
+          this.#hosted.get(entity)?.arrived(from, key, envelope);
+        },
+        willSend: (to: string, entity: string, keys: readonly string[]) =>
+          keys.map((key) => this.#hosted.get(entity)?.sends(key, to) ?? 'none'),
+        waits: (path: readonly string[], to: string) => this.#deadlocks.follow(path, to),
+        deadlock: (path: readonly string[]) => this.#deadlocks.found(path),
+        findMark: (entity: string, mark: string) => this.#places.find(entity, mark),
+        storagesDiffer: (text: string) => this.#places.report(text),
+        whereis: (entity: string, key: string) => this.#hosted.get(entity)?.live.get(key)?.pid,
+        left: (node: string, table: TableData) => {
+          this.#routes.replace(node, table);
+          this.#step({ type: 'left', node });
+          return true;
+        },
+        copies: (method: never, args: readonly unknown[]) => this.#copies.answer(method, args),
+      }),
+    );
   }
 
   // ---- The machine ----
@@ -545,16 +550,29 @@ export class Entities {
   // ---- Messages to other nodes ----
 
   /** Returns false if the next message should wait. */
-  #cast(node: string, method: string, args: readonly unknown[]): boolean {
+  #cast(node: string, method: HostMethod, args: readonly unknown[]): boolean {
     const { system } = this.#options;
     return system.tell(system.outside, new At(node, atom(ENTITIES)), method, args);
   }
 
-  #call(node: string, method: string, args: readonly unknown[], timeout = ANSWER_MS): Promise<unknown> {
+  /** An answer of a wrong form fails the call, like no answer. */
+  async #call(
+    node: string,
+    method: HostMethod,
+    args: readonly unknown[],
+    timeout = ANSWER_MS,
+  ): Promise<unknown> {
     const { system } = this.#options;
-    return system.ask(system.outside, new At(node, atom(ENTITIES)), method, args, {
+    const answer = await system.ask(system.outside, new At(node, atom(ENTITIES)), method, args, {
       timeout,
       cancels: false,
     });
+    try {
+      checkAnswer(method, args, answer);
+    } catch (error) {
+      system.messages.reportDropped(ENTITIES, `the answer of ${node} to ${method}`, error);
+      throw error;
+    }
+    return answer;
   }
 }

@@ -10,6 +10,7 @@ import { Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
+import { badarg } from './erlang-error.ts';
 import { type LinkBytes, measureLinks } from './links.ts';
 import { findProcess, listProcesses, processDetails, shortPid, titleOf } from './process-list.ts';
 import { traceProcess } from './process-trace.ts';
@@ -53,8 +54,9 @@ export function beamishModule(view: NodeView) {
     locate: (name: unknown, key: unknown) => view.locate(String(name), String(key)),
     ...processFunctions(view),
     /** The node stops after this call has been answered. */
-    stop: (drainMs: unknown) => {
-      view.processes.clock.setImmediate(() => view.stop(Number(drainMs)));
+    stop: (drainMs: unknown = 0) => {
+      if (typeof drainMs !== 'number' || !(drainMs >= 0)) return badarg();
+      view.processes.clock.setImmediate(() => view.stop(drainMs));
       return atom('ok');
     },
   };

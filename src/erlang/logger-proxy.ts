@@ -1,6 +1,7 @@
 import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
 import type { Logger } from '../platform/logger.ts';
+import { asService } from '../process/as-service.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
@@ -29,7 +30,9 @@ const LEVELS: Readonly<Record<string, 'error' | 'warn' | 'info' | 'debug'>> = {
  *
  * An event is `{log, Level, Format, Args, Meta}` or `{log, Level, Report, Meta}`.
  */
-export const loggerProxy = actor('logger_proxy', (self: ActorSelf, logger: Logger) => {
+export const loggerProxy = asService(actor('logger_proxy', setupLoggerProxy));
+
+function setupLoggerProxy(self: ActorSelf, logger: Logger): void {
   self.onMessage(isEvent, (event) => {
     const { elements } = event;
     const level = elements[1] instanceof Atom ? LEVELS[elements[1].name] : undefined;
@@ -41,8 +44,7 @@ export const loggerProxy = actor('logger_proxy', (self: ActorSelf, logger: Logge
     if (level === 'debug') logger.debug('otp', message);
     else logger[level]('otp', message);
   });
-  return {};
-});
+}
 
 function isEvent(message: unknown): message is Tuple {
   return (

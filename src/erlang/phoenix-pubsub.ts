@@ -3,6 +3,7 @@ import { child } from '../actor/child.ts';
 import { supervisor } from '../actor/supervisor.ts';
 import { checkInteger, checkText } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
+import { asService } from '../process/as-service.ts';
 import { type AnyDestination, at } from '../process/destination.ts';
 import type { Groups } from '../process/groups.ts';
 import type { SpawnOptions } from '../process/options.ts';
@@ -13,6 +14,7 @@ import { Tuple, tuple } from '../term/tuple.ts';
 
 const FORWARD = atom('forward_to_local');
 const MAX_POOL_SIZE = 1_024;
+const MAX_BACKOFF_MS = 1_000;
 
 /** The parts of a `Node` that `phoenixPubSub()` uses. */
 export interface PubSubNode {
@@ -84,14 +86,16 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
 
   const worker = actor('phoenix_pubsub', async (self, group: string) => {
     self.onMessage((message) => {
-      if (!(message instanceof Tuple) || message.at(0) !== FORWARD || message.length !== 4) return;
+      if (!(message instanceof Tuple) || message.at(0) !== FORWARD || message.length !== 4)
+        throw new TypeError('expected {forward_to_local, Topic, Message, Dispatcher}');
       deliver(text(message.at(1)), message.at(2));
     });
     await scope.join(atom(group), self.pid);
     return {};
   });
-  const workers = supervisor(`${adapter}_supervisor`, {}, () =>
-    groups.map((group) => child(worker, [group], { id: group, name: group })),
+  // Nothing would start this supervisor again, so it never gives up.
+  const workers = supervisor(`${adapter}_supervisor`, { maxBackoff: MAX_BACKOFF_MS }, () =>
+    groups.map((group) => child(asService(worker), [group], { id: group, name: group })),
   );
   node.spawn(workers, [], { name: `${adapter}_supervisor` });
 

@@ -1,5 +1,6 @@
 import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
+import { asService } from '../process/as-service.ts';
 import { isUnsendable, unsendableReason } from '../process/reasons.ts';
 import type { Self } from '../process/self.ts';
 import type { ProcessSystem } from '../process/system.ts';
@@ -39,7 +40,9 @@ const NONEXISTING_NAME = atom('nonexisting_name');
  *
  * Unlike Erlang's `rex`, it has no request that stops it.
  */
-export const rex = actor('rex', (self: ActorSelf, exports: ExportedFunctions, processes: ProcessSystem) => {
+export const rex = asService(actor('rex', setupRex));
+
+function setupRex(self: ActorSelf, exports: ExportedFunctions, processes: ProcessSystem) {
   const here = atom(self.node);
 
   const run = ([module, fn, args, leader]: readonly unknown[], ended: (outcome: Outcome) => void): void => {
@@ -97,7 +100,7 @@ export const rex = actor('rex', (self: ActorSelf, exports: ExportedFunctions, pr
           reportFailedCast(processes, tuple(...call.slice(0, 3)), exitReason(outcome));
       }),
   };
-});
+}
 
 /**
  * Receives what a call prints, and sends it to a caller in C as `{rex_stdout, Binary}`. At last it sends the

@@ -13,6 +13,7 @@
  * starts that part of the node again. Only connections have no restart: the next message to the other node,
  * or discovery, connects again.
  */
+
 import { actor } from '../actor/actor.ts';
 import { child } from '../actor/child.ts';
 import { supervisor } from '../actor/supervisor.ts';
@@ -21,6 +22,7 @@ import { ExitError, messageOf } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { LogArea, Logger } from '../platform/logger.ts';
 import { delay } from '../platform/wait.ts';
+import { asService } from '../process/as-service.ts';
 import type { Process } from '../process/process.ts';
 import { describeReason, SHUTDOWN } from '../process/reasons.ts';
 import { STOP_MS } from '../process/shutdown.ts';
@@ -101,19 +103,19 @@ export class SystemTree {
     const { view, services, makeEpmd, makeDiscovery } = options;
     const link = this.#linkActor();
     const links = supervisor(LINK_SUPERVISOR, { strategy: 'simple_one_for_one' }, () => [
-      child(link, [], { restart: 'temporary', shutdown: 'brutal_kill' }),
+      child(asService(link), [], { restart: 'temporary', shutdown: 'brutal_kill' }),
     ]);
     const epmd = this.#driverActor('epmd', 'epmd', makeEpmd);
     const discovery = makeDiscovery && this.#driverActor('discovery', 'discovery', makeDiscovery);
     const users = userSupervisor(options.processes);
     const children = [
-      child(epmd, [], { name: 'epmd' }),
-      child(netKernel, [], { name: 'net_kernel' }),
-      child(beamishProcess, [view], { name: 'beamish' }),
+      child(asService(epmd), [], { name: 'epmd' }),
+      child(asService(netKernel), [], { name: 'net_kernel' }),
+      child(asService(beamishProcess), [view], { name: 'beamish' }),
       ...services.map(({ name, actor, args }) => child(actor, args, { id: name, name })),
       child(links, [], { name: LINK_SUPERVISOR }),
-      ...(discovery === undefined ? [] : [child(discovery, [], { name: 'discovery' })]),
-      child(users, [], { name: USER_SUPERVISOR }),
+      ...(discovery === undefined ? [] : [child(asService(discovery), [], { name: 'discovery' })]),
+      child(asService(users), [], { name: USER_SUPERVISOR }),
     ];
     this.#names = children.map(({ name }) => name!);
     // For each entity, one of these children has the entity's name.

@@ -7,10 +7,12 @@
  * we spawn on other nodes. It also sends the output of local processes to group leaders on other nodes. It
  * refuses to read input.
  */
+
 import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
 import { ExitError } from '../errors.ts';
 import type { Host } from '../platform/index.ts';
+import { asService } from '../process/as-service.ts';
 import { describePid, describeReason, NOPROC } from '../process/reasons.ts';
 import type { Output } from '../process/services.ts';
 import { Atom, atom } from '../term/atom.ts';
@@ -67,7 +69,9 @@ export class UserOutput implements Output {
     });
   }
 
-  readonly actor = actor('user', (self: ActorSelf) => {
+  readonly actor = asService(actor('user', (self) => this.#setup(self)));
+
+  #setup(self: ActorSelf): void {
     this.#self = self;
     self.signal.addEventListener('abort', () => {
       if (this.#self === self) this.#self = undefined;
@@ -91,8 +95,7 @@ export class UserOutput implements Output {
       }
     });
     self.onDown((down) => this.#failed(down.ref.key, down.reason));
-    return {};
-  });
+  }
 
   #replied(self: ActorSelf, ref: Ref, reply: unknown): void {
     const pending = this.#pending.get(ref.key);
@@ -211,7 +214,7 @@ function putChars(parts: readonly unknown[], write: (text: string) => void): unk
  */
 function applied(module: unknown, fn: unknown, args: unknown): string {
   const name = module === atom('io_lib') && fn instanceof Atom && Array.isArray(args) ? fn.name : '';
-  const [first, second] = args as readonly unknown[];
+  const [first, second] = name === '' ? [] : (args as readonly unknown[]);
   if (name === 'format' || name === 'fwrite') return ioFormat(first, second);
   if (name === 'nl') return '\n';
   if (name === 'write') return ioFormat('~w', [first]);

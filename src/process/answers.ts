@@ -11,13 +11,14 @@ import { type CallContext, contextIn } from '../platform/call-context.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
+import { encodeTerm } from '../term/index.ts';
 import { toTerm } from '../term/json.ts';
 import { ImproperList } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { isOfProgram } from './drain.ts';
 import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall } from './pending-calls.ts';
 import type { Process } from './process.ts';
-import { DRAINING, replyErrorOf, replyReason } from './reasons.ts';
+import { DRAINING, describePid, isUnsendable, replyErrorOf, replyReason } from './reasons.ts';
 import { isOfCall } from './refs.ts';
 import { isHandle } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
@@ -125,6 +126,16 @@ export class Answers {
    * alias, so that the other node drops a late answer. Otherwise the answer goes to the caller's pid.
    */
   sendAnswer(from: Caller, caller: Pid, tag: unknown, value: unknown): void {
+    try {
+      this.#sendAnswer(from, caller, tag, value);
+    } catch (error) {
+      // If the tag is the cause, no other answer can be sent either.
+      if (!isUnsendable(error) || isEncodable(tag)) throw error;
+      this.#system.messages.reportDropped(this.#system.node, `an answer to ${describePid(caller)}`, error);
+    }
+  }
+
+  #sendAnswer(from: Caller, caller: Pid, tag: unknown, value: unknown): void {
     const system = this.#system;
     if (caller.node !== system.node) {
       if (isOfCall(tag) && system.signals.reply(from.pid, caller, tag, value)) return;
@@ -171,6 +182,15 @@ export class Answers {
     if (from instanceof Tuple && from.elements[0] instanceof Pid) {
       this.refuseTerm(this.#system.outside, from.elements[0], from.elements[1], reason);
     }
+  }
+}
+
+function isEncodable(term: unknown): boolean {
+  try {
+    encodeTerm(term);
+    return true;
+  } catch {
+    return false;
   }
 }
 

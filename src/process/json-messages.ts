@@ -14,7 +14,7 @@ const SYSTEM = atom('system');
 export function requestToJson(request: unknown): unknown {
   if (!(request instanceof Tuple)) return request;
   const [method, ...args] = request;
-  return tuple(method, ...args.map(fromTerm));
+  return new Tuple([method, ...args.map(fromTerm)]);
 }
 
 /**

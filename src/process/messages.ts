@@ -5,17 +5,22 @@
  *
  * An answer to a call is a message too, but `calls.takeAnswer` takes it before it reaches a mailbox.
  */
-import type { Atom } from '../term/atom.ts';
+import { messageOf } from '../errors.ts';
+import { type Atom, atom } from '../term/atom.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
-import { Tuple } from '../term/tuple.ts';
+import { cut, inspectStart } from '../term/print.ts';
+import { Tuple, tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, checkGlobal, isRouted, type RoutedAddress } from './destination.ts';
 import { isOfProgram } from './drain.ts';
 import { FIRST_CHECK, type LongMailboxes } from './long-mailboxes.ts';
 import type { MailboxOptions } from './options.ts';
-import { type Caller, GEN_CALL } from './pending-calls.ts';
+import { type Caller, Cast, GEN_CALL, PendingCall } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import { DRAINING, MAILBOX_FULL } from './reasons.ts';
 import type { ProcessSystem } from './system.ts';
+
+const BADARG = atom('badarg');
+const SHOWN_CHARACTERS = 300;
 
 export class Messages {
   readonly #system: ProcessSystem;
@@ -111,8 +116,14 @@ export class Messages {
   #deliverTo(process: Process | undefined, message: unknown, from: Pid | undefined): void {
     if (process === undefined) return;
     const { answers, draining } = this.#system;
-    if (process.fromBeam !== undefined && (from === undefined || this.#system.isBeam(from)))
-      message = process.fromBeam(message);
+    if (process.fromBeam !== undefined && (from === undefined || this.#system.isBeam(from))) {
+      try {
+        message = process.fromBeam(message);
+      } catch (error) {
+        this.drop(process, message, error);
+        return;
+      }
+    }
     if (draining && message instanceof Tuple && message.elements[0] === GEN_CALL && isOfProgram(process))
       answers.refuseDropped(message, DRAINING);
     else this.post(process, message, from);
@@ -125,6 +136,26 @@ export class Messages {
     const { calls, refs, telemetry } = this.#system;
     if (message instanceof Tuple && calls.takeAnswer(message)) return;
     telemetry.count(refs.callNumberOf(alias) === undefined ? 'alias.unknown' : 'call.late_answer');
+  }
+
+  // ---- Messages that cannot be handled ----
+
+  /** Reports a message that a process cannot handle. If it is a call, the call fails with `{badarg, Why}`. */
+  drop(process: Process, message: unknown, error: unknown): void {
+    const { answers, calls } = this.#system;
+    const term = message instanceof PendingCall || message instanceof Cast ? message.method : message;
+    this.reportDropped(process.label, `the message ${inspectStart(term, SHOWN_CHARACTERS)}`, error);
+    const reason = tuple(BADARG, cut(messageOf(error), SHOWN_CHARACTERS));
+    if (message instanceof PendingCall) calls.fail(message, 'refused', reason, error);
+    else answers.refuseDropped(message, reason);
+  }
+
+  /** Counts each message, and logs one a minute for each receiver. */
+  reportDropped(receiver: string, what: string, error: unknown): void {
+    const { logger, telemetry } = this.#system;
+    telemetry.count('process.bad_message');
+    const why = cut(messageOf(error), SHOWN_CHARACTERS);
+    logger.oncePerMinute('process', `${receiver} drops`, `${receiver} has dropped ${what}: ${why}`);
   }
 
   // ---- Into the mailbox ----

@@ -8,7 +8,7 @@ import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { RejectionOwner, Rejections } from '../platform/index.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { limitWait, rejection } from '../platform/wait.ts';
-import { Atom, atom } from '../term/atom.ts';
+import { Atom, atom, MAX_ATOM_CHARACTERS } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type At, type RoutedAddress, withKey } from './destination.ts';
@@ -126,12 +126,20 @@ export class Cast {
 
 recognise(Cast, 'Cast');
 
+/** With about twice as many arguments, the call of a function overflows the stack. */
+const MAX_ARGUMENTS = 65_536;
+
 export const GEN_CALL = atom('$gen_call');
 export const GEN_CAST = atom('$gen_cast');
 
 export function methodOf(request: unknown): string | undefined {
+  if (request instanceof Tuple && request.length > MAX_ARGUMENTS) return undefined;
   const head = request instanceof Tuple ? request.elements[0] : request;
-  return head instanceof Atom ? head.name : typeof head === 'string' ? head : undefined;
+  if (head instanceof Atom) return head.name;
+  // Errors and traces contain the name as an atom.
+  return typeof head === 'string' && head.length <= MAX_ATOM_CHARACTERS && head.isWellFormed()
+    ? head
+    : undefined;
 }
 
 export function requestTerm(method: string, args: readonly unknown[]): Atom | Tuple {

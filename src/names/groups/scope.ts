@@ -2,6 +2,7 @@
  * One scope of process groups: its process carries out what `scope-machine.ts` decides, and its methods are
  * the API of `node.groups`.
  */
+
 import { actor } from '../../actor/actor.ts';
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { checkOneOf, show, wrongOption } from '../../checks.ts';
@@ -9,6 +10,7 @@ import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import type { Telemetry } from '../../platform/events.ts';
 import { tellEach } from '../../platform/listeners.ts';
 import type { Logger } from '../../platform/logger.ts';
+import { asService } from '../../process/as-service.ts';
 import { type AnyPid, At } from '../../process/destination.ts';
 import type * as api from '../../process/groups.ts';
 import type { GroupEvent, GroupListener, GroupMonitor } from '../../process/groups.ts';
@@ -55,7 +57,7 @@ export class Scope implements api.Scope {
   constructor(name: string, options: ScopeOptions) {
     this.name = name;
     this.#o = options;
-    this.actor = actor('pg', (self) => this.#run(self));
+    this.actor = asService(actor('pg', (self) => this.#run(self)));
   }
 
   async join(group: unknown, pids: AnyPid | readonly AnyPid[]): Promise<void> {

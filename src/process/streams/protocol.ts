@@ -1,8 +1,10 @@
 /** The words of the messages that `index.ts` lists. */
+
 import type { FeedPosition, FeedProgress } from '../../inbox.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { Tuple } from '../../term/tuple.ts';
+import { asService } from '../as-service.ts';
 import type { Behaviour } from '../process.ts';
 import type { AnyActor } from '../types.ts';
 
@@ -41,5 +43,5 @@ export interface Resumable extends Partial<FeedProgress> {
 /** Makes the program of a process that gives each message to a function. */
 export function handling(name: string, handle: (message: unknown) => void): AnyActor {
   const behaviour: Behaviour = { init() {}, handle, hasTerminate: false, terminate() {} };
-  return { name, behave: () => behaviour } as unknown as AnyActor;
+  return asService({ name, behave: () => behaviour } as unknown as AnyActor);
 }

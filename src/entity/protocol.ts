@@ -1,0 +1,193 @@
+/**
+ * The forms of the requests that hosts send to each other, and of their answers. `host.ts` checks each one
+ * before it changes anything, because a wrong value in the state would fail later, and again at each tick.
+ *
+ * Two successive releases work in one cluster, so a new field or argument must be `optional` here.
+ */
+import { Pid } from '../term/identifiers.ts';
+import {
+  anything,
+  boolean,
+  fields,
+  integer,
+  listOf,
+  number,
+  oneOf,
+  optional,
+  positions,
+  recordOf,
+  type Shape,
+  shape,
+  string,
+} from '../term/shape.ts';
+import type { EntityReport, Give, Part, Reply, Report, TableData } from './coordinator.ts';
+import type { Beat } from './hearing.ts';
+import { shardsOf } from './shards.ts';
+import type { Copy } from './storage/copy.ts';
+import type { Transfer } from './transfers.ts';
+
+const SHARDS = shardsOf(false);
+const shard = integer(0, SHARDS - 1);
+const shards = listOf(shard);
+const strings = listOf(string);
+const moves = listOf(positions(shard, string));
+const part = optional(fields<Part>({ id: string, ageMs: number }));
+
+const beat = fields<Beat>({
+  from: string,
+  creation: number,
+  port: optional(integer(0, 0xffff)),
+  sentMs: number,
+  hears: listOf(positions(string, number)),
+  coordinator: string,
+  ageMs: number,
+  coordinatorMs: number,
+  lostAgeMs: number,
+});
+
+const report = fields<Report>({
+  host: string,
+  creation: number,
+  number,
+  weight: number,
+  isLeaving: boolean,
+  isExpired: boolean,
+  partSize: number,
+  coordinator: string,
+  coordinatorMs: number,
+  neighbours: strings,
+  entities: recordOf(
+    fields<EntityReport>({
+      shards: oneOf(1, SHARDS),
+      version: number,
+      members: optional(number),
+      owned: shards,
+      giving: moves,
+      given: moves,
+    }),
+  ),
+  table: string,
+  part,
+});
+
+const table = fields<TableData>({
+  version: string,
+  entities: recordOf(fields({ hosts: strings, owners: listOf(integer(-1, Number.MAX_SAFE_INTEGER)) })),
+});
+
+const reply = fields<Reply>({
+  isAnswer: boolean,
+  leases: recordOf(number),
+  partSize: number,
+  part,
+  take: recordOf(shards),
+  give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
+  stay: strings,
+  table: optional(table),
+});
+
+const transfer = fields<Transfer>({
+  entity: string,
+  from: string,
+  shards,
+  keys: strings,
+  isConflict: boolean,
+  heardMs: number,
+});
+
+const envelope = fields({
+  version: number,
+  alarms: recordOf(number),
+  moreAlarms: optional(listOf(positions(string, number))),
+});
+
+const opening = positions(number, string);
+const copy = fields<Copy>({
+  opening,
+  count: number,
+  includes: recordOf(number),
+  // With `payload: 'etf'`, bytes that are valid UTF-8 arrive as a string.
+  bytes: optional(shape('bytes', (value) => value instanceof Uint8Array || typeof value === 'string')),
+  wanted: number,
+  holders: strings,
+  shard,
+  alarm: optional(number),
+});
+const stored = oneOf('stored', 'fenced', 'leaving');
+
+interface Method {
+  readonly args: Shape;
+  readonly answer: Shape;
+}
+
+const method = (args: readonly Shape[], answer = anything): Method => ({ args: positions(...args), answer });
+
+const METHODS = {
+  beat: method([beat]),
+  report: method([report, number], optional(reply)),
+  reportNow: method([]),
+  take: method([transfer], fields({ shards, running: strings })),
+  state: method([string, string, string, optional(envelope)]),
+  willSend: method([string, string, strings], listOf(oneOf('sends', 'runs', 'none'))),
+  waits: method([strings, string]),
+  deadlock: method([strings]),
+  findMark: method([string, string]),
+  storagesDiffer: method([string]),
+  whereis: method([string, string], optional(shape('a pid', (value) => value instanceof Pid))),
+  left: method([string, table]),
+  copies: method([oneOf('open', 'put', 'keep', 'drop', 'due', 'keys'), listOf(anything)]),
+  snapshot: method([], fields({ hosted: recordOf(fields({})), moves: listOf(fields({})) })),
+  keyHere: method(
+    [string, string],
+    optional(
+      fields({
+        isOwner: boolean,
+        since: optional(number),
+        hasLease: boolean,
+        owner: optional(string),
+        coordinator: optional(string),
+        members: optional(number),
+      }),
+    ),
+  ),
+  keysHere: method(
+    [string, string, number, optional(string)],
+    optional(fields({ keys: listOf(positions(string, boolean)), hasMore: boolean })),
+  ),
+};
+
+/** The request `copies` contains one of these requests, for `storage/copy-keeper.ts`. */
+const COPIES: Readonly<Record<string, Method>> = {
+  open: method([string, opening], fields({ opening, copies: listOf(copy) })),
+  put: method([string, copy], stored),
+  keep: method([listOf(positions(string, copy))], stored),
+  drop: method([string, recordOf(number)]),
+  due: method([shard, number], strings),
+  keys: method([string], strings),
+};
+
+export type HostMethod = keyof typeof METHODS;
+type Handlers = Readonly<Record<HostMethod, (...args: never[]) => unknown>>;
+
+function check(what: string, wanted: Shape, value: unknown): void {
+  const fault = wanted(value);
+  if (fault !== undefined) throw new TypeError(`${what}${fault}`);
+}
+
+/** Returns handlers that throw a TypeError for arguments of a wrong form. */
+export function checkingArguments(handlers: Handlers): Handlers {
+  const checking =
+    (name: HostMethod) =>
+    (...args: never[]) => {
+      check('arguments', METHODS[name].args, args);
+      if (name === 'copies') check('arguments[1]', COPIES[args[0]!]!.args, args[1]);
+      return handlers[name](...args);
+    };
+  const names = Object.keys(handlers) as HostMethod[];
+  return Object.fromEntries(names.map((name) => [name, checking(name)])) as Handlers;
+}
+
+/** @throws TypeError if the answer to this request has a wrong form */
+export function checkAnswer(name: HostMethod, args: readonly unknown[], answer: unknown): void {
+  check('answer', (name === 'copies' ? COPIES[args[0] as string]! : METHODS[name]).answer, answer);
+}
