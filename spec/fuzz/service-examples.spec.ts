@@ -149,6 +149,16 @@ describe('a bad message', () => {
     );
   });
 
+  it('costs a trace one event, and the traced process nothing', async () => {
+    const trace = (receiver: unknown) =>
+      world.cluster.run(erlang.rpc(world.a.name, 'beamish', 'trace', ['echo', receiver]));
+    await expect(trace(7)).rejects.toThrow(/badarg/);
+    expect(await trace(erlang.whereis('user'))).toBe(a('ok'));
+    const before = dropped();
+    expect(await world.cluster.run(beamish.call(to('echo'), 'echo', new Date(0)))).toEqual(new Date(0));
+    expect(dropped() - before).toBe(2);
+  });
+
   it('does not stop the node', async () => {
     await expect(world.cluster.run(erlang.rpc(world.a.name, 'beamish', 'stop', [a('soon')]))).rejects.toThrow(
       /badarg/,

@@ -103,6 +103,7 @@ const REQUESTS = (me: Pid, call: (request: unknown) => Tuple, sys: (request: unk
     tuple(me, tuple(a('sbcast'), a('echo'), 1)),
     tuple(me, tuple(a('send'), me, 1)),
     tuple(me, a('features_request')),
+    call(tuple(a('call'), a('beamish'), a('trace'), ['json', me], me)),
   ],
   user: [
     tuple(a('put_chars'), a('unicode'), ['', []]),

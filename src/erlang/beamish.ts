@@ -7,7 +7,7 @@ import { workOf } from '../process/late-calls.ts';
 import { Self } from '../process/self.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import { Atom, atom } from '../term/atom.ts';
-import type { Pid } from '../term/identifiers.ts';
+import { Pid } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import { badarg } from './erlang-error.ts';
@@ -95,7 +95,8 @@ function processFunctions(view: NodeView) {
     restart(this: unknown, text: unknown) {
       return restartChild(processes, String(text), this as Self);
     },
-    trace: (text: unknown, receiver: unknown) => traceProcess(processes, String(text), receiver as Pid),
+    trace: (text: unknown, receiver: unknown) =>
+      receiver instanceof Pid ? traceProcess(processes, String(text), receiver) : badarg(),
     names: (all: unknown) => [
       ...globalNames(view),
       ...processes

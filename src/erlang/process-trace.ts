@@ -11,15 +11,23 @@ import { type Tuple, tuple } from '../term/tuple.ts';
 import { findProcess } from './process-list.ts';
 
 /**
- * Calls `hear` with each message before an actor handles it or `receive` returns it, and with each reply of
- * an actor and its receiver, `{Pid, Tag}`.
+ * Calls `listener` with each message before an actor handles it or `receive` returns it, and with each
+ * reply of an actor and its receiver, `{Pid, Tag}`.
  *
- * @returns a function that stops these calls of `hear`, or undefined if the process only passes messages on
+ * @returns a function that stops these calls, or undefined if the process only passes messages on
  */
 export function observeMessages(
-  { behaviour, receives }: Process,
-  hear: (message: unknown, to: Tuple | undefined) => void,
+  { behaviour, receives, label, system }: Process,
+  listener: (message: unknown, to: Tuple | undefined) => void,
 ): (() => void) | undefined {
+  // The listener runs in the observed process, which must not end if a message cannot be sent to the tracer.
+  const hear: typeof listener = (message, to) => {
+    try {
+      listener(message, to);
+    } catch (error) {
+      system.messages.reportDropped('a trace', `an event of ${label}`, error);
+    }
+  };
   const unobserve = behaviour?.observe?.(([kind, message, to]: Tuple) => {
     if (kind === atom('in')) hear(message, undefined);
     else if (kind === atom('out')) hear(message, to as Tuple);
