@@ -57,7 +57,7 @@ const Counter = entity(
     return {
       next: async () => {
         events.push(++count);
-        self.alarm(Date.now() + 86_400_000);
+        await self.alarm(Date.now() + 86_400_000);
         await self.save();
         return count;
       },
