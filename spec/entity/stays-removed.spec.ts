@@ -197,6 +197,33 @@ describe('a key stays removed', () => {
     expect(await cluster.run(b.call(Customer('ada'), 'card'))).toBe('nothing');
   });
 
+  it.each([3_000, 4_000])('if it moves while a handler removes it after %i ms', async (ms) => {
+    const Customer = customer((self) => sleep(ms).then(() => self.remove()), {
+      storage: slow(),
+      idleTimeout: 4_000,
+    });
+    const { node, ada } = await started(Customer);
+    const erased = ada.erase();
+    const b = await cluster.start(B, { entities: [Customer] });
+    await cluster.run(b.joined());
+    await cluster.run(Promise.all([erased, node.stop({ drain: 10_000 })]));
+    await cluster.advance(5_000);
+    await expectRemoved(b, Customer);
+  });
+
+  it('if a node with an old copy comes back', async () => {
+    const Customer = customer((self) => self.remove(), { storage: copies(2) });
+    const { node, ada } = await started(Customer);
+    await cluster.start(B, { entities: [Customer] });
+    await cluster.advance(10_000);
+    cluster.partition([A], [B]);
+    await cluster.advance(20_000);
+    await cluster.run(ada.erase());
+    cluster.heal();
+    await cluster.advance(10_000);
+    await expectRemoved(node, Customer);
+  });
+
   it('if the storage has just named it as due', async () => {
     const states = memory();
     let isNamed = false;

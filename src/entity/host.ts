@@ -20,7 +20,7 @@ import { Deadlocks } from './deadlocks.ts';
 import { doorOf } from './door.ts';
 import type { Definition } from './entity.ts';
 import { type EntitiesSnapshot, EntityView, tooFew } from './entity-view.ts';
-import type { Envelope } from './envelope.ts';
+import { type Envelope, ONLY_IF_STORED } from './envelope.ts';
 import { BEAT_MS, type Beat, type MissingHost } from './hearing.ts';
 import type { Around, HostAction, HostEvent } from './host-events.ts';
 import { ANSWER_MS, HostMachine } from './host-machine.ts';
@@ -229,9 +229,15 @@ export class Entities {
         },
         reportNow: () => this.#step({ type: 'report' }),
         take: (transfer: Transfer) => this.#transfers.take(transfer),
-        state: (from: string, entity: string, key: string, envelope: Envelope | undefined) => {
+        state: (
+          from: string,
+          entity: string,
+          key: string,
+          envelope: Envelope | undefined,
+          onlyIfStored?: boolean,
+        ) => {
           this.#moves.arrived(entity, from);
-          this.#hosted.get(entity)?.arrived(from, key, envelope);
+          this.#hosted.get(entity)?.arrived(from, key, onlyIfStored ? ONLY_IF_STORED : envelope);
         },
         willSend: (to: string, entity: string, keys: readonly string[]) =>
           keys.map((key) => this.#hosted.get(entity)?.sends(key, to) ?? 'none'),

@@ -76,7 +76,7 @@ type Entry = readonly [key: string, copy: Copy];
 interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
   put(key: string, copy: Copy): Stored;
-  /** Stores copies of states that were saved before, because too few nodes have them. */
+  /** Stores copies of earlier saves and removals, because too few nodes have them. */
   keep(entries: readonly Entry[]): Stored;
   /** Deletes copies from which a newer state was made. */
   drop(key: string, includes: Copy['includes']): void;
@@ -136,6 +136,8 @@ export class CopyKeeper {
     keep: (entries) => {
       if (this.#isLeaving) return 'leaving';
       for (const [key, copy] of entries) {
+        // If new nodes passed a removal on, it would never be forgotten.
+        if (copy.bytes === undefined && !this.#known.get(key)?.copies.some(({ bytes }) => bytes)) continue;
         const known = this.#of(key);
         if (compareOpenings(known.opening, copy.opening) < 0) known.opening = copy.opening;
         this.#set(key, known, withCopy(known.copies, copy));
@@ -403,7 +405,7 @@ export class CopyKeeper {
       for (const copy of copies) {
         const live = copy.holders.filter((holder) => hosts.includes(holder));
         const missing = Math.min(copy.wanted, hosts.length) - live.length;
-        if (missing <= 0 || copy.bytes === undefined) continue;
+        if (missing <= 0) continue;
         if (!this.#isLeaving && live.length > 0 && live[0] !== this.#self) continue;
         const chosen = this.#inTurn(hosts, copy.shard, live).slice(0, missing);
         const kept = { ...copy, holders: [...live, ...chosen] };
@@ -421,7 +423,7 @@ export class CopyKeeper {
 
   async #give(host: string, entries: readonly Entry[]): Promise<boolean> {
     const partBytes = Math.min(PART_BYTES, this.#links.codec.maxBytes / 2);
-    const bytesOf = ([key, { bytes }]: Entry): number => COPY_BYTES + key.length + bytes!.length;
+    const bytesOf = ([key, { bytes }]: Entry): number => COPY_BYTES + key.length + (bytes?.length ?? 0);
     for (let start = 0; start < entries.length; ) {
       let end = start;
       for (let bytes = 0; end < entries.length; end += 1) {
