@@ -162,7 +162,7 @@ export class Link {
   #progressOf(position: unknown, missed: unknown): FeedProgress {
     return {
       position: typeof position === 'string' ? position : undefined,
-      missed: this.#missedBefore + Number(missed),
+      missed: this.#missedBefore + (typeof missed === 'number' ? missed : 0),
     };
   }
 
