@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { availableParallelism, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -100,11 +100,18 @@ async function moduleFile(name: string, body: string): Promise<string> {
 }
 
 describe('beamish start --cores', () => {
+  // With one core no nodes would connect, and with 64 cores the tests would take long.
+  const count = 3;
+  const preload = `import os from 'node:os';
+    import { syncBuiltinESMExports } from 'node:module';
+    os.availableParallelism = () => ${count};
+    syncBuiltinESMExports();`;
+  const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };
+
   it('runs one node for each core, which connect to each other, and stops them all', async () => {
-    const all = new Running(['--cores', '--name', 'shop@127.0.0.1', '--no-gossip']);
+    const all = new Running(['--cores', '--name', 'shop@127.0.0.1', '--no-gossip'], env);
     const up: Record<string, unknown>[] = [];
     const connected = new Set<string>();
-    const count = availableParallelism();
     while (up.length < count || connected.size < count * (count - 1)) {
       const event = await all.event();
       if (event.event === 'up') up.push(event);
@@ -125,7 +132,7 @@ describe('beamish start --cores', () => {
   });
 
   it('stops all nodes when it is killed itself', async () => {
-    const all = new Running(['--cores', '--name', 'killed@127.0.0.1', '--no-gossip']);
+    const all = new Running(['--cores', '--name', 'killed@127.0.0.1', '--no-gossip'], env);
     await all.eventOf('nodeup');
     await all.end('SIGKILL');
     // The first node was the port mapper.

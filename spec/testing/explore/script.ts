@@ -10,7 +10,10 @@ const scenario = {
   programs: async () => {
     writeFileSync(join(folder, String(process.pid)), '');
     runs += 1;
-    // After the first run of the second call, this process waits until another one works, too.
+    // `explore` starts other processes only if the runs would take long. So the first run of the second call is slow on any machine.
+    const slowMs = performance.now() + 100;
+    while (runs === 2 && performance.now() < slowMs) await sleep(10);
+    // Then this process waits until another one works, too.
     while (runs > 2 && readdirSync(folder).length < 2) await sleep(10);
     return { 'one@one.sim': () => {} };
   },
