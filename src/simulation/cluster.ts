@@ -141,7 +141,9 @@ export class SimCluster {
     const self = new WeakRef(this);
     this.#closed = onStandstill(() => {
       const cluster = self.deref();
-      if (cluster?.names().some((name) => cluster.isAlive(name))) tellOfStandstill(cluster.seed);
+      const call = cluster?.network.story.stuckCall;
+      if (call !== undefined || cluster?.names().some((name) => cluster.isAlive(name)))
+        tellOfStandstill(cluster!.seed, call);
     });
   }
 
@@ -161,12 +163,18 @@ export class SimCluster {
       escaped: called,
     };
     network.refused = escaped;
+    let exitCode: typeof process.exitCode;
     this.clock.watch = {
       moving: replaceFunctions,
-      begin: () => enter(simulation),
+      begin: () => {
+        exitCode = process.exitCode;
+        enter(simulation);
+      },
       abandon: () => leave(simulation),
       end: () => {
         leave(simulation);
+        // `process.exitCode` cannot be replaced, so a program could erase the failure of a test.
+        if (exitCode && !process.exitCode && this.clock.isCalling) process.exitCode = exitCode;
         const error = first;
         first = undefined;
         if (error !== undefined && escapes !== 'record') throw error;
@@ -271,6 +279,9 @@ export class SimCluster {
   /**
    * Runs code of the test on a machine of its own, and moves time until its promise settles:
    * `await cluster.as('customer', () => fetch('http://shop.sim/'))`. What it uses of Node.js is simulated.
+   *
+   * An error that this code does not handle fails the test, also later in a timer or a listener: the call
+   * that moves time rejects. If `program` has started `name`, such an error ends that program instead.
    *
    * @param options - `withinMs`: longest virtual time to wait. Default 60 000.
    */
@@ -642,6 +653,17 @@ export class SimCluster {
    */
   #checkAlways(): false {
     this.#recorder.look();
+    try {
+      this.#checkEach();
+    } catch (error) {
+      // Only one wait runs this check, and that may be a wait whose result the test ignores.
+      this.clock.fail(error);
+      throw error;
+    }
+    return false;
+  }
+
+  #checkEach(): void {
     for (const predicate of this.#always) {
       const reason = findReason(predicate, this);
       if (reason === '') continue;
@@ -653,7 +675,6 @@ export class SimCluster {
         reason,
       );
     }
-    return false;
   }
 
   // ---- reports

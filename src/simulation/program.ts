@@ -145,13 +145,13 @@ export class Program extends Member {
           return;
         }
         made.events.emit('exit', 1);
-        this.#endedBy(made, `uncaught error: ${plain(shortStack(error))}`, true);
+        this.#endedBy(made, `uncaught error: ${plain(shortStack(error))}`, true, error);
       },
     };
     return made;
   }
 
-  #endedBy(process: GuestProcess, why: string, isError: boolean): void {
+  #endedBy(process: GuestProcess, why: string, isError: boolean, cause?: unknown): void {
     if (process !== this.#process || !this.isAlive) return;
     if (this.state === 'stopping') {
       // `stop` waits for this, and does the rest.
@@ -162,7 +162,11 @@ export class Program extends Member {
     this.crash(false, why);
     const { restartAfterMs } = this.settings;
     if (restartAfterMs === undefined) {
-      if (isError) this.network.programFailed(this.name, why);
+      if (!isError) return;
+      this.network.programFailed(this.name, why);
+      // Without a source, all its code is code of the test.
+      if (this.source === undefined)
+        this.network.clock.throwLater(new Error(`${this.name} ended: ${why}`, { cause }));
       return;
     }
     this.network.clock.setTimeout(() => {

@@ -12,6 +12,7 @@ import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
 import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
+import type { VirtualClock } from './virtual-clock.ts';
 
 /** Characters of one argument, an answer or a state. */
 const MAX_VALUE = 100;
@@ -33,9 +34,19 @@ export class Story implements CallListener {
    * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
    */
   readonly #calls = new WeakMap<PendingCall, string>();
+  readonly #clock: VirtualClock;
+  /** The last call that the test has made, and how many callbacks the clock had run by then. */
+  #ofTest: { readonly call: PendingCall; readonly fired: number } | undefined;
 
-  constructor(timeline: Timeline) {
+  constructor(timeline: Timeline, clock: VirtualClock) {
     this.#timeline = timeline;
+    this.#clock = clock;
+  }
+
+  /** Describes the last call of the test if it has no answer, and time has not moved since it began. */
+  get stuckCall(): string | undefined {
+    const last = this.#ofTest;
+    return last?.fired === this.#clock.fired && !last.call.settled ? this.#calls.get(last.call) : undefined;
   }
 
   follow(member: string, system: ProcessSystem): void {
@@ -48,6 +59,8 @@ export class Story implements CallListener {
     if (!this.#isOfProgram(caller) || !this.#isOfProgram(target)) return;
     const what = method === undefined ? valueText(request) : methodText(method, args);
     this.#calls.set(call, `${this.#callerText(caller)} -> ${this.#targetText(target)} ${what}`);
+    if (!(caller instanceof Process || this.#clock.isCalling))
+      this.#ofTest = { call, fired: this.#clock.fired };
   }
 
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void {

@@ -3,6 +3,7 @@ import { nextTick } from 'node:process';
 import * as xstate from 'xstate';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import { provideXState } from '../platform/xstate.ts';
+import { outside } from './functions/guest.ts';
 import { RealWork } from './functions/real-work.ts';
 
 provideXState(xstate);
@@ -76,6 +77,7 @@ export class VirtualClock implements Clock {
   #endReleased: (() => void) | undefined;
   #needsRealTurn = false;
   #isCalling = false;
+  #thrown: { readonly error: unknown } | undefined;
 
   /** Virtual wall clock, in milliseconds since 1970. */
   wallMs(): number {
@@ -130,6 +132,20 @@ export class VirtualClock implements Clock {
    */
   needRealTurn(): void {
     this.#needsRealTurn = true;
+  }
+
+  /**
+   * Rejects all waits after the current callback, as if it had thrown the error. Between callbacks the error
+   * is uncaught. @internal
+   */
+  throwLater(error: unknown): void {
+    if (this.#isCalling) this.#thrown ??= { error };
+    else
+      outside(() =>
+        nextTick(() => {
+          throw error;
+        }),
+      );
   }
 
   /** Moves time on. @throws the error of a callback, at the time of that callback */
@@ -192,7 +208,7 @@ export class VirtualClock implements Clock {
     try {
       watch?.end();
     } catch (error) {
-      this.#fail(error);
+      this.fail(error);
     }
   }
 
@@ -220,9 +236,11 @@ export class VirtualClock implements Clock {
         await this.#outside(realTurn);
       }
       watch?.end();
+      if (this.#thrown !== undefined) throw this.#thrown.error;
     } catch (error) {
+      this.#thrown = undefined;
       watch?.abandon();
-      this.#fail(error);
+      this.fail(error);
       return false;
     } finally {
       this.#isCalling = false;
@@ -256,7 +274,7 @@ export class VirtualClock implements Clock {
       return next.fn;
     }
     if (limitMs === Number.POSITIVE_INFINITY) {
-      this.#fail(
+      this.fail(
         new Error(
           `the wait cannot end: no timer is left at ${this.#nowMs} ms, and the condition does not hold`,
         ),
@@ -269,8 +287,8 @@ export class VirtualClock implements Clock {
     return undefined;
   }
 
-  /** Rejects all waits: after an error in simulated code, no part of the test should continue. */
-  #fail(error: unknown): void {
+  /** Rejects all waits: after an error in simulated code, no part of the test should continue. @internal */
+  fail(error: unknown): void {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
   }
 

@@ -1,6 +1,6 @@
 /** Runs a cluster through a plan of faults, and checks that it recovers. */
 import { checkMs, checkOptions, checkText, wrongOption } from '../checks.ts';
-import { messageOf } from '../errors.ts';
+import { BeamishError, messageOf } from '../errors.ts';
 import type { Node } from '../node.ts';
 import { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
 import { ConvergenceError } from '../simulation/convergence-error.ts';
@@ -19,7 +19,10 @@ export interface CheckOptions {
   readonly node?: SimNodeOptions | ((name: string) => SimNodeOptions);
   /** Options of the cluster. The plan sets the seed and the links. */
   readonly cluster?: Omit<SimClusterOptions, 'seed'>;
-  /** Called with each node that has started or restarted. Spawn your actors here. */
+  /**
+   * Called with each node that has started or restarted. Spawn your actors here. An error that it throws
+   * fails the check, except during the faults for errors that these can cause, such as a timeout.
+   */
   readonly started?: (node: Node, cluster: SimCluster) => void | Promise<void>;
   /** Predicates that must hold after every step of the simulation, also during the faults. @default none */
   readonly always?: Predicate | readonly Predicate[];
@@ -94,15 +97,25 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
   const { report } = options;
   if (report !== undefined) checkText('report', report, 'the name of a file');
   cluster.tellsOfReport = false;
-  let fail = (_error: Error): void => {};
-  const stuck = new Promise<never>((_, reject) => {
+  let fail = (_error: unknown): void => {};
+  const failed = new Promise<never>((_, reject) => {
     fail = reject;
   });
-  ignoreFailure(stuck);
+  ignoreFailure(failed);
   const moves = onStandstill(() => fail(new Error(STANDSTILL)));
   const whenUp = async (starting: Promise<Node>): Promise<void> => {
     const up = await starting;
-    await Promise.race([started?.(up, cluster), stuck]);
+    await Promise.race([failed, started?.(up, cluster)]);
+  };
+  const restart = async (name: string): Promise<void> => {
+    const up = await cluster.restart(name);
+    try {
+      await started?.(up, cluster);
+    } catch (error) {
+      // During the faults, calls may fail and waits may time out. Other errors are the test's own.
+      const isOfFault = error instanceof BeamishError || error instanceof ConvergenceError;
+      if (!isOfFault && cluster.nodes().includes(up)) fail(error);
+    }
   };
   try {
     for (const predicate of toList(options.always ?? [])) cluster.always(predicate);
@@ -110,7 +123,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
       plan.nodes.map((name) => whenUp(cluster.start(name, typeof node === 'function' ? node(name) : node))),
     );
     for (const step of plan.steps) {
-      inject(cluster, plan, step, (name) => ignoreFailure(whenUp(cluster.restart(name))));
+      inject(cluster, plan, step, (name) => ignoreFailure(restart(name)));
       await cluster.advance(step.thenMs);
     }
     await endFaults(cluster, plan, whenUp);
@@ -125,7 +138,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
           reason,
         );
     }
-    await Promise.race([options.finally?.(cluster), stuck]);
+    await Promise.race([failed, options.finally?.(cluster)]);
   } catch (error) {
     if (!(error instanceof ConvergenceError)) cluster.timeline.record('network', 'failed', messageOf(error));
     if (error instanceof Error)

@@ -4,6 +4,9 @@
  * A callback of the virtual clock belongs to one program, and so does everything that runs until the next
  * callback. Code that waits for other threads, or that shares connections with other programs, continues in
  * callbacks of others. So programs also have a context, which each `await` restores.
+ *
+ * Only the context decides who gets an error, an exit or output. The test also runs between callbacks and in
+ * them, for example when a program resolves its promise, and its errors must never go to a program.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock } from '../../platform/clock.ts';
@@ -95,14 +98,48 @@ export function outside<T>(fn: () => T): T {
 export function currentGuest(): Guest | undefined {
   const guest = context.getStore();
   if (guest === 'none') return undefined;
-  return guest ?? currentSimulation()?.guest();
+  if (guest !== undefined) return guest;
+  const last = currentSimulation()?.guest();
+  // The code of a program has a context, so this is code of the test.
+  return last?.process === undefined ? last : withoutProgram(last);
+}
+
+const unowned = new WeakMap<Guest, Guest>();
+
+/** For code that runs on the machine of a guest, but does not pause or end with it, and cannot end it. */
+export function withoutProgram(guest: Guest): Guest {
+  const known = unowned.get(guest);
+  if (known !== undefined) return known;
+  const made: Guest = {
+    ...guest,
+    env: { ...guest.env, clock: withTurns(guest.sharedClock) },
+    process: undefined,
+    isAlive: () => true,
+    run: (fn) => fn(),
+  };
+  unowned.set(guest, made);
+  return made;
+}
+
+/** Connections that end need a turn of the real event loop. */
+function withTurns(clock: SharedClock): Clock {
+  const turn = (fn: () => void) => (): void => {
+    clock.needRealTurn();
+    fn();
+  };
+  return {
+    nowMs: () => clock.nowMs(),
+    wallMs: () => clock.wallMs(),
+    setTimeout: (fn, ms) => clock.setTimeout(turn(fn), ms),
+    clearTimeout: (handle) => clock.clearTimeout(handle),
+    setImmediate: (fn) => clock.setImmediate(turn(fn)),
+  };
 }
 
 /** Returns false if the error belongs to the test. */
 export function reportToGuest(error: unknown, event: string): boolean {
-  const own = context.getStore();
-  const guest = own === 'none' ? undefined : (own ?? running.at(-1)?.guest());
-  if (guest === undefined) return false;
+  const guest = context.getStore();
+  if (guest === undefined || guest === 'none') return false;
   // Connections that end with a program may still report this to its code.
   if (!guest.isAlive()) return true;
   guest.process?.failed(error, event);

@@ -12,7 +12,7 @@ import { replace, replaceAll } from './replace.ts';
 import { followRequests } from './requests.ts';
 import { replaceRefresh } from './shared-timer.ts';
 import { FETCH, replaceHttp, replaceSocketTimeouts, replaceTls, SOCKETS } from './sockets.ts';
-import { replaceZlibStreams, THREADS } from './threads.ts';
+import { replaceCompile, replaceZlibStreams, THREADS } from './threads.ts';
 import { replaceClearing, TIMERS } from './timers.ts';
 
 export { Folder } from './folder.ts';
@@ -42,6 +42,7 @@ export function replaceFunctions(): () => void {
     replaceWorker(),
     replaceRefresh(),
     replaceTls(),
+    replaceCompile(),
     ...replaceClearing(),
     ...replaceProperties(),
     ...replaceSocketTimeouts(),

@@ -3,8 +3,8 @@
  * refresh it for ever. So it belongs to no program. It moves to the next simulation, and to the real clock
  * for the requests of a test.
  */
-import type { Clock, TimerHandle } from '../../platform/clock.ts';
-import { currentGuest, type Guest, outside, type SharedClock, within } from './guest.ts';
+import type { TimerHandle } from '../../platform/clock.ts';
+import { currentGuest, outside, type SharedClock, within, withoutProgram } from './guest.ts';
 import { type AnyFunction, put } from './replace.ts';
 
 const { setTimeout: startReal, clearTimeout: endReal } = globalThis;
@@ -49,15 +49,8 @@ export class SharedTimer {
       this.#clock = undefined;
       this.#handle = startReal(this.#tick, this.#ms).unref();
     } else {
-      const { sharedClock } = guest;
-      this.#clock = sharedClock;
-      const shared: Guest = {
-        ...guest,
-        env: { ...guest.env, clock: withTurns(sharedClock) },
-        process: undefined,
-        isAlive: () => true,
-        run: (fn) => fn(),
-      };
+      this.#clock = guest.sharedClock;
+      const shared = withoutProgram(guest);
       this.#handle = shared.env.clock.setTimeout(() => {
         this.#handle = undefined;
         within(shared, this.#tick);
@@ -76,21 +69,6 @@ export class SharedTimer {
   unref(): this {
     return this;
   }
-}
-
-/** Connections that end need a turn of the real event loop. */
-function withTurns(clock: SharedClock): Clock {
-  const turn = (fn: () => void) => (): void => {
-    clock.needRealTurn();
-    fn();
-  };
-  return {
-    nowMs: () => clock.nowMs(),
-    wallMs: () => clock.wallMs(),
-    setTimeout: (fn, ms) => clock.setTimeout(turn(fn), ms),
-    clearTimeout: (handle) => clock.clearTimeout(handle),
-    setImmediate: (fn) => clock.setImmediate(turn(fn)),
-  };
 }
 
 export const isSharedTimer = (fn: unknown): boolean => (fn as AnyFunction | null)?.name === 'onTick';

@@ -381,6 +381,9 @@ export const FETCH: Replacement = {
       dispatcher = new (dispatcherClass(real))();
       dispatchers.set(guest, dispatcher);
     }
-    return real([input, { dispatcher, ...(init as object) }]);
+    const response = real([input, { dispatcher, ...(init as object) }]) as Promise<Response>;
+    if (guest.process !== undefined) return response;
+    // The code of a node has no context. If its crash rejected the request, that error would go to the test.
+    return response.catch((error) => (guest.isAlive() ? Promise.reject(error) : new Promise(() => {})));
   },
 };

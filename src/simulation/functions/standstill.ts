@@ -12,11 +12,18 @@ export const STANDSTILL =
 const listeners = new Set<() => void>();
 const tellNewest = (): void => [...listeners].at(-1)?.();
 
-/** Says it on stderr, for a cluster that no test has disposed. */
-export function tellOfStandstill(seed: number): void {
+/**
+ * Says it on stderr, for a cluster that no test has disposed. That alone is no failure.
+ *
+ * @param call - a call of the test that still waits. Then the test has not reached its end, and fails
+ */
+export function tellOfStandstill(seed: number, call: string | undefined): void {
   process.stderr.write(
     `The program ends, and the simulation with seed ${seed} is still open. If this is too early: ${STANDSTILL}\n`,
   );
+  if (call === undefined) return;
+  process.stderr.write(`This call has no answer: ${call}\n`);
+  process.exitCode ||= 1;
 }
 
 /** Calls `tell` if Node.js has nothing left to do, unless the returned function was called before. */

@@ -5,7 +5,7 @@ import fsPromises, { type FileHandle } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import zlib from 'node:zlib';
 import { currentGuest, type Guest, outside } from './guest.ts';
-import { type AnyFunction, type Call, type Replacement, replace, type Simulated } from './replace.ts';
+import { type AnyFunction, type Call, put, type Replacement, replace, type Simulated } from './replace.ts';
 
 /**
  * These functions of `fs` were watched in the first release. The others are watched only if they are
@@ -144,6 +144,18 @@ export const THREADS: readonly Replacement[] = [
     Object.getOwnPropertyNames(subtlePrototype).filter((name) => name !== 'constructor'),
   ),
 ];
+
+/**
+ * The `fetch` of Node.js 20 compiles its HTTP parser in another thread, once for all programs. Virtual time
+ * would move on meanwhile, so the first request could time out.
+ */
+export function replaceCompile(): () => void {
+  const { WebAssembly } = globalThis as unknown as {
+    WebAssembly?: { Module: new (...args: unknown[]) => object };
+  };
+  if (WebAssembly === undefined) return () => {};
+  return put(WebAssembly, 'compile', async (...args: unknown[]) => new WebAssembly.Module(...args));
+}
 
 /** Streams that compress call these two methods, which `Transform` defines. */
 export function replaceZlibStreams(): (() => void)[] {

@@ -110,6 +110,20 @@ const setImmediate: Simulated = ({ guest, args: [fn, ...rest], real }) => {
   return immediate;
 };
 
+/** Node.js reports the error of a microtask outside of its context, where it would belong to the test. */
+const queueMicrotask: Simulated = ({ guest: { process }, args: [fn], real }) => {
+  if (typeof fn !== 'function' || process === undefined) return real();
+  return real([
+    () => {
+      try {
+        fn();
+      } catch (error) {
+        process.failed(error, 'uncaughtException');
+      }
+    },
+  ]);
+};
+
 interface SleepOptions {
   readonly signal?: AbortSignal;
 }
@@ -207,6 +221,7 @@ export const TIMERS: readonly Replacement[] = [
     name: 'yield',
     simulated: ({ guest }) => new Promise<void>((resolve) => guest.env.clock.setImmediate(resolve)),
   },
+  { object: globalThis, name: 'queueMicrotask', simulated: queueMicrotask },
   { object: AbortSignal, name: 'timeout', label: 'AbortSignal.timeout', simulated: timeout },
 ];
 

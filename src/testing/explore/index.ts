@@ -164,6 +164,7 @@ export async function explore<Result>(
   const runs = shared ?? SharedRuns.create(seeds);
   const progress = new Progress(seeds);
   const startMs = performance.now();
+  const { exitCode } = process;
   let others: Awaited<ReturnType<SharedRuns['startOthers']>> | undefined;
   try {
     for (let at = runs.take(); at !== undefined; at = runs.take()) {
@@ -181,7 +182,7 @@ export async function explore<Result>(
       if (isLong && processes > 1) others ??= await runs.startOthers(processes - 1, call, file);
     }
     if (shared !== undefined) {
-      endShare();
+      endShare(exitCode);
       return;
     }
     if (runs.failed === undefined) await others?.finish();

@@ -191,10 +191,11 @@ class OtherProcesses {
       child.stderr!.on('data', (data) => {
         errors = `${errors}${data}`.slice(-STDERR_CHARACTERS);
       });
-      const ended = (code: unknown): void => {
+      const ended = (code: unknown, signal?: string | null): void => {
         this.#running -= 1;
         this.#wake();
-        if (code !== 0 && !isVitest()) this.#problem ??= errors;
+        const how = typeof code === 'number' ? `code ${code}` : (signal ?? code);
+        if (code !== 0 && !isVitest()) this.#problem ??= `${how}: ${errors}`;
         if (existsSync(share.folder) && !existsSync(this.#ready))
           tellOnce(`this command has not reached the same call: node ${args!.join(' ')}\n${errors}`);
       };
@@ -211,7 +212,7 @@ class OtherProcesses {
         this.#wake = resolve;
       });
     if (this.#problem !== undefined && existsSync(this.#ready))
-      throw new Error(`a process of explore has ended with an error: ${this.#problem}`);
+      throw new Error(`a process of explore has ended with ${this.#problem}`);
   }
 
   stop(): void {
@@ -225,7 +226,11 @@ function tellOnce(why: string): void {
   isTold = true;
 }
 
-/** Ends a process that `explore` has started. Vitest ends by itself, because it runs only this test. */
-export function endShare(): void {
-  if (!isVitest()) process.exit(0);
+/**
+ * Ends a process that `explore` has started. Vitest ends by itself, because it runs only this test.
+ *
+ * @param before - `process.exitCode` before the runs. Only a code that they have set fails `explore`
+ */
+export function endShare(before: typeof process.exitCode): void {
+  if (!isVitest()) process.exit(process.exitCode === before ? 0 : process.exitCode);
 }

@@ -1,6 +1,7 @@
 /** One run of `explore`: programs, a client, faults, and the check at the end. */
 import { messageOf, OptionsError } from '../../errors.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
+import { onStandstill } from '../../simulation/functions/index.ts';
 import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
 import { fullName } from '../../simulation/machine.ts';
 import type { ProgramOptions, ProgramSource } from '../../simulation/program.ts';
@@ -38,7 +39,7 @@ export async function run(
   seed: number,
   planFor: (programs: readonly string[]) => Omit<FaultPlan, 'seed'>,
 ): Promise<Outcome & { readonly plan: FaultPlan }> {
-  const programs = await script.programs();
+  const programs = await programsOf(script);
   const names = Object.keys(programs).map(fullName);
   const plan = { ...planFor(names), seed };
   const cluster = new SimCluster({ record: script.report !== undefined, ...script.cluster, seed });
@@ -82,6 +83,21 @@ export async function run(
   cluster.dispose();
   await client;
   return { plan, failure, timeline };
+}
+
+/** Node.js would end without an error if nothing is left that can settle the promise. */
+async function programsOf(script: Script): Promise<ExploredPrograms> {
+  let forget = (): void => {};
+  const stuck = new Promise<never>((_, reject) => {
+    forget = onStandstill(() =>
+      reject(new Error('explore cannot start a run, because the promise of `programs` never settles')),
+    );
+  });
+  try {
+    return await Promise.race([script.programs(), stuck]);
+  } finally {
+    forget();
+  }
 }
 
 async function start(cluster: SimCluster, name: string, program: ExploredProgram): Promise<void> {
