@@ -5,6 +5,7 @@ import { platformEnv } from '../../src/platform/node/index.ts';
 import type { Stream, StreamConnectOptions } from '../../src/platform/streams.ts';
 import { atom } from '../../src/term/atom.ts';
 import { bytesMade, countedStreams } from '../support/counted.ts';
+import { needsOwnProcess } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 
 type Counted = ReturnType<typeof countedStreams>;
@@ -90,7 +91,8 @@ describe('a small message to another node', () => {
     expect(bytes).toBeLessThan(80);
   });
 
-  it('needs little memory to be sent and received', async () => {
+  // Up to Node.js 22, each promise takes more memory once any test in this process has used `AsyncLocalStorage`.
+  it('needs little memory to be sent and received', needsOwnProcess, async () => {
     const { a, b, seen } = await pair();
     const sink = at(b.name, 'sink');
     const message = tuple(atom('msg'), 7);
