@@ -92,6 +92,13 @@ const ERRORS = {
     await checkConvergence(plan({ fault: 'restart', node: 'a@a.sim', thenMs: 5_000 }), { always });`,
   'in the model of linearizable()': `await open();
     linearizable([{ input: 1, output: 1, start: 0, end: 1 }], { init: 0, step: fail });`,
+  'beside a real node': `const node = await startNode({ asyncContext: true });
+    const cluster = await open();
+    await node.call(node.spawn(Careless), 'get');
+    await cluster.as('customer', get);
+    void (async () => fail())();
+    await cluster.advance(1_000);
+    await node.stop();`,
 };
 
 describe.each([
@@ -104,6 +111,15 @@ describe.each([
     it(`if a check fails ${where}`, options, async () => {
       expect(await run(code)).toEqual({ code: 1, output: expect.stringContaining(FAILED) });
     });
+});
+
+it('Vitest reports an unhandled rejection of a test that has started a real node', async () => {
+  const ended = await inVitest(`const node = await startNode({ asyncContext: true });
+    await node.call(node.spawn(actor('own', () => ({ run: () => void Promise.reject(new Error('of an actor')) }))), 'run');
+    void (async () => fail())();
+    await node.stop();`);
+  expect(ended).toEqual({ code: 1, output: expect.stringContaining(FAILED) });
+  expect(ended.output).toContain('Vitest caught 1 unhandled error');
 });
 
 describe('a script keeps its exit code and its output', () => {

@@ -194,7 +194,7 @@ describe('without asyncContext', () => {
 });
 
 it('asyncContext is on by default since Node.js 24, and refused if the runtime does not support it', async () => {
-  expect((await play('defaults')).said).toEqual([{ listeners: ON_BY_DEFAULT ? 1 : 0 }]);
+  expect((await play('defaults')).said).toEqual([{ listeners: ON_BY_DEFAULT ? 2 : 0 }]);
   const { rejections: _none, ...env } = platformEnv();
   const options = { name: 'a@127.0.0.1', cookie: 'k', listen: false, epmd: { mode: 'off' }, env } as const;
   await expect(startNode({ ...options, asyncContext: true })).rejects.toThrow(/^asyncContext: .*leave/);

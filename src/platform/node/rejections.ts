@@ -2,7 +2,7 @@
  * Reports each unhandled rejection to the process whose code made the promise. Node.js calls the listeners of
  * `unhandledRejection` in the asynchronous context of the rejection, and this context contains the process.
  *
- * All nodes of a program share one listener. It stays after the nodes have stopped, because code of their
+ * All nodes of a program share two listeners. They stay after the nodes have stopped, because code of their
  * processes may still run.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -14,7 +14,7 @@ const context = new AsyncLocalStorage<RejectionOwner | undefined>();
 
 /**
  * A program may load several copies of this package. Under this symbol, the listener of each copy has a
- * function that says whether the copy owns the current rejection.
+ * function that says whether the copy owns the current rejection. If none does, only the first copy acts.
  */
 const IS_OWNED = Symbol.for('beamish.isOwnedRejection');
 type Listener = NodeJS.UnhandledRejectionListener & { readonly [IS_OWNED]?: () => boolean };
@@ -30,14 +30,29 @@ export function reportToOwner(error: unknown): boolean {
 const onUnhandledRejection: Listener = Object.assign(
   (error: unknown): void => {
     if (reportToOwner(error)) return;
-    // If the program has its own listeners, they handle the rejection. Of several copies of this package,
-    // only the first copy acts.
     const listeners: Listener[] = process.listeners('unhandledRejection');
-    if (listeners[0] !== onUnhandledRejection || listeners.some((one) => one[IS_OWNED]?.() !== false)) return;
-    actLikeNodeJs(error);
+    if (listeners.some((one) => one[IS_OWNED]?.())) return;
+    if (listeners.some((one) => one[IS_OWNED] === undefined)) {
+      // The listeners of the program handle it. Some, such as Vitest's, act only if they see no other listener.
+      unlisten();
+      // If one of them throws, `listenAgain` is not called.
+      queueMicrotask(listen);
+    } else if (listeners[0] === onUnhandledRejection) actLikeNodeJs(error);
   },
   { [IS_OWNED]: () => context.getStore() !== undefined },
 );
+
+/** Runs after the listeners of the program, because `emit` also calls listeners that were removed meanwhile. */
+const listenAgain: Listener = Object.assign(() => listen(), { [IS_OWNED]: () => false });
+
+function unlisten(): void {
+  process.off('unhandledRejection', onUnhandledRejection).off('unhandledRejection', listenAgain);
+}
+
+function listen(): void {
+  unlisten();
+  process.prependListener('unhandledRejection', onUnhandledRejection).on('unhandledRejection', listenAgain);
+}
 
 /** Does what Node.js does without a listener. Usually that ends the program. */
 function actLikeNodeJs(reason: unknown): void {
@@ -77,10 +92,7 @@ export const rejections: Rejections | undefined =
     ? undefined
     : {
         onByDefault: Number.parseInt(process.versions.node, 10) >= 24,
-        listen() {
-          if (!process.listeners('unhandledRejection').includes(onUnhandledRejection))
-            process.on('unhandledRejection', onUnhandledRejection);
-        },
+        listen,
         run: (owner, fn, arg) => context.run(owner, fn, arg),
         scope: (owner) => context.run(owner, currentScope),
         current: () => context.getStore(),
