@@ -134,7 +134,135 @@ it.each<[string, Code]>([
   expect(await cluster.run(node.call(customer(erase, {})('ada'), 'card'))).toBe('4111');
 });
 
+describe('while the removing handler does slow work', () => {
+  const autosaves = (self: Self) => {
+    const timer = setInterval(() => void self.save(), 300);
+    self.onStop(() => clearInterval(timer));
+  };
+  const wipe = async (self: Self) => {
+    await sleep(10);
+    await self.remove();
+  };
+  const inline = (end: Code) =>
+    entity(
+      'customer',
+      (self: Self, _key: string, saved = 'nothing') => {
+        let card = saved;
+        self.onSave(() => card);
+        if (card === 'nothing') card = '4111';
+        const wipe = async () => {
+          await sleep(10);
+          await self.remove();
+        };
+        return {
+          set: () => void autosaves(self),
+          erase: async () => {
+            await wipe();
+            await sleep(3_000);
+            await end(self);
+          },
+        };
+      },
+      { storage: slow() },
+    ) as unknown as Customer;
+  const slowly = (erase: Code) =>
+    customer(
+      async (self) => {
+        await erase(self);
+        await sleep(3_000);
+      },
+      { storage: slow() },
+      (self, saved) => saved === 'nothing' && autosaves(self),
+    );
+  const keysAfter = async (Customer: Customer, times = 1) => {
+    const { node, ada } = await started(Customer);
+    for (let i = 0; i < times; i++) await cluster.run(ada.erase());
+    await cluster.advance(5_000);
+    return cluster.run(node.entityKeys(Customer));
+  };
+
+  it('a timer does not restore a key that the handler has removed at once', async () => {
+    expect(await keysAfter(slowly((self) => self.remove()))).toEqual([]);
+  });
+
+  it('a timer does not restore a key that the entity has removed after an await', async () => {
+    expect(await keysAfter(inline(() => {}))).toEqual([]);
+  });
+
+  it('a timer does not restore a key that a function elsewhere has removed after an await, from the second time on', async () => {
+    expect(await keysAfter(slowly(wipe), 2)).toEqual([]);
+  });
+
+  it("the handler's own save creates the key, also if a function has removed it", async () => {
+    expect(await keysAfter(inline((self) => self.save()))).toEqual(['ada']);
+  });
+
+  it("the handler's own save creates the key, also if a function elsewhere has removed it", async () => {
+    const erase = (self: Self) => wipe(self).then(() => self.save());
+    expect(await keysAfter(customer(erase, { storage: slow() }))).toEqual(['ada']);
+  });
+
+  it("the handler's own save does not wait", async () => {
+    const erase = async (self: Self) => {
+      await self.remove();
+      await sleep(100);
+      await self.save();
+    };
+    const { node } = await started(customer(erase, { storage: slow() }));
+    const ada = node.client(customer(erase, {})('ada'), { timeout: 500 });
+    expect(await cluster.run(ada.erase().then(() => ada.card()))).toBe('4111');
+  });
+});
+
+it('a deferred method that removes its key and then saves does not report success', async () => {
+  const Deferring = entity(
+    'customer',
+    (self) => ({
+      reset: () => {
+        const reply = self.deferReply();
+        self.remove().then(() => self.save().then(reply.reply, reply.fail));
+        return reply;
+      },
+    }),
+    { storage: slow() },
+  );
+  const node = await cluster.start(A, { entities: [Deferring] });
+  await expect(cluster.run(node.call(Deferring('ada'), 'reset'))).rejects.toThrow();
+});
+
 describe('a key stays removed', () => {
+  it('if a deferred method removes it while another call runs and saves', async () => {
+    const Deferring = entity(
+      'customer',
+      (self) => {
+        self.onSave(() => 'card');
+        return {
+          erase: () => {
+            const reply = self.deferReply();
+            sleep(30).then(() => self.remove().then(reply.reply));
+            return reply;
+          },
+          touch: () => sleep(100).then(() => self.save()),
+        };
+      },
+      { storage: slow() },
+    );
+    const node = await cluster.start(A, { entities: [Deferring] });
+    const ada = node.client(Deferring('ada'));
+    await cluster.run(Promise.all([ada.erase(), ada.touch()]));
+    expect(await cluster.run(node.entityKeys(Deferring))).toEqual([]);
+  });
+
+  it('if its handler wakes other code that saves', async () => {
+    let wake: (value: unknown) => void;
+    const saves = (self: Self, saved: string) =>
+      void (saved === 'nothing' && new Promise((resolve) => (wake = resolve)).then(() => self.save()));
+    const Customer = customer((self) => self.remove().then(wake), { storage: slow() }, saves);
+    const { node, ada } = await started(Customer);
+    await cluster.run(ada.erase());
+    await expectRemoved(node, Customer);
+  });
+
   it.each<[string, Code]>([
     ['a timer removes it and saves', (self) => setTimeout(() => self.remove().then(() => self.save()), 10)],
     [

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/platform/clock.ts';
-import { currentScope } from '../../src/platform/scope.ts';
 import { Scheduler } from '../../src/process/scheduler.ts';
 
 /** The clock advances only in `work`. `turn` starts the next turn of the event loop. */
@@ -17,7 +16,7 @@ function scene() {
     clearTimeout: () => {},
     setImmediate: (fn) => void turns.push(fn),
   };
-  const scheduler = new Scheduler(clock, currentScope());
+  const scheduler = new Scheduler(clock);
   /** Does up to `count` pieces of work. Returns how many were done when the turn was over. */
   const work = (count: number, ms: number): number => {
     for (let done = 1; done <= count; done++) {

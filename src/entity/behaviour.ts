@@ -9,7 +9,7 @@ import { EncodeError, FencedError, messageOf } from '../errors.ts';
 import { isPromise } from '../platform/listeners.ts';
 import { atMost } from '../platform/wait.ts';
 import { deadError } from '../process/exits.ts';
-import { type Behaviour, type Process, READY } from '../process/process.ts';
+import { type Behaviour, type Process, READY, runningProcess } from '../process/process.ts';
 import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../process/reasons.ts';
 import type { Keeper, Kept } from '../process/types.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
@@ -17,7 +17,7 @@ import { Alarms, Delays, firstAlarm } from './alarms.ts';
 import type { Definition } from './entity.ts';
 import { type Envelope, merged, ONLY_IF_STORED, upgraded } from './envelope.ts';
 import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from './feed.ts';
-import { Removal } from './removal.ts';
+import { mark, mayRemove, Removal } from './removal.ts';
 import { EntitySelf } from './self.ts';
 import { fullKey } from './shards.ts';
 import type { Storage } from './storage/index.ts';
@@ -124,6 +124,8 @@ export class EntityBehaviour implements Behaviour {
   #removal: Removal | undefined;
   /** Counts the runs of the user's handlers. */
   #handlers = 0;
+  /** Of the last handler that began: see `removal.ts`. */
+  #mark: object | undefined;
   /** Whether the process has turned to its own work since the last handler began. */
   #isBetweenHandlers = false;
   #alarms: Alarms | undefined;
@@ -298,6 +300,7 @@ export class EntityBehaviour implements Behaviour {
 
   beginHandler(): void {
     this.#handlers += 1;
+    this.#mark = mayRemove(this.#owner.definition.program) ? mark() : undefined;
     this.#isBetweenHandlers = false;
   }
 
@@ -306,8 +309,8 @@ export class EntityBehaviour implements Behaviour {
     this.#removal?.handlerEnded();
   }
 
-  #runningHandler(): number | undefined {
-    return this.#isBetweenHandlers || this.process.state === READY ? undefined : this.#handlers;
+  get #isInHandler(): boolean {
+    return !this.#isBetweenHandlers && this.process.state !== READY;
   }
 
   /**
@@ -511,7 +514,16 @@ export class EntityBehaviour implements Behaviour {
 
   async remove(): Promise<void> {
     if (!this.process.alive) throw deadError(this.process);
-    this.#removal ??= new Removal(this.process.system.clock, () => this.#runningHandler());
+    this.#removal ??= new Removal({
+      clock: this.process.system.clock,
+      program: this.#owner.definition.program,
+      runningHandler: () => (this.#isInHandler ? (this.#mark ?? this.#handlers) : undefined),
+      isBeginning: () => runningProcess === this.process,
+      owesAnswer: () => {
+        const { deferredReplies, unanswered, streams } = this.process.extra;
+        return deferredReplies + (unanswered?.size ?? 0) + (streams?.size ?? 0) > 0;
+      },
+    });
     // The process ends at its next message.
     this.process.post(WAKE);
     await this.#removal.remove(async () => {
@@ -558,7 +570,7 @@ export class EntityBehaviour implements Behaviour {
   }
 
   alarm(name: string, atMs: number | undefined): Promise<void> {
-    const isSetup = this.#runningHandler() === SETUP;
+    const isSetup = this.#isInHandler && this.#handlers === SETUP;
     return this.#change(atMs === undefined ? 'update' : 'create', async () => {
       this.#makeAlarms().set(name, atMs, isSetup);
       await this.#save();

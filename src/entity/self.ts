@@ -109,8 +109,11 @@ export class EntitySelf<State = unknown> extends ActorSelf {
 
   /**
    * Deletes the saved state and the alarms, and ends the process after the running handler. If the handler
-   * then saves or sets an alarm, the key exists again, and the process goes on. After that handler, `save()`
-   * and `alarm()` do nothing, also in `onStop`.
+   * then saves or sets an alarm, the key exists again, and the process goes on. The saves and alarms of other
+   * code do nothing, such as those of `onStop` and of earlier timers.
+   *
+   * An entity that calls it uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the
+   * program slower.
    */
   remove(): Promise<void> {
     return this.#entity.remove();
