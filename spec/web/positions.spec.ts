@@ -47,6 +47,10 @@ const Room = entity('room', (self, _key, saved?: { events: FeedState<string>; jo
     /** The next calls gather in the mailbox, and then run in one microtask. */
     pause: () => sleep(20),
     sinceJoin: () => feed.since(joined),
+    erase: async (crashes?: boolean) => {
+      await self.remove();
+      if (crashes) self.exit('crash');
+    },
     leave: () => {
       joined = 0;
     },
@@ -171,7 +175,7 @@ it('a ticket holds only for its user and its call, and only back to the event at
   const resume = (...rest: unknown[]) => open(`${url}?Ben`, ['tea', 'news', [], ...rest]);
   const honest = await resume(position, ticket);
   const forged = [await resume(position), await resume('0', ticket), await resume('3@other', ticket)];
-  for (const wrong of [...others, '', ticket.replace('3.', '0.'), `0${ticket}`, `3.${'é'.repeat(43)}`])
+  for (const wrong of [...others, '', ticket.replace('3@', '0@'), `0${ticket}`, `3.${'é'.repeat(43)}`])
     forged.push(await resume(position, wrong));
   await node.client(Room('tea')).say('new');
   expect(await honest.read()).toEqual(['gap', 0]);
@@ -206,6 +210,31 @@ it('a user who comes back gets nothing of the absence from a method that also st
   const { read } = await open(`${url}?Ben`, ['tea', 'joinAndRead', [], position, ticket]);
   await room.say('welcome back');
   expect(await read()).toEqual(['welcome back', 2]);
+});
+
+it('a ticket opens nothing of another history of its key', async () => {
+  const { room, url } = await start();
+  const { ticket } = await open(`${url}?Ben`, ['tea', 'news', []]);
+  await room.erase();
+  const id = String(await room.say('new 1', 'new 2', 'new 3', 'new 4')).split('@')[1];
+  const { read } = await open(`${url}?Ben`, ['tea', 'news', [], `3@${id}`, ticket]);
+  await room.say('welcome');
+  expect(await read()).toEqual(['welcome', 1]);
+});
+
+it('after a lost history, a browser that follows only new events resumes without a gap again', async () => {
+  const { node, room } = await start();
+  const [first, second] = [await listen(node), await listen(node)];
+  const live = connect<typeof actors>([`${first.url}?Ben`, `${second.url}?Ben`], { WebSocket });
+  nodes.atEnd(() => live.close());
+  const news = await live.room('tea').news();
+  await room.erase(true).catch(() => {});
+  await expect.poll(() => news.missed).toBeGreaterThan(0);
+  first.serving.close();
+  await room.say('gap');
+  await expect.poll(() => second.serving.pages).toBe(1);
+  await live.room('tea').say('new');
+  expect([(await news.next()).value, (await news.next()).value]).toEqual(['gap', 'new']);
 });
 
 it.each(['news', 'newsLater'] as const)(

@@ -105,6 +105,7 @@ export class Call {
         this.#inbox!.item(message[2], this.#reached(message[3]));
         break;
       case 'at':
+        this.#ticket = message[3] ?? this.#ticket;
         this.#inbox!.moved(this.#reached(message[2])!);
         break;
       case 'result':

@@ -61,7 +61,7 @@ export type ToPage =
    */
   | readonly ['stream', id: number, progress?: FeedProgress | undefined, ticket?: string | undefined]
   | readonly ['item', id: number, value: unknown, progress?: FeedProgress | undefined]
-  | readonly ['at', id: number, progress: FeedProgress]
+  | readonly ['at', id: number, progress: FeedProgress, ticket?: string | undefined]
   | readonly ['done', id: number, value: unknown]
   | readonly ['error', id: number, failure: Failure];
 

@@ -182,7 +182,8 @@ class Reader<T> extends Follower<T> implements FeedReader<T>, Resumable {
   /** A value that is no position counts as a lost history. */
   seek(request: unknown): void {
     const resumes = this.#isFromNow && request instanceof Tuple && request.at(0) === RESUME;
-    const position = resumes ? request.at(1) : request;
+    if (resumes) this.seek(request.at(2));
+    const position = resumes && this.missed === 0 ? request.at(1) : request;
     const [, digits = 'Infinity', id = ''] = (isPosition(position) && POSITION.exec(String(position))) || [];
     const number = Number(digits);
     this.#number = this.#feed.shared(number, id);

@@ -199,6 +199,7 @@ export class Page {
     // The call as it was sent, because the method may have changed its arguments.
     const subject = JSON.stringify([userId, call.target, JSON.parse(text).slice(2, 6)]);
     const floor = new Floor(tickets.verify(subject, ticket));
+    const issue = (): string | undefined => floor.first && tickets.issue(subject, floor.first);
     const guarded = (send: () => void): void => {
       try {
         send();
@@ -216,7 +217,7 @@ export class Page {
       call,
       {
         item: (value, progress) => guarded(() => this.#sendValue(['item', id, value, progress], sent)),
-        moved: (progress) => this.send(['at', id, progress]),
+        moved: (progress) => this.send(['at', id, progress, issue()]),
         done: (value) =>
           guarded(() => {
             this.#sendValue(['done', id, value]);
@@ -233,8 +234,7 @@ export class Page {
     if (usage.streams > streamsPerUser)
       this.send(['error', id, tooMany(what, `${streamsPerUser} streams`, 'streamsPerUser')]);
     else if (this.#phase !== 'closed') {
-      const issued = floor.first === undefined ? undefined : tickets.issue(subject, floor.first);
-      this.send(['stream', id, link.progress, issued]);
+      this.send(['stream', id, link.progress, issue()]);
       return;
     }
     this.#end(id);
@@ -277,7 +277,7 @@ export class Page {
     const { logger } = this.#o.system;
     if (isHookError(error)) {
       const line = `aroundCall failed in a browser's call of ${what}: ${describeThrown(error.cause ?? error.message)}`;
-      logger.oncePerMinute('node', 'aroundCall', line);
+      logger.oncePerMinute('node', `aroundCall of ${what.slice(0, what.lastIndexOf('.'))}`, line);
       // After this code, a browser repeats the call of a feed.
       return failed('ExitError', 'the log of the server says why');
     }

@@ -1,11 +1,11 @@
 /**
  * A ticket proves at which event a browser began to read a feed, so that it can resume at any server of the
- * cluster. `process/streams/floor.ts` decides what that permits. A ticket is `number.signature`.
+ * cluster. `process/streams/floor.ts` decides what that permits. A ticket is `position.signature`.
  */
 import { createHmac, scryptSync, timingSafeEqual } from 'node:crypto';
 
 const SALT = 'beamish feed ticket 1';
-const TICKET = /^(\d{1,15})\.[\w-]{43}$/;
+const TICKET = /^([\w@]+)\.[\w-]{43}$/;
 
 /** Kept for the whole program, because a simulation starts many nodes with one cookie. */
 let derived: { readonly cookie: string; readonly key: Buffer } | undefined;
@@ -25,16 +25,16 @@ export class Tickets {
     this.#cookie = cookie;
   }
 
-  issue(subject: string, number: number): string {
+  issue(subject: string, position: string): string {
     this.#key ??= keyOf(this.#cookie);
-    return `${number}.${createHmac('sha256', this.#key).update(`${number} ${subject}`).digest('base64url')}`;
+    return `${position}.${createHmac('sha256', this.#key).update(`${position} ${subject}`).digest('base64url')}`;
   }
 
-  /** Returns the number in a valid ticket, else undefined. */
-  verify(subject: string, ticket = ''): number | undefined {
-    const digits = TICKET.exec(ticket)?.[1];
-    if (digits === undefined) return undefined;
-    const [given, right] = [Buffer.from(ticket), Buffer.from(this.issue(subject, Number(digits)))];
-    return given.length === right.length && timingSafeEqual(given, right) ? Number(digits) : undefined;
+  /** Returns the position in a valid ticket, else undefined. */
+  verify(subject: string, ticket = ''): string | undefined {
+    const position = TICKET.exec(ticket)?.[1];
+    if (position === undefined) return undefined;
+    const [given, right] = [Buffer.from(ticket), Buffer.from(this.issue(subject, position))];
+    return given.length === right.length && timingSafeEqual(given, right) ? position : undefined;
   }
 }

@@ -6,9 +6,9 @@
  * feeds of every release.
  *
  * A method that returns `since(feed.position)` chooses a later position each time it is called. A reader that
- * has followed it before may resume where it was, but not before the position of its first call. A
- * method that stores `feed.position` when a user joins looks the same in that call, but not in the next one.
- * So only a second call resumes.
+ * has followed it before may resume where it was, but not before the position of its first call. A method
+ * that stores `feed.position` when a user joins looks the same in that call, but not in the next one. So
+ * only a second call resumes.
  */
 import type { FeedPosition } from '../../inbox.ts';
 import { atom } from '../../term/atom.ts';
@@ -17,7 +17,10 @@ import { tuple } from '../../term/tuple.ts';
 /** A position is `number@id`, or a plain number. */
 export const POSITION = /^(\d{1,15})(?:@(\w*))?$/;
 
-/** `{resume, Position}`: only a reader of `since(feed.position)` takes it. Others report a lost history. */
+/**
+ * `{resume, Position, First}`: only a reader of `since(feed.position)` takes it, and only if `First` is in
+ * the history of its feed. Others report a lost history.
+ */
 export const RESUME = atom('resume');
 
 /** Returns NaN for a malformed position. */
@@ -25,10 +28,10 @@ const numberOf = (position: unknown): number =>
   typeof position === 'string' ? Number(POSITION.exec(position)?.[1]) : Number.NaN;
 
 export class Floor {
-  /** The event number that the method chose in the reader's first call. Undefined for other streams. */
-  first: number | undefined;
-  /** The event number that the method chose in the latest call. */
-  #chosen = 0;
+  /** The position since which the reader has followed the feed without a gap. Undefined for other streams. */
+  first: string | undefined;
+  /** The position that the method chose in the latest call. */
+  #chosen = '';
   /** The event number that the reader has asked for. */
   #asked = 0;
   #resumes = false;
@@ -36,7 +39,7 @@ export class Floor {
   needsSecondCall = false;
 
   /** @param first - must be proven, if the first call was made elsewhere */
-  constructor(first: number | undefined) {
+  constructor(first: string | undefined) {
     this.first = first;
   }
 
@@ -45,18 +48,20 @@ export class Floor {
    * @param chosen - the position in the handle
    */
   request(chosen: unknown, from: FeedPosition | undefined): unknown {
-    this.#chosen = numberOf(chosen);
-    if (Number.isNaN(this.#chosen)) return undefined;
+    if (Number.isNaN(numberOf(chosen))) return undefined;
+    this.#chosen = chosen as string;
     this.first ??= this.#chosen;
     this.#asked = numberOf(from);
-    this.#resumes = this.first <= this.#asked && this.#asked < this.#chosen;
+    this.#resumes = numberOf(this.first) <= this.#asked && this.#asked < numberOf(chosen);
     this.needsSecondCall = this.#resumes && !this.needsSecondCall;
-    return this.#resumes ? tuple(RESUME, from) : from;
+    return this.#resumes ? tuple(RESUME, from, this.first) : from;
   }
 
   /** Checks the answer to `request`. Returns where to begin instead, and what the reader misses. */
   correction(position: unknown, missed: unknown): { from: number; missed: number } | undefined {
-    if (this.#resumes ? missed === 0 : numberOf(position) >= this.#chosen) return undefined;
-    return { from: this.#chosen, missed: this.#asked < this.#chosen ? this.#chosen - this.#asked : 1 };
+    const chosen = numberOf(this.#chosen);
+    const isAccepted = this.#resumes ? missed === 0 : numberOf(position) >= chosen;
+    if (!isAccepted || missed !== 0) this.first = this.#chosen;
+    return isAccepted ? undefined : { from: chosen, missed: this.#asked < chosen ? chosen - this.#asked : 1 };
   }
 }

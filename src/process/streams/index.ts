@@ -12,7 +12,7 @@
  * | actor | `{'$stream', Producer, Address, Position, Missed}` | the handle of a stream that resumes |
  * | reader | `{more, Reader, Count}` | send that many more items. The first names the reader, also with 0 |
  * | reader | `{from, Position}` | begin after this position. Sent before any item is asked for |
- * | reader | `{from, {resume, Position}}` | the same, if the method chose "only new events": see `floor.ts` |
+ * | reader | `{from, {resume, Position, First}}` | the same, if the method chose "only new events": see `floor.ts` |
  * | reader | `stop` | stop, as when the reader ends |
  * | producer | `{item, Producer, Value}` | an item |
  * | producer | `{item, Producer, Value, Position, Missed}` | an item of a stream that resumes |
