@@ -627,7 +627,7 @@ export class Runtime {
   async #drain(limitMs: number): Promise<void> {
     const startedMs = this.env.clock.nowMs();
     // From now on, the node refuses new calls.
-    this.processes.draining = true;
+    this.processes.beginDrain();
     this.groups?.leaveAll();
     // Not awaited, because a strategy may take long to stop. The process `discovery` waits for it later.
     void this.discovery?.stop();

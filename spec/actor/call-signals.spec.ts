@@ -166,6 +166,30 @@ it('an early read outside of the actor gets its own signal, also behind an async
   expect([await node.call(pid, 'isOwn'), warnings()]).toEqual([true, []]);
 });
 
+it('a method that aroundCall runs after the answer does not get the signal of the next call', async () => {
+  let late: () => unknown;
+  const node = await nodes.start({
+    aroundCall: ({ method }, next) => {
+      if (method === 'search') return next();
+      late = next;
+      return 'too late';
+    },
+  });
+  const read = (self: ActorSelf, name: string) => {
+    signals[name] = self.callSignal;
+    return aborted(signals[name]);
+  };
+  const pid = node.spawn(
+    actor('late', (self) => ({ ask: () => read(self, 'Ada'), search: () => read(self, 'Ben') })),
+  );
+  await node.call(pid, 'ask');
+  node.call(pid, 'search').catch(() => {});
+  await expect.poll(() => signals.Ben).toBeDefined();
+  void late!();
+  expect(signals.Ada === signals.Ben).toBe(false);
+  node.exit(pid, 'kill');
+});
+
 it('calls and streams of an actor that does not use callSignal enable no async hooks', () => {
   const program = `
     import { executionAsyncId } from 'node:async_hooks';

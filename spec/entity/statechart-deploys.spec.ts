@@ -473,6 +473,6 @@ describe.each<[string, any]>([
   it('an upgrade that returns only the snapshot is told what to return', async () => {
     await saveWith(order({}));
     await deploy(order({}), { version: 2, upgrade: (saved: any) => saved.snapshot });
-    await expect(snapshot()).rejects.toThrow('return { snapshot, delays }');
+    await expect(snapshot()).rejects.toThrow('expected { snapshot, delays }');
   });
 });

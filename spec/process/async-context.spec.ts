@@ -10,6 +10,7 @@ import {
   withContext,
 } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
+import { activeContext } from '../../src/platform/call-context.ts';
 import { Nodes } from '../support/nodes.ts';
 
 let nodes: Nodes;
@@ -25,7 +26,7 @@ afterEach(() => nodes.close());
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 const as = <T>(user: string, run: () => T) =>
   request.run(`request of ${user}`, () => withContext({ user }, run));
-const see = (what: string) => {
+const see = (what: string): undefined => {
   seen[what] = request.getStore();
 };
 
@@ -65,7 +66,10 @@ const setup = (self: Parameters<Parameters<typeof actor>[1]>[0]) => {
       return self.deferReply();
     },
     later: () => (waiting = self.deferReply()),
-    release: () => request.run('of release', () => waiting.reply(stores())),
+    release: () =>
+      request.run('of release', () =>
+        waiting.reply({ [Symbol.asyncIterator]: () => see('iterator') ?? stores() }),
+      ),
   };
 };
 const Reader = actor('reader', setup);
@@ -117,18 +121,60 @@ describe.each([false, true])('with asyncContext: %s', (asyncContext) => {
 
   it('a stream that answers a deferred call does not see the store of the method that replies', async () => {
     const { reader } = await start();
-    const items = as('Ada', async () => all(await reader.later()));
+    const items = as('Ada', () => all(reader.later()));
     await as('Ben', () => reader.release());
-    expect(await items).toEqual(['start', 'start']);
+    expect([seen.iterator, ...(await items)]).toEqual(['start', 'start', 'start']);
   });
 
-  it('a store that a method sets with enterWith does not stay', async () => {
-    const { reader } = await start();
+  it('a store that a handler sets with enterWith reaches no other call or actor', async () => {
+    const { node, pid, reader } = await start();
+    const other = node.client(Reader, node.spawn(Reader));
     for (let i = 0; i < 8; i++) {
-      await reader.enter('Ada');
+      const calls = [reader.enter('Ada'), reader.store(), other.store()];
+      expect(await Promise.all(calls)).toEqual([undefined, 'start', 'start']);
       await turn();
-      expect(await reader.store()).toBe('start');
+      node.cast(pid, 'enter', 'Ada');
+      expect([await other.store(), await reader.store()]).toEqual(['start', 'start']);
     }
+  });
+
+  it('the listeners of groups and names do not see the store or the context of the call that changes them', async () => {
+    const { node, pid } = await start();
+    const note = (what: string) => () => {
+      seen[what] = [request.getStore(), activeContext()];
+    };
+    as('Ada', () => node.groups.monitor('room', note('monitor')));
+    node.groups.on('join', note('join'));
+    node.global.on('registered', note('name'));
+    await as('Ben', () => Promise.all([node.groups.join('room', pid), node.global.register('name', pid)]));
+    const none = ['start', undefined];
+    expect(seen).toMatchObject({ monitor: none, join: none, name: none });
+  });
+
+  it('a storage that gets one write for several calls sees the store of the last one', async () => {
+    const real = memory();
+    const save: typeof real.save = (key, state, ...rest) => {
+      if (key === 'log/a') see(`save of ${state}`);
+      return real.save(key, state, ...rest);
+    };
+    const Log = entity(
+      'log',
+      (self) => {
+        let last: unknown;
+        self.feed();
+        self.onSave(() => last);
+        return {
+          add: () => {
+            last = self.context.user;
+            void self.save();
+          },
+        };
+      },
+      { storage: { ...real, save } },
+    );
+    const { node } = await start({ entities: [Log], aroundCall: HOOKS.run! });
+    await Promise.all(['Ada', 'Ben', 'Cyd'].map((user) => as(user, () => node.call(Log('a'), 'add'))));
+    await expect.poll(() => seen['save of Cyd']).toBe('Cyd');
   });
 
   it('listeners and log lines about a connection do not see the store of the call that opens or ends it', async () => {
@@ -183,7 +229,7 @@ describe.each([false, true])('with asyncContext: %s', (asyncContext) => {
 
     it('a deferred stream sees the store of its own call', async () => {
       const { reader } = await start({ aroundCall });
-      const items = as('Ada', async () => all(await reader.later()));
+      const items = as('Ada', () => all(reader.later()));
       await as('Ben', () => reader.release());
       expect(await items).toEqual(['Ada', 'Ada']);
     });

@@ -363,18 +363,30 @@ it.each([
   for (const reader of readers) expect(await cluster.run(all(reader))).toEqual([1, 2]);
 });
 
-it('a generator on the same node ends when the program has dropped it unread, and not while it is held', async () => {
+it('a generator on the same node ends when the program has dropped it, and not while it is held or awaited', async () => {
   const { client } = await PLACES['on the same node']!();
   const held = (await client().think())[Symbol.asyncIterator]();
-  const waiting = (await client().think()).next();
-  await client()
-    .think()
-    .then(() => {});
+  const read = (count: number) =>
+    client()
+      .think()
+      .then((reader) => Promise.all(Array.from({ length: count }, () => reader.next())));
+  await Promise.all([read(0), read(1)]);
+  read(2).catch(() => {});
   await expect
     .poll(() => {
       collect();
-      return log;
+      return log.filter((line) => line === 'finally');
     })
-    .toEqual(['finally']);
-  expect([(await held.next()).value, (await waiting).value]).toEqual(['first', 'first']);
+    .toHaveLength(2);
+  expect((await held.next()).value).toBe('first');
+  expect(log.toSorted()).toEqual(['aborted', 'finally', 'finally']);
+});
+
+it('a generator on the same node that is not read within its timeout does not delay a drain', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const node = await cluster.start('a@a.sim', { entities: [Keyed] });
+  const unread = await cluster.run(node.client(Speaker, Keyed('42') as never).think());
+  await cluster.advance(6_000);
+  await cluster.run(node.stop({ drain: 60_000 }), { withinMs: 5_000 });
+  await expect(unread.next()).rejects.toThrow('was not read within 5000 ms');
 });

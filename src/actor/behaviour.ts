@@ -13,7 +13,7 @@ import { shared } from '../copies.ts';
 import { ExitError, FencedError, isError, messageOf, ReplyError } from '../errors.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
-import { isolated } from '../platform/scope.ts';
+import { applyIsolated, isolated } from '../platform/scope.ts';
 import { runWorker } from '../pool/worker.ts';
 import { runAround } from '../process/around-call.ts';
 import { isAbort } from '../process/cancel.ts';
@@ -80,8 +80,8 @@ class Hooks {
 const NO_HANDLERS: Handlers = Object.freeze({});
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
 
-/** The actor whose method runs now, up to its first `await`. */
-let beginning: ActorBehaviour | undefined;
+/** The caller of the method that runs now, up to its first `await`. */
+let beginning: Asker | undefined;
 
 export class ActorBehaviour implements Behaviour {
   readonly #process: Process;
@@ -280,15 +280,18 @@ export class ActorBehaviour implements Behaviour {
 
   #invoke(handler: Handler, method: string, args: readonly unknown[], context?: CallContext): unknown {
     const { meter, aroundCall } = this.#process.system;
-    return (meter ?? aroundCall ?? context ?? this.#caller?.trace) === undefined && !this.#isTracked
-      ? this.#apply(handler, args)
+    const caller = this.#caller;
+    return (meter ?? aroundCall ?? context ?? caller?.trace) === undefined && !this.#isTracked
+      ? this.#apply(handler, args, caller)
       : this.#invokeWrapped(handler, method, args, context);
   }
 
-  #apply(handler: Handler, args: readonly unknown[]): unknown {
-    beginning = this;
+  #apply(handler: Handler, args: readonly unknown[], caller: Asker | undefined): unknown {
+    // Casts are not isolated from each other, because that costs as much as the rest of a cast.
+    if (caller === undefined) return handler.apply(this.#handlers, args as unknown[]);
+    beginning = caller;
     try {
-      return handler.apply(this.#handlers, args as unknown[]);
+      return applyIsolated(handler, this.#handlers, args);
     } finally {
       beginning = undefined;
     }
@@ -301,7 +304,7 @@ export class ActorBehaviour implements Behaviour {
     const caller = this.#caller;
     const plain = (): unknown => {
       if (caller !== undefined) rememberScope(caller);
-      return this.#apply(handler, args);
+      return this.#apply(handler, args, caller);
     };
     const measured = meter === undefined ? plain : () => meter.run(process, method, plain);
     const hooked = (): unknown => inContext(context, () => runAround(process, method, args, measured));
@@ -546,7 +549,8 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     if (runningStream?.owner === process) return runningStream.signal;
     if (!process.alive) return undefined;
-    if (beginning === this) return this.#signals.signalOf(this.#caller ?? this.#hooks?.deferred);
+    const caller = this.#caller ?? this.#hooks?.deferred;
+    if (caller !== undefined && caller === beginning) return this.#signals.signalOf(caller);
     if (runningProcess !== process && this.#tracking !== undefined) trackFromNow(this.#tracking, process);
     return this.#hooks?.signals?.signalOf(undefined);
   }

@@ -52,7 +52,10 @@ export function fitted(logic: AnyActorLogic, saved: unknown, options: RestoreOpt
   const place: Place = { ...options, path: [], newIds: new Map() };
   const { snapshot, delays = [] } = (saved ?? {}) as Partial<StatechartState>;
   if (typeof snapshot !== 'object' || snapshot === null || !Array.isArray(delays))
-    throw fail(place, `it is ${show(saved)}. ${UPGRADE} return { snapshot, delays }`);
+    throw fail(
+      place,
+      `expected { snapshot, delays }, got ${show(saved)}. Let \`upgrade\` return that form, and raise the entity's \`version\` if you have not yet`,
+    );
   const state = { snapshot: fitActor(logic, snapshot, place), delays };
   if (place.newIds.size === 0) return state;
   const move = (path: ActorPath): ActorPath =>

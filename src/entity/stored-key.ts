@@ -3,6 +3,7 @@
  * overwrites a newer one, also if a write takes long.
  */
 import { FencedError } from '../errors.ts';
+import { currentScope, type Scope } from '../platform/scope.ts';
 import { isUnsendable } from '../process/reasons.ts';
 import { firstAlarm } from './alarms.ts';
 import { type Envelope, open, pack } from './envelope.ts';
@@ -22,8 +23,8 @@ export class StoredKey {
   /** Whether `#token` is valid. `remove` makes it invalid. */
   #isOpen = false;
   #lastWrite: Promise<void> = Promise.resolve();
-  /** The last write, if it has not begun. */
-  #waiting: { envelope: Envelope } | undefined;
+  /** The last write, if it has not begun. The storage sees the stores of the call whose state it gets. */
+  #waiting: { envelope: Envelope; scope: Scope } | undefined;
 
   constructor(options: StoredKeyOptions) {
     this.#options = options;
@@ -48,18 +49,18 @@ export class StoredKey {
   save(given: Envelope, replaces = false): Promise<void> {
     const { storage, fullKey, shard, saved } = this.#options;
     if (replaces && this.#waiting !== undefined) {
-      this.#waiting.envelope = given;
+      Object.assign(this.#waiting, { envelope: given, scope: currentScope() });
       return this.#lastWrite;
     }
-    const write = { envelope: given };
+    const write = { envelope: given, scope: currentScope() };
     this.#waiting = write;
     return this.#afterWrites(async () => {
       if (this.#waiting === write) this.#waiting = undefined;
-      const { envelope } = write;
+      const { envelope, scope } = write;
       const alarm = firstAlarm(envelope);
       if (!this.#isOpen) await this.#openAgain();
       try {
-        await storage.save(fullKey, pack(envelope), this.#token, { shard, alarm });
+        await scope.run(() => storage.save(fullKey, pack(envelope), this.#token, { shard, alarm }));
       } catch (error) {
         if (isUnsendable(error)) error.message = `the state of ${fullKey} cannot be saved: ${error.message}`;
         throw error;

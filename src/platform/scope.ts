@@ -32,3 +32,12 @@ export const currentScope = (): Scope => new ResourceScope(TYPE);
 export function isolated<T, R>(fn: (arg: T) => R, arg?: T): R {
   return new AsyncResource(TYPE).runInAsyncScope(fn, undefined, arg);
 }
+
+/** Like `isolated`, for a method. It needs no closure. */
+export function applyIsolated(
+  fn: (...args: never[]) => unknown,
+  self: unknown,
+  args: readonly unknown[],
+): unknown {
+  return new AsyncResource(TYPE).runInAsyncScope(Reflect.apply, undefined, fn, self, args);
+}

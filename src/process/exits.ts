@@ -83,7 +83,7 @@ export class Exits {
   #announce(process: Process): void {
     const { reason, error } = process.exit!;
     const { extras, mailbox } = process;
-    const { calls, clock, signals } = this.#system;
+    const { calls, clock, signals, startScope } = this.#system;
     this.#system.forgetNames(process);
     if (process.current !== undefined) calls.fail(process.current, 'exited', reason, error);
     if (extras?.unanswered !== undefined)
@@ -103,7 +103,7 @@ export class Exits {
     this.#event.emit(() => ({ pid: process.pid, label: process.label, reason }));
     const controller = extras?.controller;
     if (controller !== undefined) process.ownScope.run(() => controller.abort(deadError(process)));
-    if (extras?.onEnd !== undefined) for (const listener of extras.onEnd) listener(reason);
+    if (extras?.onEnd !== undefined) for (const listener of extras.onEnd) startScope.run(listener, reason);
     process.behaviour = undefined;
     process.current = undefined;
   }

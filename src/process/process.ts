@@ -457,12 +457,12 @@ export class Process implements Runnable, Caller, RejectionOwner {
 }
 
 /**
- * With the option `asyncContext`, unhandled rejections of the code that runs here are reported to the
- * process.
+ * Otherwise a process would see the stores of the code that has woken the scheduler. With the option
+ * `asyncContext`, unhandled rejections of the code that runs here are reported to the process.
  */
 function runOwned(process: Process): void {
   const { rejections, startScope } = process.system;
-  if (rejections === undefined) process.step();
+  if (rejections === undefined) startScope.run(step, process);
   else if (typeof process.scope !== 'number') process.scope.run(step, process);
   else startScope.run(runWithoutScope, process);
 }

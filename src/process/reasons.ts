@@ -119,7 +119,8 @@ export function describeThrown(thrown: unknown): string {
 }
 
 /** Matches the last stack line of the user's code, and all lines below it, which belong to Beamish. */
-const OWN_FRAMES = /(\n\s+at .*)\n\s+at (?:async )?(?:Actor|Body)Behaviour\.[\s\S]*$/;
+const OWN_FRAMES =
+  /(\n\s+at .*)\n\s+at (?:async )?(?:(?:Actor|Body)Behaviour\.|.*\n\s+at applyIsolated )[\s\S]*$/;
 
 function userStack(thrown: Error): string {
   return stackOf(thrown).replace(OWN_FRAMES, '$1');

@@ -1,5 +1,4 @@
 import type { Clock } from '../platform/clock.ts';
-import type { Scope } from '../platform/scope.ts';
 import { Mailbox } from './mailbox.ts';
 
 /** A process. It does a limited piece of work, and enqueues itself again if more is left. */
@@ -48,12 +47,8 @@ export class Scheduler {
   #workPerLook = WORK_PER_LOOK;
   #over = false;
 
-  readonly #run: () => void;
-
-  /** @param scope - otherwise all processes would see the stores of the code that has enqueued the first */
-  constructor(clock: Clock, scope: Scope) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#run = () => scope.run(this.#drain);
   }
 
   enqueue(runnable: Runnable): void {
@@ -63,7 +58,7 @@ export class Scheduler {
     if (this.#scheduled) return;
     this.#scheduled = true;
     // If this turn has reached its limit of work, `#newTurn` runs the queue.
-    if (!this.#over) void NOW.then(this.#run);
+    if (!this.#over) void NOW.then(this.#drain);
   }
 
   get waiting(): number {
@@ -126,7 +121,7 @@ export class Scheduler {
     if (!wasOver || !this.#scheduled) return;
     // One piece of slow work can fill the whole turn.
     if (this.#workPerLook === 1) this.#timeTurn(this.#clock.nowMs());
-    this.#run();
+    this.#drain();
   };
 
   readonly #drain = (): void => {

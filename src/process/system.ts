@@ -131,6 +131,7 @@ export class ProcessSystem {
   remoteCaller: RemoteCaller | undefined = undefined;
   remoteSpawner: RemoteSpawner | undefined = undefined;
 
+  readonly #drainBegins = new AbortController();
   readonly #exits: Exits;
   /** The live processes by number, which is also the order in which they were started. */
   readonly #processes = new Map<number, Process>();
@@ -154,7 +155,7 @@ export class ProcessSystem {
     this.tracing = options.tracing;
     this.aroundCall = options.aroundCall;
     this.whenCollected = options.whenCollected;
-    this.scheduler = new Scheduler(options.clock, this.startScope);
+    this.scheduler = new Scheduler(options.clock);
     this.stopTime = new StopTime(options.clock);
     this.refs = options.refs ?? new RefSource(options.node, options.creation);
     this.signals = new Signals(this);
@@ -459,6 +460,16 @@ export class ProcessSystem {
     return () => {
       extra.onEnd = extra.onEnd?.filter((other) => other !== listener);
     };
+  }
+
+  /** Aborted when the node begins to drain. */
+  get drainSignal(): AbortSignal {
+    return this.#drainBegins.signal;
+  }
+
+  beginDrain(): void {
+    this.draining = true;
+    this.#drainBegins.abort();
   }
 
   finishWork(limitMs: number): Promise<void> {

@@ -343,6 +343,8 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
 
   #emit<E extends keyof GlobalEvents>(event: E, ...args: Parameters<GlobalEvents[E]>): void {
     const listeners = this.#listeners[event] as ReadonlySet<(...args: unknown[]) => unknown>;
-    tellEach(this.#o.logger, 'registry', `a listener for ${event} global names`, listeners, ...args);
+    const { logger, processes } = this.#o;
+    const who = `a listener for ${event} global names`;
+    processes.startScope.run(() => tellEach(logger, 'registry', who, listeners, ...args));
   }
 }

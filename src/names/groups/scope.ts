@@ -266,11 +266,13 @@ export class Scope implements api.Scope {
 
   #notify(event: GroupEvent): void {
     const { change, group, pids } = event;
-    const { telemetry, logger } = this.#o;
+    const { telemetry, logger, processes } = this.#o;
     telemetry.emit(`group.${change}`, () => ({ scope: this.name, group, pids }));
     const who = `a listener for ${change} in the scope ${this.name}`;
-    tellEach(logger, 'registry', who, this.#listeners[change], group, pids);
-    if (this.#groupListeners.size > 0)
-      tellEach(logger, 'registry', who, this.#groupListeners.get(group) ?? [], event);
+    processes.startScope.run(() => {
+      tellEach(logger, 'registry', who, this.#listeners[change], group, pids);
+      if (this.#groupListeners.size > 0)
+        tellEach(logger, 'registry', who, this.#groupListeners.get(group) ?? [], event);
+    });
   }
 }

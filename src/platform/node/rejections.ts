@@ -33,7 +33,7 @@ const onUnhandledRejection: Listener = Object.assign(
     const listeners: Listener[] = process.listeners('unhandledRejection');
     if (listeners.some((one) => one[IS_OWNED]?.())) return;
     if (listeners.some((one) => one[IS_OWNED] === undefined)) {
-      // The listeners of the program handle it. Some, such as Vitest's, act only if they see no other listener.
+      // The program's listeners handle it. Some, such as Vitest's, act only if they see no other listener.
       unlisten();
       // If one of them throws, `listenAgain` is not called.
       queueMicrotask(listen);
@@ -42,7 +42,7 @@ const onUnhandledRejection: Listener = Object.assign(
   { [IS_OWNED]: () => context.getStore() !== undefined },
 );
 
-/** Runs after the listeners of the program, because `emit` also calls listeners that were removed meanwhile. */
+/** Runs after the program's listeners, because `emit` also calls listeners that were removed meanwhile. */
 const listenAgain: Listener = Object.assign(() => listen(), { [IS_OWNED]: () => false });
 
 function unlisten(): void {

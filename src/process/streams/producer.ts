@@ -64,7 +64,7 @@ export class Producer implements OpenStream {
     const { system } = owner;
     this.#options = options;
     this.owner = owner;
-    this.#items = iteratorOf(source);
+    this.#items = options.within(() => iteratorOf(source));
     const { [RESUMES]: address, position, missed = 0 } = this.#items;
     this.resumes = address !== undefined;
     const process = system.start(

@@ -18,7 +18,7 @@ type Reader = AsyncGenerator<unknown, unknown>;
  * caller has given limits the wait for each item.
  *
  * A stream from another node also ends if no loop begins within the timeout. One from this node waits as a
- * generator does, for as long as the program holds it.
+ * generator does, for as long as the program holds it and the node does not drain.
  * @throws ExitError while the node stops
  */
 export function readerOf(
@@ -29,36 +29,46 @@ export function readerOf(
   { timeout, signal }: CallOptions = {},
 ): Reader {
   const { clock } = system;
-  const limit = (timeoutMs: number, what: string): (() => void) => {
+  const isLocal = system.isLocal(producerOf(handle));
+  const limit = (timeoutMs: number, what: string, giveUp: (error: unknown) => void): (() => void) => {
     const late = () =>
       new CallTimeoutError(`${describeStream(call)} ${what} within ${timeoutMs} ms`, timeoutMs);
-    return limitWait([], (error) => inbox.abort(error), { clock, timeoutMs, late });
+    return limitWait([], giveUp, { clock, timeoutMs, late });
+  };
+  const abort = (error: unknown): void => inbox.abort(error);
+  const abortAtDrain = (error: unknown): void => {
+    endLimit = limitWait([system.drainSignal], () => abort(error));
   };
   let endLimit: (() => void) | undefined;
+  let [isAwaited, isDropped] = [false, false];
   const inbox: Inbox = new Inbox({
     more: (count) => link.more(count),
     close: () => link.close(),
     signal,
     waits: (isWaiting) => {
+      isAwaited = isWaiting;
       endLimit?.();
-      endLimit = isWaiting && timeout !== undefined ? limit(timeout, 'had no item') : undefined;
+      endLimit = isWaiting && timeout !== undefined ? limit(timeout, 'had no item', abort) : undefined;
+      if (isDropped && !isWaiting) link.close();
     },
   });
   const link = new Link(system, handle, call, inbox);
   if (link.progress !== undefined) inbox.moved(link.progress);
-  const isLocal = system.isLocal(producerOf(handle));
+  endLimit = limit(timeout ?? DEFAULT_CALL_TIMEOUT_MS, 'was not read', isLocal ? abortAtDrain : abort);
   // No closure may use this variable, because the link would then keep the reader alive.
   const reader = isLocal ? collectable(inbox.reader) : inbox.reader;
-  endLimit = isLocal
-    ? system.whenCollected?.(reader, () => link.close())
-    : limit(timeout ?? DEFAULT_CALL_TIMEOUT_MS, 'was not read');
+  const dropped = (): void => {
+    isDropped = true;
+    if (!isAwaited) link.close();
+  };
+  const unwatch = isLocal ? system.whenCollected?.(reader, dropped) : undefined;
   const forget =
     caller instanceof Process ? system.whenEnded(caller, () => inbox.abort(deadError(caller))) : undefined;
   let unlisten: (() => void) | undefined;
   link.whenClosed(() => {
-    for (const end of [endLimit, forget, unlisten]) end?.();
+    for (const end of [endLimit, unwatch, forget, unlisten]) end?.();
   });
-  unlisten = limitWait([signal], (reason) => inbox.abort(reason));
+  unlisten = limitWait([signal], abort);
   return reader;
 }
 
