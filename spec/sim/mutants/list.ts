@@ -274,8 +274,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'an entity answers before its state is saved',
     file: 'entity/behaviour.ts',
-    find: '      await this.#write(envelope);\n      return envelope;',
-    replace: "      void this.#write(envelope).catch(() => this.leave('fenced'));\n      return envelope;",
+    find: '      await this.#write(envelope);\n      if (this.#leaving',
+    replace: "      void this.#write(envelope).catch(() => this.leave('fenced'));\n      if (this.#leaving",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
     seeds: 12,
   },
