@@ -1,4 +1,5 @@
 // biome-ignore-all lint/suspicious/noExplicitAny: the machines and saved states of three versions of XState
+import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import * as latest from 'xstate';
 import * as oldest from 'xstate-5.1';
@@ -19,13 +20,14 @@ let startMs: number;
 /** Each entry is a name and the second of the test. */
 let seen: string[];
 
-beforeEach(() => {
+function reset(): void {
   cluster = new SimCluster({ seed: 5 });
   storage = memory();
   node = undefined;
   startMs = cluster.clock.nowMs() + START * SECOND;
   seen = [];
-});
+}
+beforeEach(reset);
 afterEach(() => cluster.dispose());
 
 const elapsedMs = () => cluster.clock.nowMs() - startMs;
@@ -107,9 +109,71 @@ describe.each<[string, any]>([
     machine({ entry: assign({ kid: ({ spawn }: any) => spawn('child') }) }, { actors: { child } });
   const region = (after: object) => waiting(after, { id: undefined });
 
+  const atRoot = (after: object, inner: object = {}) => order(inner, { after: inSeconds(after) });
+  const refusedAtRoot = { ...refused, target: '.end' };
+  const idle = fromCallback(() => {});
+  const invokingAll = (...invoke: object[]) =>
+    machine(waiting({}, { state: { invoke } }), { actors: { kid: finishing(30) } });
+
   /** The deploy is in second 20. The last list differs if the old release has written no `snapshot.after`. */
-  const changes: [string, unknown, unknown, string[], (string[] | undefined)?, object?][] = [
-    ['a number grows', order({ 30: 'end' }), order({ 50: 'end' }), ['end 50']],
+  type Change = [string, unknown, unknown, string[], (string[] | undefined)?, object?];
+  const timerChanges: Change[] = [
+    ['a guarded after is added', order({}), order({ 30: refused }), ['guard 50']],
+    ['an after is added to the root', order({}), atRoot({ 30: '.end' }), ['end 50']],
+    [
+      'an after that leads to the initial state is added',
+      order({}),
+      atRoot({ 30: { ...remind, target: '.open' } }),
+      ['remind 50'],
+    ],
+    ['a timeout moves to the root', order({ 30: 'end' }), atRoot({ 50: '.end' }), ['end 50']],
+    [
+      'a guarded timeout moves to the root',
+      order({ 30: refused }),
+      atRoot({ 30: refusedAtRoot }),
+      ['guard 30'],
+    ],
+    ['an action moves to the root', order({ 30: remind }), atRoot({ 50: remind }), ['remind 50']],
+    [
+      'a timeout moves to the root, and a reminder stays',
+      order({ 25: remind, 30: 'end' }),
+      atRoot({ 30: '.end' }, { 25: remind }),
+      ['remind 25', 'end 50'],
+    ],
+    [
+      'a timeout takes the number of a reminder that has fired',
+      order({ 10: remind, 50: 'end' }),
+      order({ 5: remind, 10: 'end' }),
+      ['remind 10', 'end 20'],
+    ],
+    [
+      'a guard that has refused is removed',
+      order({ 10: refused }),
+      order({ 10: 'end' }),
+      ['guard 10', 'end 20'],
+      ['guard 10', 'end 30'],
+    ],
+    [
+      'a reminder of the root becomes a timeout',
+      atRoot({ 10: remind }),
+      atRoot({ 10: '.end' }),
+      ['remind 10', 'end 20'],
+      ['remind 10', 'end 30'],
+    ],
+    [
+      'a guarded timeout replaces a reminder that has fired',
+      order({ 10: remind }),
+      order({ 15: refused }),
+      ['remind 10', 'guard 20'],
+      ['remind 10', 'guard 35'],
+    ],
+    [
+      'a number replaces an endless delay',
+      machine(waiting({ never: 'end' }), { delays: { never: Number.POSITIVE_INFINITY } }),
+      order({ 30: 'end' }),
+      ['end 30'],
+      ['end 50'],
+    ],
     ['a number shrinks', order({ 50: 'end' }), order({ 30: 'end' }), ['end 30']],
     ['a number shrinks into the past', order({ 50: 'end' }), order({ 10: 'end' }), ['end 20']],
     ['a guarded number shrinks into the past', order({ 50: refused }), order({ 10: refused }), ['guard 20']],
@@ -145,13 +209,14 @@ describe.each<[string, any]>([
       order({ 10: refused }),
       order({ 50: refused }),
       ['guard 10', 'guard 50'],
-      ['guard 10'],
+      ['guard 10', 'guard 70'],
     ],
     [
       'nothing changes after a guard has refused',
       order({ 10: refused }),
       order({ 10: refused }),
       ['guard 10'],
+      ['guard 10', 'guard 30'],
     ],
     ['a number becomes a name', order({ 30: 'end' }), order({ long: 'end' }), ['end 50']],
     ['a name becomes a number', order({ short: 'end' }), order({ 50: 'end' }), ['end 50'], ['end 30']],
@@ -165,6 +230,22 @@ describe.each<[string, any]>([
     ['a number becomes a function', order({ 30: 'end' }), order({ computed: 'end' }), ['end 30']],
     ['a function becomes a number', order({ computed: 'end' }), order({ 50: 'end' }), ['end 50'], ['end 25']],
     ['a function is added', order({}), order({ computed: 'end' }), ['end 45']],
+  ];
+  /** These depend on how XState names events and restores snapshots, so they run with each version. */
+  const idChanges: Change[] = [
+    ['a number grows', order({ 30: 'end' }), order({ 50: 'end' }), ['end 50']],
+    [
+      'an after of the root has reached its target',
+      atRoot({ 10: '.end' }),
+      atRoot({ 10: '.end' }),
+      ['end 10'],
+    ],
+    [
+      'an inline callback is put before an inline machine',
+      invoking(finishing(30)),
+      invokingAll({ src: idle }, { src: finishing(30), onDone: 'end' }),
+      ['end 30'],
+    ],
     [
       'the id of the machine changes',
       order({ 10: remind, 30: 'end' }),
@@ -237,7 +318,9 @@ describe.each<[string, any]>([
     ],
   ];
 
-  const releases = createMachine === latest.createMachine ? ['this', 'an earlier'] : ['this'];
+  const isLatest = createMachine === latest.createMachine;
+  const changes = isLatest ? [...timerChanges, ...idChanges] : idChanges;
+  const releases = isLatest ? ['this', 'an earlier'] : ['this'];
   describe.each(releases)('a key of %s release has the right timers, also through crashes, if', (release) => {
     const isOld = release !== 'this';
     for (const [title, before, after, expected, expectedOld = expected, options] of changes)
@@ -249,6 +332,7 @@ describe.each<[string, any]>([
           await deploy(after, options);
           await snapshot();
         }
+        await until(75);
         expect(seen).toEqual(isOld ? expectedOld : expected);
       });
   });
@@ -261,21 +345,23 @@ describe.each<[string, any]>([
     await until(20 - START);
   }
 
-  it('a key that nobody calls gets its new timer when the old one ends', async () => {
-    await saveWith(order({ 30: 'end' }));
-    await deploy(order({ 50: 'end' }));
-    await until(65);
-    expect(seen).toEqual(['end 50']);
-  });
+  if (isLatest)
+    it('a key that nobody calls gets its new timer when the old one ends', async () => {
+      await saveWith(order({ 30: 'end' }));
+      await deploy(order({ 50: 'end' }));
+      await until(65);
+      expect(seen).toEqual(['end 50']);
+    });
 
-  it('a repaired timer is saved before the first answer', async () => {
-    await saveWith(order({}));
-    await deploy(order({ 30: 'end' }));
-    await snapshot();
-    await deploy(order({ 30: 'end' }));
-    await until(65);
-    expect(seen).toEqual(['end 50']);
-  });
+  if (isLatest)
+    it('a repaired timer is saved before the first answer', async () => {
+      await saveWith(order({}));
+      await deploy(order({ 30: 'end' }));
+      await snapshot();
+      await deploy(order({ 30: 'end' }));
+      await until(65);
+      expect(seen).toEqual(['end 50']);
+    });
 
   it('a delay that fires without changing the state does not fire again after a crash', async () => {
     const logic = order({ 10: refused });
@@ -336,12 +422,54 @@ describe.each<[string, any]>([
     expect(seen).toEqual(['remind 50']);
   });
 
+  it('a history survives a new id that contains a dot', async () => {
+    await saveWith(pausing('order.v1'), 'next', 'pause');
+    await deploy(pausing('order.v2'));
+    await send('resume');
+    expect((await snapshot()).value).toEqual({ on: 'second' });
+  });
+
+  it('saved and new keys are told to remove the dot from the id of a machine with an inline invoke', async () => {
+    await saveWith(invoking(finishing(30)));
+    await deploy(invoking(finishing(30), { id: 'order.v2' }));
+    for (const key of ['7', '8']) await expect(snapshot(key)).rejects.toThrow(/'order.v2'.*Remove the dot/);
+    await deploy(invoking(finishing(30), { id: 'order-v2' }));
+    await snapshot();
+    await until(65);
+    expect(seen).toEqual(['end 30']);
+  });
+
   it('the log names a history whose history state is gone', async () => {
     await saveWith(pausing('order'), 'next', 'pause');
     await deploy(pausing('order', 'second', 'previous'));
     await send('resume');
     expect((await snapshot()).value).toEqual({ on: 'first' });
     expect(cluster.timeline.toString()).toContain('order/7 has lost its history "order.on.last"');
+  });
+
+  it('the log names an invoke that has got another id, with advice that works', async () => {
+    const withId = (id: string) => invokingAll({ id, src: 'kid', onDone: 'end' });
+    await saveWith(withId('a'));
+    await deploy(withId('b'));
+    await snapshot();
+    expect(cluster.timeline.toString()).toMatch(
+      /order\/7 does not run the invoke "b" of the state "open".*`upgrade` give its child the key "b"/,
+    );
+    await deploy(
+      withId('b'),
+      upgradeTo(({ children }) => ({ children: { b: children.a } })),
+    );
+    await snapshot();
+    await until(65);
+    expect((await snapshot()).value).toBe('end');
+  });
+
+  it('the log does not name an invoke that has finished', async () => {
+    const logic = invokingAll({ src: finishing(10) }, { src: fromPromise(async () => 1) });
+    await saveWith(logic);
+    await deploy(logic);
+    await snapshot();
+    expect(cluster.timeline.toString()).not.toContain('does not run');
   });
 
   const never = fromPromise(() => new Promise(() => {}));
@@ -457,22 +585,79 @@ describe.each<[string, any]>([
     },
   );
 
-  it('a timer that has ended while its state was missing fires after the upgrade, without a call', async () => {
-    await saveWith(order({ 30: 'end' }));
-    const renamed = order({ 30: 'end' }, { name: 'unpaid' });
-    await deploy(renamed);
-    await until(40 - START);
-    await deploy(
-      renamed,
-      upgradeTo(() => ({ value: 'unpaid' })),
-    );
-    await until(65);
-    expect(seen).toEqual(['end 40']);
-  });
+  if (isLatest)
+    it('a timer that has ended while its state was missing fires after the upgrade, without a call', async () => {
+      await saveWith(order({ 30: 'end' }));
+      const renamed = order({ 30: 'end' }, { name: 'unpaid' });
+      await deploy(renamed);
+      await until(40 - START);
+      await deploy(
+        renamed,
+        upgradeTo(() => ({ value: 'unpaid' })),
+      );
+      await until(65);
+      expect(seen).toEqual(['end 40']);
+    });
 
-  it('an upgrade that returns only the snapshot is told what to return', async () => {
-    await saveWith(order({}));
-    await deploy(order({}), { version: 2, upgrade: (saved: any) => saved.snapshot });
-    await expect(snapshot()).rejects.toThrow('expected { snapshot, delays }');
-  });
+  if (isLatest)
+    it('an upgrade that returns only the snapshot is told what to return', async () => {
+      await saveWith(order({}));
+      await deploy(order({}), { version: 2, upgrade: (saved: any) => saved.snapshot });
+      await expect(snapshot()).rejects.toThrow('expected { snapshot, delays }');
+    });
+});
+
+describe('with random tables of after', () => {
+  const delays = { short: 8 * SECOND, long: 35 * SECOND, computed: () => 12 * SECOND };
+  const table = fc.dictionary(
+    fc.constantFrom('5000', '10000', '40000', ...Object.keys(delays)),
+    fc.constantFrom('plain', 'guarded', 'targetless'),
+    { maxKeys: 3 },
+  );
+  const chart = (after: Record<string, string>): any => {
+    const transitions = Object.entries(after).map(([delay, kind]) => {
+      const fired = () => void seen.push(delay);
+      if (kind === 'guarded') return [delay, { guard: () => Boolean(fired()), target: 'end' }];
+      return [delay, { actions: fired, ...(kind === 'plain' && { target: 'end' }) }];
+    });
+    return latest.createMachine(
+      { initial: 'open', states: { open: { after: Object.fromEntries(transitions) }, end: {} } },
+      { delays },
+    );
+  };
+
+  /** Returns what has fired since the deploy, and the last state. */
+  async function run(before: any, after: any, isOld: boolean) {
+    cluster.dispose();
+    reset();
+    await deploy(chart(before), isOld ? { storage: withoutRecords() } : {});
+    await snapshot();
+    await until(20 - START);
+    const count = seen.length;
+    for (const second of [70, 120]) {
+      await deploy(chart(after));
+      await snapshot();
+      await until(second);
+    }
+    return { fired: seen.slice(count), value: (await snapshot()).value };
+  }
+
+  it('a plain timeout always leaves its state, and nothing fires twice after the deploy', () =>
+    fc.assert(
+      fc.asyncProperty(table, table, fc.boolean(), async (before, after, isOld) => {
+        const { fired, value } = await run(before, after, isOld);
+        if (Object.values(after).includes('plain')) expect(value).toBe('end');
+        expect(fired).toEqual([...new Set(fired)]);
+      }),
+      { numRuns: 30, examples: [[{ 5000: 'targetless' }, { 5000: 'plain' }, false]] },
+    ));
+
+  it('nothing fires twice in a machine that has not changed', () =>
+    fc.assert(
+      fc.asyncProperty(table, async (after) => {
+        await run(after, after, false);
+        expect(seen).toEqual([...new Set(seen)]);
+      }),
+      { numRuns: 10 },
+    ));
 });

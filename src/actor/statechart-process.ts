@@ -113,8 +113,8 @@ export class StatechartProcess {
     const { system, label } = this.#parts.process;
     return fitted(this.#parts.logic, saved, {
       label,
-      lost: (cause, what) =>
-        system.logger.oncePerMinute('process', `lost ${cause}`, `${label} has lost ${what}`),
+      warn: (cause, message) =>
+        system.logger.oncePerMinute('process', `lost ${cause}`, `${label} ${message}`),
     });
   }
 
@@ -174,7 +174,7 @@ export class StatechartProcess {
         for (const stream of this.#streams) stream.changed();
         this.#guarded(() => this.#subscribers.changed(snapshot.status === 'done'));
       },
-      error: (error) => this.#fail(error),
+      error: (error) => this.#fail(withAdvice(error)),
       complete: () => {
         if (root.getSnapshot().status !== 'done') return;
         this.#isDone = true;
@@ -296,4 +296,14 @@ export class StatechartProcess {
       if (!(error instanceof FencedError)) this.#fail(error);
     }
   }
+}
+
+/** XState looks up the logic of an inline `invoke` by the id of its state, which it splits at each dot. */
+function withAdvice(error: unknown): unknown {
+  if (!(error instanceof Error) || !/^Child state node '#.*' does not exist on machine/.test(error.message))
+    return error;
+  return new Error(
+    `${error.message}. XState cannot run an inline \`invoke\` if the \`id\` of its machine or state contains a dot. Remove the dot, or name the logic in setup({ actors })`,
+    { cause: error },
+  );
 }

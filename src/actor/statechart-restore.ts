@@ -19,8 +19,8 @@ const UPGRADE = "Raise the entity's `version`, and let `upgrade`";
 export interface RestoreOptions {
   /** The name of the process for errors: `order/7`. */
   readonly label: string;
-  /** Reports a part of the state that is dropped. */
-  readonly lost: (cause: string, what: string) => void;
+  /** Reports what the restored machine lacks. The message continues a sentence that begins with `label`. */
+  readonly warn: (cause: string, message: string) => void;
 }
 
 /** An actor in the saved state. */
@@ -68,9 +68,11 @@ export function fitted(logic: AnyActorLogic, saved: unknown, options: RestoreOpt
   return moveRefs({ ...state, delays: moved }, move);
 }
 
-function fitActor(logic: unknown, saved: Persisted, place: Place): Persisted {
-  const machine = logic as AnyStateMachine | undefined;
-  if (machine?.root?.states === undefined || saved.status === 'error') return saved;
+const isMachine = (logic: unknown): logic is AnyStateMachine =>
+  (logic as AnyStateMachine | undefined)?.root?.states !== undefined;
+
+function fitActor(machine: unknown, saved: Persisted, place: Place): Persisted {
+  if (!isMachine(machine) || saved.status === 'error') return saved;
   checkValue(machine.root, saved.value, place);
   return {
     ...saved,
@@ -100,8 +102,9 @@ function allStates(state: AnyStateNode): AnyStateNode[] {
   return [state, ...Object.values<AnyStateNode>(state.states).flatMap(allStates)];
 }
 
-const hasPathOf = (state: AnyStateNode, id: string): boolean =>
-  state.path.join('.') === pathOfId(id).join('.');
+/** The old id of the machine may have had no dot, or as many as the new one. */
+const hasPathOf = ({ path, machine }: AnyStateNode, id: string): boolean =>
+  [0, pathOfId(machine.id).length].some((dots) => path.join('.') === pathOfId(id).slice(dots).join('.'));
 
 /** Returns the states themselves, and not their ids: older versions of XState accept only those. */
 function fitHistory(
@@ -116,7 +119,10 @@ function fitHistory(
     const states = allStates(root);
     const owner = find(states, historyId);
     if (owner?.type !== 'history') {
-      place.lost(historyId, `its history "${historyId}": the machine has no such history state any more`);
+      place.warn(
+        historyId,
+        `has lost its history "${historyId}": the machine has no such history state any more`,
+      );
       continue;
     }
     const inner = states.filter((state) => state !== owner.parent && isInside(state, owner.parent!));
@@ -151,14 +157,22 @@ function invokesOf(states: readonly AnyStateNode[], machine: AnyStateMachine): I
   );
 }
 
-function fitChildren(machine: AnyStateMachine, { value, children = {} }: Persisted, place: Place): Children {
+/** The snapshot of a machine is of no use to other logic, and the reverse. */
+const canContinue = ({ logic }: Invoke, { snapshot }: Children[string]): boolean =>
+  snapshot.status === 'error' || isMachine(logic) === (snapshot.value !== undefined);
+
+function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): Children {
+  const { value, status, children = {} } = saved;
   const active = invokesOf(activeStates(machine.root, value!), machine);
-  const free = new Set(active.filter(({ id, src }) => children[id]?.src !== src));
+  const current = active.filter(
+    (one) => children[one.id]?.src === one.src && canContinue(one, children[one.id]!),
+  );
+  const free = new Set(active.filter((one) => !current.includes(one)));
   const entries: [string, Children[string]][] = [];
   for (const [id, child] of Object.entries(children)) {
     const path = [...place.path, id];
     const isInline = child.src.startsWith(INLINE);
-    const isCurrent = active.some((one) => one.id === id && one.src === child.src);
+    const isCurrent = current.some((one) => one.id === id);
     const next = isCurrent ? undefined : successor(id, child, [...free], place);
     const logic: unknown =
       next?.logic ??
@@ -169,7 +183,7 @@ function fitChildren(machine: AnyStateMachine, { value, children = {} }: Persist
       const why = isInline
         ? 'no state invokes it any more'
         : `the machine has no actor "${child.src}" any more. Add it to setup({ actors }) again`;
-      place.lost(child.src, `its child actor ${id}: ${why}`);
+      place.warn(child.src, `has lost its child actor ${id}: ${why}`);
       continue;
     }
     if (next !== undefined) {
@@ -179,11 +193,19 @@ function fitChildren(machine: AnyStateMachine, { value, children = {} }: Persist
     const snapshot = fitActor(logic, child.snapshot, { ...place, path });
     entries.push([next?.id ?? id, { ...child, src: next?.src ?? child.src, snapshot }]);
   }
+  // A child with another id is no certain successor: the machine may have spawned it.
+  for (const { id, src, state } of status === 'active' ? free : [])
+    if (!entries.some(([key]) => key === id))
+      place.warn(
+        `invoke ${id} ${src}`,
+        `does not run the invoke "${id}" of the state ${stateName(state.path)}, because ${field(place, 'children')} has no such child. Send an event that enters the state again. Or, if the invoke had another id or position, restore that, or raise the entity's \`version\` and let \`upgrade\` give its child the key "${id}" and the src "${src}"`,
+      );
   return Object.fromEntries(entries);
 }
 
 /**
- * Returns the `invoke` that continues a child whose state has got another id or name.
+ * Returns the `invoke` that continues a child whose state has got another id or name, or whose invoke has got
+ * another position.
  *
  * @param free - the invokes of the active states that have no child
  */
@@ -191,17 +213,21 @@ function successor(id: string, child: Children[string], free: Invoke[], place: P
   const isInline = child.src.startsWith(INLINE);
   const [, index, stateId] = /^(\d+)\.(.*)$/s.exec(isInline ? child.src.slice(INLINE.length) : id) ?? [];
   if (stateId === undefined) return undefined;
-  const similar = free.filter(({ src }) => (isInline ? src.startsWith(INLINE) : src === child.src));
+  const similar = free.filter(
+    (one) => (isInline ? one.src.startsWith(INLINE) : one.src === child.src) && canContinue(one, child),
+  );
+  const sameState = similar.filter(({ state }) => state.id === stateId);
   const sameIndex = similar.filter((one) => one.index === Number(index));
   const same =
-    similar.find((one) => one.id === id) ?? sameIndex.find(({ state }) => hasPathOf(state, stateId));
+    similar.find((one) => one.id === id) ??
+    sameIndex.find(({ state }) => hasPathOf(state, stateId)) ??
+    (sameState.length === 1 ? sameState[0] : undefined);
   if (same !== undefined || !isInline) return same ?? similar[0];
   const [guess] = sameIndex;
   if (guess === undefined || allStates(guess.state.machine.root).some((state) => state.id === stateId))
     return undefined;
   // The states of a machine are checked next. Other logic might run with an input that was not meant for it.
-  if (sameIndex.length === 1 && child.snapshot.value !== undefined && 'root' in (guess.logic as object))
-    return guess;
+  if (sameIndex.length === 1 && isMachine(guess.logic)) return guess;
   throw fail(
     place,
     `the machine has no state "${stateId}", which has invoked the child actor "${id}". ${UPGRADE} delete it from ${field(place, 'children')}, or give it the key "${guess.id}" and the src "${guess.src}"`,
