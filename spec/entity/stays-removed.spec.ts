@@ -1,6 +1,6 @@
 /** After `self.remove()`, only the same handler can create the key again. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { copies, type EntityOptions, type EntitySelf, entity, memory, type Node } from '../../src/index.ts';
+import { type EntityOptions, type EntitySelf, entity, memory, type Node } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -339,19 +339,6 @@ describe('a key stays removed', () => {
     await expectRemoved(b, Customer);
   });
 
-  it('if a node with an old copy comes back', async () => {
-    const Customer = customer((self) => self.remove(), { storage: copies(2) });
-    const { node, ada } = await started(Customer);
-    await cluster.start(B, { entities: [Customer] });
-    await cluster.advance(10_000);
-    cluster.partition([A], [B]);
-    await cluster.advance(20_000);
-    await cluster.run(ada.erase());
-    cluster.heal();
-    await cluster.advance(10_000);
-    await expectRemoved(node, Customer);
-  });
-
   it('if the storage has just named it as due', async () => {
     const states = memory();
     let isNamed = false;
@@ -377,7 +364,6 @@ describe('a key stays removed', () => {
   it.each([
     ['a shared storage', () => ({ storage: memory() })],
     ['a shared storage and merge', () => ({ storage: memory(), merge: (mine: unknown) => mine })],
-    ['copies()', () => ({ storage: copies(2) })],
   ])('if the other part of a split cluster still ran it, with %s', async (_, options) => {
     const Customer = customer((self) => self.remove(), options()).with({ idleTimeout: 600_000 });
     const entities = [Customer];

@@ -213,15 +213,18 @@ export class EntityBehaviour implements Behaviour {
     });
     const stored = await this.#stored.open();
     this.#saved = stored;
-    if (arrived === undefined || arrived.isStored) return;
-    if (arrived.isFenced) {
+    if (arrived === undefined) return;
+    if (copiesStates && stored === undefined) {
+      // The removal may be that of another part of a split cluster. It must not undo the saves of this part.
+      this.#saved = arrived;
+    } else if (arrived.isFenced) {
       // A third process had already replaced the old process. What it has saved or removed must hold.
       if (stored === undefined) return;
       this.#saved = merged(arrived, stored, definition.options, this.fullKey, logError);
     } else {
       // With `copies()`, the received state was saved too. So `stored` contains it, and perhaps also what
       // another part of the cluster has saved.
-      if (copiesStates && stored !== undefined) return;
+      if (copiesStates || arrived.isStored) return;
       this.#saved = arrived;
     }
     await this.#write(this.#saved!).catch((error) => {

@@ -95,10 +95,13 @@ const transfer = fields<Transfer>({
   heardMs: number,
 });
 
+/** The delay of a statechart can be NaN. */
+const alarmMs = shape('a number', (value) => typeof value === 'number');
+
 const envelope = fields({
   version: number,
-  alarms: recordOf(number),
-  moreAlarms: optional(listOf(positions(string, number))),
+  alarms: recordOf(alarmMs),
+  moreAlarms: optional(listOf(positions(string, alarmMs))),
 });
 
 const opening = positions(number, string);
@@ -106,12 +109,11 @@ const copy = fields<Copy>({
   opening,
   count: number,
   includes: recordOf(number),
-  // With `payload: 'etf'`, bytes that are valid UTF-8 arrive as a string.
-  bytes: optional(shape('bytes', (value) => value instanceof Uint8Array || typeof value === 'string')),
+  bytes: optional(shape('bytes', (value) => value instanceof Uint8Array)),
   wanted: number,
   holders: strings,
   shard,
-  alarm: optional(number),
+  alarm: optional(alarmMs),
 });
 const stored = oneOf('stored', 'fenced', 'leaving');
 

@@ -7,8 +7,9 @@
  */
 import { FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { isUnsendable } from '../../process/reasons.ts';
 import { AlarmIndex } from './alarm-index.ts';
-import { type Copy, compareOpenings, isIncluded, type Opening, unionOf, withCopy } from './copy.ts';
+import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';
 import type { SaveDetails, Storage } from './index.ts';
 import type { StateCodec } from './state-codec.ts';
 
@@ -76,7 +77,7 @@ type Entry = readonly [key: string, copy: Copy];
 interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
   put(key: string, copy: Copy): Stored;
-  /** Stores copies of earlier saves and removals, because too few nodes have them. */
+  /** Stores copies of states that were saved before, because too few nodes have them. */
   keep(entries: readonly Entry[]): Stored;
   /** Deletes copies from which a newer state was made. */
   drop(key: string, includes: Copy['includes']): void;
@@ -130,17 +131,15 @@ export class CopyKeeper {
       const known = this.#of(key);
       if (compareOpenings(known.opening, copy.opening) > 0) return 'fenced';
       known.opening = copy.opening;
-      this.#set(key, known, withCopy(known.copies, copy));
+      this.#set(key, known, withCopy(known.copies, sendable(copy)));
       return 'stored';
     },
     keep: (entries) => {
       if (this.#isLeaving) return 'leaving';
       for (const [key, copy] of entries) {
-        // If new nodes passed a removal on, it would never be forgotten.
-        if (copy.bytes === undefined && !this.#known.get(key)?.copies.some(({ bytes }) => bytes)) continue;
         const known = this.#of(key);
         if (compareOpenings(known.opening, copy.opening) < 0) known.opening = copy.opening;
-        this.#set(key, known, withCopy(known.copies, copy));
+        this.#set(key, known, withCopy(known.copies, sendable(copy)));
       }
       return 'stored';
     },
@@ -243,7 +242,7 @@ export class CopyKeeper {
     const { count } = token;
     const includes = { ...token.includes, [this.#self]: count };
     token.includes = includes;
-    let copy: Copy = { opening, count, includes, bytes, shard, alarm, wanted, holders: [] };
+    let copy = sendable({ opening, count, includes, bytes, shard, alarm, wanted, holders: [] });
     const late = new Set<string>();
     for (let holders: readonly string[] = []; ; ) {
       if (!this.#links.hasLease()) await this.#checkOpening(key, opening);
@@ -278,7 +277,7 @@ export class CopyKeeper {
     );
     // If the only holder is lost, an older state is better than none.
     const isSafe = nodes.length >= Math.min(wanted, 2);
-    if (isSafe) for (const node of outdated) void this.#askNode(node, 'drop', [key, older]);
+    if (isSafe) for (const node of outdated) this.#askNode(node, 'drop', [key, older]).catch(() => {});
     token.outdated = isSafe ? [] : outdated;
     token.holders = copy.holders;
   }
@@ -324,10 +323,15 @@ export class CopyKeeper {
     return answer;
   }
 
-  /** Returns undefined if the node does not answer. */
+  /**
+   * Returns undefined if the node does not answer.
+   * @throws EncodeError if the request cannot be sent, so that a retry would fail too
+   */
   async #askNode(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
     if (node === this.#links.node) return this.answer(method, args);
-    return await this.#links.call(node, method, args).catch(() => undefined);
+    return await this.#links.call(node, method, args).catch((error) => {
+      if (isUnsendable(error)) throw error;
+    });
   }
 
   /**
@@ -405,7 +409,7 @@ export class CopyKeeper {
       for (const copy of copies) {
         const live = copy.holders.filter((holder) => hosts.includes(holder));
         const missing = Math.min(copy.wanted, hosts.length) - live.length;
-        if (missing <= 0) continue;
+        if (missing <= 0 || copy.bytes === undefined) continue;
         if (!this.#isLeaving && live.length > 0 && live[0] !== this.#self) continue;
         const chosen = this.#inTurn(hosts, copy.shard, live).slice(0, missing);
         const kept = { ...copy, holders: [...live, ...chosen] };
@@ -423,21 +427,28 @@ export class CopyKeeper {
 
   async #give(host: string, entries: readonly Entry[]): Promise<boolean> {
     const partBytes = Math.min(PART_BYTES, this.#links.codec.maxBytes / 2);
-    const bytesOf = ([key, { bytes }]: Entry): number => COPY_BYTES + key.length + (bytes?.length ?? 0);
+    let missed: readonly Entry[] = [];
+    const bytesOf = ([key, { bytes }]: Entry): number =>
+      COPY_BYTES + Buffer.byteLength(key) + Buffer.byteLength(bytes!);
     for (let start = 0; start < entries.length; ) {
       let end = start;
       for (let bytes = 0; end < entries.length; end += 1) {
         bytes += bytesOf(entries[end]!);
         if (bytes > partBytes && end > start) break;
       }
-      if ((await this.#ask(host, 'keep', [entries.slice(start, end)])) !== 'stored') {
-        for (const [key, copy] of entries.slice(start))
-          this.#replace(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
-        return false;
+      const part = entries.slice(start, end);
+      // A copy that is too long for a message is alone in its part, and must not hold up the others.
+      const answer = await this.#ask(host, 'keep', [part]).catch(() => 'unsendable');
+      if (answer === 'unsendable') missed = missed.concat(part);
+      else if (answer !== 'stored') {
+        missed = missed.concat(entries.slice(start));
+        break;
       }
       start = end;
     }
-    return true;
+    for (const [key, copy] of missed)
+      this.#replace(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
+    return missed.length === 0;
   }
 
   #sweep(): void {

@@ -32,6 +32,14 @@ export interface Copy extends SaveDetails {
  */
 const MAX_NODES = 32;
 
+const finite = (value: number): number => Math.max(0, Math.min(value || 0, Number.MAX_SAFE_INTEGER));
+
+/** Returns a copy that the payload `etf` can carry, which has neither NaN nor Infinity. */
+export function sendable(copy: Copy): Copy {
+  const { wanted, alarm } = copy;
+  return { ...copy, wanted: finite(wanted), alarm: alarm === undefined ? undefined : finite(alarm) };
+}
+
 export function compareOpenings([one, oneNode]: Opening, [other, otherNode]: Opening): number {
   if (one !== other) return one - other;
   return oneNode < otherNode ? -1 : Number(oneNode > otherNode);
