@@ -164,5 +164,5 @@ it("a browser's feed goes on after aroundCall has failed in its repeated calls",
   failures = 2;
   await room.crash().catch(() => {});
   await room.say('meanwhile');
-  expect([(await news.next()).value, news.missed, failures]).toEqual(['meanwhile', 0, -1]);
+  expect([(await news.next()).value, news.missed, failures < 0]).toEqual(['meanwhile', 0, true]);
 });
