@@ -234,7 +234,8 @@ export interface NodeOptions {
   /**
    * The format of messages to other Beamish nodes. With `"msgpack"`, `undefined`, `Map`, `Date` and bytes
    * arrive unchanged; `"etf"` is the format of Erlang and Elixir nodes. Two nodes use `"etf"` if one of them
-   * has this value. @default "msgpack"
+   * has this value. With `"etf"` and `binaries: 'bytes'`, entities do not work across nodes.
+   * @default "msgpack"
    */
   readonly payload?: 'msgpack' | 'etf';
   /**

@@ -176,11 +176,23 @@ function check(what: string, wanted: Shape, value: unknown): void {
   if (fault !== undefined) throw new TypeError(`${what}${fault}`);
 }
 
+/**
+ * With `binaries: 'bytes'` and `payload: 'etf'`, strings arrive as bytes, so hosts cannot work together. They
+ * must still hear each other, or each would run all keys alone.
+ */
+function withNames(beat: Partial<Beat> | undefined): unknown {
+  if (!((beat?.from as unknown) instanceof Uint8Array) || !Array.isArray(beat!.hears)) return beat;
+  const text = (name: unknown): unknown => (name instanceof Uint8Array ? Buffer.from(name).toString() : name);
+  const hears = beat!.hears.map((pair) => (Array.isArray(pair) ? pair.map(text) : pair));
+  return { ...beat, from: text(beat!.from), coordinator: text(beat!.coordinator), hears };
+}
+
 /** Returns handlers that throw a TypeError for arguments of a wrong form. */
 export function checkingArguments(handlers: Handlers): Handlers {
   const checking =
     (name: HostMethod) =>
     (...args: never[]) => {
+      if (name === 'beat') args[0] = withNames(args[0]) as never;
       check('arguments', METHODS[name].args, args);
       if (name === 'copies') check('arguments[1]', COPIES[args[0]!]!.args, args[1]);
       return handlers[name](...args);
