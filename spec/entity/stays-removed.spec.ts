@@ -230,6 +230,21 @@ it('a deferred method that removes its key and then saves does not report succes
   await expect(cluster.run(node.call(Deferring('ada'), 'reset'))).rejects.toThrow();
 });
 
+it('a save in onStop does not fail if a method has removed the key while a feed is open', async () => {
+  const erase = (self: Self) => void self.remove();
+  const stopped: string[] = [];
+  const Room = entity('room', (self: Self) => {
+    const feed = self.feed();
+    self.onStop(() => self.save().then(() => stopped.push('saved')));
+    return { events: () => feed.since(), erase: () => erase(self) };
+  });
+  const room = (await cluster.start(A, { entities: [Room] })).client(Room('tea'));
+  await cluster.run(room.events());
+  await cluster.run(room.erase());
+  await cluster.advance(100);
+  expect(stopped).toEqual(['saved']);
+});
+
 describe('a key stays removed', () => {
   it('if a deferred method removes it while another call runs and saves', async () => {
     const Deferring = entity(

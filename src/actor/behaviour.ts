@@ -287,11 +287,14 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #apply(handler: Handler, args: readonly unknown[], caller: Asker | undefined): unknown {
-    // Casts are not isolated from each other, because that costs as much as the rest of a cast.
     if (caller === undefined) return handler.apply(this.#handlers, args as unknown[]);
     beginning = caller;
     try {
-      return applyIsolated(handler, this.#handlers, args);
+      // A store that the method enters would reach the messages that wait. Isolation costs a fifth of a call,
+      // and more than a whole cast.
+      return this.#process.mailbox?.length
+        ? applyIsolated(handler, this.#handlers, args)
+        : handler.apply(this.#handlers, args as unknown[]);
     } finally {
       beginning = undefined;
     }

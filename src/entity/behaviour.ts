@@ -296,6 +296,8 @@ export class EntityBehaviour implements Behaviour {
   }
 
   async #handleAfterRemoval(message: unknown): Promise<unknown> {
+    // What follows may have inherited the mark of the removal.
+    mark();
     await this.#removal!.settled();
     if (this.#removal!.isRemoved) this.#order ??= 'removed';
     return this.process.alive ? this.handle(message) : undefined;
