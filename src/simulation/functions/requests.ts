@@ -1,5 +1,5 @@
 /** Writes the HTTP requests of simulated programs into the timeline, with their answers. */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { messageOf } from '../../errors.ts';
 import { cut } from '../../term/print.ts';
@@ -52,9 +52,15 @@ const CHANNELS: Readonly<Record<string, (message: never) => void>> = {
   'undici:request:error': failed,
 };
 
+/**
+ * The channels must stay alive between simulations. After it has collected one, Node.js 20 may forget the
+ * next channel of that name, to which `fetch` then publishes in vain.
+ */
+const KEPT = Object.keys(CHANNELS).map((name) => channel(name));
+
 export function followRequests(): (() => void)[] {
-  return Object.entries(CHANNELS).map(([name, listener]) => {
-    const listen = listener as (message: unknown) => void;
+  return KEPT.map(({ name }) => {
+    const listen = CHANNELS[name as string] as (message: unknown) => void;
     subscribe(name, listen);
     return () => void unsubscribe(name, listen);
   });
