@@ -283,3 +283,17 @@ describe('an attempt to replace a silent connection', () => {
     expect(machine.state).toEqual({ name: 'apart' });
   });
 });
+
+it("the last attempt after a refused challenge waits longer, so that an Erlang node's challenge has changed", () => {
+  const { machine } = new Side('a');
+  const step = (event: PeerEvent<End>) => machine.step(event, { isPeerConnecting: false, nowMs: 0 });
+  step({ type: 'connect' });
+  const pauses = [1, 2, 3].map(() => {
+    const connection = new End(true);
+    step({ type: 'opened', connection });
+    const actions = step({ type: 'closed', connection, error: new Error('refused'), reason: 'retry' });
+    step({ type: 'waited' });
+    return actions.find((action) => action.type === 'wait')?.forMs;
+  });
+  expect(pauses).toEqual([50, 500, undefined]);
+});

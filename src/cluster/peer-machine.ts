@@ -38,15 +38,14 @@ const WAIT_FOR_PEER_MS = 1_000;
  */
 const WAIT_FOR_CLAIM_MS = 250;
 /**
- * A handshake is repeated if the challenge (a random number) of an Erlang node looks like a challenge of a
- * Beamish node. One in 256 challenges does.
+ * The pauses before a handshake is repeated, because the challenge of an Erlang node looks like a challenge
+ * of a Beamish node. One in 256 challenges does.
+ *
+ * If the Erlang node has not yet noticed the end of the first connection when the second one is up, it drops
+ * messages that it sends then. The last pause is longer, because Erlang derives its challenges from clocks
+ * and counters, so those in quick succession often begin with the same byte.
  */
-const MAX_REPEATS = 2;
-/**
- * The pause before the handshake is repeated. If the Erlang node has not yet noticed the end of the first
- * connection when the second one is up, it drops messages that it sends then.
- */
-const REPEAT_MS = 50;
+const REPEAT_MS: readonly number[] = [50, 500];
 
 export interface PeerConnection {
   /** Whether this node has opened it. */
@@ -278,10 +277,8 @@ export class PeerMachine<C extends PeerConnection> {
       const message = `${peer} refuses the connection of this node, and has not connected to this node either`;
       return this.wait(WAIT_FOR_PEER_MS, isOver ? new ConnectionError(message) : undefined);
     }
-    if (reason === 'retry' && this.repeats < MAX_REPEATS) {
-      this.repeats++;
-      return [{ type: 'count', counter: 'handshake.again' }, ...this.wait(REPEAT_MS)];
-    }
+    if (reason === 'retry' && this.repeats < REPEAT_MS.length)
+      return [{ type: 'count', counter: 'handshake.again' }, ...this.wait(REPEAT_MS[this.repeats++]!)];
     return this.failed(error ?? new ConnectionError(`${peer} closed the connection`), around);
   }
 
