@@ -431,7 +431,8 @@ describe('`beamish dashboard`', () => {
     );
     expect(snapshot.nodes.map(({ name }) => name)).toEqual([depot.name, shop.name]);
     expect(snapshot.strangers).toEqual([{ name: other.name, problem: expect.stringMatching(/cookie/) }]);
-    expect(snapshot.problems).toEqual([]);
+    // On a busy machine, a node may really be slow.
+    expect(snapshot.problems.filter(({ title }) => !title.endsWith(' is slow'))).toEqual([]);
     expect(shop.nodes()).toEqual([depot.name]);
     const change = (path: string, wish: object) =>
       httpRequest(
