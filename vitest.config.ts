@@ -1,8 +1,33 @@
+/** The four suites of tests. CONTRIBUTING.md, "Tests", says what each one holds and when it runs. */
+import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import LongFirst from './spec/support/long-first.ts';
-import { requiresAll } from './spec/support/needs.ts';
-import ListSkipped from './spec/support/skipped.ts';
+import { isRandomized, type Suite, specFiles, suiteOf } from './spec/support/suites.ts';
+import Summary from './spec/support/summary.ts';
+
+const NEW_SEED = String(randomInt(1_000, 1_000_000_000));
+
+function seedOf(suite: Suite): string {
+  const wanted = process.env.BEAMISH_SEED ?? (suite === 'deep' ? 'random' : '1');
+  if (wanted === 'random') return NEW_SEED;
+  if (/^\d{1,9}$/.test(wanted)) return wanted;
+  throw new Error(`BEAMISH_SEED: expected "random" or a whole number of up to 9 digits, got "${wanted}"`);
+}
+
+function project(name: Suite): TestProjectInlineConfiguration {
+  const belongs = (file: string) => suiteOf(file) === name || (name === 'deep' && isRandomized(file));
+  return {
+    extends: true,
+    test: {
+      name,
+      include: specFiles().filter(belongs),
+      env: { BEAMISH_SUITE: name, BEAMISH_SEED: seedOf(name) },
+      // A process for each file costs a second to load the source. So the files of `quick` share their processes.
+      isolate: name !== 'quick',
+    },
+  };
+}
 
 export default defineConfig({
   // As in tsconfig.json: the examples import the package by its name.
@@ -13,20 +38,17 @@ export default defineConfig({
     ],
   },
   test: {
-    include: ['spec/**/*.spec.ts'],
+    projects: (['quick', 'system', 'package', 'deep'] as const).map(project),
     globalSetup: ['spec/support/compiled.ts'],
+    setupFiles: ['spec/support/setup.ts'],
     env: {
       // Some tests start programs such as `dnsmasq`. Debian does not put their folder into the PATH of ordinary users.
       PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
       // Port mappers of tests are not open to other machines, also beside Erlang nodes. `within()` removes this variable.
       ERL_EPMD_ADDRESS: '127.0.0.1',
     },
-    // With one process for each file, a third of the time would go into loading modules. `.ci/run` does so all the same, because tests
-    // cannot disturb each other then.
-    isolate: requiresAll,
     sequence: { sequencer: LongFirst },
-    setupFiles: ['spec/support/property-seed.ts'],
-    reporters: ['default', new ListSkipped()],
+    reporters: ['default', new Summary()],
     // Many tests mostly wait, so one worker more than the machine has cores keeps all cores busy.
     maxWorkers: availableParallelism() + 1,
     // Timeouts only end tests that hang. They are long, because tests are slow on a busy machine.

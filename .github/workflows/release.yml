@@ -12,18 +12,18 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # One test runs an earlier release.
+          fetch-depth: 0 # Some tests run earlier releases.
       - uses: actions/setup-node@v7
         with:
           node-version: 20
       - name: Compare the tag with the version
         run: test "$GITHUB_REF_NAME" = "v$(npm pkg get version | tr -d '"')"
       - run: npm run prepublishOnly
-      - run: .ci/run
+      - run: .ci/run --all
 
   # Only this job may publish, and it runs no tests.
   publish:

@@ -65,7 +65,7 @@ async function plans({ count, nodes, steps }) {
 }
 
 async function membership({ nodes }) {
-  const { connectAll } = await import('../../spec/sim/scale.ts');
+  const { connectAll } = await import('../../spec/properties/scale.ts');
   return timed(async () => {
     const { convergedMs } = await connectAll({ nodes, loss: 0, rule: 'beamish', seed: 1 });
     if (!(convergedMs > 0)) throw new Error('the nodes did not connect');

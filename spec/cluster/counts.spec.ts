@@ -1,11 +1,10 @@
-/** Tests what a message costs: bytes, writes and memory. These numbers do not depend on the speed of the machine. */
+/** Tests what a message costs: bytes and writes. These numbers do not depend on the speed of the machine. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, type Node, type NodeOptions, tuple } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import type { Stream, StreamConnectOptions } from '../../src/platform/streams.ts';
 import { atom } from '../../src/term/atom.ts';
-import { bytesMade, countedStreams } from '../support/counted.ts';
-import { needsOwnProcess } from '../support/needs.ts';
+import { countedStreams } from '../support/counted.ts';
 import { Nodes } from '../support/nodes.ts';
 
 type Counted = ReturnType<typeof countedStreams>;
@@ -89,21 +88,6 @@ describe('a small message to another node', () => {
     const bytes = (after[0].bytes - between[0].bytes) / COUNT;
     // A request takes about 70 bytes.
     expect(bytes).toBeLessThan(80);
-  });
-
-  // Up to Node.js 22, each promise takes more memory once any test in this process has used `AsyncLocalStorage`.
-  it('needs little memory to be sent and received', needsOwnProcess, async () => {
-    const { a, b, seen } = await pair();
-    const sink = at(b.name, 'sink');
-    const message = tuple(atom('msg'), 7);
-    let sent = 0;
-    const bytes = await bytesMade(async (count) => {
-      for (let i = 0; i < count; i++) if (!a.send(sink, message)) await a.drained(b.name);
-      sent += count;
-      await seen(sent);
-    });
-    // When this was written, a message took 235 bytes of memory on both nodes together.
-    expect(bytes).toBeLessThan(400);
   });
 
   // When this was written, a message took 50.7 bytes as MessagePack, and 45.3 as an Erlang term.

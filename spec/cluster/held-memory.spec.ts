@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { actor, at, type Node, type NodeOptions, type Self } from '../../src/index.ts';
 import { heldBytes } from '../support/collected.ts';
-import { takesLong } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const MIB = 1024 * 1024;
@@ -9,7 +8,7 @@ const BYTES = 48 * MIB;
 /** The buffers that both nodes keep for later messages must take less memory than this. */
 const KEPT_BYTES = 24 * MIB;
 
-describe('after a long message, two connected nodes', takesLong, () => {
+describe('after a long message, two connected nodes', () => {
   let nodes: Nodes;
   beforeEach(async () => {
     nodes = await Nodes.open();

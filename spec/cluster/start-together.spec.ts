@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { hosts, type Node, type Pid } from '../../src/index.ts';
 import { all, converged, namesAgree, SeededRandom, SimCluster } from '../../src/testing/index.ts';
 import { isOtherCookie } from '../../src/wire/handshake/handshake.ts';
-import { seedsFor } from '../sim/seeds.ts';
+import { overSeeds, seedsFor } from '../support/seeds.ts';
 
 const ALONE = { discovery: {} };
 
@@ -115,9 +115,8 @@ it('the start fails if the port mapper does not answer at all', async () => {
   await expect(cluster.start('late@h.sim', ALONE)).rejects.toThrow(/did not answer within 20000 ms/);
 });
 
-it.for(seedsFor(20))(
-  'all nodes get the same names, whichever links fail while they meet: seed %i',
-  async (seed) => {
+it('all nodes get the same names, whichever links fail while they meet', () =>
+  overSeeds(seedsFor(20), async (seed) => {
     await using cluster = new SimCluster({ seed });
     const random = new SeededRandom(seed);
     const names = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'];
@@ -145,5 +144,4 @@ it.for(seedsFor(20))(
       const pid = nodes[0]!.global.whereis(name)!;
       expect(cluster.node(pid.node).isAlive(pid)).toBe(true);
     }
-  },
-);
+  }));

@@ -9,7 +9,6 @@ import { hosts } from '../../src/discovery/hosts.ts';
 import type { Strategy, StrategyContext, Topology, Whereabouts } from '../../src/discovery/strategy.ts';
 import { ConnectionError, HandshakeError, OptionsError } from '../../src/errors.ts';
 import type { DatagramSocket } from '../../src/platform/index.ts';
-import { takesLong } from '../support/needs.ts';
 import { seeded, type World, world } from './virtual.ts';
 
 /** A strategy that does nothing by itself. The test calls `found` and `gone` of its contexts. */
@@ -312,35 +311,31 @@ describe('discovery', () => {
     await discovery.stop();
   });
 
-  it(
-    'stays within its limits under a flood of forged names, and still connects to a real node',
-    takesLong,
-    async () => {
-      const strategy = manual();
-      const { discovery, peers, clock, telemetry, lines } = start({ lan: strategy });
-      peers.outcome = (name) => (name === 'real@x' ? 'up' : 'refused');
-      peers.delayMs = () => 7_000;
-      await discovery.start();
-      let forged = 0;
-      for (let tick = 0; tick < 300; tick++) {
-        for (let i = 0; i < 1_000; i++) strategy.contexts[0]?.found(`forged${forged++}@x`);
-        if (tick % 10 === 0) strategy.contexts[0]?.found('real@x');
-        expect(discovery.state.held).toBeLessThanOrEqual(1_024);
-        await clock.advance(100);
-        // Only the first 200 new names of each second are tried. Here the real name is the first name of a second.
-        if (tick === 100) {
-          await clock.advance(1_000);
-          strategy.contexts[0]?.found('real@x');
-        }
+  it('stays within its limits under a flood of forged names, and still connects to a real node', async () => {
+    const strategy = manual();
+    const { discovery, peers, clock, telemetry, lines } = start({ lan: strategy });
+    peers.outcome = (name) => (name === 'real@x' ? 'up' : 'refused');
+    peers.delayMs = () => 7_000;
+    await discovery.start();
+    let forged = 0;
+    for (let tick = 0; tick < 300; tick++) {
+      for (let i = 0; i < 1_000; i++) strategy.contexts[0]?.found(`forged${forged++}@x`);
+      if (tick % 10 === 0) strategy.contexts[0]?.found('real@x');
+      expect(discovery.state.held).toBeLessThanOrEqual(1_024);
+      await clock.advance(100);
+      // Only the first 200 new names of each second are tried. Here the real name is the first name of a second.
+      if (tick === 100) {
+        await clock.advance(1_000);
+        strategy.contexts[0]?.found('real@x');
       }
-      await clock.advance(30_000);
-      expect(peers.most).toBeLessThanOrEqual(16);
-      expect(peers.connected('real@x')).toBe(true);
-      expect(telemetry.counter('discovery.ignored.too_many')).toBeGreaterThan(200_000);
-      expect(lines.length).toBeLessThan(60);
-      await discovery.stop();
-    },
-  );
+    }
+    await clock.advance(30_000);
+    expect(peers.most).toBeLessThanOrEqual(16);
+    expect(peers.connected('real@x')).toBe(true);
+    expect(telemetry.counter('discovery.ignored.too_many')).toBeGreaterThan(200_000);
+    expect(lines.length).toBeLessThan(60);
+    await discovery.stop();
+  });
 
   it('connects to every reachable node in the end, without a busy loop, and never tries a node twice at a time', async () => {
     await fc.assert(

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, gossip, hosts, memory } from '../../src/index.ts';
 import { oneProcessPerKey, SimCluster } from '../../src/testing/index.ts';
-import { takesLong } from '../support/needs.ts';
 
 const names = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
@@ -126,7 +125,7 @@ describe('after a split', () => {
     for (const key of keys) expect(await cluster.run(a.call(Saved(key), 'get')), key).toBe(2);
   });
 
-  it('the states of the larger part remain, whichever of its hosts reports first', takesLong, async () => {
+  it('the states of the larger part remain, whichever of its hosts reports first', async () => {
     const Named = entity('named', (self: EntitySelf<string>, _key, saved = '') => {
       let name = saved;
       self.onSave(() => name);

@@ -1,12 +1,13 @@
 /**
  * Compares keys with a model, over random calls, alarms, saves, removals, idle stops, restarts and moves.
  * The entity tells the model what it does, and the model checks each state that it loads and each alarm that
- * rings. For a longer search: `BEAMISH_SEED=random BEAMISH_RUNS=200 npx vitest run spec/entity/model`.
+ * rings.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runs } from '../support/seeds.ts';
 
 const IDLE_MS = 3_000;
 /** How late an alarm may ring on a node that runs. */
@@ -217,7 +218,7 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
   check();
 }
 
-const numRuns = Number(process.env.BEAMISH_RUNS ?? 8);
+const numRuns = runs(100, 8);
 
 it('each key has the states and the alarms of its model', { timeout: numRuns * 60_000 }, async () => {
   const property = fc.asyncProperty(steps, keyPlans, async (all, plans) => {

@@ -1,6 +1,6 @@
 /**
  * Each function tests one promise about entities. It takes a seed, simulates a cluster with random faults, and rejects if the promise is
- * broken. `npm run test:sim -- --seeds 10000 -t NAME` runs one function with many seeds (see `spec/sim/properties.ts`).
+ * broken. `npm run test:sim -- --seeds 10000 -t NAME` runs one function with many seeds (see `spec/properties/properties.ts`).
  */
 import { type EntitySelf, entity, gossip, hosts, type Node } from '../../src/index.ts';
 import {
@@ -16,7 +16,7 @@ import {
   type SimCluster,
   SimStorage,
 } from '../../src/testing/index.ts';
-import { assert, names, randomOf, replayOf, simulate } from '../sim/common.ts';
+import { assert, names, randomOf, replayOf, simulate } from '../properties/common.ts';
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
 

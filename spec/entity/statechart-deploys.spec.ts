@@ -6,6 +6,7 @@ import * as oldest from 'xstate-5.1';
 import * as older from 'xstate-5.19';
 import { entity, memory, type Node, type Storage, statechart } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runs } from '../support/seeds.ts';
 
 const SECOND = 1_000;
 /** How many seconds a new node waits for other hosts before it runs keys. */
@@ -649,7 +650,7 @@ describe('with random tables of after', () => {
         if (Object.values(after).includes('plain')) expect(value).toBe('end');
         expect(fired).toEqual([...new Set(fired)]);
       }),
-      { numRuns: 30, examples: [[{ 5000: 'targetless' }, { 5000: 'plain' }, false]] },
+      { numRuns: runs(60), examples: [[{ 5000: 'targetless' }, { 5000: 'plain' }, false]] },
     ));
 
   it('nothing fires twice in a machine that has not changed', () =>
@@ -658,6 +659,6 @@ describe('with random tables of after', () => {
         await run(after, after, false);
         expect(seen).toEqual([...new Set(seen)]);
       }),
-      { numRuns: 10 },
+      { numRuns: runs(20) },
     ));
 });

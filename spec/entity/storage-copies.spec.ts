@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, copies, type EntitySelf, entity, type Node } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-import { takesLong } from '../support/needs.ts';
+import { overSeeds, seedsFor } from '../support/seeds.ts';
 
 const storage = copies(2);
 const Account = entity(
@@ -36,7 +36,6 @@ beforeEach(() => {
 afterEach(() => cluster.dispose());
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
-const SEEDS = Number(process.env.SEEDS ?? 2);
 const KEYS = Array.from({ length: 30 }, (_, i) => `k${i}`);
 
 const start = async (...names: readonly string[]): Promise<Node> => {
@@ -144,7 +143,6 @@ describe('a state with two copies', () => {
 
   it.each(['have stopped', 'go on in one part'])(
     'is merged after a split in which both parts have saved it, if its processes %s',
-    takesLong,
     async (how) => {
       const Room = entity(
         'room',
@@ -191,7 +189,6 @@ describe('a state with two copies', () => {
 
   it.each([A, B])(
     'is not saved by a process that was paused on %s while other nodes took over its key',
-    takesLong,
     async (name) => {
       await start(A, B, C);
       const caller = await cluster.start(D);
@@ -224,53 +221,48 @@ describe('a state with two copies', () => {
     },
   );
 
-  it(
-    'contains every acknowledged save while nodes are killed, lose their power, stop and start again',
-    takesLong,
-    async () => {
-      for (let seed = 1; seed <= SEEDS; seed += 1) {
-        await cluster.dispose();
-        cluster = new SimCluster({ seed, latencyMs: [1, 20] });
-        const random = randomFrom(seed);
-        const names = [A, B, C, D];
-        const a = await start(...names);
-        await cluster.advance(2_000);
-        const acknowledged = new Map<string, number>();
-        let calls = 0;
-        const add = async (key: string): Promise<void> => {
-          const before = acknowledged.get(key) ?? 0;
-          calls += 1;
-          const balance = await a.call(Account(key), 'add', 1).catch(() => undefined);
-          if (balance === undefined) return;
-          expect(balance, `seed ${seed}: ${key} after ${before}`).toBeGreaterThan(before);
-          acknowledged.set(key, Math.max(balance, acknowledged.get(key) ?? 0));
+  it('contains every acknowledged save while nodes are killed, lose their power, stop and start again', () =>
+    overSeeds(seedsFor(4), async (seed) => {
+      await cluster.dispose();
+      cluster = new SimCluster({ seed, latencyMs: [1, 20] });
+      const random = randomFrom(seed);
+      const names = [A, B, C, D];
+      const a = await start(...names);
+      await cluster.advance(2_000);
+      const acknowledged = new Map<string, number>();
+      let calls = 0;
+      const add = async (key: string): Promise<void> => {
+        const before = acknowledged.get(key) ?? 0;
+        calls += 1;
+        const balance = await a.call(Account(key), 'add', 1).catch(() => undefined);
+        if (balance === undefined) return;
+        expect(balance, `${key} after ${before}`).toBeGreaterThan(before);
+        acknowledged.set(key, Math.max(balance, acknowledged.get(key) ?? 0));
+      };
+      for (let round = 0; round < 6; round += 1) {
+        const name = names[1 + random(3)]!;
+        const running: Promise<unknown>[] = [];
+        const addSome = async (): Promise<void> => {
+          for (let i = 0; i < 20; i += 1) {
+            running.push(add(KEYS[random(10)]!));
+            await cluster.advance(random(30));
+          }
         };
-        for (let round = 0; round < 6; round += 1) {
-          const name = names[1 + random(3)]!;
-          const running: Promise<unknown>[] = [];
-          const addSome = async (): Promise<void> => {
-            for (let i = 0; i < 20; i += 1) {
-              running.push(add(KEYS[random(10)]!));
-              await cluster.advance(random(30));
-            }
-          };
-          await addSome();
-          const fault = random(3);
-          if (fault === 2) running.push(cluster.node(name).stop({ drain: 5_000 }));
-          else cluster.crash(name, { silently: fault === 0 });
-          await addSome();
-          await cluster.run(Promise.all(running));
-          // Before the next node is lost, the other nodes have time to make new copies.
-          if (fault !== 1) await cluster.advance(fault === 0 ? 15_000 : 3_000);
-          await cluster.restart(name);
-          await cluster.advance(random(2) === 0 ? 3_000 : 10_000);
-        }
-        for (const key of acknowledged.keys()) await cluster.run(add(key));
-        expect(acknowledged.size).toBe(10);
-        expect(calls).toBeGreaterThan(200);
+        await addSome();
+        const fault = random(3);
+        if (fault === 2) running.push(cluster.node(name).stop({ drain: 5_000 }));
+        else cluster.crash(name, { silently: fault === 0 });
+        await addSome();
+        await cluster.run(Promise.all(running));
+        // Before the next node is lost, the other nodes have time to make new copies.
+        if (fault !== 1) await cluster.advance(fault === 0 ? 15_000 : 3_000);
+        await cluster.restart(name);
+        await cluster.advance(random(2) === 0 ? 3_000 : 10_000);
       }
-    },
-  );
+      for (const key of acknowledged.keys()) await cluster.run(add(key));
+      expect(acknowledged.size).toBe(10);
+      expect(calls).toBeGreaterThan(200);
+    }));
 });
 
 function randomFrom(seed: number): (limit: number) => number {

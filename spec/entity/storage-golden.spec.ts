@@ -1,47 +1,11 @@
-/** States that the first release has saved, and messages that its `copies()` has sent. Every later release must be able to read them. */
-import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+/** Messages that `copies()` of the first release has sent. Every later release must be able to read them. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { CopyKeeper } from '../../src/entity/storage/copy-keeper.ts';
 import { StateCodec } from '../../src/entity/storage/state-codec.ts';
-import { sqlite } from '../../src/index.ts';
-import { needsSqlite } from '../support/needs.ts';
 
 const golden = (name: string): string => join(import.meta.dirname, '../golden', name);
-const folder = mkdtempSync(join(tmpdir(), 'beamish-golden-'));
-afterAll(() => rmSync(folder, { recursive: true }));
-
-const envelope = (state: unknown, alarms = {}) => ({ 'beamish.envelope': 1, state, version: 2, alarms });
-const LATE = 4_102_444_800_000;
-
-it('sqlite() opens a database of format 1 whole, and can save in it', needsSqlite, async () => {
-  const file = join(folder, 'states.db');
-  copyFileSync(golden('sqlite-format-1.db'), file);
-  const storage = sqlite(file);
-  const nested = {
-    map: new Map([[1, 'one']]),
-    date: new Date(Date.UTC(2026, 0, 1)),
-    bytes: new Uint8Array([1, 2, 3]),
-    big: 2n ** 70n,
-    set: new Set([1]),
-  };
-  const states: Record<string, unknown> = {
-    ada: envelope(['tea', 'milk']),
-    'a/b': envelope({ nested }),
-    'käse "x"\0\ud83d': envelope(0.1),
-    alarm: envelope(7, { reminder: LATE }),
-    nothing: envelope(null),
-  };
-  expect([...(await storage.keys('note'))].sort()).toEqual(Object.keys(states).sort());
-  expect(await storage.due(4, LATE + 1)).toEqual(['note/alarm']);
-  for (const [key, state] of Object.entries(states)) {
-    const opened = await storage.open(`note/${key}`);
-    expect(opened.state).toEqual(state);
-    await storage.save(`note/${key}`, [state], opened.token, { shard: 1, alarm: undefined });
-    expect((await storage.open(`note/${key}`)).state).toEqual([state]);
-  }
-});
 
 it('copies() answers each message of format 1 as the first release did', () => {
   const codec = new StateCodec();

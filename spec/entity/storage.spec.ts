@@ -1,19 +1,15 @@
-import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { storageCases } from '../../examples/postgres/storage-cases.ts';
 import { CopyKeeper, holderOf } from '../../src/entity/storage/copy-keeper.ts';
 import { StateCodec } from '../../src/entity/storage/state-codec.ts';
 import { copies, files, memory, OptionsError, sqlite } from '../../src/index.ts';
-import { compiled } from '../support/compiled.ts';
+import { expectKillsLoseNothing } from './storage-kills.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'beamish-storage-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-/** Node.js has SQLite since 22.13. `.ci/run` also runs the tests of SQLite on Node.js 24. */
-const hasSqlite = process.getBuiltinModule?.('node:sqlite') !== undefined;
 
 describe('memory()', () => {
   const storage = memory();
@@ -35,43 +31,13 @@ describe('files()', () => {
   });
 });
 
-if (hasSqlite)
-  describe('sqlite()', () => {
-    storageCases(() => sqlite(join(folder, 'states.db')), 20);
-  });
-else
-  it('sqlite() says which version of Node.js it needs', () => {
-    expect(() => sqlite('x.db')).toThrow(/Node\.js 22\.13 or later, and this is v/);
-  });
+it('files() loses no acknowledged save of several programs that are killed', () =>
+  expectKillsLoseNothing('files', join(folder, 'programs')));
 
-const kinds = hasSqlite ? ['files', 'sqlite'] : ['files'];
-it.each(kinds)('%s() loses no acknowledged save of several programs that are killed', async (kind) => {
-  const path = join(folder, `programs-${kind}`);
-  const counts: number[] = [];
-  let errors = '';
-  await Promise.all(
-    Array.from({ length: 3 }, async () => {
-      const child = spawn(process.execPath, [compiled('spec/entity/storage-program'), kind, path]);
-      onTestFinished(() => void child.kill('SIGKILL'));
-      child.stderr.on('data', (text) => {
-        errors += text;
-      });
-      let own = 0;
-      for await (const line of createInterface(child.stdout)) {
-        counts.push(Number(line));
-        own += 1;
-        if (own === 20) child.kill('SIGKILL');
-      }
-    }),
-  );
-  expect(errors.replace(/.*(ExperimentalWarning|--trace-warnings).*\n/g, '')).toBe('');
-  // Each program adds 1 to the saved number, and prints the new number after its save. So a number that comes twice means that a save
-  // was lost.
-  expect(new Set(counts).size).toBe(counts.length);
-  const storage = kind === 'sqlite' ? sqlite(path) : files(path);
-  const { state } = await storage.open('counter/1');
-  expect(state).toBeGreaterThanOrEqual(Math.max(...counts));
-  expect(await storage.due(1, Number.POSITIVE_INFINITY)).toEqual(['counter/1']);
+it('sqlite() says which version of Node.js it needs', () => {
+  const asked = vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined);
+  onTestFinished(() => asked.mockRestore());
+  expect(() => sqlite('x.db')).toThrow(/Node\.js 22\.13 or later, and this is v/);
 });
 
 describe('copies()', () => {

@@ -1,14 +1,16 @@
 import { describe, expect, it } from 'vitest';
+import { isDeep, SEED } from '../support/seeds.ts';
 import { fuzz } from './fuzz.ts';
 import { Dice, mutate } from './mutate.ts';
 import { makeTargets, type Target } from './targets.ts';
 
 const targets = makeTargets();
+const FRAMES = isDeep ? 1_000_000 : 40_000;
 
 describe('the decoders', () => {
-  it('read 40,000 changed frames or refuse them with an error of Beamish', async () => {
-    for (const { name, frames, read, refused } of await fuzz(targets, 40_000, 1)) {
-      expect([name, frames]).toEqual([name, 4_000]);
+  it('read changed frames or refuse them with an error of Beamish', async () => {
+    for (const { name, frames, read, refused } of await fuzz(targets, FRAMES, SEED)) {
+      expect([name, frames]).toEqual([name, FRAMES / 10]);
       const isGossip = name.startsWith('gossip');
       // If all frames were read, or all refused, the test has tested nothing. Gossip and handshakes report wrong bytes without an error.
       expect([name, read > 100, isGossip || refused.size > 0 || name.startsWith('handshake')]).toEqual([

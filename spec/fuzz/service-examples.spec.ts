@@ -1,4 +1,6 @@
 /** Messages that have ended a process or a connection. `services.spec.ts` searches for more. */
+
+import { pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import {
   atom as a,
@@ -14,7 +16,7 @@ import {
   tuple,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-import { takesLong } from '../support/needs.ts';
+import { compiled } from '../support/compiled.ts';
 import { Nodes } from '../support/nodes.ts';
 import type Worker from '../support/pool/worker.ts';
 import { ODD_TERMS, placesIn, WIDE } from './odd-terms.ts';
@@ -206,13 +208,12 @@ describe('on a node of its own', () => {
 });
 
 it('the worker of a pool keeps running after any term, also inside a well-formed message', {
-  ...takesLong,
   timeout: 120_000,
 }, async () => {
   const nodes = await Nodes.open();
   try {
     const [node, other] = await nodes.pair();
-    const pool = await node.pool<typeof Worker>(new URL('../support/pool/worker.ts', import.meta.url), {
+    const pool = await node.pool<typeof Worker>(pathToFileURL(compiled('spec/support/pool/worker')), {
       size: 1,
     });
     const pid = pool.pids()[0]!;

@@ -1,15 +1,13 @@
-/**
- * No message of another node ends a built-in process. For a longer search with new values:
- * `BEAMISH_SEED=random RUNS=50 npx vitest run spec/fuzz/services.spec.ts`
- */
+/** No message of another node ends a built-in process. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { inspectStart } from '../../src/term/print.ts';
+import { runs } from '../support/seeds.ts';
 import { oddTerm, placesIn } from './odd-terms.ts';
 import { SENDERS, World } from './service-world.ts';
 
-const RUNS = Number(process.env.RUNS ?? 1);
-const LIMIT_MS = 120_000 * RUNS;
+const RUNS = runs(10);
+const LIMIT_MS = 300_000 * RUNS;
 /** Longer than the pause between two heartbeats, so that a stored value is also used. */
 const TICK_MS = 1_100;
 
@@ -23,11 +21,11 @@ const pick = <T>(list: readonly T[], index: number): T => list[index % list.leng
 const index = () => fc.noBias(fc.nat());
 
 /** All runs share one cluster, so a failure cannot be shrunk. Its error names the last message instead. */
-const runs = <T>(numRuns: number): fc.Parameters<T> => ({
+const withoutShrinking = <T>(numRuns: number): fc.Parameters<T> => ({
   numRuns,
   endOnFailure: true,
-  reporter: ({ failed, seed, errorInstance: cause }) => {
-    if (failed) throw new Error(`fails with BEAMISH_SEED=${seed} RUNS=${RUNS}`, { cause });
+  reporter: ({ failed, errorInstance }) => {
+    if (failed) throw errorInstance;
   },
 });
 
@@ -77,7 +75,7 @@ describe('the built-in processes', () => {
         await world.use();
         world.expectUnharmed();
       }),
-      runs(10 * RUNS),
+      withoutShrinking(10 * RUNS),
     );
   });
 
@@ -94,7 +92,7 @@ describe('the built-in processes', () => {
         await world.use();
         world.expectUnharmed();
       }),
-      runs(RUNS),
+      withoutShrinking(RUNS),
     );
   });
 });

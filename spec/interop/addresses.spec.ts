@@ -8,6 +8,7 @@ import { compiled } from '../support/compiled.ts';
 import { needs } from '../support/needs.ts';
 import { ip, within } from '../support/netns/ip.ts';
 import { describeNetns, NetLab } from '../support/netns/lab.ts';
+import { keepErrorsOf } from '../support/output.ts';
 import { freePort } from '../support/ports.ts';
 
 const stops: (() => unknown)[] = [];
@@ -65,7 +66,8 @@ const PORT = 5369;
 function several(namespace: string, names: readonly string[]) {
   const command = [process.execPath, compiled('spec/support/netns/several'), String(PORT), ...names];
   const [program, ...args] = within(namespace, command, { etc: { hosts: 'fd00::1 six\n' } });
-  const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  const child = spawn(program, args);
+  keepErrorsOf(child);
   const ended = new Promise((resolve) => child.once('close', resolve));
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   stops.push(() => {
@@ -173,7 +175,8 @@ describeNetns('nodes of one machine', () => {
       while (node.inspect().epmd.role === 'owner') await new Promise((resolve) => setTimeout(resolve, 50));
       console.log('ready');`;
       const [file, ...args] = within(namespace, [process.execPath, '--input-type=module', '-e', program]);
-      const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+      const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'] });
+      keepErrorsOf(child);
       stops.push(() => child.kill('SIGKILL'));
       await once(child.stdout, 'data');
       child.kill('SIGSTOP');
@@ -193,7 +196,8 @@ describeNetns('nodes of one machine', () => {
     };
     const command = [process.execPath, compiled('spec/support/netns/silent-dns')];
     const [program, ...args] = within(namespace, command, { etc });
-    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
+    keepErrorsOf(child);
     stops.push(() => child.kill('SIGKILL'));
     const [printed] = await once(child.stdout, 'data');
     expect(JSON.parse(String(printed))).toEqual({

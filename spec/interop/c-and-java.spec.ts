@@ -13,6 +13,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { actor, at, atom, type Node, type Pid, tuple } from '../../src/index.ts';
 import { needs } from '../support/needs.ts';
 import { compileC, compileJava } from '../support/other-implementations.ts';
+import { keepErrorsOf } from '../support/output.ts';
 import { inProcess, Lab, once } from './lab.ts';
 
 const run = promisify(execFile);
@@ -129,8 +130,9 @@ describe('a C node', needs('Erlang', 'gcc', 'ei'), () => {
     await compileC(join(FIXTURES, 'cnode.c'), program);
     const child = spawn(program, ['cnode', lab.cookie, node.name], {
       env: env(),
-      stdio: ['ignore', 'pipe', 'inherit'],
+      stdio: ['ignore', 'pipe', 'pipe'],
     });
+    keepErrorsOf(child);
     children.push(child);
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     const next = async () => (await lines.next()).value;

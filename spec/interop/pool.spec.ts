@@ -1,6 +1,8 @@
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { atom, type Node, type Pid, type Pool } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
+import { compiled } from '../support/compiled.ts';
 import type Worker from '../support/pool/worker.ts';
 import { Lab } from './lab.ts';
 
@@ -13,7 +15,7 @@ describeBeam('a worker of a pool', () => {
   beforeAll(async () => {
     lab = await Lab.open();
     [beam, node] = await Promise.all([lab.beam('beam'), lab.node('ours')]);
-    pool = await node.pool<typeof Worker>(new URL('../support/pool/worker.ts', import.meta.url), { size: 1 });
+    pool = await node.pool<typeof Worker>(pathToFileURL(compiled('spec/support/pool/worker')), { size: 1 });
     node.register('worker', pool.pids()[0]!);
   });
 

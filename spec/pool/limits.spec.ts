@@ -1,8 +1,9 @@
 import { getEventListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Node, Pool, PoolOptions } from '../../src/index.ts';
-import { takesLong } from '../support/needs.ts';
+import { compiled } from '../support/compiled.ts';
 import { Nodes } from '../support/nodes.ts';
 import type Worker from '../support/pool/worker.ts';
 import type Starts from './starts.ts';
@@ -19,21 +20,17 @@ beforeAll(async () => {
 afterAll(() => nodes.close());
 
 const open = (options: PoolOptions<typeof Worker>): Promise<Pool<typeof Worker>> =>
-  node.pool<typeof Worker>(new URL('../support/pool/worker.ts', import.meta.url), options);
+  node.pool<typeof Worker>(pathToFileURL(compiled('spec/support/pool/worker')), options);
 
 describe('the limits of a pool', () => {
-  it(
-    'end tasks that wait forever, and the other tasks of the same worker still get their results',
-    takesLong,
-    async () => {
-      await using pool = await open({ size: 1, tasksPerWorker: 3 });
-      const stuck = [1, 2].map(() => pool.client({ timeout: 20 }).wait(ENDLESS_MS));
-      const others = [1, 2, 3].map((value) => pool.client().echo(value));
-      for (const { status } of await Promise.allSettled(stuck)) expect(status).toBe('rejected');
-      expect(await Promise.all(others)).toEqual([1, 2, 3]);
-      expect([pool.running, pool.waiting]).toEqual([0, 0]);
-    },
-  );
+  it('end tasks that wait forever, and the other tasks of the same worker still get their results', async () => {
+    await using pool = await open({ size: 1, tasksPerWorker: 3 });
+    const stuck = [1, 2].map(() => pool.client({ timeout: 20 }).wait(ENDLESS_MS));
+    const others = [1, 2, 3].map((value) => pool.client().echo(value));
+    for (const { status } of await Promise.allSettled(stuck)) expect(status).toBe('rejected');
+    expect(await Promise.all(others)).toEqual([1, 2, 3]);
+    expect([pool.running, pool.waiting]).toEqual([0, 0]);
+  });
 
   it('for the running time of a task do not include its time in the queue', async () => {
     await using pool = await open({ size: 1 });
@@ -83,7 +80,7 @@ describe('the limits of a pool', () => {
   });
 });
 
-describe('a worker that does not start', takesLong, () => {
+describe('a worker that does not start', () => {
   const plan = (...starts: readonly number[]): Int32Array => {
     const memory = new Int32Array(new SharedArrayBuffer(4_000));
     memory.set(starts, 1);
@@ -98,22 +95,18 @@ describe('a worker that does not start', takesLong, () => {
     );
   });
 
-  it(
-    'is replaced, also if its actor has crashed and hangs in its setup when it starts again',
-    takesLong,
-    async () => {
-      const memory = plan(WELL, HANGS);
-      // After these 7 seconds, a spare worker replaces the worker that hangs. The spare worker starts to load when a task with a limit
-      // begins, and needs this time on a slow machine.
-      await using pool = await openStarts(memory, { startTimeout: 7_000 });
-      await pool.client({ timeout: ENDLESS_MS }).echo(0);
-      await expect(pool.client().fail()).rejects.toThrow('fail() failed');
-      expect(await pool.client().echo(1)).toBe(1);
-      expect(memory[0]).toBe(3);
-    },
-  );
+  it('is replaced, also if its actor has crashed and hangs in its setup when it starts again', async () => {
+    const memory = plan(WELL, HANGS);
+    // After these 7 seconds, a spare worker replaces the worker that hangs. The spare worker starts to load when a task with a limit
+    // begins, and needs this time on a slow machine.
+    await using pool = await openStarts(memory, { startTimeout: 7_000 });
+    await pool.client({ timeout: ENDLESS_MS }).echo(0);
+    await expect(pool.client().fail()).rejects.toThrow('fail() failed');
+    expect(await pool.client().echo(1)).toBe(1);
+    expect(memory[0]).toBe(3);
+  });
 
-  it('does not fail the tasks that wait', takesLong, async () => {
+  it('does not fail the tasks that wait', async () => {
     const memory = plan(WELL, THROWS, THROWS);
     await using pool = await openStarts(memory);
     const lost = pool.client().exit();

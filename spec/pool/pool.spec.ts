@@ -1,3 +1,4 @@
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   actor,
@@ -15,11 +16,11 @@ import {
   ReplyError,
   transfer,
 } from '../../src/index.ts';
-import { takesLong } from '../support/needs.ts';
+import { compiled } from '../support/compiled.ts';
 import { collector, Nodes } from '../support/nodes.ts';
 import type Worker from '../support/pool/worker.ts';
 
-const MODULE = new URL('../support/pool/worker.ts', import.meta.url);
+const MODULE = pathToFileURL(compiled('spec/support/pool/worker'));
 
 let nodes: Nodes;
 let node: Node;
@@ -195,7 +196,7 @@ it.each(['thread', 'process'] as const)(
   },
 );
 
-describe('a process of a worker', takesLong, () => {
+describe('a process of a worker', () => {
   let pool: Pool<typeof Worker>;
   beforeAll(async () => {
     pool = await open();
@@ -333,7 +334,7 @@ describe('a pool', () => {
     await expect(running).rejects.toThrow('spin() failed');
   });
 
-  it('starts more workers when tasks wait, and stops idle workers', takesLong, async () => {
+  it('starts more workers when tasks wait, and stops idle workers', async () => {
     await using pool = await open({ minimum: 1, maximum: 3, idleTime: 10 });
     expect(pool.pids()).toHaveLength(1);
     const memory = new Int32Array(new SharedArrayBuffer(4));
@@ -346,7 +347,7 @@ describe('a pool', () => {
     await expect.poll(() => pool.pids().length).toBe(1);
   });
 
-  it('gives each task its own result or error, whatever happens to the workers', takesLong, async () => {
+  it('gives each task its own result or error, whatever happens to the workers', async () => {
     await using pool = await open({ size: 2 });
     const outcome = async (i: number): Promise<string> => {
       const client = pool.client();
@@ -370,7 +371,7 @@ describe('a pool', () => {
     expect([pool.running, pool.waiting]).toEqual([0, 0]);
   });
 
-  it('replaces a worker that needs too much memory', takesLong, async () => {
+  it('replaces a worker that needs too much memory', async () => {
     await using pool = await open({ memory: 32 });
     await expect(pool.client().fill()).rejects.toThrow('fill() failed: its thread has used up its memory');
     expect(await pool.client().echo(1)).toBe(1);

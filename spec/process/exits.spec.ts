@@ -1,11 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Self } from '../../src/process/self.ts';
 import type { Pid } from '../../src/term/identifiers.ts';
-import { takesLong } from '../support/needs.ts';
 import { settled, World } from './world.ts';
 
 describe('the end of a process', () => {
-  it('also ends 100,000 linked processes, without a stack overflow', takesLong, async () => {
+  it('also ends 100,000 linked processes, without a stack overflow', async () => {
     const system = new World().start('a@one');
     let last: Pid | undefined;
     const first = system.spawn(async (self: Self) => self.receive(), []);

@@ -9,7 +9,6 @@ import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SimCluster } from '../../src/testing/index.ts';
 import { Authority } from '../support/certificates.ts';
-import { needsOwnProcess } from '../support/needs.ts';
 
 const SHOP = fileURLToPath(new URL('shop/main.ts', import.meta.url));
 const SHOP_NAME = 'shop@shop.sim';
@@ -271,18 +270,4 @@ it('faults accept short names', async () => {
   await cluster.restart('shop');
   expect(await ask()).toBe(works);
   await expect(cluster.program('shop', SHOP)).rejects.toThrow('shop@shop.sim is already running');
-});
-
-it('the time limits of fetch are the same in each simulation', needsOwnProcess, async () => {
-  const run = async () => {
-    await using cluster = new SimCluster({ seed: 1 });
-    await cluster.program('shop', SHOP);
-    cluster.partition('shop', 'customer');
-    const error = await cluster.as('customer', () => get().catch((caught: Error) => caught.cause));
-    return [(error as { code?: string }).code, cluster.nowMs];
-  };
-  const first = await run();
-  expect(first[0]).toBe('UND_ERR_CONNECT_TIMEOUT');
-  expect(first[1]).toBeLessThan(12_000);
-  expect(await run()).toEqual(first);
 });

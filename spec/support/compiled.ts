@@ -35,6 +35,7 @@ const MODULES = [
   'spec/support/netns/several',
   'spec/support/netns/silent-dns',
   'spec/support/pool/streams',
+  'spec/support/pool/worker',
   'spec/support/rejections/program',
   'spec/support/releases/program',
   'spec/support/signals/program',

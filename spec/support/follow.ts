@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
+import { keepErrorsOf } from './output.ts';
 import { freePort } from './ports.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -40,7 +41,8 @@ export async function follow(guide: string, sections?: readonly string[], user?:
   };
 
   const start = (file: string, ...args: string[]) => {
-    const child = spawn(file, args, { cwd: folder, env, stdio: ['pipe', 'pipe', 'inherit'] });
+    const child = spawn(file, args, { cwd: folder, env });
+    keepErrorsOf(child);
     const ended = new Promise((resolve) => child.once('exit', resolve).once('error', resolve));
     // The folder can only be removed when no program writes to it.
     onTestFinished(async () => {

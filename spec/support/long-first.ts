@@ -1,8 +1,9 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-const LONG = /spec\/sim\/(mutants|properties)\.spec\.ts$/;
+const LONG =
+  /\/(chaos|mutants|properties|planted|first-reply|containers|site|mix|netns|ssr|guides)[.\w]*\.spec\.ts$/;
 
-/** vitest starts large files first. Two small files take minutes, and would keep only one core busy at the end. */
+/** In a new clone, Vitest starts large files first. These small files take long, and would keep only one core busy at the end. */
 export default class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isLong = ({ moduleId }: TestSpecification): number => Number(LONG.test(moduleId));

@@ -67,9 +67,12 @@ export class ElixirPackage {
       });
     const [code, signal] = await once(child, 'close');
     if (code === 0) return output;
-    // This comes last, because a log that is cut keeps its end.
-    const failed = output.match(/^ +\d+\) (?:doc)?test .*(?:\n.+){0,3}/gm) ?? [];
-    throw new Error([output, `mix ${args.join(' ')} has ended with ${code ?? signal}`, ...failed].join('\n'));
+    // The summary of the run keeps the beginning and the end of an error. So leave out what comes before the first failed test.
+    const seed = /seed:? (\d+)/.exec(output)?.[1];
+    const command = ['mix', ...args, ...(seed === undefined ? [] : ['--seed', seed])].join(' ');
+    const names = output.match(/^ +\d+\) .*/gm) ?? [];
+    const failures = output.slice(Math.max(0, output.search(/^ +1\) /m)));
+    throw new Error([`${command} has ended with ${code ?? signal}`, ...names, '', failures].join('\n'));
   }
 
   /** Installs the npm package, as README.md says. */

@@ -1,7 +1,6 @@
 /**
- * What some tests need besides Node.js. If it is missing, they are skipped, and `npm test` says at its end how to get it (`skipped.ts`).
- * It also skips tests that take long. With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, no test is skipped: a test whose needs are missing fails.
- * `.ci/run` installs all packages of `NEEDS`.
+ * What the tests outside of `quick` need besides Node.js. If it is missing, they are skipped, and the end of the run says how to get it.
+ * With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, they fail instead. `.ci/run` installs all packages of `NEEDS`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -17,9 +16,10 @@ declare module 'vitest' {
   }
 }
 
-export const requiresAll = process.env.BEAMISH_REQUIRE_ALL === '1';
+const requiresAll = process.env.BEAMISH_REQUIRE_ALL === '1';
 
-const isInstalled = (command: string) => () => spawnSync('sh', ['-c', `command -v ${command}`]).status === 0;
+export const isInstalled = (command: string) => () =>
+  spawnSync('sh', ['-c', `command -v ${command}`]).status === 0;
 
 /** For each need the packages of Debian and Ubuntu. */
 const NEEDS = {
@@ -32,6 +32,7 @@ const NEEDS = {
   Chromium: { packages: 'chromium', isMet: isInstalled('chromium') },
   PostgreSQL: { packages: 'postgresql', isMet: () => postgresFolder() !== undefined },
   dnsmasq: { packages: 'dnsmasq-base', isMet: isInstalled('dnsmasq') },
+  nftables: { packages: 'nftables', isMet: isInstalled('nft') },
   iproute2: { packages: 'iproute2', isMet: isInstalled('ip') },
 } as const;
 
@@ -53,18 +54,15 @@ export function skipBecause(reason: string): TestOptions {
   return { skip: true, meta: { skippedBecause: reason } };
 }
 
-/** Options for tests that take so long that `npm test` would not end in a few minutes. */
-export const takesLong: TestOptions = requiresAll
-  ? {}
-  : skipBecause('they take long (run them with BEAMISH_REQUIRE_ALL=1)');
+/** Begins a command that runs as root. */
+export const AS_ROOT = process.getuid?.() === 0 ? [] : ['sudo', '-n', 'env', `PATH=${process.env.PATH}`];
 
-/** Options for tests that only work if no other test file has run in the same process. See `isolate` in `vitest.config.ts`. */
-export const needsOwnProcess: TestOptions = requiresAll
-  ? {}
-  : skipBecause('they need a process of their own (run them with BEAMISH_REQUIRE_ALL=1)');
-
-/** How many random runs a test makes: `.ci/run` makes all, and `npm test` a twentieth of them. */
-export const usualRuns = (all: number): number => (requiresAll ? all : Math.ceil(all / 20));
+export function needsRoot(): TestOptions {
+  const [program, ...args] = [...AS_ROOT, 'true'];
+  return spawnSync(program!, args).status === 0
+    ? {}
+    : skipBecause('this user is not root, and sudo asks for a password');
+}
 
 export const missingPackages = (): readonly string[] =>
   Object.values(NEEDS).flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
@@ -77,8 +75,8 @@ export function postgresFolder(): string | undefined {
   return folders.find((folder) => existsSync(join(folder, 'initdb')) && existsSync(join(folder, 'postgres')));
 }
 
-/** Options for tests of `sqlite()`. `.ci/run` runs them on Node.js 24, too. */
+/** Options for tests of `sqlite()`. `.ci/run` runs them on Node.js 24. */
 export const needsSqlite: TestOptions =
   process.getBuiltinModule?.('node:sqlite') === undefined
-    ? { skip: true, meta: { skippedBecause: 'this Node.js has no node:sqlite (install 22.13 or later)' } }
+    ? { skip: true, meta: { skippedBecause: 'this Node.js has no node:sqlite (npm run test:node24)' } }
     : {};

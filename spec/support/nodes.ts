@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { type Node, type NodeOptions, startNode } from '../../src/index.ts';
 import type { LogRecord } from '../../src/platform/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
+import { keepOutput } from './output.ts';
 import { freePort } from './ports.ts';
 
 /** The nodes of one test. They have their own port mapper and unique names. */
@@ -28,6 +29,7 @@ export class Nodes {
   /** Use it as `env.log.write` for nodes that get their own `env`. */
   readonly write = (record: LogRecord): void => {
     this.log.push(record);
+    keepOutput(`${record.level} ${record.node} ${record.area}: ${record.message}\n`);
     for (const hear of this.#hearLog) hear();
   };
 

@@ -1,9 +1,11 @@
 /** Packs the package with npm, as for a release. */
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { vi } from 'vitest';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 export const MODULES = join(ROOT, 'node_modules');
@@ -43,22 +45,57 @@ export function copyProject(folder: string): void {
   symlinkSync(MODULES, join(folder, 'node_modules'));
 }
 
-/** Builds and packs a project, and unpacks the tarball into a folder. */
-export async function packInto(installed: string, project: string): Promise<Packed> {
-  const run = (program: string, args: readonly string[]) =>
-    promisify(execFile)(program, args, { cwd: project, maxBuffer: 2 ** 24 });
-  const { stdout, stderr } = await run('npm', ['pack', '--json', '--silent']);
+/** Builds and packs a copy of this project in a folder. Only the tests of the build need their own; see `sharedPackage`. */
+export async function pack(project: string): Promise<Packed> {
+  copyProject(project);
+  const { stdout, stderr } = await run('npm', ['pack', '--json', '--silent'], project);
   const [packed] = JSON.parse(stdout.slice(stdout.indexOf('[\n'))) as [Packed];
-  mkdirSync(installed, { recursive: true });
-  await run('tar', ['xzf', packed.filename, '--strip-components=1', '-C', installed]);
   return { ...packed, filename: join(project, packed.filename), warnings: stderr };
 }
+
+/** The first test that asks builds the package, and all others wait for it. `.ci/run` sets BEAMISH_BUILD, so that its suites share one too. */
+export async function sharedPackage(): Promise<Packed> {
+  const folder = process.env.BEAMISH_BUILD ?? join(process.env.BEAMISH_COMPILED!, 'build');
+  const result = join(folder, 'result.json');
+  const isFirst = await mkdir(folder).then(
+    () => true,
+    (error) => (error.code === 'EEXIST' ? false : Promise.reject(error)),
+  );
+  if (isFirst) {
+    const outcome = await pack(join(folder, 'project')).catch((error: Error) => error.message);
+    writeFileSync(`${result}.tmp`, JSON.stringify(outcome));
+    renameSync(`${result}.tmp`, result);
+  }
+  await vi.waitUntil(() => existsSync(result), { timeout: 600_000 });
+  const packed = JSON.parse(readFileSync(result, 'utf8')) as Packed | string;
+  if (typeof packed === 'string') throw new Error(`cannot build the package: ${packed}`);
+  return packed;
+}
+
+/** Puts the package into the project of a user, without npm and without its dependencies. Returns its folder. */
+export async function unpackInto(user: string): Promise<string> {
+  const installed = join(user, 'node_modules/beamish');
+  mkdirSync(installed, { recursive: true });
+  await run('tar', ['xzf', (await sharedPackage()).filename, '--strip-components=1'], installed);
+  return installed;
+}
+
+/** Installs packages from the registry, or from files. */
+export const npmInstall = (user: string, ...packages: readonly string[]) =>
+  run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', ...packages], user);
+
+/** If the program fails, the error has its stdout too, where `tsc` and test runners report. */
+export const run = (program: string, args: readonly string[], cwd: string) =>
+  promisify(execFile)(program, args, { cwd, maxBuffer: 2 ** 24 }).catch((error) => {
+    error.message += error.stdout ?? '';
+    throw error;
+  });
 
 /** Gives the project of a user the packages that Beamish and its types need, and some `others`, from the dependencies of this project. */
 export function linkModules(user: string, ...others: readonly string[]): void {
   for (const name of ['xstate', 'ws', 'fast-check', 'pure-rand', '@types/node', 'undici-types', ...others]) {
     const link = join(user, 'node_modules', name);
     mkdirSync(dirname(link), { recursive: true });
-    symlinkSync(join(MODULES, name), link);
+    if (!existsSync(link)) symlinkSync(join(MODULES, name), link);
   }
 }

@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { onTestFinished } from 'vitest';
+import { keepErrorsOf } from './output.ts';
 
 export class Program {
   readonly lines: string[] = [];
@@ -12,7 +13,8 @@ export class Program {
   constructor(command: readonly string[], options: { readonly cwd?: string; readonly env?: object } = {}) {
     const [file = '', ...args] = command;
     const env = { ...process.env, ...options.env };
-    this.#child = spawn(file, args, { ...options, env, stdio: ['pipe', 'pipe', 'inherit'] });
+    this.#child = spawn(file, args, { ...options, env });
+    keepErrorsOf(this.#child);
     this.#ended = once(this.#child, 'exit');
     createInterface({ input: this.#child.stdout! }).on('line', (line) => {
       this.lines.push(line);

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
+import { keepErrorsOf } from './output.ts';
 
 /** A browser and three programs are slow on a busy machine. This time limit only ends a test that hangs. */
 export const LONG = { timeout: 240_000 };
@@ -34,8 +35,9 @@ export async function startServer(
   const child = spawn(process.execPath, ['--import', tsx, file, ...args.map(String)], {
     cwd,
     env: { ...process.env, ...variables },
-    stdio: ['ignore', 'pipe', 'inherit'],
+    stdio: ['ignore', 'pipe', 'pipe'],
   });
+  keepErrorsOf(child);
   onTestFinished(() => kill(child));
   const lines: string[] = [];
   createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));

@@ -5,14 +5,14 @@ import { isNodeName } from '../../src/node-name.ts';
 import { anyDatagram, anyNodeName, anySchedule, anyTerm, clusterCommands } from '../../src/testing/index.ts';
 import { plainFormat } from '../../src/wire/gossip/datagram.ts';
 import { encryptedFormat } from '../../src/wire/gossip/encrypted.ts';
-import { usualRuns } from '../support/needs.ts';
+import { runs } from '../support/seeds.ts';
 
 describe('generators of random test data', () => {
   it('anyTerm generates values that do not change when they are encoded and decoded', () => {
     fc.assert(
       fc.property(anyTerm(), (term) => equalTerms(decodeTerm(encodeTerm(term)), term)),
       {
-        numRuns: usualRuns(500),
+        numRuns: runs(500),
       },
     );
   });
@@ -33,7 +33,7 @@ describe('generators of random test data', () => {
         if (kind === 'heartbeat') expect(decoded).toEqual({ node });
         if (kind === 'noise') expect(decoded).toHaveProperty('ignored');
       }),
-      { numRuns: usualRuns(300), seed: 1 },
+      { numRuns: runs(300), seed: 1 },
     );
     expect(kinds.size).toBe(3);
   });

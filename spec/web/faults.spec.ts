@@ -1,13 +1,13 @@
 /** Pages follow a feed in a simulated cluster, while nodes crash, drain and lose connections, and pages reload. */
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, type FeedPosition, type FeedState, hosts, memory, startNode } from '../../src/index.ts';
 import { explore } from '../../src/testing/index.ts';
 import { serve } from '../../src/web/index.ts';
-import { takesLong } from '../support/needs.ts';
+import { overSeeds, seedsFor } from '../support/seeds.ts';
 
 const SERVERS = ['a', 'b', 'c'];
 
@@ -88,27 +88,31 @@ async function client() {
   return { readers, confirmed };
 }
 
-it('no event is lost, doubled or out of order', takesLong, async () => {
+it('no event is lost, doubled or out of order', async () => {
+  const seeds = seedsFor(25);
   let events = 0;
-  await explore(
-    {
-      programs,
-      client,
-      check: async ({ readers, confirmed }) => {
-        const log = page(1).log('1');
-        await log.add('last');
-        await sleep(20_000);
-        const all = await log.all();
-        expect(all).toEqual(expect.arrayContaining(confirmed));
-        for (const got of readers) expect(got).toEqual(all);
-        events += all.length;
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await overSeeds(seeds, async (seed) => {
+    // Without this variable, `explore` always begins with seed 1.
+    vi.stubEnv('BEAMISH_SIM_SEED', String(seed));
+    await explore(
+      {
+        programs,
+        client,
+        check: async ({ readers, confirmed }) => {
+          const log = page(1).log('1');
+          await log.add('last');
+          await sleep(20_000);
+          const all = await log.all();
+          expect(all).toEqual(expect.arrayContaining(confirmed));
+          for (const got of readers) expect(got).toEqual(all);
+          events += all.length;
+        },
       },
-    },
-    {
-      seeds: Number(process.env.BEAMISH_FEED_SEEDS ?? 25),
-      processes: 1,
-      faults: ['crash', 'stop', 'restart', 'partition', 'hold', 'pause', 'reset', 'halfOpen'],
-    },
-  );
-  expect(events).toBeGreaterThan(25 * 20);
+      {
+        faults: ['crash', 'stop', 'restart', 'partition', 'hold', 'pause', 'reset', 'halfOpen'],
+      },
+    );
+  });
+  expect(events).toBeGreaterThan(seeds.length * 20);
 });

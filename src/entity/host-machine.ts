@@ -4,7 +4,7 @@
  *
  * It does no I/O and reads no clock: `step` takes an event and returns actions, and `host.ts` carries them
  * out. All of its state is in plain fields, so that a test can copy it, and try every order of events
- * (`spec/entity/search.spec.ts`).
+ * (`spec/entity/search.deep.spec.ts`).
  */
 import { Coordinator, type Give, type Reply, type Report, SETTLE_MS } from './coordinator.ts';
 import { BEAT_MS, type Beat, HEARD_MS, Hearing, LEASE_MS, mayJoin, type View } from './hearing.ts';

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { lookups } from '../../../src/platform/node/lookups.ts';
 import { streams } from '../../../src/platform/node/streams.ts';
+import { keepErrorsOf } from '../../support/output.ts';
 import { Recorded } from '../../support/platform/streams-suite.ts';
 
 /** A program that listens. Its queue for connections that it has not accepted yet is very short. */
@@ -17,7 +18,8 @@ afterEach(() => void vi.restoreAllMocks());
 // Only Linux has several loopback addresses.
 describe.skipIf(process.platform !== 'linux')('a host with two addresses', () => {
   it('is reached at the slow address if the other address refuses the connection', async () => {
-    const child = spawn(process.execPath, ['-e', LISTENER], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(process.execPath, ['-e', LISTENER], { stdio: ['ignore', 'pipe', 'pipe'] });
+    keepErrorsOf(child);
     onTestFinished(() => void child.kill('SIGKILL'));
     const port = Number((await once(child.stdout, 'data'))[0]);
     // The suspended program accepts no connection. When its queue is full, Linux drops the first packet of each new connection.

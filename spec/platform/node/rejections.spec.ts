@@ -8,7 +8,6 @@ import { describe, expect, it } from 'vitest';
 import { startNode } from '../../../src/index.ts';
 import { platformEnv } from '../../../src/platform/node/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { takesLong } from '../../support/needs.ts';
 
 const ON_BY_DEFAULT = Number.parseInt(process.versions.node, 10) >= 24;
 
@@ -44,7 +43,7 @@ const play = (scene: string, asyncContext?: 'on' | 'off', ...flags: string[]): P
     ...(asyncContext === undefined ? [] : [asyncContext]),
   ]);
 
-describe('with asyncContext, an unhandled rejection', takesLong, () => {
+describe('with asyncContext, an unhandled rejection', () => {
   it('is the exit reason of the process whose handler made the promise, before or after an await', async () => {
     const { said, stderr, code } = await play('handlers', 'on');
     expect(said).toEqual([

@@ -6,6 +6,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ConnectionError } from '../../../src/errors.ts';
 import { streams } from '../../../src/platform/node/streams.ts';
 import type { StreamListenOptions } from '../../../src/platform/streams.ts';
+import { keepErrorsOf } from '../../support/output.ts';
 import { Recorded, streamsSuite } from '../../support/platform/streams-suite.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -156,7 +157,8 @@ describe('a TCP stream', () => {
     const program =
       "const s = require('node:net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => {" +
       "process.stdout.write(String(s.address().port)); process.kill(process.pid, 'SIGSTOP'); })";
-    const frozen = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const frozen = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'pipe'] });
+    keepErrorsOf(frozen);
     onTestFinished(() => void frozen.kill('SIGKILL'));
     const [port] = await once(frozen.stdout, 'data');
     const made: Recorded[] = [];

@@ -9,7 +9,6 @@ import { actor, OptionsError, startNode } from '../../../src/index.ts';
 import { platformEnv } from '../../../src/platform/node/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { takesLong } from '../../support/needs.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../support/watchdog/program.ts', import.meta.url));
 let folder: string;
@@ -31,7 +30,7 @@ function run(
   return new Promise((resolve) => child.once('close', (code) => resolve({ code, output })));
 }
 
-describe('the watchdog', takesLong, () => {
+describe('the watchdog', () => {
   const expectLines = (log: string): void => {
     const lines = readFileSync(log, 'utf8').trimEnd().split('\n');
     const start = String.raw`^\S+Z warn \S+@127\.0\.0\.1 process: `;

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { keepErrorsOf } from '../output.ts';
 import { ip, tc, within } from './ip.ts';
 
 const RELAY_SOURCE = fileURLToPath(new URL('./relay.c', import.meta.url));
@@ -66,7 +67,8 @@ export async function relayBetween(
   execFileSync('gcc', ['-O1', '-o', program, RELAY_SOURCE], { stdio: 'pipe' });
   const order = [seed, LOSS_PERCENT, DELAY_MS].map(String);
   const [file, ...args] = within(namespace, [program, ...order, near, far]);
-  const child = spawn(file, args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  const child = spawn(file, args);
+  keepErrorsOf(child);
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const next = async (): Promise<string> => {
     const { value } = await lines.next();

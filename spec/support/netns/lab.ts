@@ -4,7 +4,7 @@ import { describe, it } from 'vitest';
 import type { GossipOptions, NodeOptions } from '../../../src/index.ts';
 import { compiled } from '../compiled.ts';
 import { needsNamespaces } from '../namespaces.ts';
-import { needs, takesLong } from '../needs.ts';
+import { needs } from '../needs.ts';
 import { type BadCable, type Disturbance, disturbance, netemOn, relayBetween } from './disturbance.ts';
 import { ip, within } from './ip.ts';
 
@@ -52,7 +52,7 @@ export function describeNetns(title: string, suite: () => void): void {
     ip('netns', 'exec', probe, 'true');
     ip('netns', 'del', probe);
   });
-  describe(title, { ...takesLong, ...namespaces, ...needs('iproute2') }, suite);
+  describe(title, { ...namespaces, ...needs('iproute2') }, suite);
 }
 
 export function itOnBadCables(title: string, test: (by: Disturbance) => Promise<void>): void {

@@ -21,7 +21,7 @@ export function hasCommit(commit: string): boolean {
   }
 }
 
-/** Returns options for `describe`. Without the commit, `npm test` skips the tests, and `.ci/run` fails. */
+/** Returns options for `describe`. */
 export function needsCommit(commit: string): TestOptions {
   return hasCommit(commit) ? {} : skipBecause(`this clone has no commit ${commit} (git fetch --unshallow)`);
 }

@@ -12,7 +12,7 @@ import {
   TermDecoder,
 } from '../../../src/term/index.ts';
 import { anyTerm } from '../../../src/testing/index.ts';
-import { usualRuns } from '../../support/needs.ts';
+import { runs } from '../../support/seeds.ts';
 import { decodeExactly, simpleDecode } from './simple-decoder.ts';
 import { tag } from './tagged.ts';
 
@@ -40,7 +40,7 @@ describe('any term', () => {
       fc.property(term, (value) => {
         expect(equalTerms(decodeExactly(encodeTerm(value)), value)).toBe(true);
       }),
-      { numRuns: usualRuns(1500) },
+      { numRuns: runs(1500) },
     );
   });
 
@@ -54,7 +54,7 @@ describe('any term', () => {
         expect(tag(shared.decode(bytes, 1, bytes.length))).toEqual(expected);
         expect(shared.position).toBe(bytes.length);
       }),
-      { numRuns: usualRuns(1500) },
+      { numRuns: runs(1500) },
     );
   });
 
@@ -64,7 +64,7 @@ describe('any term', () => {
         const first = decodeTerm(encodeTerm(value));
         expect(tag(decodeTerm(encodeTerm(first)))).toEqual(tag(first));
       }),
-      { numRuns: usualRuns(700) },
+      { numRuns: runs(700) },
     );
   });
 
@@ -75,7 +75,7 @@ describe('any term', () => {
           tag(decodeTerm(encodeTerm(value))),
         );
       }),
-      { numRuns: usualRuns(300) },
+      { numRuns: runs(300) },
     );
   });
 
@@ -86,7 +86,7 @@ describe('any term', () => {
         for (let cut = 0; cut < bytes.length; cut += 1 + (bytes.length >> 7))
           expect(outcome(() => decodeTerm(bytes.subarray(0, cut)))).toBe('refused');
       }),
-      { numRuns: usualRuns(300) },
+      { numRuns: runs(300) },
     );
   });
 
@@ -104,7 +104,7 @@ describe('any term', () => {
           Buffer.from(encodeTerm(value)).subarray(1),
         );
       }),
-      { numRuns: usualRuns(500) },
+      { numRuns: runs(500) },
     );
   });
 });
@@ -124,7 +124,7 @@ describe('compareTerms', () => {
         expect(compareTerms(x, z)).toBeLessThanOrEqual(0);
         if (equalTerms(a, b)) expect(compareTerms(a, b)).toBe(0);
       }),
-      { numRuns: usualRuns(1000) },
+      { numRuns: runs(1000) },
     );
   });
 });
@@ -138,7 +138,7 @@ describe('decodeTerm', () => {
         const bytes = Uint8Array.from([131, ...rest]);
         expect(outcome(() => decodeTerm(bytes))).toEqual(rest[0] === 80 ? 'refused' : simpleOutcome(bytes));
       }),
-      { numRuns: usualRuns(20_000) },
+      { numRuns: runs(20_000) },
     );
   });
 
@@ -151,7 +151,7 @@ describe('decodeTerm', () => {
         if (bytes[1] === 80) return;
         expect(outcome(() => decodeTerm(bytes))).toEqual(simpleOutcome(bytes));
       }),
-      { numRuns: usualRuns(5000) },
+      { numRuns: runs(5000) },
     );
   });
 
@@ -171,7 +171,7 @@ describe('decodeTerm', () => {
           expect(JSON.stringify(tag(decoded)).length).toBeLessThan(2000 + bytes.length * 200);
         },
       ),
-      { numRuns: usualRuns(3000) },
+      { numRuns: runs(3000) },
     );
   });
 });

@@ -6,7 +6,7 @@ import { EncodeError } from '../../../src/errors.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';
 import { AtomMap, atom, type Float, float, ImproperList, Tuple, tuple } from '../../../src/term/index.ts';
 import { MSGPACK_MAGIC } from '../../../src/wire/payload/heads.ts';
-import { takesLong, usualRuns } from '../../support/needs.ts';
+import { runs } from '../../support/seeds.ts';
 import { codec, payload, read, trip, written } from './round-trip.ts';
 import { anyValue, plain, SURVIVES } from './values.ts';
 
@@ -21,7 +21,7 @@ describe('MsgpackPayload', () => {
       fc.property(anyValue, (value) => {
         expect(plain(trip(value))).toStrictEqual(plain(value));
       }),
-      { numRuns: usualRuns(1_000) },
+      { numRuns: runs(1_000) },
     );
   });
 
@@ -126,7 +126,7 @@ describe('MsgpackPayload', () => {
     expect(both.map(({ cause }) => (cause as Error).message)).toEqual(['why', 'why']);
   });
 
-  it('carries an error with more than 1,024 nested causes, without the last ones', takesLong, () => {
+  it('carries an error with more than 1,024 nested causes, without the last ones', () => {
     let error = new Error('innermost');
     for (let i = 0; i < 1_100; i++) error = new Error('e', { cause: error });
     let causes = 0;
@@ -221,7 +221,7 @@ describe('MsgpackPayload and the npm package for MessagePack', () => {
           expect(library.decode(written(value).subarray(1))).toStrictEqual(library.decode(bytes));
         },
       ),
-      { numRuns: usualRuns(500) },
+      { numRuns: runs(500) },
     );
   });
 

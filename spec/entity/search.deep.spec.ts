@@ -1,0 +1,36 @@
+/**
+ * Tries every order of a few steps with three hosts and one key: starts, calls, pauses, kills, drains, cuts of the network, and time that
+ * passes. It also puts bugs into the source code, and must find each of them.
+ */
+import { describe, expect, it } from 'vitest';
+import { moduleWith } from '../properties/mutants/build.ts';
+import { BUGS, RUNNING, SPLIT, WITHOUT_A } from './search/bugs.ts';
+import { type SearchOptions, search } from './search/search.ts';
+
+const SEARCHES: readonly SearchOptions[] = [
+  ...[false, true].flatMap((hasStorage) =>
+    [5, 500].flatMap((latencyMs) =>
+      [RUNNING, WITHOUT_A, SPLIT].map((before) => ({ depth: 2, hasStorage, latencyMs, before })),
+    ),
+  ),
+  { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
+];
+
+describe('three hosts with one key', () => {
+  it('keep their promises in every order of the next steps', { timeout: 600_000 }, () => {
+    for (const options of SEARCHES) {
+      const { problem, states } = search(options);
+      expect(problem).toBeUndefined();
+      const { depth, latencyMs, hasStorage } = options;
+      console.log(
+        `${depth} steps, ${latencyMs} ms, ${hasStorage ? 'with' : 'without'} a storage: ${states} states`,
+      );
+    }
+  });
+
+  for (const [at, { foundBy, ...bug }] of BUGS.entries())
+    it(`break a promise with this bug: ${bug.bug}`, { timeout: 600_000 }, async () => {
+      const changed = await moduleWith('spec/entity/search/search.ts', bug, `search ${at}`);
+      expect((changed.search as typeof search)(foundBy).problem).toEqual(expect.any(String));
+    });
+});

@@ -1,0 +1,68 @@
+/** The steps before a search, and bugs that the search must find. `find` must occur exactly once in `file`. */
+
+export const RUNNING = ['start a', 'start b', 'wait 12000', 'call a', 'call b'];
+export const WITHOUT_A = ['start b', 'start c', 'wait 12000', 'call b'];
+/** The network is split, and both parts have handled calls since. */
+export const SPLIT = [
+  'start a',
+  'start b',
+  'wait 12000',
+  'call a',
+  'cut a',
+  'wait 12000',
+  'call a',
+  'call b',
+  'call b',
+];
+
+export const BUGS = [
+  {
+    bug: 'a host takes free keys before each node that it finds has answered',
+    file: 'entity/coordinator.ts',
+    find: '      !mayGrow &&\n',
+    replace: '',
+    foundBy: { depth: 2, hasStorage: false, latencyMs: 5, before: RUNNING },
+  },
+  {
+    bug: 'if two parts were never one cluster, the part with the smaller name keeps the key, not the older one',
+    file: 'entity/coordinator.ts',
+    find: 'return this.startOf(host) < this.startOf(owner);',
+    replace: 'return host < owner;',
+    foundBy: { depth: 3, hasStorage: false, latencyMs: 500, before: WITHOUT_A },
+  },
+  {
+    bug: 'after a split, processes go on with older states than the saved ones',
+    file: 'entity/host-machine.ts',
+    find: "this.do({ type: 'check states' });",
+    replace: '',
+    foundBy: { depth: 2, hasStorage: true, latencyMs: 5, before: SPLIT },
+  },
+  {
+    bug: 'if two hosts run the same key, none of them gives it up',
+    file: 'entity/coordinator.ts',
+    find: 'else give.push({ entity, shard, to: owner, isConflict: true });',
+    replace: '',
+    foundBy: { depth: 1, hasStorage: false, latencyMs: 5, before: SPLIT },
+  },
+  {
+    bug: 'after a split, a host never learns that a host of the other part has ended',
+    file: 'entity/host-machine.ts',
+    find: "if (port !== undefined) this.do({ type: 'probe', node, creation, port });",
+    replace: 'continue;',
+    foundBy: { depth: 2, hasStorage: true, latencyMs: 5, before: SPLIT },
+  },
+  {
+    bug: 'a host reports only once',
+    file: 'entity/host-machine.ts',
+    find: "this.reporting = this.reporting === 'must repeat' ? 'repeats after moves' : 'idle';",
+    replace: '',
+    foundBy: { depth: 1, hasStorage: false, latencyMs: 5, before: RUNNING },
+  },
+  {
+    bug: 'hosts pass on when others have lost a node, and the time becomes later with each heartbeat',
+    file: 'entity/hearing.ts',
+    find: 'Number.isFinite(this.noticedMs) ? nowMs - this.noticedMs : -1',
+    replace: 'Number.isFinite(this.lostAtMs) ? nowMs - this.lostAtMs : -1',
+    foundBy: { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
+  },
+];

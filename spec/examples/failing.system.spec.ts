@@ -1,0 +1,87 @@
+/** The tests that the guides show really fail when they should. Each is taken from its guide, and runs as a real process. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { Project } from '../support/project.ts';
+
+const read = (path: string) => readFileSync(new URL(`../../examples/${path}`, import.meta.url), 'utf8');
+
+/** Returns the one code block of a guide that contains `part`. */
+function blockOf(guide: string, part: string): string {
+  const blocks = [...read(`${guide}/README.md`).matchAll(/^```\w*\n(.*?)^```$/gms)].map(([, code]) => code!);
+  const found = blocks.filter((code) => code.includes(part));
+  expect(found).toHaveLength(1);
+  return found[0]!;
+}
+
+function changed(code: string, from: string, to: string): string {
+  expect(code).toContain(from);
+  return code.replace(from, to);
+}
+
+const asTest = (test: string, files = {}) =>
+  new Project({ ...files, 'shop.test.ts': test }).run('--import', 'tsx', '--test', 'shop.test.ts');
+const asScript = (script: string, files = {}) =>
+  new Project({ ...files, 'script.ts': script }).run('--import', 'tsx', 'script.ts');
+const failure = (text: string) => ({ code: 1, output: expect.stringContaining(text) });
+
+describe('services/README.md', () => {
+  const shop = (status: number) => ({
+    'src/main.ts': `import { createServer } from 'node:http';
+      createServer((_, response) => response.writeHead(${status}).end()).listen(Number(process.env.PORT));`,
+  });
+
+  it('the first test fails if the shop answers with an error', async () => {
+    const test = blockOf('services', "test('the shop answers'");
+    expect(await asTest(test, shop(500))).toEqual(failure('500 !== 200'));
+  });
+
+  it('the script with explore fails if the shop answers with an error', async () => {
+    const ended = await asScript(blockOf('services', 'await explore('), shop(500));
+    expect(ended).toEqual(failure('the shop answers 500 when all faults are over'));
+    expect(ended.output).toContain('replay: BEAMISH_SIM_SEED=');
+  });
+
+  describe('the test with a database', () => {
+    // In place of PGlite, which takes seconds to start, a small server speaks the protocol of PostgreSQL.
+    const database = {
+      'node_modules/@electric-sql/pglite/index.js':
+        'exports.PGlite = { create: async () => ({ exec: async () => {} }) };',
+      'node_modules/@electric-sql/pglite-socket/index.js': `
+        const { serveStatements } = require('${new URL('../support/statements.ts', import.meta.url).pathname}');
+        exports.PGLiteSocketServer = class { start = serveStatements };`,
+    };
+    const run = (code: string) =>
+      asTest(blockOf('services', 'PGlite.create'), { ...database, 'shop.ts': code });
+
+    it('fails with the line that the guide shows', async () => {
+      const line = blockOf('services', 'crash uncaught error').trim();
+      expect(await run(read('services/shop.ts'))).toEqual(failure(line));
+    });
+
+    it('passes with the fix that the guide shows', async () => {
+      const [, fix] = /`(pool\.on\(.*?)`/.exec(read('services/README.md'))!;
+      expect(await run(`${read('services/shop.ts')}${fix}`)).toMatchObject({ code: 0 });
+    });
+  });
+});
+
+describe('simulation/README.md', () => {
+  it('the property fails a script for the simple account', async () => {
+    const script = `${read('simulation/property.ts')}
+      import { SimpleAccount } from './transfer.ts';
+      await fc.assert(moneyIsKept(SimpleAccount), { seed: 4, numRuns: 1_000, endOnFailure: true });`;
+    expect(script).toContain(blockOf('simulation', 'function moneyIsKept'));
+    const ended = await asScript(script, { 'transfer.ts': read('simulation/transfer.ts') });
+    expect(ended).toEqual(failure('expected 5 in the account and 0 in the till'));
+  });
+});
+
+describe('testing/README.md', () => {
+  it.each([
+    ['a counter adds', '(count += by)', '() => by', 'a function cannot be sent'],
+    ['an offer ends', 'isOpen = false;', '', 'true !== false'],
+    ['a stock survives', 'await self.save();', '', '9 !== 5'],
+  ])('the test "%s" fails for an actor with a bug', async (title, right, wrong, text) => {
+    expect(await asTest(changed(blockOf('testing', title), right, wrong))).toEqual(failure(text));
+  });
+});

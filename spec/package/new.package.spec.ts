@@ -1,0 +1,109 @@
+/** `beamish new`, run from an installed package. */
+import { spawn } from 'node:child_process';
+import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { keepErrorsOf } from '../support/output.ts';
+import { linkModules, npmInstall, type Packed, run, sharedPackage, unpackInto } from '../support/packed.ts';
+import { freePort } from '../support/ports.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'beamish-new-'));
+const user = join(folder, 'user');
+let installed: string;
+let packed: Packed;
+
+beforeAll(async () => {
+  packed = await sharedPackage();
+  installed = await unpackInto(user);
+  linkModules(user);
+});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+it.each([
+  ['a version', { dependencies: { beamish: '^0.1.0' } }, /^\^\d/],
+  ['a tag', { devDependencies: { beamish: 'latest' } }, /^\^\d/],
+  ['a tarball', { dependencies: { beamish: 'file:../beamish.tgz' } }, /^file:beamish-.*\.tgz$/],
+  ['a Git repository', { dependencies: { beamish: 'git+ssh://git@host/beamish.git' } }, /^file:beamish-/],
+  ['a workspace', { dependencies: { beamish: 'workspace:*' } }, /^file:beamish-/],
+  [
+    'a version that is overridden',
+    { dependencies: { beamish: '^0.1.0' }, resolutions: { beamish: 'file:beamish.tgz' } },
+    /^file:beamish-/,
+  ],
+  ['another package that depends on it', {}, /^file:beamish-/],
+])(
+  'a project made by an installation from %s gets it from there, or as a file',
+  async (_from, manifest, expected) => {
+    writeFileSync(join(user, 'package.json'), JSON.stringify(manifest));
+    const app = join(folder, 'made');
+    onTestFinished(() => rmSync(app, { recursive: true }));
+    await run(process.execPath, [join(installed, 'dist/cli/main.js'), 'new', app], user);
+    const { dependencies } = JSON.parse(readFileSync(join(app, 'package.json'), 'utf8'));
+    expect(dependencies.beamish).toMatch(expected);
+    const files = readdirSync(app).filter((name) => name.endsWith('.tgz'));
+    expect(files.map((name) => `file:${name}`)).toEqual(
+      dependencies.beamish.startsWith('file:') ? [dependencies.beamish] : [],
+    );
+  },
+);
+
+it('a project made by an installation with hard links, as by pnpm, gets all files', async () => {
+  writeFileSync(join(user, 'package.json'), '{}');
+  const app = join(folder, 'made');
+  const twin = join(installed, 'dist/twin.js');
+  linkSync(join(installed, 'dist/index.js'), twin);
+  onTestFinished(() => {
+    for (const path of [app, twin]) rmSync(path, { recursive: true });
+  });
+  await run(process.execPath, [join(installed, 'dist/cli/main.js'), 'new', app], user);
+  const { stdout } = await run('tar', ['-tvzf', join(app, basename(packed.filename))], user);
+  expect(stdout).toContain('dist/twin.js');
+  expect(stdout.split('\n').filter((line) => line.startsWith('h'))).toEqual([]);
+});
+
+it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
+  timeout: 600_000,
+}, async () => {
+  const parent = join(folder, 'newcomer');
+  const app = join(parent, 'my-app');
+  mkdirSync(parent);
+  writeFileSync(join(parent, 'package.json'), '{}');
+  await npmInstall(parent, packed.filename);
+  const { stdout } = await run('npx', ['beamish', 'new', 'my-app'], parent);
+  expect(stdout).toContain('cd my-app && npm install && npm start');
+  // The new project needs nothing outside of its folder.
+  rmSync(join(parent, 'node_modules'), { recursive: true });
+  await npmInstall(app);
+  await run('npm', ['run', 'check'], app);
+  await run('npm', ['test'], app);
+
+  // A new user has no cookie.
+  const { BEAMISH_COOKIE: _, ...variables } = process.env;
+  const env = { ...variables, HOME: parent, ERL_EPMD_PORT: String(await freePort()) };
+  const start = async (end: (npm: number, office: number) => void) => {
+    const npm = spawn('npm', ['start'], {
+      cwd: app,
+      env,
+      detached: true,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    keepErrorsOf(npm);
+    const pids = new Map<string, number>();
+    let last = '';
+    // The output ends when both programs have ended.
+    for await (const line of createInterface({ input: npm.stdout })) {
+      last = line;
+      const [, node, pid] = /^(\w+) is process (\d+)$/.exec(line) ?? [];
+      if (node !== undefined) pids.set(node, Number(pid));
+      if (line === 'shop counts 12') end(npm.pid!, pids.get('office')!);
+    }
+    expect(last).toMatch(/^shop counts /);
+    expect(new Set(pids.values()).size).toBe(2);
+  };
+  // If the first program crashes, the second one ends too.
+  await start((_npm, office) => process.kill(office, 'SIGKILL'));
+  // Like Ctrl+C in a terminal, this sends the signal to npm and to both programs.
+  await start((npm) => process.kill(-npm, 'SIGINT'));
+});

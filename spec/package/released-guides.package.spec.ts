@@ -1,0 +1,101 @@
+/**
+ * Programs that users copied from the guides of a release keep working. Takes the guides and the example files from the commit of each
+ * release, and compiles and runs them with today's packed package.
+ */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { follow } from '../support/follow.ts';
+import { type Block, blocksOf, compile, expectToRun, filesIn, standalone } from '../support/guides.ts';
+import { needs } from '../support/needs.ts';
+import { describeNetns } from '../support/netns/lab.ts';
+import { linkModules, unpackInto } from '../support/packed.ts';
+import { extract, hasCommit, needsCommit } from '../support/releases/earlier.ts';
+
+/** How many TypeScript blocks the guides have, and how many of them are compiled, run alone, and compared with a `text` block. */
+const RELEASES = [{ commit: '12f086f1', blocks: 54, compiled: 44, run: 36, compared: 24 }];
+
+/** The guides whose programs run at the same time: the sections to follow (or all), and the languages of their blocks. */
+const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, blocks: string][]> = {
+  '12f086f1': [
+    ['first-actor', undefined, 'ts sh ts sh sh sh'],
+    ['shop', ['1. The stock', '2. The server', '3. Try it'], 'ts ts sh sh sh sh sh'],
+    ['erlang', undefined, 'js sh erlang elixir elixir js sh'],
+    ['values', ["JSON instead of Erlang's terms"], 'ts elixir'],
+    ['supervision', ['From Elixir'], 'ts elixir elixir elixir'],
+  ],
+};
+
+/** The options of `tsconfig.json` that the example files rely on. */
+const EXAMPLE_OPTIONS = ['--noUncheckedIndexedAccess', '--lib', 'es2023,esnext.disposable'];
+
+/** Some blocks simulate the reader's service, `src/main.ts`. */
+const SERVICE = `
+  import { createServer } from 'node:http';
+  createServer((_request, response) => response.end()).listen(Number(process.env.PORT));`;
+
+/** PGlite is no dependency of this project, so blocks that import it are only compiled. */
+const PGLITE = '@electric-sql/';
+
+let user: string;
+
+beforeAll(async () => {
+  user = mkdtempSync(join(tmpdir(), 'beamish-released-'));
+  await unpackInto(user);
+  linkModules(user, 'tsx', 'vite', 'vitest', 'pg', '@types/pg', 'jpeg-js');
+});
+afterAll(() => rmSync(user, { recursive: true, force: true }));
+
+/** Reads the blocks while vitest collects the tests, before any hook runs. */
+function releasedBlocks(commit: string): Block[] {
+  const root = mkdtempSync(join(tmpdir(), 'beamish-guides-'));
+  try {
+    extract(commit, ['README.md', 'examples'], root);
+    return blocksOf(root, ['README.md', ...filesIn(root, 'examples', '.md')]);
+  } finally {
+    rmSync(root, { recursive: true });
+  }
+}
+
+for (const { commit, ...counts } of RELEASES)
+  describe(`the guides of ${commit}`, needsCommit(commit), () => {
+    const blocks = hasCommit(commit) ? releasedBlocks(commit) : [];
+    // A block without imports is a fragment. Most are excerpts of the example files, which are compiled too.
+    const programs = blocks.filter(({ code }) => /^import /m.test(code));
+    const alone = standalone(programs).filter(({ code }) => !code.includes(PGLITE));
+    const folder = () => join(user, commit);
+
+    beforeAll(async () => {
+      extract(commit, ['examples'], folder());
+      const examples = filesIn(folder(), 'examples', '.ts');
+      writeFileSync(join(folder(), 'pglite.d.ts'), `declare module '${PGLITE}*';`);
+      await compile(folder(), programs, [...EXAMPLE_OPTIONS, ...examples, 'pglite.d.ts']);
+      for (const { file } of alone.filter(({ code }) => code.includes("'src/main.ts'"))) {
+        const sources = join(folder(), dirname(file), 'src');
+        mkdirSync(sources, { recursive: true });
+        writeFileSync(join(sources, 'main.ts'), SERVICE);
+      }
+    });
+
+    it('compile, and no block is lost', () => {
+      expect({
+        blocks: blocks.length,
+        compiled: programs.length,
+        run: alone.length,
+        compared: alone.filter(({ output }) => output !== undefined).length,
+      }).toEqual(counts);
+    });
+
+    describeNetns('a program', () => {
+      for (const block of alone) it(`runs as printed: ${block.name}`, () => expectToRun(folder(), block));
+    });
+
+    for (const [guide, sections, languages] of FOLLOWED[commit] ?? []) {
+      const beam = languages.includes('elixir') ? needs('Erlang', 'Elixir') : {};
+      it(`the programs of examples/${guide} work together`, beam, async () => {
+        const path = join(folder(), 'examples', guide, 'README.md');
+        expect(await follow(path, sections, user)).toBe(languages);
+      });
+    }
+  });

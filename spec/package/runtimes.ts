@@ -1,0 +1,36 @@
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { it } from 'vitest';
+import { needs } from '../support/needs.ts';
+import { npmInstall, run, sharedPackage } from '../support/packed.ts';
+
+const node = (version: string): string => `node-${process.platform}-${process.arch}@${version}`;
+
+/** The npm package of a runtime, and the command that runs a file. */
+type Runtime = readonly [from: string, command: string];
+
+export const NEWEST_NODE: Runtime = [node('26'), 'node'];
+export const OTHER_RUNTIMES: readonly Runtime[] = [
+  ...['20.19.0', '22.12.0', '22', '24'].map((version) => [node(version), 'node'] as const),
+  ['bun@1', 'bun'],
+  ['deno@2', 'deno run --allow-all'],
+];
+
+/** Installs a runtime and the package, and lets two nodes on this runtime and an Erlang node call each other. */
+export function itRunsOn([from, command]: Runtime, { concurrent = false } = {}): void {
+  it(`works on ${from}`, { ...needs('Erlang'), concurrent, timeout: 900_000 }, async ({
+    expect,
+    onTestFinished,
+  }) => {
+    const user = mkdtempSync(join(tmpdir(), 'beamish-runtime-'));
+    onTestFinished(() => rmSync(user, { recursive: true, force: true }));
+    writeFileSync(join(user, 'package.json'), '{ "type": "module" }');
+    cpSync(join(import.meta.dirname, '../support/package/calls.mjs'), join(user, 'calls.mjs'));
+    await npmInstall(user, from, (await sharedPackage()).filename);
+    const [program, ...args] = command.split(' ');
+    await expect(
+      run(join(user, 'node_modules/.bin', program!), [...args, 'calls.mjs'], user),
+    ).resolves.toBeDefined();
+  });
+}

@@ -1,0 +1,33 @@
+/**
+ * Runs the simulations of whole clusters with chosen seeds:
+ *
+ *     npm run test:sim                         the seeds 1 to 200
+ *     npm run test:sim -- --seeds 1000         the seeds 1 to 1,000
+ *     npm run test:sim -- --seed 7 -t NAME     only seed 7, only tests with NAME in their title
+ */
+import { spawn } from 'node:child_process';
+import { parseArgs } from 'node:util';
+
+const { values } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '200' },
+    seed: { type: 'string' },
+    testNamePattern: { type: 'string', short: 't' },
+  },
+});
+for (const [name, text] of Object.entries({ seeds: values.seeds, seed: values.seed }))
+  if (text !== undefined && !/^[1-9]\d*$/.test(text)) {
+    console.error(`--${name}: expected a whole number above 0, got ${text}`);
+    process.exit(1);
+  }
+const env = {
+  ...process.env,
+  BEAMISH_SEED: values.seed ?? '1',
+  BEAMISH_RUNS: values.seed === undefined ? values.seeds : '1',
+};
+const files = ['spec/properties/properties.spec.ts', 'spec/simulation/determinism.spec.ts'];
+const only = values.testNamePattern === undefined ? [] : ['-t', values.testNamePattern];
+spawn('npx', ['vitest', 'run', '--project', 'deep', ...files, ...only], { stdio: 'inherit', env }).on(
+  'exit',
+  (code) => process.exit(code ?? 1),
+);

@@ -1,0 +1,44 @@
+/**
+ * Runs every property of `properties.ts` with several seeds. A seed decides everything that happens in a simulation.
+ *
+ * When a test fails, the end of the log has the command that runs the failed seed again. So does, for example:
+ *
+ *     npm run test:sim -- --seed 7 -t partitionsHeal
+ *
+ * The same seed fails in the same way until the code changes. Ignore other seeds in the error: they were computed from this seed. The
+ * error ends with the last events of each node. To see the whole run, call `cluster.report('story.html')` in the property, before the
+ * line that fails. If the property uses `checkConvergence`, give that the option `report`. If the seed has found a bug, add it to `FOUND`.
+ */
+import { describe, it } from 'vitest';
+import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
+import { PROPERTIES } from './properties.ts';
+
+/** The number of seeds that `deep` tries. All other properties get 6. `quick` tries a twentieth. */
+const SEEDS: Readonly<Record<string, number>> = {
+  membershipConverges: 10,
+  costsAreBounded: 1,
+  // Together, the properties of entities get 200 seeds.
+  entitiesKeepTheirPromises: 70,
+  crashedEntitiesKeepTheirSaves: 10,
+  splitEntitiesMerge: 30,
+  plannedMovesFailNoCall: 30,
+  lostKeysReturn: 30,
+  frozenEntitiesWait: 30,
+  restartsKeepStates: 8,
+};
+
+/**
+ * Seeds that have found a bug. With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
+ * names. So the lock stayed set there, and no node could join it.
+ */
+const FOUND: Readonly<Record<string, readonly number[]>> = {
+  namesAndGroupsAgree: [24],
+  restartsKeepStates: [14, 23],
+};
+
+describe('in a simulated cluster', () => {
+  for (const [name, property] of Object.entries(PROPERTIES)) {
+    const seeds = seedsFor(SEEDS[name] ?? 6, FOUND[name]);
+    it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
+  }
+});

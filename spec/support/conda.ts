@@ -1,0 +1,38 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, type TestOptions, vi } from 'vitest';
+import { isInstalled, skipBecause } from './needs.ts';
+import { run } from './packed.ts';
+
+/** GitHub's machines have conda in the folder `CONDA`. */
+const conda = ['micromamba', 'conda', `${process.env.CONDA}/bin/conda`].find((command) =>
+  isInstalled(command)(),
+);
+
+export const needsConda: TestOptions =
+  conda === undefined ? skipBecause('this machine has neither micromamba nor conda') : {};
+
+/** Installs packages of conda-forge for the tests of a `describe`. They come first in PATH. */
+export function installFromCondaForge(...packages: readonly string[]): void {
+  let folder: string;
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'beamish-conda-'));
+    const create = [
+      'create',
+      '-y',
+      '-q',
+      '-p',
+      join(folder, 'env'),
+      '--override-channels',
+      '-c',
+      'conda-forge',
+    ];
+    await run(conda!, [...create, ...packages], folder);
+    vi.stubEnv('PATH', `${folder}/env/bin:${process.env.PATH}`);
+  }, 1_800_000);
+  afterAll(() => {
+    vi.unstubAllEnvs();
+    rmSync(folder, { recursive: true, force: true });
+  });
+}

@@ -1,0 +1,39 @@
+/**
+ * The seeds of tests with random inputs. `quick` and `system` try a few, always the same ones. `deep` tries many, and new ones each time.
+ * `BEAMISH_SEED` sets the first seed, and `BEAMISH_RUNS` the number of runs of each test.
+ */
+
+/** `vitest.config.ts` sets both variables. */
+export const SEED = Number(process.env.BEAMISH_SEED);
+export const isDeep = process.env.BEAMISH_SUITE === 'deep';
+
+const GIVEN_RUNS = process.env.BEAMISH_RUNS;
+if (GIVEN_RUNS !== undefined && !/^[1-9]\d*$/.test(GIVEN_RUNS))
+  throw new Error(`BEAMISH_RUNS: expected a whole number above 0, got "${GIVEN_RUNS}"`);
+
+/** Returns the number of runs of a test. @param deep - in `deep` @param few - in the other suites */
+export const runs = (deep: number, few = Math.ceil(deep / 20)): number =>
+  Number(GIVEN_RUNS ?? (isDeep ? deep : few));
+
+/** Returns one seed for each run. @param found - seeds that once failed. They join the few seeds of `quick` */
+export function seedsFor(deep: number, found: readonly number[] = []): number[] {
+  const seeds = Array.from({ length: runs(deep) }, (_, at) => SEED + at);
+  return isDeep || GIVEN_RUNS !== undefined ? seeds : [...new Set([...seeds, ...found])];
+}
+
+export const timeoutFor = (seeds: readonly number[]): number => 300_000 + seeds.length * 30_000;
+
+/** The error of a failure begins with its seed. The summary of the run makes a command from that. */
+export async function overSeeds(
+  seeds: readonly number[],
+  property: (seed: number) => Promise<void>,
+): Promise<void> {
+  for (const seed of seeds)
+    try {
+      await property(seed);
+    } catch (cause) {
+      const error = cause instanceof Error ? cause : new Error(String(cause));
+      error.message = `seed ${seed} failed: ${error.message}`;
+      throw error;
+    }
+}
