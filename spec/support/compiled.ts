@@ -43,6 +43,7 @@ const MODULES = [
   'spec/support/watchdog/no-descriptors',
   'spec/support/watchdog/program',
   'spec/support/workers/program',
+  'spec/wire/payload/deepest',
 ] as const;
 
 /** Returns the path of a bundled module, which Node.js can run. */

@@ -126,14 +126,6 @@ describe('MsgpackPayload', () => {
     expect(both.map(({ cause }) => (cause as Error).message)).toEqual(['why', 'why']);
   });
 
-  it('carries an error with more than 1,024 nested causes, without the last ones', () => {
-    let error = new Error('innermost');
-    for (let i = 0; i < 1_100; i++) error = new Error('e', { cause: error });
-    let causes = 0;
-    for (let at = trip(error) as Error; at.cause !== undefined; at = at.cause as Error) causes++;
-    expect(causes).toBe(1_023);
-  });
-
   it('carries errors and objects from another realm (another global object), which tests in Jest use', () => {
     expect(trip(runInNewContext('[[1n], { a: 1 }]'))).toEqual([[1n], { a: 1 }]);
     const back = trip(runInNewContext('Object.assign(new TypeError("far"), { code: 1 })')) as Error;

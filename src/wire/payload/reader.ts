@@ -19,6 +19,20 @@ import * as head from './heads.ts';
 const EMPTY = Buffer.alloc(0);
 const NO_REFS: readonly Atom[] = [];
 
+/** The extension types that `#container` makes, as a table by type. */
+const HAS_SEQUENCE = new Uint8Array(256);
+for (const name of [
+  'SET',
+  'MAP',
+  'ATOM_MAP',
+  'OBJECT',
+  'BARE_OBJECT',
+  'ERROR',
+  'ERROR_REASON',
+  'IMPROPER_LIST',
+] as const)
+  HAS_SEQUENCE[EXTENSION[name]] = 1;
+
 /** Can be used again after an error. */
 export class PackedReader {
   readonly #terms: TermDecoder;
@@ -221,60 +235,76 @@ export class PackedReader {
     return this.#list(first & 15, depth, elementsFor(first & 15));
   }
 
-  #pairs(depth: number): unknown[] {
-    const flat = this.#sequence(depth);
+  #pairs(flat: unknown[]): unknown[] {
     if (flat.length % 2 === 1) this.#fail('a key has no value');
     return flat;
   }
 
+  /**
+   * Reads the parts first, and then makes the value. So each level of nesting takes few frames, and a value
+   * at the limit `termDepth` fits on the stack.
+   */
   #extension(length: number, depth: number): unknown {
     const type = this.#u8();
     const stop = this.#position + length;
     const end = this.#end;
     // Of a message that is too long, only the beginning is here. Its first elements must still be read.
     this.#end = Math.min(stop, end);
-    const value = this.#inside(type, depth);
+    let value: unknown;
+    if (type === EXTENSION.TUPLE) value = new Tuple(this.#sequence(depth));
+    else value = HAS_SEQUENCE[type] ? this.#container(type, this.#sequence(depth)) : this.#leaf(type);
     if (this.#position !== stop)
       this.#fail(`an extension announces ${length} bytes, but its value has another length`);
     this.#end = end;
     return value;
   }
 
-  #inside(type: number, depth: number): unknown {
+  #container(type: number, parts: unknown[]): unknown {
     switch (type) {
-      case EXTENSION.TUPLE:
-        return new Tuple(this.#sequence(depth));
+      case EXTENSION.SET:
+        return new Set(parts);
+      case EXTENSION.MAP: {
+        const flat = this.#pairs(parts);
+        const map = new Map<unknown, unknown>();
+        for (let i = 0; i < flat.length; i += 2) map.set(flat[i], flat[i + 1]);
+        return map;
+      }
+      case EXTENSION.ATOM_MAP:
+        return this.#fill(new AtomMap(), parts);
+      case EXTENSION.OBJECT:
+        return this.#fill({}, parts);
+      case EXTENSION.BARE_OBJECT:
+        return this.#fill(Object.create(null), parts);
+      case EXTENSION.ERROR:
+        return toError(parts);
+      case EXTENSION.ERROR_REASON: {
+        const [error] = parts;
+        return isError(error) ? new ErrorReason(error) : this.#fail('expected the error of an exit reason');
+      }
+      default:
+        return toImproperList(parts);
+    }
+  }
+
+  #leaf(type: number): unknown {
+    switch (type) {
       case EXTENSION.TERM:
         return this.#term();
       case EXTENSION.UNDEFINED:
         return undefined;
       case EXTENSION.DATE:
         return new Date(this.#buffer.readDoubleBE(this.#skip(8)));
-      case EXTENSION.SET:
-        return new Set(this.#sequence(depth));
-      case EXTENSION.MAP: {
-        const flat = this.#pairs(depth);
-        const map = new Map<unknown, unknown>();
-        for (let i = 0; i < flat.length; i += 2) map.set(flat[i], flat[i + 1]);
-        return map;
-      }
-      case EXTENSION.ATOM_MAP:
-        return this.#fill(new AtomMap(), depth);
-      case EXTENSION.OBJECT:
-        return this.#fill({}, depth);
-      case EXTENSION.BARE_OBJECT:
-        return this.#fill(Object.create(null), depth);
       case EXTENSION.BUFFER: {
         const { buffer, byteOffset, length } = this.#bytes(this.#end - this.#position);
         return Buffer.from(buffer, byteOffset, length);
       }
       default:
-        return this.#rare(type, depth);
+        return this.#rare(type);
     }
   }
 
-  #fill<T extends object>(target: T, depth: number): T {
-    const flat = this.#pairs(depth);
+  #fill<T extends object>(target: T, parts: unknown[]): T {
+    const flat = this.#pairs(parts);
     for (let i = 0; i < flat.length; i += 2) setOwn(target, this.#key(flat[i]), flat[i + 1]);
     return target;
   }
@@ -299,7 +329,7 @@ export class PackedReader {
     return this.#buffer.subarray(start, this.#end);
   }
 
-  #rare(type: number, depth: number): unknown {
+  #rare(type: number): unknown {
     switch (type) {
       case EXTENSION.FLOAT:
         return toFloat(this.#buffer.readDoubleBE(this.#skip(8)));
@@ -309,16 +339,8 @@ export class PackedReader {
         const bytes = this.#rest();
         return toTypedArray(bytes) ?? this.#unknown(`kind ${bytes[0]} of typed array`);
       }
-      case EXTENSION.ERROR:
-        return toError(this.#sequence(depth));
-      case EXTENSION.ERROR_REASON: {
-        const [error] = this.#sequence(depth);
-        return isError(error) ? new ErrorReason(error) : this.#fail('expected the error of an exit reason');
-      }
       case EXTENSION.FLOAT_MINUS_ZERO:
         return float(-0);
-      case EXTENSION.IMPROPER_LIST:
-        return toImproperList(this.#sequence(depth));
       default:
         return this.#unknown(`MessagePack extension type ${type}`);
     }
