@@ -1,6 +1,6 @@
 import { CallTimeoutError, FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { within } from '../../platform/wait.ts';
+import { waitFor } from '../../platform/wait.ts';
 import type { Storage } from './index.ts';
 
 const STORAGE_MS = 30_000;
@@ -29,7 +29,16 @@ export function limited(storage: Storage, clock: Clock): Storage {
         `the storage has not answered within ${STORAGE_MS / 1_000} s: ${method} of ${key}. Check that it is reachable`,
         STORAGE_MS,
       ),
-  ): Promise<T> => within([], work, { clock, timeoutMs: STORAGE_MS, late });
+  ): Promise<T> =>
+    // Not `within`: a storage takes no signal, and on Node.js 20 each signal is expensive.
+    waitFor<T>(
+      [],
+      (resolve, reject) => {
+        work().then(resolve, reject);
+        return () => {};
+      },
+      { clock, timeoutMs: STORAGE_MS, late },
+    );
 
   const writes = new Map<string, Write>();
   const write = async (
