@@ -25,6 +25,9 @@ function project(name: Suite): TestProjectInlineConfiguration {
       env: { BEAMISH_SUITE: name, BEAMISH_SEED: seedOf(name) },
       // A process for each file costs a second to load the source. So the files of `quick` share their processes.
       isolate: name !== 'quick',
+      // Simulations make much short-lived garbage. With more room for it, they take a tenth less time.
+      execArgv:
+        name === 'quick' || name === 'deep' ? ['--min-semi-space-size=32', '--max-semi-space-size=64'] : [],
     },
   };
 }

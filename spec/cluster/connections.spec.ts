@@ -18,6 +18,7 @@ import { encodeName, framed } from '../../src/wire/handshake/messages.ts';
 import { collector, history, Nodes, once } from '../support/nodes.ts';
 import { freePort } from '../support/ports.ts';
 import { RawListener, RawPeer } from '../support/raw-peer.ts';
+import { runs } from '../support/seeds.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -63,7 +64,7 @@ describe('two nodes that connect to each other at the same time', () => {
 
   it('keep one connection and lose no message', async () => {
     const [a, b] = await nodes.pair();
-    await dialEachOther(a, b, 200);
+    await dialEachOther(a, b, runs(200, 40));
   });
 
   it('keep one connection if they know the port of each other, and so connect at almost the same moment', async () => {
@@ -74,7 +75,7 @@ describe('two nodes that connect to each other at the same time', () => {
     ] as const)
       await from.connect(to.name, { port: to.port! });
     await disconnect(a, b);
-    await dialEachOther(a, b, 800);
+    await dialEachOther(a, b, runs(800, 80));
   }, 300_000);
 
   it('are connected afterwards, also if all other nodes of the cluster connect to each other at that time', async () => {

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SwitchingStream } from '../../src/cluster/switching-stream.ts';
 import type { Stream, StreamHandlers } from '../../src/platform/streams.ts';
+import { runs } from '../support/seeds.ts';
 
 /** One end of a socket. Its bytes and its end arrive only when the test calls `deliver`. */
 class End implements Stream {
@@ -149,7 +150,7 @@ function play(plan: readonly (readonly [string, number, number])[]) {
   return { sides, ends, isOver };
 }
 
-const RUNS = { numRuns: 3_000 };
+const RUNS = { numRuns: runs(6_000) };
 
 it('all bytes arrive in order through any number of switches, and only the last socket stays open', () => {
   fc.assert(

@@ -1,103 +1,14 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { SLOW_MS } from '../../src/discovery/connect-queue.ts';
-import { Discovery } from '../../src/discovery/discovery.ts';
 import { dns } from '../../src/discovery/dns.ts';
 import { epmd } from '../../src/discovery/epmd.ts';
 import { hosts } from '../../src/discovery/hosts.ts';
-import type { Strategy, StrategyContext, Topology, Whereabouts } from '../../src/discovery/strategy.ts';
-import { ConnectionError, HandshakeError, OptionsError } from '../../src/errors.ts';
+import type { Strategy, StrategyContext } from '../../src/discovery/strategy.ts';
+import { ConnectionError, OptionsError } from '../../src/errors.ts';
 import type { DatagramSocket } from '../../src/platform/index.ts';
-import { seeded, type World, world } from './virtual.ts';
-
-/** A strategy that does nothing by itself. The test calls `found` and `gone` of its contexts. */
-function manual(): Strategy & { readonly contexts: StrategyContext[]; stops: number } {
-  const contexts: StrategyContext[] = [];
-  return {
-    kind: 'manual',
-    contexts,
-    stops: 0,
-    start(context) {
-      contexts.push(context);
-      return { stop: () => void this.stops++ };
-    },
-  };
-}
-
-type Outcome = 'up' | 'refused' | 'cookie';
-
-class Peers {
-  readonly up = new Set<string>();
-  readonly attempts: { readonly name: string; readonly atMs: number; readonly port?: number }[] = [];
-  /** When each attempt under way began. */
-  readonly trying = new Map<string, number>();
-  /** The largest number of attempts at the same time. Slow attempts do not count. */
-  most = 0;
-  overlaps = 0;
-  outcome: (name: string) => Outcome = () => 'up';
-  delayMs: (name: string) => number = () => 1;
-  readonly #world: World;
-
-  constructor(inWorld: World) {
-    this.#world = inWorld;
-  }
-
-  readonly heard: { name: string; port: number }[] = [];
-
-  readonly connected = (name: string): boolean => this.up.has(name);
-
-  names: () => Promise<{ name: string; port: number }[]> = async () => [];
-
-  readonly connect = (name: string, whereabouts?: Whereabouts): Promise<void> => {
-    const port = whereabouts?.port;
-    const nowMs = this.#world.clock.nowMs();
-    this.attempts.push({ name, atMs: nowMs, ...(port === undefined ? {} : { port }) });
-    if (this.trying.has(name)) this.overlaps++;
-    this.trying.set(name, nowMs);
-    const quick = [...this.trying.values()].filter((atMs) => nowMs - atMs < SLOW_MS);
-    this.most = Math.max(this.most, quick.length);
-    return new Promise((resolve, reject) => {
-      this.#world.clock.setTimeout(() => {
-        this.trying.delete(name);
-        const outcome = this.outcome(name);
-        if (outcome === 'up') {
-          this.up.add(name);
-          resolve();
-        } else if (outcome === 'refused') reject(new ConnectionError(`no answer from ${name}`));
-        else reject(new HandshakeError('recv_challenge_ack', name, 'the peer has another cookie'));
-      }, this.delayMs(name));
-    });
-  };
-}
-
-function start(
-  topologies: Record<string, Strategy | Topology>,
-  inWorld = world(),
-  limits = {},
-  cookieIsNew = false,
-) {
-  const peers = new Peers(inWorld);
-  const discovery: Discovery = new Discovery({
-    self: { name: 'self@here', port: 1, creation: 1 },
-    topologies,
-    env: inWorld.env,
-    telemetry: inWorld.telemetry,
-    logger: inWorld.logger,
-    limits,
-    cookieIsNew,
-    connect: peers.connect,
-    heard: (name, { port }) => void peers.heard.push({ name, port }),
-    connected: peers.connected,
-    disconnect: (name) => {
-      peers.up.delete(name);
-      discovery.nodeDown(name, 'disconnect');
-    },
-    connectedNodes: () => peers.up.size,
-    names: () => peers.names(),
-  });
-  return { discovery, peers, ...inWorld };
-}
+import { manual, start } from './peers.ts';
+import { seeded, world } from './virtual.ts';
 
 describe('discovery', () => {
   it('connects only once to a node that a strategy reports several times, and only in a later turn of the event loop', async () => {
@@ -308,32 +219,6 @@ describe('discovery', () => {
     expect(lines.map(({ message }) => message)).toEqual([
       expect.stringMatching(/host name in api@3f2c1b cannot be resolved.*"api@172\.17\.0\.3"/),
     ]);
-    await discovery.stop();
-  });
-
-  it('stays within its limits under a flood of forged names, and still connects to a real node', async () => {
-    const strategy = manual();
-    const { discovery, peers, clock, telemetry, lines } = start({ lan: strategy });
-    peers.outcome = (name) => (name === 'real@x' ? 'up' : 'refused');
-    peers.delayMs = () => 7_000;
-    await discovery.start();
-    let forged = 0;
-    for (let tick = 0; tick < 300; tick++) {
-      for (let i = 0; i < 1_000; i++) strategy.contexts[0]?.found(`forged${forged++}@x`);
-      if (tick % 10 === 0) strategy.contexts[0]?.found('real@x');
-      expect(discovery.state.held).toBeLessThanOrEqual(1_024);
-      await clock.advance(100);
-      // Only the first 200 new names of each second are tried. Here the real name is the first name of a second.
-      if (tick === 100) {
-        await clock.advance(1_000);
-        strategy.contexts[0]?.found('real@x');
-      }
-    }
-    await clock.advance(30_000);
-    expect(peers.most).toBeLessThanOrEqual(16);
-    expect(peers.connected('real@x')).toBe(true);
-    expect(telemetry.counter('discovery.ignored.too_many')).toBeGreaterThan(200_000);
-    expect(lines.length).toBeLessThan(60);
     await discovery.stop();
   });
 
@@ -652,80 +537,6 @@ describe('a node that is no longer wanted', () => {
     expect(peers.attempts).toHaveLength(1);
     await discovery.stop();
   });
-});
-
-describe('a flood of forged names', () => {
-  const REAL = 'real@x';
-
-  /** Ten thousand forged names arrive per second, and a real name every 2.5 s. Returns the seconds until the real node is connected. */
-  async function secondsUnder(flood: (i: number) => { name: string; from: string }, slowMs: number) {
-    const strategy = manual();
-    const { discovery, peers, clock } = start({ lan: strategy });
-    peers.outcome = (name) => (name === REAL ? 'up' : 'refused');
-    peers.delayMs = () => slowMs;
-    await discovery.start();
-    let forged = 0;
-    let tick = 0;
-    for (; !peers.connected(REAL) && tick < 6_000; tick++) {
-      // The real node is found in the middle of the flood, never first.
-      for (let i = 0; i < 1_000; i++) {
-        const { name, from } = flood(forged++);
-        strategy.contexts[0]?.found(name, { from });
-        if (i === 500 && tick % 25 === 12) strategy.contexts[0]?.found(REAL, { from: '10.0.0.7' });
-      }
-      expect(discovery.state.held).toBeLessThanOrEqual(1_024);
-      await clock.advance(100);
-    }
-    expect(peers.most).toBeLessThanOrEqual(16);
-    expect(peers.overlaps).toBe(0);
-    await discovery.stop();
-    return tick / 10;
-  }
-
-  it('whose nodes never answer delays a real node at the same address by at most two seconds', async () => {
-    const strategy = manual();
-    const { discovery, peers, clock } = start({ lan: strategy });
-    peers.outcome = (name) => (name === REAL ? 'up' : 'refused');
-    peers.delayMs = (name) => (name === REAL ? 0 : 7_000);
-    await discovery.start();
-    const found = (name: string) => strategy.contexts[0]?.found(name, { from: '10.0.0.7' });
-    for (let i = 0; i < 40; i++) found(`silent${i}@x`);
-    found(REAL);
-    await clock.advance(2_000);
-    expect(peers.connected(REAL)).toBe(true);
-    await discovery.stop();
-  });
-
-  it('from one address does not block a real node at another address, even if every attempt takes seven seconds', async () => {
-    const flood = (i: number) => ({ name: `forged${i}@x`, from: '10.6.6.6' });
-    expect(await secondsUnder(flood, 7_000)).toBeLessThan(20);
-  });
-
-  it('that repeats the same names does not block a real node', async () => {
-    const flood = (i: number) => ({ name: `forged${i % 2_000}@x`, from: '10.6.6.6' });
-    expect(await secondsUnder(flood, 7_000)).toBeLessThan(20);
-  });
-
-  it('from a hundred addresses at once does not block a real node', async () => {
-    const flood = (i: number) => ({ name: `forged${i}@x`, from: `10.6.6.${i % 100}` });
-    expect(await secondsUnder(flood, 50)).toBeLessThan(60);
-  });
-
-  it.each([50, 7_000])(
-    'from the address of a real node does not block that node, with attempts of %s ms',
-    async (ms) => {
-      const flood = (i: number) => ({ name: `forged${i}@x`, from: '10.0.0.7' });
-      expect(await secondsUnder(flood, ms)).toBeLessThan(60);
-    },
-  );
-
-  it.each([50, 7_000])(
-    'with another address for each name does not block a real node, with attempts of %s ms',
-    async (ms) => {
-      const flood = (i: number) => ({ name: `forged${i}@x`, from: `10.6.${i >> 8}.${i & 255}` });
-      expect(await secondsUnder(flood, ms)).toBeLessThan(60);
-    },
-  );
 });
 
 describe('a topology with functions of its own', () => {

@@ -6,7 +6,7 @@ import {
   type SimClusterOptions,
   type SimNodeOptions,
 } from '../../src/testing/index.ts';
-import { seedsFor } from '../support/seeds.ts';
+import { seedsFor, variants } from '../support/seeds.ts';
 
 const SEEDS = seedsFor(5);
 
@@ -24,7 +24,7 @@ async function started(members: readonly string[], options: SimClusterOptions, n
 }
 
 describe('nodes with gossip', () => {
-  for (const count of [2, 3, 4, 5])
+  for (const count of variants([2, 3, 4, 5], 3))
     it(`connect within a second: ${count} nodes on one machine, and on ${count} machines`, async () => {
       for (const seed of SEEDS)
         for (const apart of [false, true]) {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, gossip, hosts, memory } from '../../src/index.ts';
 import { oneProcessPerKey, SimCluster } from '../../src/testing/index.ts';
+import { seedsFor, variants } from '../support/seeds.ts';
 
 const names = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
@@ -30,7 +31,7 @@ const savedCount = () =>
   );
 
 describe('a node that joins', () => {
-  for (const latencyMs of [20, 50, 150, 500])
+  for (const latencyMs of variants([20, 50, 150, 500], 3))
     it(`calls the processes that run, with a latency of ${latencyMs} ms`, async () => {
       for (const joins of names) {
         await using cluster = new SimCluster({ seed: 1, latencyMs });
@@ -54,7 +55,7 @@ it.each([
   ['a list of hosts', () => hosts(names)],
   ['gossip', () => gossip()],
 ])('a node that is frozen just after its start runs no key alone, with %s', async (_, discovery) => {
-  for (const afterMs of [0, 150, 350, 550, 750, 950, 1_150, 1_350]) {
+  for (const afterMs of variants([0, 150, 350, 550, 750, 950, 1_150, 1_350], 3)) {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
     const options = () => ({ entities: [Count], discovery: discovery() });
     const node = await cluster.start(names[1], options());
@@ -131,7 +132,7 @@ describe('after a split', () => {
       self.onSave(() => name);
       return { set: (next: string) => (name = next), get: () => name };
     });
-    for (const seed of [1, 2, 3, 4]) {
+    for (const seed of seedsFor(4)) {
       await using cluster = new SimCluster({ seed });
       const [a, b] = await Promise.all(
         names.map((name) => cluster.start(name, { entities: [Named], discovery: hosts(names) })),

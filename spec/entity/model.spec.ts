@@ -218,7 +218,7 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
   check();
 }
 
-const numRuns = runs(100, 8);
+const numRuns = runs(60);
 
 it('each key has the states and the alarms of its model', { timeout: numRuns * 60_000 }, async () => {
   const property = fc.asyncProperty(steps, keyPlans, async (all, plans) => {

@@ -6,7 +6,7 @@ import * as oldest from 'xstate-5.1';
 import * as older from 'xstate-5.19';
 import { entity, memory, type Node, type Storage, statechart } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-import { runs } from '../support/seeds.ts';
+import { runs, variants } from '../support/seeds.ts';
 
 const SECOND = 1_000;
 /** How many seconds a new node waits for other hosts before it runs keys. */
@@ -69,11 +69,16 @@ const upgradeTo = (change: (snapshot: any) => object) => ({
   upgrade: ({ snapshot, delays }: any) => ({ snapshot: { ...snapshot, ...change(snapshot) }, delays }),
 });
 
-describe.each<[string, any]>([
-  ['the latest XState', latest],
-  ['XState 5.19', older],
-  ['XState 5.1', oldest],
-])('with %s', (_, { createMachine, assign, raise, sendTo, fromCallback, fromPromise }) => {
+describe.each(
+  variants<[string, any]>(
+    [
+      ['the latest XState', latest],
+      ['XState 5.19', older],
+      ['XState 5.1', oldest],
+    ],
+    3,
+  ),
+)('with %s', (_, { createMachine, assign, raise, sendTo, fromCallback, fromPromise }) => {
   const remind = { actions: note('remind') };
   const refused = { guard: () => Boolean(note('guard')()), target: 'end' };
   const end = { entry: note('end') };

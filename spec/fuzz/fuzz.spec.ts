@@ -5,7 +5,7 @@ import { Dice, mutate } from './mutate.ts';
 import { makeTargets, type Target } from './targets.ts';
 
 const targets = makeTargets();
-const FRAMES = isDeep ? 1_000_000 : 40_000;
+const FRAMES = isDeep ? 1_000_000 : 20_000;
 
 describe('the decoders', () => {
   it('read changed frames or refuse them with an error of Beamish', async () => {

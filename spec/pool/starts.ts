@@ -1,4 +1,4 @@
-/** An actor for `limits.spec.ts`, which plans what each start of the actor does: start well, hang, throw or crash. */
+/** An actor for `limits.system.spec.ts`, which plans what each start of the actor does: start well, hang, throw or crash. */
 import { actor } from 'beamish';
 
 export const [WELL, HANGS, THROWS, CRASHES] = [0, 1, 2, 3];

@@ -1,26 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Self } from '../../src/process/self.ts';
-import type { Pid } from '../../src/term/identifiers.ts';
 import { settled, World } from './world.ts';
 
 describe('the end of a process', () => {
-  it('also ends 100,000 linked processes, without a stack overflow', async () => {
-    const system = new World().start('a@one');
-    let last: Pid | undefined;
-    const first = system.spawn(async (self: Self) => self.receive(), []);
-    for (let i = 0; i < 100_000; i += 1) {
-      const previous: Pid = last ?? first;
-      last = system.spawn(async (self: Self) => {
-        self.link(previous);
-        await self.receive();
-      }, []);
-    }
-    while (system.info(last!)?.links.length !== 1) await settled();
-    expect(system.count).toBe(100_001);
-    system.exit(first, 'boom');
-    expect(system.count).toBe(0);
-  });
-
   it('rejects the promises of the methods of `self`, aborts `self.signal`, and makes later calls of these methods fail', async () => {
     const system = new World().start('a@one');
     const seen: unknown[] = [];

@@ -5,6 +5,7 @@ import type { ProcessSystem } from '../../src/process/system.ts';
 import { Down, Exit } from '../../src/process/system-messages.ts';
 import { Atom } from '../../src/term/atom.ts';
 import type { Pid, Ref } from '../../src/term/identifiers.ts';
+import { runs } from '../support/seeds.ts';
 import { Model, type ModelProcess, type Reason, type Step } from './model.ts';
 import { settled, World } from './world.ts';
 
@@ -232,7 +233,7 @@ describe('random signals', () => {
           run.compare();
         }
       }),
-      { numRuns: 400 },
+      { numRuns: runs(1_000) },
     );
   });
 
@@ -254,7 +255,7 @@ describe('random signals', () => {
         await settled();
         checkAgreement(run);
       }),
-      { numRuns: 400 },
+      { numRuns: runs(1_000) },
     );
   });
 });

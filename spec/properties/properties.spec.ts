@@ -13,7 +13,7 @@ import { describe, it } from 'vitest';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { PROPERTIES } from './properties.ts';
 
-/** The number of seeds that `deep` tries. All other properties get 6. `quick` tries a twentieth. */
+/** The number of seeds that `deep` tries. All other properties get 6. `quick` tries a few. */
 const SEEDS: Readonly<Record<string, number>> = {
   membershipConverges: 10,
   costsAreBounded: 1,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { actor, entity, statechart } from '../../src/index.ts';
+import { actor, statechart } from '../../src/index.ts';
 import { recordedRun } from '../../src/simulation/report.ts';
-import { converged, SimCluster, type SimClusterOptions } from '../../src/testing/index.ts';
+import { converged, SimCluster } from '../../src/testing/index.ts';
 import type {
   EntityList,
   GroupList,
@@ -11,41 +11,12 @@ import type {
   ProcessList,
   ProcessView,
 } from '../../src/tools/admin/dashboard/messages.ts';
-import type { RecordedRun } from '../../src/tools/admin/dashboard/recorded-run.ts';
-import { Run } from '../../src/tools/admin/page/run.ts';
+import type { Run } from '../../src/tools/admin/page/run.ts';
+import { ask, NAMES, Room, runOf, Till, three } from './recorded.ts';
 
-const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [A, B, C] = NAMES;
-const Till = actor('till', () => ({
-  money: 0,
-  add(amount: number) {
-    this.money += amount;
-    return this.money;
-  },
-}));
 /** Handles its first message for ever. */
 const Printer = actor('printer', () => ({ print: (_page: number) => new Promise<void>(() => {}) }));
-const Room = entity('room', (_self, key) => ({ name: () => key }));
-
-async function three(options: SimClusterOptions = {}): Promise<SimCluster> {
-  const cluster = new SimCluster({ seed: 1, ...options });
-  await Promise.all(NAMES.map((name) => cluster.start(name, { netTickTime: 8_000, entities: [Room] })));
-  await cluster.until(converged, { withinMs: 30_000 });
-  return cluster;
-}
-
-/** Reads the recording as the page does, after it was written as JSON. */
-const runOf = (cluster: SimCluster): Run =>
-  new Run(JSON.parse(JSON.stringify(recordedRun(cluster))) as RecordedRun);
-
-function ask<T>(run: Run, path: string, query: Readonly<Record<string, string>> = {}): T | undefined {
-  let answer: unknown;
-  run.watch(path, query, (data) => {
-    answer = data;
-  })();
-  return answer as T | undefined;
-}
-
 const titles = ({ scene }: Run): readonly string[] => scene.snapshot.problems.map(({ title }) => title);
 
 describe('the recording of a simulation', () => {
@@ -230,25 +201,6 @@ describe('the recording of a simulation', () => {
     const run = recordedRun(cluster);
     expect(run.moments.length).toBeGreaterThan(50);
     expect(JSON.stringify(run).length).toBeLessThan(3_000_000);
-  });
-
-  it('keeps all processes and the latest moments when much has changed', async () => {
-    await using cluster = await three();
-    const node = cluster.node(A);
-    const tills = Array.from({ length: 200 }, () => node.spawn(Till));
-    for (let turn = 1; turn <= 100; turn++) {
-      for (const till of tills) node.cast(till, 'add', 1);
-      await cluster.advance(10_000);
-    }
-    const run = runOf(cluster);
-    const { lines, total } = ask<ProcessList>(run, 'processes', { sort: 'memory' })!;
-    expect({ total, lines: lines.length }).toEqual({ total: 200, lines: 200 });
-    const { pid } = (lines[0] as { readonly process: { readonly pid: string } }).process;
-    expect(ask(run, 'process', { node: A, pid })).toMatchObject({ state: '{ money: 100 }' });
-    run.seek(run.atMs / 2);
-    expect(ask(run, 'process', { node: A, pid })).toMatchObject({
-      state: expect.stringMatching(/money: [2-5]\d/),
-    });
   });
 
   it('has only the events if the option record is false', async () => {

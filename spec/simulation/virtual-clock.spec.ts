@@ -63,13 +63,6 @@ describe('VirtualClock', () => {
     await expect(clock.run(new Promise(() => {}))).rejects.toThrow('no timer is left at 0 ms');
   });
 
-  it('rejects if endless callbacks prevent time from advancing', async () => {
-    const clock = new VirtualClock();
-    const again = () => clock.setImmediate(again);
-    again();
-    await expect(clock.advance(1)).rejects.toThrow('time stands still at 0 ms');
-  });
-
   it('returns from runUntil whether the condition is true', async () => {
     const clock = new VirtualClock();
     expect(await clock.runUntil(() => clock.nowMs() >= 50, { withinMs: 20 })).toBe(false);

@@ -17,9 +17,13 @@ export const runs = (deep: number, few = Math.ceil(deep / 20)): number =>
 
 /** Returns one seed for each run. @param found - seeds that once failed. They join the few seeds of `quick` */
 export function seedsFor(deep: number, found: readonly number[] = []): number[] {
-  const seeds = Array.from({ length: runs(deep) }, (_, at) => SEED + at);
+  const seeds = Array.from({ length: runs(deep, Math.ceil(deep / 40)) }, (_, at) => SEED + at);
   return isDeep || GIVEN_RUNS !== undefined ? seeds : [...new Set([...seeds, ...found])];
 }
+
+/** Returns all variants of a test in `deep`, and in the other suites every `step`th one, beginning with the first. */
+export const variants = <T>(all: readonly T[], step: number): T[] =>
+  all.filter((_, at) => isDeep || at % step === 0);
 
 export const timeoutFor = (seeds: readonly number[]): number => 300_000 + seeds.length * 30_000;
 

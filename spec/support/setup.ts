@@ -1,6 +1,7 @@
 /** Runs before each spec file: seeds fast-check, and gives the report what a failed test has printed. */
 import fc from 'fast-check';
 import { afterAll, beforeEach } from 'vitest';
+import { cleanProcess } from './clean-process.ts';
 import { takeOutput, watchOutput } from './output.ts';
 import { SEED } from './seeds.ts';
 
@@ -13,6 +14,7 @@ declare module 'vitest' {
 
 fc.configureGlobal({ seed: SEED });
 watchOutput();
+cleanProcess();
 
 beforeEach(({ task, onTestFailed }) => {
   takeOutput();

@@ -1,16 +1,9 @@
-import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { type Exploration, ExploreError, type ExploreOptions, explore } from '../../src/testing/index.ts';
 
 const SERVICE = fileURLToPath(new URL('explore/service.mjs', import.meta.url));
-const SCRIPT = fileURLToPath(new URL('explore/script.ts', import.meta.url));
-
 const services = (env: Record<string, string> = {}) => ({
   store: () => void createServer((socket) => socket.on('error', () => {})).listen(7_000),
   service: [SERVICE, { env: { STORE_PORT: '7000', ...env } }] as const,
@@ -94,13 +87,6 @@ it('names the first line that differs if the same seed gives two runs', async ()
   expect(error.message).toMatch(
     /^seed 50: two runs of this seed differ in line \d+ of the timeline.*\n.*output run 5\d\n.*output run 5\d/,
   );
-});
-
-it('other processes take a share of the runs', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'explore-spec-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', SCRIPT, folder]);
-  expect(stdout).toBe('2 processes\n');
 });
 
 it('wrong options are refused', async () => {

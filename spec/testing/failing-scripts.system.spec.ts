@@ -1,7 +1,7 @@
 /** A failed check fails the process that runs it. Test runners would hide the fault, so each script runs as a real process. */
 import { describe, expect, it } from 'vitest';
 import { Project } from '../support/project.ts';
-import { isDeep } from '../support/seeds.ts';
+import { variants } from '../support/seeds.ts';
 
 const NAMES = '{ checkConvergence, explore, linearizable, SimCluster }';
 const SHARED = `
@@ -107,9 +107,7 @@ describe.each([
   ['node --test', inNodeTest],
   ['Vitest', inVitest],
 ])('%s prints the error and fails', (_, run) => {
-  // Each case starts a process. Outside of `deep`, the other runners get every fourth case.
-  const cases = Object.entries(ERRORS).filter((_, at) => isDeep || run === inScript || at % 4 === 0);
-  for (const [where, code] of cases)
+  for (const [where, code] of variants(Object.entries(ERRORS), run === inScript ? 1 : 4))
     it(`if a check fails ${where}`, async () => {
       expect(await run(code)).toEqual({ code: 1, output: expect.stringContaining(FAILED) });
     });

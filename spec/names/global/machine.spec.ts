@@ -5,6 +5,7 @@ import { atom } from '../../../src/term/atom.ts';
 import { internPid, type Pid } from '../../../src/term/identifiers.ts';
 import { ImproperList } from '../../../src/term/list.ts';
 import { tuple } from '../../../src/term/tuple.ts';
+import { runs } from '../../support/seeds.ts';
 import { NOTIFY_ALL, SILENT, World } from './world.ts';
 
 const SEEDS = Array.from({ length: 20 }, (_, seed) => seed);
@@ -517,7 +518,7 @@ describe('a malformed message', () => {
         settle(world);
         expect(world.components()).toHaveLength(1);
       }),
-      { numRuns: 50 },
+      { numRuns: runs(200) },
     );
   });
 });
@@ -617,7 +618,7 @@ describe('a cluster after any sequence of events', () => {
         }
         expect(world.components()).toHaveLength(1);
       }),
-      { numRuns: 200 },
+      { numRuns: runs(800) },
     );
   });
 });

@@ -15,6 +15,8 @@ function receive(bytes: number): void {
 }
 
 it('long incoming messages cause short garbage collections, if the user has enabled gc()', () => {
+  // The bytes of earlier tests count too. One long message sets the count to 0.
+  receive(4 * MIB);
   const gc = vi.fn();
   vi.stubGlobal('gc', gc);
   onTestFinished(() => void vi.unstubAllGlobals());

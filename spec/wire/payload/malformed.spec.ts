@@ -4,6 +4,7 @@ import { DecodeError } from '../../../src/errors.ts';
 import { tuple } from '../../../src/term/index.ts';
 import { MSGPACK_MAGIC } from '../../../src/wire/payload/heads.ts';
 import { MsgpackPayload } from '../../../src/wire/payload/msgpack.ts';
+import { runs } from '../../support/seeds.ts';
 import { payload, read, trip, written } from './round-trip.ts';
 import { SURVIVES } from './values.ts';
 
@@ -114,7 +115,7 @@ describe('a malformed payload', () => {
           expect(error).toBeInstanceOf(DecodeError);
         }
       }),
-      { numRuns: 5_000 },
+      { numRuns: runs(20_000) },
     );
   });
 });

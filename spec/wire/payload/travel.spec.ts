@@ -11,6 +11,7 @@ import {
   tuple,
 } from '../../../src/index.ts';
 import { Nodes } from '../../support/nodes.ts';
+import { runs } from '../../support/seeds.ts';
 import { anyValue, plain, SURVIVES } from './values.ts';
 
 describe('two connected Beamish nodes', () => {
@@ -61,7 +62,7 @@ describe('two connected Beamish nodes', () => {
         const [from, to] = swap ? [b, a] : [a, b];
         expect(plain(await echo(from, to, value))).toStrictEqual(plain(value));
       }),
-      { numRuns: 300 },
+      { numRuns: runs(1_000) },
     );
   });
 

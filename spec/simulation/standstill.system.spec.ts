@@ -1,18 +1,16 @@
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../src/index.ts';
 import { SimCluster, SimStorage } from '../../src/testing/index.ts';
-
-const SOURCE = fileURLToPath(new URL('../../src/', import.meta.url));
+import { compiled } from '../support/compiled.ts';
 
 /** Runs a program until it ends, and returns what it wrote to stderr. */
 async function run(code: string): Promise<string> {
-  const imports = `import { actor } from '${SOURCE}index.ts';
-    import { checkConvergence, randomPlan, SeededRandom, SimCluster } from '${SOURCE}testing/index.ts';
+  const imports = `import { actor } from '${compiled('src/index')}';
+    import { checkConvergence, randomPlan, SeededRandom, SimCluster } from '${compiled('src/testing/index')}';
     const Silent = actor('silent', () => ({ get: () => 1 }));`;
-  const args = ['--import', 'tsx', '--input-type=module', '--eval', `${imports}\n${code}`];
+  const args = ['--input-type=module', '--eval', `${imports}\n${code}`];
   const ended = promisify(execFile)(process.execPath, args).catch((error: { stderr: string }) => error);
   return (await ended).stderr;
 }

@@ -3,8 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { compiled } from '../support/compiled.ts';
 
-const TESTING = new URL('../../src/testing/index.ts', import.meta.url).href;
+const TESTING = compiled('src/testing/index');
 const SIMULATE = `import { SimCluster } from '${TESTING}';
 const simulate = async (seed) => { await using cluster = new SimCluster({ seed }); await cluster.advance(1); };`;
 
