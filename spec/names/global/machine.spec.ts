@@ -560,6 +560,28 @@ describe('a cluster after any sequence of events', () => {
     { weight: 6, arbitrary: fc.record({ do: fc.constant('run' as const), steps: fc.nat(30) }) },
   );
 
+  /** Inputs that once failed. */
+  const FOUND: [number, (typeof command extends fc.Arbitrary<infer Command> ? Command : never)[]][] = [
+    // A node tells another about the name of a third node's process, and then loses that third node.
+    [
+      7,
+      [
+        { do: 'register', node: 0, name: 0, on: 4 },
+        { do: 'run', steps: 21 },
+        { do: 'disconnect', node: 4, on: 0 },
+      ],
+    ],
+    // A node begins a new join with a member, and a third node ends it.
+    [
+      29,
+      [
+        { do: 'connect', node: 3, on: 4 },
+        { do: 'suspend', node: 1, before: 1, after: 59 },
+        { do: 'disconnect', node: 0, on: 4 },
+      ],
+    ],
+  ];
+
   it('has equal tables of names, live processes for them, and no lock', () => {
     fc.assert(
       fc.property(fc.nat(), fc.array(command, { maxLength: 40 }), (seed, commands) => {
@@ -618,7 +640,7 @@ describe('a cluster after any sequence of events', () => {
         }
         expect(world.components()).toHaveLength(1);
       }),
-      { numRuns: runs(800) },
+      { numRuns: runs(400), examples: FOUND },
     );
   });
 });

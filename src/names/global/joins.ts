@@ -95,6 +95,8 @@ export interface JoinsOptions {
   readonly isBeamish: (node: string) => boolean;
   /** Removes a node from the members, with the names of its processes. */
   readonly forget: (node: string) => void;
+  /** Sends a name to all members again. */
+  readonly repair: (entry: NameEntry) => void;
 }
 
 export class Joins {
@@ -364,6 +366,7 @@ export class Joins {
     for (const [one, vsn] of theirs.members) added.push([one, vsn === 0 ? members.vsn(one) : vsn]);
     const others = theirs.members.map(([one]) => one).filter((one) => one !== members.self);
     for (const one of others) this.#greet(one);
+    this.#repairNamesOn(added.map(([one]) => one).filter((one) => !members.known.has(one)));
     writer.apply(ops, theirs.external, { lock });
     for (const { name, ours, theirs: other } of conflicts)
       actions.add({ type: 'conflict', name, pids: [ours, other], winner: table.get(name)?.pid });
@@ -395,6 +398,17 @@ export class Joins {
   }
 
   /**
+   * This node can have the name of a process whose node was no member. Other members have deleted that name
+   * if they lost their connection to that node, and the join does not bring it back.
+   */
+  #repairNamesOn(newMembers: readonly string[]): void {
+    const { members, table, repair } = this.#o;
+    const nodes = new Set(newMembers);
+    nodes.delete(members.self);
+    for (const entry of table.all()) if (nodes.has(entry.pid.node)) repair(entry);
+  }
+
+  /**
    * Another member of our partition has joined with a second partition, and sends the names and nodes of the
    * second partition.
    */
@@ -402,6 +416,7 @@ export class Joins {
     const { members, writer, locker, table, actions } = this.#o;
     const added = members.add(nodes);
     for (const node of added) this.#greet(node);
+    this.#repairNamesOn(added);
     // If a change gives one of our names to another process, or deletes it, both partitions had this name.
     const conflicts = ops.flatMap(({ name, insert }) => {
       const held = table.get(name);
@@ -426,6 +441,8 @@ export class Joins {
         if (!members.known.has(node) && members.connected.has(node) && !this.#joins.has(node))
           this.#joinAgain(node);
       });
+    // A member that has begun a new join has forgotten our earlier `in_sync`.
+    if (this.#early.has(node) && members.known.has(node) && this.#o.isBeamish(node)) this.#greet(node);
     this.#settleSyncs(node);
     members.synced.add(node);
     members.pending.delete(node);

@@ -141,6 +141,7 @@ export class GlobalMachine {
       stuck: (node) => this.#giveUp(node, 'it takes too long to exchange global names with this node'),
       isBeamish: options.isBeamish,
       forget: (node) => this.#forgetMember(node),
+      repair: (entry) => this.#registrar.repair(entry.name, entry),
     });
     this.#partitions = new Partitions({
       members,
