@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ElixirPackage } from '../support/mix.ts';
 
-/** The tests of the Elixir package, for the Elixir that comes first in PATH. */
-export function mixCases(): void {
+/** The tests of the Elixir package, for the Elixir that comes first in PATH. The seed decides their order. */
+export function mixCases(seed: number): void {
+  const TEST = ['test', '--warnings-as-errors', '--seed', String(seed)];
   let elixir: ElixirPackage;
   beforeAll(async () => {
     elixir = await ElixirPackage.build();
@@ -17,7 +18,7 @@ export function mixCases(): void {
   });
 
   it('passes its own tests', async () => {
-    const output = await elixir.run(['test', '--warnings-as-errors']);
+    const output = await elixir.run(TEST);
     expect(output).toMatch(/\b0 failures\b/);
     expect(output).not.toMatch(/\bskipped\b/);
   });
@@ -26,7 +27,7 @@ export function mixCases(): void {
     const project = join(elixir.project, 'nodejs');
     await elixir.run(['compile', '--warnings-as-errors'], project);
     await elixir.run(['format', '--check-formatted'], project);
-    expect(await elixir.run(['test', '--warnings-as-errors'], project)).toMatch(/\b0 failures\b/);
+    expect(await elixir.run(TEST, project)).toMatch(/\b0 failures\b/);
   });
 
   it("leaves no Node.js process behind when Elixir's OS process is killed, not even a process in an endless loop", async () => {

@@ -4,5 +4,5 @@ import { mixCases } from './mix-cases.ts';
 
 describe('with the newest Elixir and Erlang', needsConda, () => {
   installFromCondaForge('elixir', 'erlang');
-  describe('the Elixir package', mixCases);
+  describe('the Elixir package', () => mixCases(1));
 });

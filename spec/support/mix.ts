@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { type RolldownOptions as Config, type OutputOptions, rolldown } from 'rolldown';
 import { otpCommand } from './beam-node.ts';
+import { keepOutput } from './output.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -67,12 +68,15 @@ export class ElixirPackage {
       });
     const [code, signal] = await once(child, 'close');
     if (code === 0) return output;
-    // The summary of the run keeps the beginning and the end of an error. So leave out what comes before the first failed test.
-    const seed = /seed:? (\d+)/.exec(output)?.[1];
-    const command = ['mix', ...args, ...(seed === undefined ? [] : ['--seed', seed])].join(' ');
+    // The summary of the run shortens long texts. So the error begins at the first failed test, and what comes before is output.
+    const start = Math.max(0, output.search(/^ +1\) /m));
+    keepOutput(output.slice(0, start));
     const names = output.match(/^ +\d+\) .*/gm) ?? [];
-    const failures = output.slice(Math.max(0, output.search(/^ +1\) /m)));
-    throw new Error([`${command} has ended with ${code ?? signal}`, ...names, '', failures].join('\n'));
+    throw new Error(
+      [`mix ${args.join(' ')} has ended with ${code ?? signal}`, ...names, '', output.slice(start)].join(
+        '\n',
+      ),
+    );
   }
 
   /** Installs the npm package, as README.md says. */

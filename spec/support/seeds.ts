@@ -27,7 +27,7 @@ export const variants = <T>(all: readonly T[], step: number): T[] =>
 
 export const timeoutFor = (seeds: readonly number[]): number => 300_000 + seeds.length * 30_000;
 
-/** The error of a failure begins with its seed. The summary of the run makes a command from that. */
+/** The error of a failure names its seed. The summary of the run makes a command from that. */
 export async function overSeeds(
   seeds: readonly number[],
   property: (seed: number) => Promise<void>,
@@ -36,8 +36,6 @@ export async function overSeeds(
     try {
       await property(seed);
     } catch (cause) {
-      const error = cause instanceof Error ? cause : new Error(String(cause));
-      error.message = `seed ${seed} failed: ${error.message}`;
-      throw error;
+      throw new Error(`seed ${seed} failed`, { cause });
     }
 }

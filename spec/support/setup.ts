@@ -16,15 +16,23 @@ fc.configureGlobal({ seed: SEED });
 watchOutput();
 cleanProcess();
 
-beforeEach(({ task, onTestFailed }) => {
-  takeOutput();
+/** What was written outside of the tests, for hooks that fail. */
+let outside = '';
+takeOutput();
+
+beforeEach(({ task, onTestFailed, onTestFinished }) => {
+  outside += takeOutput();
+  let output = '';
+  // This runs last of all hooks that clean up, and before `onTestFailed`.
+  onTestFinished(() => {
+    output = takeOutput();
+  });
   onTestFailed(() => {
-    task.meta.output = takeOutput();
+    task.meta.output = output;
   });
 });
 
-// A `beforeAll` can fail too.
 // biome-ignore lint/correctness/noEmptyPattern: Vitest wants a pattern here
 afterAll(({}, file) => {
-  file.meta.output = takeOutput();
+  file.meta.output = outside + takeOutput();
 });

@@ -5,7 +5,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { stripVTControlCharacters } from 'node:util';
+import { inspect, stripVTControlCharacters } from 'node:util';
 import type { SerializedError, UserConsoleLog } from 'vitest';
 import type { Reporter, TestCase, TestModule, TestSuite, Vitest } from 'vitest/node';
 
@@ -42,23 +42,26 @@ export default class Summary implements Reporter {
     this.#logs.set(taskId, (this.#logs.get(taskId) ?? '') + content);
   }
 
-  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
-    if (modules.length === 0) return;
-    const tasks = modules.flatMap((module) => [
-      module,
-      ...module.children.allSuites(),
-      ...module.children.allTests(),
-    ]);
-    const report: Report = {
-      files: modules.map(fileReport),
-      failures: [
-        ...tasks.filter((task) => errorsOf(task).length > 0).map((task) => this.#failure(task)),
-        ...unhandled.map(
-          (error) =>
-            `FAILED outside of a test, in ${error.VITEST_TEST_PATH ?? 'a worker'}\n${describe(error)}`,
-        ),
-      ],
-    };
+  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[], reason: string): void {
+    if (modules.length === 0 || reason === 'interrupted') return;
+    const failures: string[] = [];
+    for (const module of modules) {
+      for (const task of [module, ...module.children.allSuites(), ...module.children.allTests()])
+        if (errorsOf(task).length > 0) failures.push(this.#failure(task, errorsOf(task)));
+      if (module.state() === 'pending' || module.state() === 'queued')
+        failures.push(
+          this.#failure(module, [{ name: 'Error', message: 'its worker has ended before the last test' }]),
+        );
+    }
+    for (const error of unhandled) {
+      const module = modules.find(({ moduleId }) => moduleId === error.VITEST_TEST_PATH);
+      if (module === undefined) failures.push(`FAILED outside of a test\n${describe(error)}`);
+      else
+        failures.push(
+          this.#failure(module, [{ ...error, name: `${error.type ?? 'Unhandled'}: ${error.name}` }]),
+        );
+    }
+    const report: Report = { files: modules.map(fileReport), failures };
     this.#logs.clear();
     const { root, testNamePattern } = this.#vitest.config;
     const name = [...new Set(report.files.map(({ suite }) => suite))].sort().join('+');
@@ -67,10 +70,9 @@ export default class Summary implements Reporter {
     printReport(report);
   }
 
-  #failure(task: Task): string {
+  #failure(task: Task, errors: readonly SerializedError[]): string {
     const module = task.type === 'module' ? task : task.module;
     const { name: suite, config } = module.project;
-    const errors = errorsOf(task);
     // A test that tries several seeds names the one that has failed.
     const one = /^seed (\d+) failed/.exec(errors[0]!.message)?.[1];
     const runs = one === undefined ? process.env.BEAMISH_RUNS : 1;
@@ -132,10 +134,14 @@ function errorsOf(task: Task): readonly SerializedError[] {
   return result.state === 'failed' ? result.errors : [];
 }
 
-function describe({ name, message, diff, stacks = [], cause }: SerializedError): string {
-  const places = stacks.slice(0, 4).map(({ file, line }) => `  at ${file}:${line}`);
-  const text = excerpt([`${name}: ${message}`, ...(diff ? [diff] : []), ...places].join('\n'));
-  return typeof cause === 'object' && cause !== null ? `${text}\n  Caused by:\n${describe(cause)}` : text;
+/** A test can throw any value. */
+function describe(error: SerializedError): string {
+  const { name, message, diff, stacks = [], cause } = error;
+  const title = message === undefined ? inspect(error) : `${name ?? 'Thrown'}: ${message}`;
+  const own = stacks.filter(({ file }) => !file.includes('/node_modules/'));
+  const places = own.slice(0, 4).map(({ file, line }) => `  at ${file}:${line}`);
+  const text = excerpt([title, ...(diff ? [diff] : []), ...places].join('\n'));
+  return cause === undefined || cause === null ? text : `${text}\n${describe(cause)}`;
 }
 
 function excerpt(text: string): string {
