@@ -6,16 +6,16 @@ import LongFirst from './spec/support/long-first.ts';
 import { isRandomized, type Suite, specFiles, suiteOf } from './spec/support/suites.ts';
 import Summary from './spec/support/summary.ts';
 
-const NEW_SEED = String(randomInt(1_000, 1_000_000_000));
+const NEW_SEED = String(randomInt(1_000, 900_000_000));
 
 function seedOf(suite: Suite): string {
   const wanted = process.env.BEAMISH_SEED ?? (suite === 'deep' ? 'random' : '1');
   if (wanted === 'random') return NEW_SEED;
-  if (/^\d{1,9}$/.test(wanted)) return wanted;
-  throw new Error(`BEAMISH_SEED: expected "random" or a whole number of up to 9 digits, got "${wanted}"`);
+  if (/^[1-9]\d{0,8}$/.test(wanted)) return wanted;
+  throw new Error(`BEAMISH_SEED: expected "random" or a whole number from 1 to 999999999, got "${wanted}"`);
 }
 
-function project(name: Suite): TestProjectInlineConfiguration {
+function project(name: Suite, groupOrder: number): TestProjectInlineConfiguration {
   const belongs = (file: string) => suiteOf(file) === name || (name === 'deep' && isRandomized(file));
   return {
     extends: true,
@@ -25,6 +25,9 @@ function project(name: Suite): TestProjectInlineConfiguration {
       env: { BEAMISH_SUITE: name, BEAMISH_SEED: seedOf(name) },
       // A process for each file costs a second to load the source. So the files of `quick` share their processes.
       isolate: name !== 'quick',
+      // Many tests mostly wait, above all those of `system`. More workers than cores keep all cores busy.
+      maxWorkers: name === 'system' ? 2 * availableParallelism() : availableParallelism() + 1,
+      sequence: { groupOrder },
       // Simulations make much short-lived garbage. With more room for it, they take a tenth less time.
       execArgv:
         name === 'quick' || name === 'deep' ? ['--min-semi-space-size=32', '--max-semi-space-size=64'] : [],
@@ -52,8 +55,6 @@ export default defineConfig({
     },
     sequence: { sequencer: LongFirst },
     reporters: ['default', new Summary()],
-    // Many tests mostly wait, so one worker more than the machine has cores keeps all cores busy.
-    maxWorkers: availableParallelism() + 1,
     // Timeouts only end tests that hang. They are long, because tests are slow on a busy machine.
     testTimeout: 300_000,
     hookTimeout: 300_000,

@@ -16,8 +16,8 @@ const { values } = parseArgs({
   },
 });
 for (const [name, text] of Object.entries({ seeds: values.seeds, seed: values.seed }))
-  if (text !== undefined && !/^[1-9]\d*$/.test(text)) {
-    console.error(`--${name}: expected a whole number above 0, got ${text}`);
+  if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text)) {
+    console.error(`--${name}: expected a whole number from 1 to 999999999, got ${text}`);
     process.exit(1);
   }
 const env = {

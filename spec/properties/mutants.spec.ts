@@ -6,5 +6,5 @@ import { MUTANTS } from './mutants/list.ts';
 
 for (const mutant of [...MUTANTS, ...BUGS])
   it(`the source has the line for this mutant: ${mutant.bug}`, () => {
-    expect(() => sourceWith(mutant)).not.toThrow();
+    expect(sourceWith(mutant)).toContain(mutant.replace);
   });

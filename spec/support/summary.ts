@@ -77,7 +77,8 @@ export default class Summary implements Reporter {
     const one = /^seed (\d+) failed/.exec(errors[0]!.message)?.[1];
     const runs = one === undefined ? process.env.BEAMISH_RUNS : 1;
     const variables = `BEAMISH_SEED=${one ?? config.env.BEAMISH_SEED}${runs ? ` BEAMISH_RUNS=${runs}` : ''}`;
-    const filter = task.type === 'module' ? '' : ` -t ${quoted(patternOf(task))}`;
+    const filter =
+      task.type === 'module' ? '' : ` -t ${quoted(patternOf(task) + (task.type === 'test' ? '$' : ' '))}`;
     const output =
       (this.#logs.get(task.id) ?? '') + ((task.type === 'test' ? task : module).meta().output ?? '');
     return [

@@ -75,7 +75,8 @@ describe('a name server that joins with a node', () => {
 describe('a name server', () => {
   it('joins again with a member that asks to join, unless it is soon in sync. If it is an Erlang node, they disconnect first', () => {
     for (const [isInSync, isBeamish, sent] of [
-      [true, true, []],
+      [true, true, ['in_sync to z@h']],
+      [true, false, []],
       [false, true, ['init_connect to z@h', 'init_connect_ack to z@h']],
       [false, false, ['disconnect z@h']],
     ] as const) {

@@ -31,7 +31,7 @@ describeBeam('the dashboard with the option write, on an Erlang node', () => {
     beam = await startBeam({ name: nodes.name('beam'), cookie: nodes.cookie, epmdPort: nodes.epmdPort });
     nodes.atEnd(() => beam.stop());
     for (const file of ['support/beam/beamish_server', 'interop/fixtures/beamish_supervision'])
-      await beam.load(fileURLToPath(new URL(`../${file}.erl`, import.meta.url)));
+      await beam.load(fileURLToPath(new URL(`../../${file}.erl`, import.meta.url)));
     await beam.eval(`begin
       Till = #{id => till, start => {gen_server, start_link, [{local, till}, beamish_server, [], []]}},
       {ok, Shop} = supervisor:start_link(beamish_supervision, {supervisor, one_for_one, 0, [Till]}),

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 
-const ROOT = resolve(fileURLToPath(import.meta.url), '../../..');
+const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..');
 /** The package as a file, in each new project. */
 const COPY = `beamish-${JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).version}.tgz`;
 const before = process.cwd();
