@@ -66,7 +66,7 @@ describe('a program with another XState than that of this project', () => {
       rmSync(join(place, 'node_modules/xstate'), { recursive: true, force: true });
     use('xstate', program);
     if (own !== undefined) use('xstate', own, installed);
-    cpSync(fileURLToPath(new URL('support/package/chart.ts', import.meta.url)), join(user, 'chart.ts'));
+    cpSync(fileURLToPath(new URL('../support/package/chart.ts', import.meta.url)), join(user, 'chart.ts'));
     const settings = [
       '--strict',
       '--skipLibCheck',

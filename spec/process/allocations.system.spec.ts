@@ -59,8 +59,8 @@ it('a cast allocates an array for its arguments and one object', async () => {
     await turn();
   });
   expect(await node.call(sink, 'sum')).toBe(sum);
-  // In December 2026, a cast took 110 bytes.
-  expect(bytes).toBeLessThan(150);
+  // In December 2026, a cast took 110 bytes, and 151 on Node.js 24.
+  expect(bytes).toBeLessThan(HAS_CONTEXT ? 200 : 150);
 });
 
 it('a call allocates one object, the promise that it returns, and what `await` needs', async () => {

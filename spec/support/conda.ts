@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, type TestOptions, vi } from 'vitest';
+import { afterAll, beforeAll, expect, type TestOptions, vi } from 'vitest';
 import { isInstalled, skipBecause } from './needs.ts';
 import { run } from './packed.ts';
 
@@ -13,7 +13,7 @@ const conda = ['micromamba', 'conda', `${process.env.CONDA}/bin/conda`].find((co
 export const needsConda: TestOptions =
   conda === undefined ? skipBecause('this machine has neither micromamba nor conda') : {};
 
-/** Installs packages of conda-forge for the tests of a `describe`. They come first in PATH. */
+/** Installs packages of conda-forge for the tests of a `describe`. They come first in PATH. The first one is also a command. */
 export function installFromCondaForge(...packages: readonly string[]): void {
   let folder: string;
   beforeAll(async () => {
@@ -30,6 +30,7 @@ export function installFromCondaForge(...packages: readonly string[]): void {
     ];
     await run(conda!, [...create, ...packages], folder);
     vi.stubEnv('PATH', `${folder}/env/bin:${process.env.PATH}`);
+    expect((await run('sh', ['-c', `command -v ${packages[0]}`], folder)).stdout).toContain(folder);
   }, 1_800_000);
   afterAll(() => {
     vi.unstubAllEnvs();

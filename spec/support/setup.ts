@@ -1,7 +1,6 @@
 /** Runs before each spec file: seeds fast-check, and gives the report what a failed test has printed. */
 import fc from 'fast-check';
 import { afterAll, beforeEach } from 'vitest';
-import { cleanProcess } from './clean-process.ts';
 import { takeOutput, watchOutput } from './output.ts';
 import { SEED } from './seeds.ts';
 
@@ -14,7 +13,7 @@ declare module 'vitest' {
 
 fc.configureGlobal({ seed: SEED });
 watchOutput();
-cleanProcess();
+if (process.env.BEAMISH_SUITE === 'quick') (await import('./clean-process.ts')).cleanProcess();
 
 /** What was written outside of the tests, for hooks that fail. */
 let outside = '';

@@ -2,15 +2,456 @@ import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { VERSION } from '../../../src/erlang/tools/applications.ts';
-import { entity, hosts, type Node } from '../../../src/index.ts';
+import {
+  actor,
+  child,
+  type EntitySelf,
+  entity,
+  gossip,
+  hosts,
+  memory,
+  type Node,
+  singleton,
+  supervisor,
+} from '../../../src/index.ts';
+import { platformEnv } from '../../../src/platform/node/index.ts';
+import type {
+  EntityList,
+  FoundKeys,
+  GroupList,
+  KeyList,
+  MeasuredMethods,
+  NameList,
+  ProcessList,
+  ProcessView,
+  RecordView,
+  Snapshot,
+} from '../../../src/tools/admin/dashboard/messages.ts';
+import { runProgram } from '../../../src/tools/cli/program.ts';
 import { draw, launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
+import {
+  apiUrl,
+  ask,
+  buildDashboard,
+  expectNoSecret,
+  follow,
+  httpRequest,
+  tokenOf,
+} from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
+import { Nodes } from '../../support/nodes.ts';
 import type Worker from '../../support/pool/worker.ts';
-import { nodes, POOL_MODULE, Printer, pair, Shop, Stock, setUp, withCarts } from './dashboard-nodes.ts';
+import { freeUdpPort } from '../../support/ports.ts';
 
-setUp();
+const Stock = actor('stock', (_self, apples: number = 0) => ({
+  apples,
+  sell() {
+    throw new Error('sold out');
+  },
+}));
+/** This actor handles its first message until the test ends. So all later messages wait in its mailbox. */
+const Printer = actor('printer', () => ({ print: (_page: number) => new Promise<void>(() => {}) }));
+const Shop = supervisor('shop', {}, () => [
+  child(Stock, [10], { name: 'stock' }),
+  child(Printer, [], { name: 'printer' }),
+]);
+
+const POOL_MODULE = new URL('../../support/pool/worker.ts', import.meta.url);
+
+let nodes: Nodes;
+beforeAll(buildDashboard);
+beforeEach(async () => {
+  nodes = await Nodes.open();
+});
+afterEach(() => nodes.close());
+
+/** The nodes have their own port mapper, so these names are free. The picture in the guide shows them. */
+async function pair(): Promise<[Node, Node]> {
+  const depot = await nodes.start({ name: 'depot@127.0.0.1' });
+  const shop = await nodes.start({
+    name: 'shop@127.0.0.1',
+    admin: {},
+    discovery: hosts([{ name: depot.name, port: depot.port! }]),
+  });
+  await shop.joined();
+  return [shop, depot];
+}
+
+/** Two nodes with the entities `cart`, which saves its state, and `room`. */
+async function withCarts(keys: readonly string[], admin = {}) {
+  const Cart = entity(
+    'cart',
+    (self: EntitySelf, key) => ({
+      save: () => self.save(),
+      name: () => key,
+      sleep: () => self.exit('normal'),
+    }),
+    { storage: memory() },
+  );
+  const entities = [Cart, entity('room', (_self, key) => ({ name: () => key }))];
+  const other = await nodes.start({ name: 'depot@127.0.0.1', entities });
+  const node = await nodes.start({
+    name: 'shop@127.0.0.1',
+    admin,
+    entities,
+    discovery: hosts([{ name: other.name, port: other.port! }]),
+  });
+  // Half of the keys move to the second node.
+  await expect.poll(() => node.inspect().entities.hosted.cart?.shards).toBe(512);
+  for (const key of keys) await node.call(Cart(key), 'save');
+  return { node, Cart };
+}
+
+describe('the server of the dashboard', () => {
+  it('measures nodes and links', async () => {
+    const [shop, depot] = await pair();
+    const { nodes: found, links } = await follow(
+      shop,
+      ({ sample, links }) => sample !== undefined && links[0]?.roundTripMs !== undefined,
+    );
+    expect(found.map(({ name }) => name)).toEqual([depot.name, shop.name]);
+    expect(found[0]).toMatchObject({
+      isErlang: false,
+      software: [`Beamish ${VERSION}`, `Node.js ${process.versions.node}`],
+      processes: expect.any(Number),
+      uptimeMs: expect.any(Number),
+      answerMs: expect.any(Number),
+    });
+    expect(links).toMatchObject([{ from: depot.name, to: shop.name, unsentBytes: expect.any(Number) }]);
+  });
+
+  it('says which mailbox grows, and why a node is not connected', async () => {
+    const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
+    const node = await nodes.start({
+      admin: {},
+      discovery: hosts([{ name: other.name, port: other.port! }]),
+    });
+    node.spawn(Printer, [], { name: 'printer' });
+    let pages = 0;
+    const { problems } = await follow(node, (snapshot) => {
+      for (let i = 0; i < 200; i++) node.cast('printer', 'print', pages++);
+      return snapshot.problems.length === 2;
+    });
+    expect(problems).toMatchObject([
+      { title: `${other.name} is not connected`, text: expect.stringMatching(/cookie/) },
+      { title: 'The mailbox of printer grows', process: { node: node.name } },
+    ]);
+  });
+
+  it('sends each log line once, and says which nodes join and leave', async () => {
+    const [shop, depot] = await pair();
+    depot.spawn(Stock, [5], { name: 'stock' });
+    await expect(depot.client(Stock, 'stock').sell()).rejects.toThrow('sold out');
+    const texts: string[] = [];
+    const heard = (wanted: RegExp) => (snapshot: Snapshot) => {
+      for (const { node, text } of snapshot.events) texts.push(`${node} ${text}`);
+      return texts.some((text) => wanted.test(text));
+    };
+    await follow(shop, heard(/sold out/));
+    const office = await nodes.start({ name: 'office@127.0.0.1' });
+    await follow(shop, (snapshot) => {
+      void office.connect(shop.name);
+      return heard(/office@127.0.0.1 has joined/)(snapshot);
+    });
+    await follow(shop, (snapshot) => {
+      void office.stop();
+      return heard(/office@127.0.0.1 has left/)(snapshot);
+    });
+    expect(texts.filter((text) => text.includes('sold out'))).toHaveLength(1);
+  });
+
+  it('shows errors that differ only in their numbers as one event, and counts them', async () => {
+    const node = await nodes.start({ admin: {} });
+    for (let i = 0; i < 3; i++) {
+      const pid = node.spawn(Stock, [i]);
+      await expect(node.call(pid, 'sell')).rejects.toThrow('sold out');
+    }
+    const { events } = await follow(node, (snapshot) => snapshot.events.length > 0);
+    const crashes = events.filter(({ text }) => text.includes('sold out'));
+    expect(crashes).toMatchObject([{ count: 3, sinceMs: expect.any(Number) }]);
+    expect(crashes[0]!.sinceMs).toBeLessThan(crashes[0]!.atMs);
+  });
+
+  it('shows what happened before somebody opened the page, as the nodes have recorded it', async () => {
+    const env = platformEnv();
+    const measure: ((delayMs: number) => void)[] = [];
+    const watchLoop = (_periodMs: number, measured: (delayMs: number) => void) => {
+      measure.push(measured);
+      return () => {};
+    };
+    const started = {
+      admin: {},
+      env: { ...env, log: { write: nodes.write }, host: { ...env.host, watchLoop } },
+    };
+    const node = await nodes.start(started);
+    node.spawn(Printer, [], { name: 'printer' });
+    for (let i = 0; i < 5; i++) node.cast('printer', 'print', i);
+    await node.call('beamish', 'nodes');
+    for (const measured of measure) measured(400);
+    const { past, sample, nodes: found } = await follow(node, (snapshot) => snapshot.sample !== undefined);
+    expect(found).toMatchObject([{ isSlow: true }]);
+    expect(past).toMatchObject([
+      { slowestMs: 400, waiting: 4, answering: 1, delaysMs: { [node.name]: 400 } },
+    ]);
+    expect(past![0]!.atMs).toBeLessThan(sample!.atMs);
+    expect(await ask<RecordView>(node, 'record', { node: node.name })).toMatchObject({
+      record: { delayMs: [400], waiting: [4], peers: [0], processes: [expect.any(Number)] },
+    });
+  });
+
+  it('shows the queue of a pool, and that its workers crash again and again', async () => {
+    const node = await nodes.start({ admin: {} });
+    const pool = await node.pool<typeof Worker>(POOL_MODULE, { size: 1 });
+    for (let i = 0; i < 3; i++)
+      await expect(pool.client().fail('no database')).rejects.toThrow('no database');
+    const endless = Promise.allSettled([pool.client().wait(2 ** 30), pool.client().add(1)]);
+    nodes.atEnd(() => pool.stop().then(() => endless));
+    const { pools, problems } = await follow(node, (snapshot) => snapshot.pools[0]?.busy === 1);
+    expect(pools).toMatchObject([
+      { node: node.name, module: 'worker.ts', size: 1, busy: 1, running: 1, waiting: 1, crashes: 3 },
+    ]);
+    expect(pools[0]!.longestWaitMs).toBeGreaterThan(0);
+    expect(problems).toContainEqual({
+      title: 'Workers of the pool worker.ts crash again and again',
+      text: `3 crashes on ${node.name} since the pool has started. The latest error: no database`,
+    });
+  });
+
+  it('lists processes, names, groups and entities of all nodes', async () => {
+    const [shop, depot] = await pair();
+    const team = depot.spawn(Shop);
+    await depot.client(Shop, team).whichChildren();
+    await depot.global.register('boss', team);
+    await depot.groups.join('workers', team);
+    const found = await ask<ProcessList>(shop, 'processes', { search: 'STOCK' });
+    expect(found).toMatchObject({ total: 1, lines: [{ process: { node: depot.name, name: 'stock' } }] });
+    const [line] = found.lines;
+    const pid = line !== undefined && 'process' in line ? line.process.pid : '';
+    expect(await ask<ProcessView>(shop, 'process', { node: depot.name, pid })).toMatchObject({
+      name: 'stock',
+      state: '{ apples: 10 }',
+      links: [expect.stringMatching(/\(shop\)$/)],
+    });
+    const { lines } = await ask<ProcessList>(shop, 'processes');
+    expect(lines.map((one) => ('process' in one ? `${one.depth} ${one.process.actor}` : one.more))).toEqual([
+      '0 shop',
+      '1 stock',
+      '1 printer',
+    ]);
+    expect((await ask<NameList>(shop, 'names')).names[0]).toMatchObject({ name: 'boss', scope: 'global' });
+    const { names } = await ask<NameList>(shop, 'names', { search: 'st' });
+    expect(names.map(({ name, scope }) => `${name} ${scope}`)).toEqual(['stock local']);
+    const workers = { group: 'workers', total: 1, members: [{ title: 'shop', node: depot.name }] };
+    for (const search of ['', 'WORK', 'shop'])
+      expect(await ask<GroupList>(shop, 'groups', { search })).toMatchObject({ total: 1, groups: [workers] });
+    expect(await ask<GroupList>(shop, 'groups', { search: 'stock' })).toEqual({ total: 0, groups: [] });
+    expect(await httpRequest(apiUrl(shop, 'process', { node: depot.name, pid: 'nobody' }))).toMatchObject({
+      status: 502,
+      text: expect.stringMatching(/has no process nobody/),
+    });
+  });
+
+  it('shows the message that a process handles, until it has handled it', async () => {
+    const node = await nodes.start({ admin: {} });
+    let finish = (): void => {};
+    const Slow = actor('slow', () => ({
+      work: () =>
+        new Promise<void>((resolve) => {
+          finish = resolve;
+        }),
+    }));
+    node.spawn(Slow, [], { name: 'slow' });
+    const done = node.call('slow', 'work');
+    const handling = async () =>
+      (await ask<ProcessView>(node, 'process', { node: node.name, pid: 'slow' })).handling;
+    await expect.poll(handling).toMatch(/work/);
+    finish();
+    await done;
+    expect(await handling()).toBeUndefined();
+  });
+
+  it('counts and times the calls of each method on all nodes, and only while somebody asks', async () => {
+    const Room = entity('room', (_self, key) => ({ name: () => key }));
+    const [shop, depot] = [await nodes.start({ admin: {}, entities: [Room] }), await nodes.start()];
+    await depot.connect(shop.name);
+    expect((await ask<MeasuredMethods>(shop, 'methods')).methods).toEqual([]);
+    for (const key of ['1', '2', '3']) await shop.call(Room(key), 'name');
+    for (const node of [shop, depot])
+      await expect(node.call(node.spawn(Stock), 'sell')).rejects.toThrow('sold out');
+    const { forMs, methods } = await ask<MeasuredMethods>(shop, 'methods');
+    expect(forMs).toBeGreaterThan(0);
+    const times = { totalMs: expect.any(Number), longestMs: expect.any(Number) };
+    expect(methods).toHaveLength(2);
+    expect(methods).toContainEqual({ actor: 'room', method: 'name', calls: 3, failed: 0, ...times });
+    expect(methods).toContainEqual({ actor: 'stock', method: 'sell', calls: 2, failed: 2, ...times });
+  });
+
+  it('finds a process by its pid, as a log line shows it', async () => {
+    const node = await nodes.start({ admin: {} });
+    const pids = Array.from({ length: 3 }, (_, i) => node.spawn(Stock, [i]));
+    const { id, serial } = pids[1]!;
+    for (const search of [`0.${id}.${serial}`, `<${node.name}:${id}.${serial}>`, String(pids[1])])
+      expect(await ask<ProcessList>(node, 'processes', { search })).toMatchObject({
+        total: 1,
+        lines: [{ process: { pid: `0.${id}.${serial}` } }],
+      });
+    expect(await ask<ProcessList>(node, 'processes', { search: String(id) })).toMatchObject({ total: 0 });
+  });
+
+  it('shows which node owns the keys of an entity', async () => {
+    const Room = entity('room', (_self, key) => ({ name: () => key }));
+    const Queue = singleton('queue', () => ({ length: () => 0 }));
+    const node = await nodes.start({ admin: {}, entities: [Room, Queue] });
+    await node.call(Room('42'), 'name');
+    const { entities, coordinators } = await ask<EntityList>(node, 'entities');
+    expect(coordinators).toEqual([node.name]);
+    expect(entities).toMatchObject([
+      { name: 'queue', isSingleton: true },
+      { name: 'room', isSingleton: false, hosts: [{ node: node.name, shards: 1_024, runningKeys: 1 }] },
+    ]);
+    expect(await ask<KeyList>(node, 'keys', { entity: 'room' })).toMatchObject({
+      keys: [{ key: '42', node: node.name }],
+      hasMore: false,
+    });
+  });
+
+  it('finds keys of entities, whether they run, sleep or were never used', async () => {
+    const { node, Cart } = await withCarts(['adam', 'ada', 'eve']);
+    node.cast(Cart('adam'), 'sleep');
+    const found = async (path: string, search: string) => {
+      const { keys } = await ask<FoundKeys>(node, path, { search });
+      return keys.map((one) => `${one.entity}/${one.key} ${one.isRunning ? one.node : 'sleeps'}`);
+    };
+    const { node: owner } = await node.locate(Cart('ada'));
+    await expect.poll(() => found('found-keys', 'ADA')).toEqual(['cart/adam sleeps']);
+    expect(await found('found-keys', 'cart/e')).toEqual([]);
+    expect(await found('exact-keys', 'ada')).toEqual([`cart/ada ${owner}`, 'room/ada sleeps']);
+    expect(await found('exact-keys', 'room/ada')).toEqual(['room/ada sleeps']);
+    const { total, lines } = await ask<ProcessList>(node, 'processes', { search: 'eve' });
+    expect({ total, lines }).toMatchObject({ total: 1, lines: [{ process: { actor: 'cart/eve' } }] });
+  });
+
+  it('finds a process that started after 20,000 others', async () => {
+    const [shop, depot] = await pair();
+    for (let i = 0; i < 20_000; i++) depot.spawn((self) => self.receive());
+    for (const node of [shop, depot]) node.spawn(Printer, [], { name: 'Last' });
+    expect(await ask<ProcessList>(shop, 'processes', { search: 'last' })).toMatchObject({ total: 2 });
+  });
+
+  it('finds one of 100,000 saved keys without reading their list', async () => {
+    const storage = memory();
+    const keys = vi.spyOn(storage, 'keys');
+    const Cart = entity('cart', () => ({}), { storage });
+    const node = await nodes.start({ admin: {}, entities: [Cart] });
+    for (const key of ['a user-7', ...Array.from({ length: 100_000 }, (_, i) => `user-${i}`)]) {
+      const { token } = await storage.open(`cart/${key}`);
+      await storage.save(`cart/${key}`, {}, token, { shard: 0, alarm: undefined });
+    }
+    const search = 'user-77777';
+    expect((await ask<FoundKeys>(node, 'exact-keys', { search })).keys).toMatchObject([{ key: search }]);
+    expect(keys).not.toHaveBeenCalled();
+    const page = await ask<FoundKeys>(node, 'found-keys', { search: 'user-7' });
+    // The list is sorted, but a whole key is the first.
+    expect(page.keys.slice(0, 3).map(({ key }) => key)).toEqual(['user-7', 'a user-7', 'user-70']);
+    expect(page).toMatchObject({ keys: { length: 20 }, hasMore: true });
+  });
+
+  it('shows which keys have moved to another node', async () => {
+    const Room = entity('room', (_self, key) => ({ name: () => key }));
+    const first = await nodes.start({ entities: [Room] });
+    await first.call(Room('42'), 'name');
+    const seeds = hosts([{ name: first.name, port: first.port! }]);
+    const second = await nodes.start({ admin: {}, entities: [Room], discovery: seeds });
+    const moves = async () => (await ask<EntityList>(second, 'entities')).moves;
+    const shards = async () => (await moves()).reduce((sum, move) => sum + move.shards, 0);
+    await expect.poll(shards).toBe(512);
+    expect((await moves())[0]).toMatchObject({
+      entity: 'room',
+      from: first.name,
+      to: second.name,
+      conflicts: 0,
+    });
+    const moved = new RegExp(
+      `room: \\d+ shards \\(groups of keys\\) moved from ${first.name} to ${second.name} in`,
+    );
+    await follow(second, ({ events }) => events.some(({ text }) => moved.test(text)));
+  });
+
+  it('shows no cookie and no secret in any process of a Beamish node', async () => {
+    const secret = 'secret-of-the-gossip';
+    const port = await freeUdpPort();
+    const node = await nodes.start({
+      admin: {},
+      discovery: gossip({ port, secret, multicastAddr: '239.255.7.7' }),
+    });
+    await expectNoSecret(node, node.name, [nodes.cookie, secret]);
+  });
+});
+
+describe('`beamish dashboard`', () => {
+  it('shows a cluster whose nodes have no option admin, and why another node is not part of it', async () => {
+    const shop = await nodes.start({ name: nodes.name('shop') });
+    const depot = await nodes.start({ name: nodes.name('depot') });
+    await depot.connect(shop.name);
+    const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
+    let stop = (): void => {};
+    let print = (_line: string): void => {};
+    const printed = new Promise<string>((resolve) => {
+      print = resolve;
+    });
+    const args = [
+      'dashboard',
+      shop.name,
+      '--cookie',
+      nodes.cookie,
+      '--epmd-port',
+      String(nodes.epmdPort),
+      '--json',
+      '--write',
+    ];
+    const printedErrors: string[] = [];
+    const ended = runProgram(args, '0.0.0', {
+      out: (line) => print(line),
+      err: (line) => printedErrors.push(line),
+      colour: false,
+      terminal: undefined,
+      variable: () => undefined,
+      onStop: (listener) => {
+        stop = listener;
+        return () => {};
+      },
+    });
+    const { url } = JSON.parse(await printed) as { url: string };
+    expect((await httpRequest(url)).status).toBe(200);
+    const snapshot = await follow(
+      { adminUrl: url },
+      ({ links, strangers }) => links.length > 0 && strangers!.length > 0,
+    );
+    expect(snapshot.nodes.map(({ name }) => name)).toEqual([depot.name, shop.name]);
+    expect(snapshot.strangers).toEqual([{ name: other.name, problem: expect.stringMatching(/cookie/) }]);
+    // On a busy machine, a node may really be slow.
+    expect(snapshot.problems.filter(({ title }) => !title.endsWith(' is slow'))).toEqual([]);
+    expect(shop.nodes()).toEqual([depot.name]);
+    const change = (path: string, wish: object) =>
+      httpRequest(
+        new URL(`api/${path}`, url),
+        { 'x-beamish-token': tokenOf({ adminUrl: url }) },
+        JSON.stringify(wish),
+      );
+    await change('call', { node: '', pid: 'room/\x1b[2J', method: 'close', args: [] });
+    expect(await change('stop', { node: depot.name })).toMatchObject({ status: 200, text: '{}' });
+    expect(shop.nodes()).toEqual([]);
+    expect(printedErrors).toEqual([
+      `beamish: the dashboard ${JSON.stringify('calls "close" of room/\x1b[2J')}`,
+      `beamish: the dashboard stops the node ${depot.name}`,
+    ]);
+    stop();
+    expect(await ended).toBe(0);
+    await expect(httpRequest(url)).rejects.toThrow('ECONNREFUSED');
+  });
+});
 
 describe('the page of the dashboard', needs('Chromium'), () => {
   let browser: Browser;

@@ -2,7 +2,10 @@
 import { AtomMap, Tuple } from '../../../src/term/index.ts';
 import { trip } from './round-trip.ts';
 
-const KINDS = {
+// biome-ignore lint/suspicious/noExplicitAny: each kind has another type
+type Step = (value: any) => unknown;
+
+const KINDS: Record<string, [levels: number, wrap: Step, unwrap: Step]> = {
   array: [1_024, (inner) => [inner], (value) => value[0]],
   object: [1_024, (inner) => ({ inner }), (value) => value.inner],
   bare: [1_024, (inner) => Object.assign(Object.create(null), { inner }), (value) => value.inner],
@@ -15,7 +18,7 @@ const KINDS = {
 };
 
 for (const [kind, [levels, wrap, unwrap]] of Object.entries(KINDS)) {
-  let sent = null;
+  let sent: unknown = null;
   for (let level = 0; level < levels; level++) sent = wrap(sent);
   let arrived = 0;
   for (let value = trip(sent); value; value = unwrap(value)) arrived++;
