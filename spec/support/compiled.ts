@@ -50,7 +50,9 @@ const MODULES = [
 export const compiled = (module: (typeof MODULES)[number]): string =>
   join(process.env.BEAMISH_COMPILED!, `${module}.js`);
 
-export default function setup(project: TestProject): () => void {
+export default function setup(project: TestProject): (() => void) | undefined {
+  // Vitest also calls this for each suite.
+  if (!project.isRootProject()) return undefined;
   const folder = mkdtempSync(join(tmpdir(), 'beamish-spec-'));
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   // The package finds its files as in this project.

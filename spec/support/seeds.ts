@@ -11,11 +11,11 @@ const GIVEN_RUNS = process.env.BEAMISH_RUNS;
 if (GIVEN_RUNS !== undefined && !/^[1-9]\d*$/.test(GIVEN_RUNS))
   throw new Error(`BEAMISH_RUNS: expected a whole number above 0, got "${GIVEN_RUNS}"`);
 
-/** Returns the number of runs of a test. @param deep - in `deep` @param few - in the other suites */
+/** Returns the number of runs of a test: `deep` in the suite of that name, and `few` in the others. */
 export const runs = (deep: number, few = Math.ceil(deep / 20)): number =>
   Number(GIVEN_RUNS ?? (isDeep ? deep : few));
 
-/** Returns one seed for each run. @param found - seeds that once failed. They join the few seeds of `quick` */
+/** Returns one seed for each run. Outside of `deep`, it adds the `found` seeds, which once failed. */
 export function seedsFor(deep: number, found: readonly number[] = []): number[] {
   const seeds = Array.from({ length: runs(deep, Math.ceil(deep / 40)) }, (_, at) => SEED + at);
   return isDeep || GIVEN_RUNS !== undefined ? seeds : [...new Set([...seeds, ...found])];

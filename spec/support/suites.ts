@@ -19,4 +19,4 @@ export function suiteOf(file: string): Suite {
 
 /** `deep` runs these files once more, with new seeds and more runs. */
 export const isRandomized = (file: string): boolean =>
-  /^import .* from '(fast-check|.*\/seeds\.ts)';$/m.test(readFileSync(join(ROOT, file), 'utf8'));
+  / from '(fast-check|.*\/seeds\.ts)';$/m.test(readFileSync(join(ROOT, file), 'utf8'));

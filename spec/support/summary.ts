@@ -97,12 +97,11 @@ export function saveReport(file: string, report: Report): void {
 }
 
 export function printReport({ files, failures }: Report): void {
-  if (files.length > 1) console.log('\nThe slowest files:');
-  if (files.length > 1)
-    for (const { suite, file, seconds } of files
-      .toSorted((one, other) => other.seconds - one.seconds)
-      .slice(0, 10))
-      console.log(`${seconds.toFixed(1).padStart(8)} s  ${suite.padEnd(7)}  ${file}`);
+  const slowest = files.toSorted((one, other) => other.seconds - one.seconds).slice(0, 10);
+  const lines = slowest.map(
+    ({ suite, file, seconds }) => `${seconds.toFixed(1).padStart(8)} s  ${suite.padEnd(7)}  ${file}`,
+  );
+  if (lines.length > 1) console.log(`\nThe slowest files:\n${lines.join('\n')}`);
   for (const failure of failures) console.log(`\n${failure}`);
 }
 
