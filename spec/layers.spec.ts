@@ -299,7 +299,7 @@ describe('the layers of src', () => {
 });
 
 it('the documents for contributors name existing files', () => {
-  const others = ['beamish/testing', 'beamish/web', 'beamish/browser', '.docs/site'];
+  const others = ['beamish/testing', 'beamish/web', 'beamish/browser', '.docs/site', '.reports/'];
   const missing = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'bench/NOTES.md'].flatMap((document) =>
     [...readFileSync(join(ROOT, document), 'utf8').matchAll(/`([\w.-][\w./-]*\/[\w./-]*)`/g)]
       .map((match) => match[1] as string)

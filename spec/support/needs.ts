@@ -9,13 +9,6 @@ import type { TestOptions } from 'vitest';
 import { otpAvailable } from './beam-node.ts';
 import { eiFolder, jinterfaceJar } from './other-implementations.ts';
 
-declare module 'vitest' {
-  interface TaskMeta {
-    /** Why a test is skipped, and what to do about it. */
-    readonly skippedBecause?: string;
-  }
-}
-
 const requiresAll = process.env.BEAMISH_REQUIRE_ALL === '1';
 
 export const isInstalled = (command: string) => () =>

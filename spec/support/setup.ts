@@ -4,13 +4,6 @@ import { afterAll, beforeEach } from 'vitest';
 import { takeOutput, watchOutput } from './output.ts';
 import { SEED } from './seeds.ts';
 
-declare module 'vitest' {
-  interface TaskMeta {
-    /** The end of what a failed test, its nodes and its child processes have written. */
-    output?: string;
-  }
-}
-
 fc.configureGlobal({ seed: SEED });
 watchOutput();
 if (process.env.BEAMISH_SUITE === 'quick') (await import('./clean-process.ts')).cleanProcess();

@@ -9,6 +9,15 @@ import { inspect, stripVTControlCharacters } from 'node:util';
 import type { SerializedError, UserConsoleLog } from 'vitest';
 import type { Reporter, TestCase, TestModule, TestSuite, Vitest } from 'vitest/node';
 
+declare module 'vitest' {
+  interface TaskMeta {
+    /** The end of what a failed test, its nodes and its child processes have written. */
+    output?: string;
+    /** Why a test is skipped, and what to do about it. */
+    readonly skippedBecause?: string;
+  }
+}
+
 export interface Report {
   readonly files: readonly FileReport[];
   /** One text for each failed test, failed hook, file that cannot be loaded, and unhandled error. */
