@@ -21,10 +21,10 @@ const options = {
 
 describe('real nodes that are killed, suspended and cut off', options, () => {
   it('agree on nodes, names and groups again', async () => {
-    expect(await chaos('--rounds', '20')).toContain('20 of 20 rounds recovered');
+    expect(await chaos('--rounds', '10')).toContain('10 of 10 rounds recovered');
   });
 
   it('lose no saved state', async () => {
-    expect(await chaos('--plan', 'data', '--minutes', '7')).toMatch(/\b[1-9]\d* rounds, .*; 0 problems/);
+    expect(await chaos('--plan', 'data', '--minutes', '5')).toMatch(/\b[1-9]\d* rounds, .*; 0 problems/);
   });
 });

@@ -46,8 +46,8 @@ it('send() allocates almost no memory', async () => {
     await turn();
   });
   expect(await node.call(sink, 'count')).toBe(sent);
-  // In December 2026, a send took 13 bytes.
-  expect(bytes).toBeLessThan(60);
+  // In December 2026, a send took 13 bytes, and up to 61 on Node.js 24.
+  expect(bytes).toBeLessThan(HAS_CONTEXT ? 110 : 60);
 });
 
 it('a cast allocates an array for its arguments and one object', async () => {
