@@ -166,7 +166,10 @@ export class Coordinator {
     for (const shards of this.entities.values())
       for (const [shard, owner] of shards.owners.entries()) {
         settle(shards, shard, name);
-        if (owner === name) this.own(shards, shard, undefined);
+        if (owner !== name) continue;
+        // A host that should have given the shard up still runs it.
+        const [rival] = shards.disputed.get(shard) ?? [];
+        this.own(shards, shard, rival);
       }
   }
 
@@ -204,7 +207,9 @@ export class Coordinator {
     const stay: string[] = [];
     // A host that leaves cannot wait for lost hosts. It need not, because it has a lease for what it gives.
     if ((this.isSettled || isLeaving) && this.isComplete(around))
-      for (const entity of Object.keys(leases)) {
+      for (const [entity, leaseMs] of Object.entries(leases)) {
+        // A host stops its processes in the last second of a lease.
+        if (leaseMs <= BEAT_MS) continue;
         if (!isLeaving) take[entity] = this.grant(host, entity);
         const hasHeir = this.balance(host, entity, nowMs, give);
         if (!hasHeir && this.isSettled && !around.mayGrow) stay.push(entity);

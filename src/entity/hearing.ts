@@ -158,11 +158,13 @@ export class Hearing {
     );
   }
 
-  /** The connected nodes whose heartbeats have stopped. */
+  /** The connected nodes whose heartbeats have stopped, or have not begun since a pause of this program. */
   quiet(nowMs: number): string[] {
-    return [...this.answers].flatMap(([name, { answer }]) =>
-      answer === 'hears us' && this.isSilent(name, nowMs) ? [name] : [],
-    );
+    return [...this.answers].flatMap(([name, { answer, sinceMs }]) => {
+      const waitedMs = answer === 'none' && !this.heard.has(name) ? nowMs - sinceMs : 0;
+      const isLate = waitedMs > SILENT_MS && waitedMs < LOST_MS;
+      return isLate || (answer === 'hears us' && this.isSilent(name, nowMs)) ? [name] : [];
+    });
   }
 
   /** Returns whether this heartbeat is the first answer since the nodes have connected. */
@@ -255,6 +257,11 @@ export class Hearing {
   isSilent(name: string, nowMs: number): boolean {
     const heard = this.heard.get(name);
     return this.silent.has(name) || (heard !== undefined && nowMs - heard.atMs > SILENT_MS);
+  }
+
+  /** Whether the node's heartbeats arrive, and say that ours do not. Then our calls do not arrive either. */
+  isDeaf(name: string): boolean {
+    return this.heard.get(name)?.isMutual === false && this.answers.get(name)?.answer === 'hears us';
   }
 
   heardByOthers(): string[] {

@@ -71,7 +71,7 @@ export interface RouterOptions {
   readonly system: ProcessSystem;
   readonly routes: Routes;
   readonly hosted: ReadonlyMap<string, HostedEntity>;
-  /** Whether a node has stopped sending heartbeats. Such a node does not answer calls either. */
+  /** Whether heartbeats to or from a node have stopped. Such a node does not answer calls either. */
   isSilent(node: string): boolean;
   /** Whether this node will stop. Then it gives all its keys away and takes no new keys. */
   isLeaving(): boolean;

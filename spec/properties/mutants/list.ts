@@ -266,8 +266,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'some shards are forgotten when their host is lost',
     file: 'entity/coordinator.ts',
-    find: 'if (owner === name) this.own(shards, shard, undefined);',
-    replace: 'if (owner === name && shard % 4 !== 3) this.own(shards, shard, undefined);',
+    find: 'if (owner !== name) continue;',
+    replace: 'if (owner !== name || shard % 4 === 3) continue;',
     caughtBy: 'lostKeysReturn',
     seeds: 12,
   },
