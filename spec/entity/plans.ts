@@ -2,7 +2,7 @@
  * Each function tests one promise about entities. It takes a seed, simulates a cluster with random faults, and rejects if the promise is
  * broken. `npm run test:sim -- --seeds 10000 -t NAME` runs one function with many seeds (see `spec/properties/properties.ts`).
  */
-import { type EntitySelf, entity, gossip, hosts, type Node } from '../../src/index.ts';
+import { CallTimeoutError, type EntitySelf, entity, gossip, hosts, type Node } from '../../src/index.ts';
 import {
   CallOrder,
   checkConvergence,
@@ -47,7 +47,11 @@ function makeWorld(members: number, random: SeededRandom) {
   const storage = new SimStorage({ latencyMs: [0, pick(random, [0, 10, 300])] });
   const order = new CallOrder();
   const successors = new Successors();
-  const done = new Map<string, string[]>();
+  // A call that has failed may still arrive, after later ones.
+  const failed = new Set<string>();
+  const handled = (key: string, from: string, number: number): void => {
+    if (!failed.has(`${key} ${from} ${number}`)) order.handled(key, from, number);
+  };
   const idleTimeout = pick(random, [1_000, 5_000, 1_000_000]);
   const Account = entity(
     'account',
@@ -56,7 +60,7 @@ function makeWorld(members: number, random: SeededRandom) {
       self.onSave(() => state);
       return {
         add: async (from: string, number: number) => {
-          order.handled(`account ${key}`, from, number);
+          handled(`account ${key}`, from, number);
           state.push(`${from} ${number}`);
           await self.save();
         },
@@ -69,13 +73,13 @@ function makeWorld(members: number, random: SeededRandom) {
     'lock',
     (self: EntitySelf<State>, key: string) => ({
       add: (from: string, number: number) => {
-        order.handled(`lock ${key}`, from, number);
+        handled(`lock ${key}`, from, number);
         successors.handled(key, `${self.pid} of ${self.node}`);
       },
     }),
     { onPartition: 'stop', members },
   );
-  return { storage, order, successors, done, Account, Lock };
+  return { storage, order, successors, failed, Account, Lock };
 }
 
 const [A, B, C, D] = names(4) as [string, string, string, string];
@@ -133,7 +137,10 @@ export async function splitEntitiesMerge(seed: number): Promise<void> {
       for (const key of KEYS) {
         number += 1;
         wanted.get(key)!.push(`${node.name} ${number}`);
-        calls.push(node.client(List(key), { timeout: 20_000 }).add(node.name, number));
+        const call = node.client(List(key), { timeout: 20_000 }).add(node.name, number);
+        // A failure is reported when all calls are awaited.
+        call.catch(() => {});
+        calls.push(call);
         // While the network is split, two processes of a key save to the same storage. So one of them fails.
         node.call(Account(key), 'add', node.name, number).catch(() => {});
       }
@@ -283,7 +290,7 @@ export async function entitiesKeepTheirPromises(seed: number): Promise<void> {
     faults,
   });
   const world = makeWorld(plan.nodes.length, random);
-  const { Account, Lock, storage, order } = world;
+  const { Account, Lock, storage, order, failed } = world;
   const answered: [key: string, what: string][] = [];
   const traffic = (node: Node): void => {
     const ids = random.fork(`${node.name} ${node.creation}`);
@@ -293,10 +300,14 @@ export async function entitiesKeepTheirPromises(seed: number): Promise<void> {
         const key = pick(ids, KEYS);
         self.call(Account(key), 'add', from, number).then(
           () => answered.push([key, `${from} ${number}`]),
-          () => {},
+          () => failed.add(`account ${key} ${from} ${number}`),
         );
-        self.call(Lock(key), 'add', from, number).catch(() => {});
-        await self.receive(() => false, { timeout: 400 });
+        self.call(Lock(key), 'add', from, number).catch(() => failed.add(`lock ${key} ${from} ${number}`));
+        await self
+          .receive(() => false, { timeout: 400 })
+          .catch((error) => {
+            if (!(error instanceof CallTimeoutError)) throw error;
+          });
       }
     });
   };
@@ -318,6 +329,7 @@ export async function entitiesKeepTheirPromises(seed: number): Promise<void> {
       finally: async (cluster) => {
         await cluster.advance(12_000);
         const wanted = [...answered];
+        assert(wanted.length >= 10, () => `only ${wanted.length} calls were answered, which proves nothing`);
         const read = async (node: Node, key: string): Promise<State> => {
           for (let tries = 0; ; tries += 1)
             try {

@@ -33,6 +33,8 @@ const SEEDS: Readonly<Record<string, number>> = {
  */
 const FOUND: Readonly<Record<string, readonly number[]>> = {
   namesAndGroupsAgree: [24],
+  entitiesKeepTheirPromises: [5_102, 17_022, 106_282_668],
+  splitEntitiesMerge: [106_282_651],
   restartsKeepStates: [14, 23],
 };
 

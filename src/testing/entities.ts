@@ -20,10 +20,15 @@ interface Pair {
   readonly excusedUntilMs: number;
 }
 
+const NEVER = Number.NEGATIVE_INFINITY;
+const TOGETHER: Pair = { state: 'together', sinceMs: NEVER, excusedUntilMs: NEVER };
+const APART: Pair = { ...TOGETHER, state: 'apart' };
+
 /**
  * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
  * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
- * connected again. Make a new predicate for each cluster.
+ * connected again. The same holds for other nodes that connect in this time, such as a new one.
+ * Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -39,26 +44,28 @@ interface Pair {
  */
 export function oneProcessPerKey(entity: AnyEntity): Predicate {
   const { name } = definitionOf(entity)!;
-  let pairs = new Map<string, Pair>();
+  /** By the names of the nodes, so that nodes that were apart are still apart after a restart. */
+  const pairs = new Map<string, Pair>();
   /** Returns the pairs of connected nodes, each with the time until which both may run the same key. */
   const connectedPairs = (cluster: SimCluster): [one: string, other: string, excusedUntilMs: number][] => {
     const { nowMs } = cluster;
-    const nodes = cluster.nodes();
-    const peers = new Map(nodes.map((node) => [node.name, new Set(node.nodes('connected'))]));
-    const known = pairs;
-    pairs = new Map();
-    const connected: [string, string, number][] = [];
-    for (const { name: one, creation } of nodes)
-      for (const { name: other, creation: theirs } of nodes) {
-        if (one >= other) continue;
-        const id = `${one}/${creation} ${other}/${theirs}`;
-        const isConnected = peers.get(one)!.has(other) && peers.get(other)!.has(one);
-        const isCut = cluster.isPaused(one) || cluster.isPaused(other) || !cluster.canReach(one, other);
-        const pair = nextPair(known.get(id), isCut, isConnected, nowMs);
-        pairs.set(id, pair);
-        if (isConnected && pair.state === 'together') connected.push([one, other, pair.excusedUntilMs]);
-      }
-    return connected;
+    const peers = new Map(cluster.nodes().map((node) => [node.name, new Set(node.nodes('connected'))]));
+    const names = [...peers.keys()];
+    const all = names.flatMap((one) =>
+      names.flatMap((other) => (one < other ? [{ one, other, id: `${one} ${other}` }] : [])),
+    );
+    const isSplit = all.some(({ id }) => {
+      const { state, excusedUntilMs } = pairs.get(id) ?? TOGETHER;
+      return state === 'apart' || nowMs <= excusedUntilMs;
+    });
+    return all.flatMap(({ one, other, id }): [string, string, number][] => {
+      const isConnected = peers.get(one)!.has(other) && peers.get(other)!.has(one);
+      const isCut = cluster.isPaused(one) || cluster.isPaused(other) || !cluster.canReach(one, other);
+      const known = isSplit && !isConnected && !isCut ? APART : (pairs.get(id) ?? TOGETHER);
+      const pair = nextPair(known, isCut, isConnected, nowMs);
+      pairs.set(id, pair);
+      return isConnected && pair.state === 'together' ? [[one, other, pair.excusedUntilMs]] : [];
+    });
   };
   const holds: Predicate = (cluster) => {
     const connected = cluster.whileUnchanged(holds, () => connectedPairs(cluster));
@@ -81,12 +88,8 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
   return holds;
 }
 
-function nextPair(known: Pair | undefined, isCut: boolean, isConnected: boolean, nowMs: number): Pair {
-  const { state, sinceMs, excusedUntilMs } = known ?? {
-    state: 'together',
-    sinceMs: nowMs,
-    excusedUntilMs: Number.NEGATIVE_INFINITY,
-  };
+function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: number): Pair {
+  const { state, sinceMs, excusedUntilMs } = known;
   if (state === 'together')
     return { state: isCut ? 'apart' : state, sinceMs: isCut ? nowMs : sinceMs, excusedUntilMs };
   if (isCut || !isConnected) return { state, sinceMs, excusedUntilMs };
@@ -96,8 +99,8 @@ function nextPair(known: Pair | undefined, isCut: boolean, isConnected: boolean,
 
 /**
  * Returns a predicate for `cluster.always`, for an entity with `onPartition: 'stop'`: a node runs processes
- * of this entity only while it and the nodes connected to it are more than half of `members`, and for at most
- * 10 s afterwards. Make a new predicate for each cluster.
+ * of this entity only while it and the nodes connected to it, also through others, are more than half of
+ * `members`, and for at most 10 s afterwards. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -137,10 +140,13 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
 function minority(cluster: SimCluster, members: number): ReadonlySet<string> {
   const nodes = cluster.nodes().filter(({ name }) => !cluster.isPaused(name));
   const isConnected = (one: Node, other: Node): boolean =>
-    one === other || (cluster.canReach(one.name, other.name) && one.nodes('connected').includes(other.name));
-  const small = nodes.filter(
-    (node) => 2 * nodes.filter((other) => isConnected(node, other)).length <= members,
-  );
+    cluster.canReach(one.name, other.name) && one.nodes('connected').includes(other.name);
+  const partOf = (node: Node): ReadonlySet<Node> => {
+    const part = new Set([node]);
+    for (const one of part) for (const other of nodes) if (isConnected(one, other)) part.add(other);
+    return part;
+  };
+  const small = nodes.filter((node) => 2 * partOf(node).size <= members);
   return new Set(small.map(({ name }) => name));
 }
 
