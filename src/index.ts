@@ -44,12 +44,12 @@ export {
   entityAt,
   type Singleton,
   singleton,
-} from './entity/entity.ts';
-export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/entity-view.ts';
-export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/feed.ts';
-export type { EntityMove } from './entity/moves.ts';
-export type { Presence } from './entity/presence.ts';
-export type { EntitySelf } from './entity/self.ts';
+} from './entity/interface/entity.ts';
+export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/interface/entity-view.ts';
+export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/interface/feed.ts';
+export type { EntityMove } from './entity/placement/moves.ts';
+export type { Presence } from './entity/interface/presence.ts';
+export type { EntitySelf } from './entity/interface/self.ts';
 export { copies } from './entity/storage/copies.ts';
 export { files } from './entity/storage/files/index.ts';
 export { memory, type Opened, type SaveDetails, type Storage } from './entity/storage/index.ts';

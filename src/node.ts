@@ -6,8 +6,8 @@
 import { show, wrongOption } from './checks.ts';
 import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
-import { type AnyEntity, definitionOf } from './entity/entity.ts';
-import type { EntitiesSnapshot, EntityPlace } from './entity/entity-view.ts';
+import { type AnyEntity, definitionOf } from './entity/interface/entity.ts';
+import type { EntitiesSnapshot, EntityPlace } from './entity/interface/entity-view.ts';
 import type { NodeView } from './erlang/beamish.ts';
 import { VERSION } from './erlang/tools/applications.ts';
 import { BeamishError, ConnectionError, OptionsError } from './errors.ts';

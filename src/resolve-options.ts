@@ -20,7 +20,7 @@ import {
 import { checkTls } from './cluster/tls.ts';
 import { ownHost } from './discovery/own-host.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
-import { checkEntities } from './entity/entity.ts';
+import { checkEntities } from './entity/interface/entity.ts';
 import { checkExports } from './erlang/exports.ts';
 import { OptionsError } from './errors.ts';
 import { aliveOf, hostOf, isLongName, isNodeName, MAX_NODE_NAME_CHARACTERS } from './node-name.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { Coordinator, type Report } from '../../src/entity/coordinator.ts';
-import { type Beat, Hearing, LOST_MS, mayJoin } from '../../src/entity/hearing.ts';
+import { Coordinator, type Report } from '../../src/entity/placement/coordinator.ts';
+import { type Beat, Hearing, LOST_MS, mayJoin } from '../../src/entity/placement/hearing.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Arrivals, type Sending } from '../../src/entity/arrivals.ts';
-import { definitionOf } from '../../src/entity/entity.ts';
+import { definitionOf } from '../../src/entity/interface/entity.ts';
 import { HostedEntity } from '../../src/entity/hosted-entity.ts';
 import {
   copies,

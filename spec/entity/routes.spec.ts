@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Routes } from '../../src/entity/routes.ts';
+import { Routes } from '../../src/entity/routing/routes.ts';
 
 const ownedBy = (host: string) => ({ version: host, entities: { room: { hosts: [host], owners: [0] } } });
 

@@ -6,7 +6,7 @@
  * for states that are late.
  */
 import type { Clock } from '../platform/clock.ts';
-import type { Envelope } from './envelope.ts';
+import type { Envelope } from './key/envelope.ts';
 
 /** `runs`: the other host runs the key, but not for us. */
 export type Sending = 'sends' | 'runs' | 'none';

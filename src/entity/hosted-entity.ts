@@ -11,18 +11,18 @@ import type { Process } from '../process/process.ts';
 import { isUnsendable } from '../process/reasons.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import { Arrivals, type Sending } from './arrivals.ts';
-import { EntityBehaviour, type EntityOwner, type Leave } from './behaviour.ts';
-import type { Definition } from './entity.ts';
-import { type Envelope, merged, ONLY_IF_STORED, open, pack } from './envelope.ts';
-import { Holdings } from './holdings.ts';
-import type { Outbox } from './outbox.ts';
-import { fullKey, shardOf, shardsOf } from './shards.ts';
+import { EntityBehaviour, type EntityOwner, type Leave } from './key/behaviour.ts';
+import type { Definition } from './interface/entity.ts';
+import { type Envelope, merged, ONLY_IF_STORED, open, pack } from './key/envelope.ts';
+import { Holdings } from './placement/holdings.ts';
+import type { Outbox } from './key/outbox.ts';
+import { fullKey, shardOf, shardsOf } from './placement/shards.ts';
 import { storageOn } from './storage/copies.ts';
 import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage, Storage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
 import { type StateCodec, whyUnsendable } from './storage/state-codec.ts';
-import { listed, Unsendable } from './unsendable.ts';
+import { listed, Unsendable } from './key/unsendable.ts';
 
 /**
  * How often the storage is asked for alarms. A process with an alarm may start this long before the alarm.

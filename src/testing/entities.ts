@@ -1,5 +1,5 @@
 /** Checks for tests. They find out whether entities behave as Beamish promises. */
-import { type AnyEntity, definitionOf } from '../entity/entity.ts';
+import { type AnyEntity, definitionOf } from '../entity/interface/entity.ts';
 import { memory, type Opened, type SaveDetails, type Storage } from '../entity/storage/index.ts';
 import { type Node, runtimeOf } from '../node.ts';
 import type { SimCluster } from '../simulation/cluster.ts';

@@ -1,7 +1,7 @@
 /** The options of `serve()`, and their checks. */
 import type { IncomingMessage } from 'node:http';
 import { checkFunction, checkInteger, checkOptions, checkPlain, show, wrongOption } from '../checks.ts';
-import { type AnyEntity, definitionOf } from '../entity/entity.ts';
+import { type AnyEntity, definitionOf } from '../entity/interface/entity.ts';
 import { type AnyDestination, EntityAddress, isDestination } from '../process/destination.ts';
 
 /**

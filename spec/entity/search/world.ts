@@ -2,11 +2,11 @@
  * A small world for `search.ts`: three hosts and one key. Each host runs the real `HostMachine`. The network, the storage and the processes are
  * short models of the rest, without clocks or randomness.
  */
-import type { Reply, Report } from '../../../src/entity/coordinator.ts';
-import { BEAT_MS, type Beat, LEASE_MS, type MissingHost } from '../../../src/entity/hearing.ts';
-import { Holdings } from '../../../src/entity/holdings.ts';
-import type { Around, Group, HostAction, HostEvent } from '../../../src/entity/host-events.ts';
-import { ANSWER_MS, HostMachine } from '../../../src/entity/host-machine.ts';
+import type { Reply, Report } from '../../../src/entity/placement/coordinator.ts';
+import { BEAT_MS, type Beat, LEASE_MS, type MissingHost } from '../../../src/entity/placement/hearing.ts';
+import { Holdings } from '../../../src/entity/placement/holdings.ts';
+import type { Around, Group, HostAction, HostEvent } from '../../../src/entity/placement/host-events.ts';
+import { ANSWER_MS, HostMachine } from '../../../src/entity/placement/host-machine.ts';
 
 export const NAMES = ['a', 'b', 'c'] as const;
 type Name = (typeof NAMES)[number];

@@ -265,7 +265,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'some shards are forgotten when their host is lost',
-    file: 'entity/coordinator.ts',
+    file: 'entity/placement/coordinator.ts',
     find: 'if (owner !== name) continue;',
     replace: 'if (owner !== name || shard % 4 === 3) continue;',
     caughtBy: 'lostKeysReturn',
@@ -273,7 +273,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'an entity answers before its state is saved',
-    file: 'entity/behaviour.ts',
+    file: 'entity/key/behaviour.ts',
     find: '      await this.#write(envelope);\n      if (this.#leaving',
     replace: "      void this.#write(envelope).catch(() => this.leave('fenced'));\n      if (this.#leaving",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
@@ -281,7 +281,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'the lease of a host begins with the answer, not with the request',
-    file: 'entity/host-machine.ts',
+    file: 'entity/placement/host-machine.ts',
     find: 'if (isInTime) this.apply(reply, report, atMs, around.nowMs);',
     replace: 'if (reply !== undefined) this.apply(reply, report, around.nowMs, around.nowMs);',
     caughtBy: 'frozenEntitiesWait',
@@ -290,7 +290,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a process of an entity handles calls after the lease of its host has ended',
-    file: 'entity/behaviour.ts',
+    file: 'entity/key/behaviour.ts',
     find: 'if (nowMs >= this.#owner.leaseMs)',
     replace: 'if (nowMs < 0)',
     caughtBy: 'frozenEntitiesWait',
@@ -298,7 +298,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a host that no longer answers keeps its shards (groups of keys)',
-    file: 'entity/coordinator.ts',
+    file: 'entity/placement/coordinator.ts',
     find: 'if (nowMs - atMs > LOST_MS) this.free(name);',
     replace: 'if (nowMs - atMs > 9 * LOST_MS) this.free(name);',
     caughtBy: 'lostKeysReturn',
@@ -306,7 +306,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'the state of the other part is dropped after a split',
-    file: 'entity/envelope.ts',
+    file: 'entity/key/envelope.ts',
     find: 'if (mine === undefined || theirs === undefined) return mine ?? theirs;',
     replace: 'if (mine !== undefined) return mine;\n  if (theirs === undefined) return theirs;',
     caughtBy: 'splitEntitiesMerge',
@@ -314,7 +314,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'calls to the new host of a key overtake earlier calls to the former host',
-    file: 'entity/router.ts',
+    file: 'entity/routing/router.ts',
     find: 'if (inFlight.size > 0) return;',
     replace: '',
     caughtBy: 'plannedMovesFailNoCall',
@@ -322,7 +322,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a connection through which nothing arrives any more is not replaced',
-    file: 'entity/host-machine.ts',
+    file: 'entity/placement/host-machine.ts',
     find: "for (const node of this.hearing.quiet(nowMs)) this.do({ type: 'renew connection', node });",
     replace: '',
     caughtBy: 'splitEntitiesMerge',

@@ -1,11 +1,11 @@
-import { EntityAddress } from '../process/destination.ts';
-import type { PendingCall } from '../process/pending-calls.ts';
-import { Process } from '../process/process.ts';
-import { deadlockReason } from '../process/reasons.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import { EntityBehaviour } from './behaviour.ts';
-import type { HostedEntity } from './hosted-entity.ts';
-import { fullKey } from './shards.ts';
+import { EntityAddress } from '../../process/destination.ts';
+import type { PendingCall } from '../../process/pending-calls.ts';
+import { Process } from '../../process/process.ts';
+import { deadlockReason } from '../../process/reasons.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import { EntityBehaviour } from '../key/behaviour.ts';
+import type { HostedEntity } from '../hosted-entity.ts';
+import { fullKey } from '../placement/shards.ts';
 
 /** In a longer circle of entities that wait for each other, the calls end with their timeouts. */
 const MAX_PATH = 16;

@@ -5,14 +5,14 @@
  * A restore or a split can. To notice that, the feed remembers which process has pushed which events, and a
  * position is `number@id`: the same number from another process is another event.
  */
-import { checkInteger, checkOptions, show, wrongOption } from '../checks.ts';
-import { ReplyError } from '../errors.ts';
-import type { FeedPosition, FeedProgress } from '../inbox.ts';
-import { Mailbox } from '../process/mailbox.ts';
-import { checkEndless } from '../process/options.ts';
-import { runningProcess } from '../process/process.ts';
-import { Follower, POSITION, RESUME, RESUMES, type Resumable } from '../process/streams/index.ts';
-import { Tuple } from '../term/tuple.ts';
+import { checkInteger, checkOptions, show, wrongOption } from '../../checks.ts';
+import { ReplyError } from '../../errors.ts';
+import type { FeedPosition, FeedProgress } from '../../inbox.ts';
+import { Mailbox } from '../../process/mailbox.ts';
+import { checkEndless } from '../../process/options.ts';
+import { runningProcess } from '../../process/process.ts';
+import { Follower, POSITION, RESUME, RESUMES, type Resumable } from '../../process/streams/index.ts';
+import { Tuple } from '../../term/tuple.ts';
 
 /** What `feed.state()` returns, for the saved state. */
 export interface FeedState<T> {

@@ -1,8 +1,8 @@
 import type { Give } from './coordinator.ts';
 import type { Group, HostAction, HostEvent } from './host-events.ts';
-import type { HostedEntity } from './hosted-entity.ts';
+import type { HostedEntity } from '../hosted-entity.ts';
 import type { Moves } from './moves.ts';
-import type { Routes } from './routes.ts';
+import type { Routes } from '../routing/routes.ts';
 
 export interface Transfer {
   readonly entity: string;

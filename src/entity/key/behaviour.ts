@@ -3,25 +3,25 @@
  * end), it finishes the running handler and saves the state. Then it gives the host the messages that it has
  * not handled.
  */
-import type { ActorSelf } from '../actor/actor-self.ts';
-import { ActorBehaviour, type Setup } from '../actor/behaviour.ts';
-import { EncodeError, FencedError, messageOf } from '../errors.ts';
-import { isPromise } from '../platform/listeners.ts';
-import { atMost } from '../platform/wait.ts';
-import { deadError } from '../process/exits.ts';
-import { type Behaviour, type Process, READY, runningProcess } from '../process/process.ts';
-import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../process/reasons.ts';
-import type { Keeper, Kept } from '../process/types.ts';
-import { type Tuple, tuple } from '../term/tuple.ts';
+import type { ActorSelf } from '../../actor/actor-self.ts';
+import { ActorBehaviour, type Setup } from '../../actor/behaviour.ts';
+import { EncodeError, FencedError, messageOf } from '../../errors.ts';
+import { isPromise } from '../../platform/listeners.ts';
+import { atMost } from '../../platform/wait.ts';
+import { deadError } from '../../process/exits.ts';
+import { type Behaviour, type Process, READY, runningProcess } from '../../process/process.ts';
+import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../../process/reasons.ts';
+import type { Keeper, Kept } from '../../process/types.ts';
+import { type Tuple, tuple } from '../../term/tuple.ts';
 import { Alarms, Delays, firstAlarm } from './alarms.ts';
-import type { Definition } from './entity.ts';
+import type { Definition } from '../interface/entity.ts';
 import { type Envelope, merged, ONLY_IF_STORED, upgraded } from './envelope.ts';
-import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from './feed.ts';
+import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from '../interface/feed.ts';
 import { mark, mayRemove, Removal } from './removal.ts';
-import { EntitySelf } from './self.ts';
-import { fullKey } from './shards.ts';
-import type { Storage } from './storage/index.ts';
-import { type StateCodec, whyUnsendable } from './storage/state-codec.ts';
+import { EntitySelf } from '../interface/self.ts';
+import { fullKey } from '../placement/shards.ts';
+import type { Storage } from '../storage/index.ts';
+import { type StateCodec, whyUnsendable } from '../storage/state-codec.ts';
 import { StoredKey } from './stored-key.ts';
 
 /** `onStop` gets this word as its reason. */

@@ -2,12 +2,12 @@
  * One key in its storage. Its writes reach the storage one after the other, so that an older state never
  * overwrites a newer one, also if a write takes long.
  */
-import { FencedError } from '../errors.ts';
-import { currentScope, type Scope } from '../platform/scope.ts';
-import { isUnsendable } from '../process/reasons.ts';
+import { FencedError } from '../../errors.ts';
+import { currentScope, type Scope } from '../../platform/scope.ts';
+import { isUnsendable } from '../../process/reasons.ts';
 import { firstAlarm } from './alarms.ts';
 import { type Envelope, open, pack } from './envelope.ts';
-import type { Storage } from './storage/index.ts';
+import type { Storage } from '../storage/index.ts';
 
 export interface StoredKeyOptions {
   readonly storage: Storage;

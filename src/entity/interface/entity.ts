@@ -15,13 +15,13 @@ import {
   checkOptions,
   show,
   wrongOption,
-} from '../checks.ts';
-import { OptionsError } from '../errors.ts';
-import { EntityAddress } from '../process/destination.ts';
-import { checkNamed } from '../process/options.ts';
-import type { Actor, AnyActor, MethodsOf } from '../process/types.ts';
+} from '../../checks.ts';
+import { OptionsError } from '../../errors.ts';
+import { EntityAddress } from '../../process/destination.ts';
+import { checkNamed } from '../../process/options.ts';
+import type { Actor, AnyActor, MethodsOf } from '../../process/types.ts';
 import type { EntitySelf } from './self.ts';
-import { REAL, type RealStorage, type Storage } from './storage/index.ts';
+import { REAL, type RealStorage, type Storage } from '../storage/index.ts';
 
 /** Options of `entity()` and `singleton()`. */
 // biome-ignore lint/suspicious/noExplicitAny: the state of any entity

@@ -1,7 +1,7 @@
-import { messageOf } from '../errors.ts';
-import { isPromise } from '../platform/listeners.ts';
+import { messageOf } from '../../errors.ts';
+import { isPromise } from '../../platform/listeners.ts';
 import { mergeAlarms, type SavedAlarms } from './alarms.ts';
-import type { EntityOptions } from './entity.ts';
+import type { EntityOptions } from '../interface/entity.ts';
 
 export interface Envelope extends SavedAlarms {
   readonly state: unknown;

@@ -12,8 +12,8 @@
  *   meanwhile, it was not waiting for this write. Later handlers of this entity are marked.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Clock } from '../platform/clock.ts';
-import { atMost } from '../platform/wait.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { atMost } from '../../platform/wait.ts';
 
 type Write = () => Promise<void>;
 

@@ -1,13 +1,13 @@
 /** Answers questions about entities, for `node.ts`, the page `/metrics` and the command line. */
-import type { ActorSelf } from '../actor/actor-self.ts';
-import { CallTimeoutError, messageOf } from '../errors.ts';
-import type { EntityAddress } from '../process/destination.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { EntityBehaviour } from './behaviour.ts';
-import type { HostedEntity } from './hosted-entity.ts';
-import type { EntityMove, Moves } from './moves.ts';
-import type { Routes } from './routes.ts';
-import { shardOf, shardsOf } from './shards.ts';
+import type { ActorSelf } from '../../actor/actor-self.ts';
+import { CallTimeoutError, messageOf } from '../../errors.ts';
+import type { EntityAddress } from '../../process/destination.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import type { EntityBehaviour } from '../key/behaviour.ts';
+import type { HostedEntity } from '../hosted-entity.ts';
+import type { EntityMove, Moves } from '../placement/moves.ts';
+import type { Routes } from '../routing/routes.ts';
+import { shardOf, shardsOf } from '../placement/shards.ts';
 
 /** What one node does for one entity. */
 export interface EntityNumbers {

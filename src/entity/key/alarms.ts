@@ -3,7 +3,7 @@
  * follow the wall clock. The timers of Node.js stand still while the machine sleeps, so `restart` must be
  * called when the wall clock has jumped.
  */
-import type { Clock, TimerHandle } from '../platform/clock.ts';
+import type { Clock, TimerHandle } from '../../platform/clock.ts';
 
 export interface SavedAlarms {
   /** The time of each alarm, in milliseconds since 1970. */

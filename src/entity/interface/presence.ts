@@ -1,6 +1,6 @@
 /** Who is here: a user counts as present while a stream of that user is open. */
 import { inspect } from 'node:util';
-import { Follower, RESUMES, type Resumable } from '../process/streams/index.ts';
+import { Follower, RESUMES, type Resumable } from '../../process/streams/index.ts';
 
 /** The users that follow one key of an entity now. Made by `self.presence()`. */
 export interface Presence<User> {

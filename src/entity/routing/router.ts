@@ -9,10 +9,10 @@
  * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
  * calls that are still on their way to it, even if it becomes the owner again meanwhile.
  */
-import { ExitError } from '../errors.ts';
-import { At, type EntityAddress, entranceOf } from '../process/destination.ts';
-import { type Caller, type CallFailure, Cast, GEN_CAST, PendingCall } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
+import { ExitError } from '../../errors.ts';
+import { At, type EntityAddress, entranceOf } from '../../process/destination.ts';
+import { type Caller, type CallFailure, Cast, GEN_CAST, PendingCall } from '../../process/pending-calls.ts';
+import type { Process } from '../../process/process.ts';
 import {
   DRAINING,
   isMoved,
@@ -21,16 +21,16 @@ import {
   movedReason,
   NOPROC,
   SHUTDOWN,
-} from '../process/reasons.ts';
-import type { AddressRouter } from '../process/services.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import { atom } from '../term/atom.ts';
-import type { Pid } from '../term/identifiers.ts';
-import { type Tuple, tuple } from '../term/tuple.ts';
-import { noHost } from './entity-view.ts';
-import type { HostedEntity } from './hosted-entity.ts';
+} from '../../process/reasons.ts';
+import type { AddressRouter } from '../../process/services.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import { atom } from '../../term/atom.ts';
+import type { Pid } from '../../term/identifiers.ts';
+import { type Tuple, tuple } from '../../term/tuple.ts';
+import { noHost } from '../interface/entity-view.ts';
+import type { HostedEntity } from '../hosted-entity.ts';
 import type { Routes } from './routes.ts';
-import { fullKey } from './shards.ts';
+import { fullKey } from '../placement/shards.ts';
 
 /**
  * The first element of the messages that Beamish nodes send each other for entities, except calls:

@@ -1,5 +1,5 @@
-import type { TableData } from './coordinator.ts';
-import { shardOf } from './shards.ts';
+import type { TableData } from '../placement/coordinator.ts';
+import { shardOf } from '../placement/shards.ts';
 
 /**
  * The owner of each shard, as this node knows it. If an entry is out of date, the former owner passes

@@ -3,9 +3,9 @@
  * two working folders. The host that is about to give keys to another host writes a mark into its storage,
  * and the other host looks for it.
  */
-import { delay } from '../platform/wait.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { HostedEntity } from './hosted-entity.ts';
+import { delay } from '../../platform/wait.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import type { HostedEntity } from '../hosted-entity.ts';
 
 interface Found {
   readonly isFound: boolean;
