@@ -47,9 +47,9 @@ export {
 } from './entity/interface/entity.ts';
 export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/interface/entity-view.ts';
 export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/interface/feed.ts';
-export type { EntityMove } from './entity/placement/moves.ts';
 export type { Presence } from './entity/interface/presence.ts';
 export type { EntitySelf } from './entity/interface/self.ts';
+export type { EntityMove } from './entity/placement/moves.ts';
 export { copies } from './entity/storage/copies.ts';
 export { files } from './entity/storage/files/index.ts';
 export { memory, type Opened, type SaveDetails, type Storage } from './entity/storage/index.ts';

@@ -1,7 +1,4 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Arrivals, type Sending } from '../../src/entity/arrivals.ts';
-import { definitionOf } from '../../src/entity/interface/entity.ts';
-import { HostedEntity } from '../../src/entity/hosted-entity.ts';
 import {
   copies,
   type EntityOptions,
@@ -9,8 +6,11 @@ import {
   entity,
   hosts,
   memory,
+  type Node,
   type Storage,
+  singleton,
 } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -30,6 +30,7 @@ const counter = (options: EntityOptions) =>
           count += 1;
           return count;
         },
+        save: () => self.save(),
       };
     },
     options,
@@ -143,51 +144,58 @@ it('many long states move when their node stops', async () => {
   for (const key of keys) expect(await b.call(Text(key), 'length'), key).toBe(long.length);
 });
 
-it('a host says that it sends a state as long as the state waits for earlier ones', () => {
-  const waiting: (() => boolean)[] = [];
-  const links = {
-    system: { clock: {}, telemetry: { count: () => {} } },
-    outbox: { add: (_: string, send: () => boolean) => waiting.push(send) },
-    sendState: () => true,
-  };
-  const hosted = new HostedEntity(definitionOf(counter({}))!, links as never);
-  hosted.handOver('k', B, 'moved');
-  expect([hosted.sends('k', B), hosted.sends('k', A)]).toEqual(['sends', 'none']);
-  waiting[0]!();
-  expect(hosted.sends('k', B)).toBe('none');
+it('a singleton without a storage keeps its state when its node stops', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const Queue = singleton('queue', (self: EntitySelf<number>, saved = 0) => {
+    let count = saved;
+    self.onSave(() => count);
+    return { add: () => ++count };
+  });
+  const options = { entities: [Queue], discovery: hosts([A, B]) };
+  const a = await cluster.start(A, options);
+  await cluster.run(a.call(Queue(), 'add'));
+  const b = await cluster.start(B, options);
+  await cluster.advance(5_000);
+  await cluster.run(a.stop({ drain: 10_000 }));
+  expect(await cluster.run(b.call(Queue(), 'add'))).toBe(2);
 });
 
-describe('a state that another host should send', () => {
-  async function waiting(answer: Sending | 'fails', isLeaving = false) {
-    let nowMs = 0;
-    const arrivals = new Arrivals({ nowMs: () => nowMs } as never, async (from, keys) => {
-      expect([from, keys]).toEqual([B, ['k']]);
-      if (answer === 'fails') throw new Error('undef');
-      return [answer];
-    });
-    let isOver = false;
-    void arrivals.expect(B, 'k').then(() => {
-      isOver = true;
-    });
-    const seen: boolean[] = [];
-    for (nowMs = 1_000; nowMs <= 6_000; nowMs += 1_000) {
-      await arrivals.checkLate(() => isLeaving);
-      seen.push(isOver);
-    }
-    return seen.indexOf(true);
+describe('a key whose node drains while a method runs', () => {
+  /** Resolves when `b` awaits the state of `k`, which `a` sends after 6 s. */
+  async function moving(cluster: SimCluster, options: EntityOptions) {
+    const Count = counter(options);
+    const nodeOptions = { entities: [Count], discovery: hosts([A, B]) };
+    const a = await cluster.start(A, nodeOptions);
+    const b = await cluster.start(B, nodeOptions);
+    await cluster.advance(15_000);
+    const places = await cluster.run(Promise.all(KEYS.map((key) => a.locate(Count(key)))));
+    const key = KEYS[places.findIndex(({ node }) => node === A)]!;
+    await cluster.run(a.call(Count(key), 'add'));
+    await cluster.run(a.call(Count(key), 'save'));
+    a.cast(Count(key), 'add', 6_000);
+    const stopped = a.stop({ drain: 20_000 });
+    await cluster.advance(2_000);
+    const kill = (node: Node): void =>
+      node.exit(runtimeOf(node).entities.router.find(Count(key))!.pid, 'kill');
+    const next = async (): Promise<unknown> => {
+      const count = await cluster.run(b.client(Count(key), { timeout: 30_000 }).add());
+      await cluster.run(stopped);
+      return count;
+    };
+    return { a, b, kill, next };
   }
 
-  it('is not waited for if that host says twice that it has no process of the key', async () => {
-    expect(await waiting('none')).toBe(3);
+  it('goes on with its saved state if the old process crashes', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { a, kill, next } = await moving(cluster, { storage: memory() });
+    kill(a);
+    expect(await next()).toBe(2);
   });
 
-  it('is waited for as long as that host runs the key, unless our process ends anyway', async () => {
-    expect(await waiting('runs')).toBe(-1);
-    expect(await waiting('runs', true)).toBe(3);
-  });
-
-  it('is waited for if that host will send it, or cannot answer', async () => {
-    expect(await waiting('sends')).toBe(-1);
-    expect(await waiting('fails')).toBe(-1);
+  it('keeps its state if the new process crashes', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { b, kill, next } = await moving(cluster, {});
+    kill(b);
+    expect(await next()).toBe(3);
   });
 });

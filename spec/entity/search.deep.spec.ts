@@ -1,16 +1,16 @@
 /**
- * Tries every order of a few steps with three hosts and one key: starts, calls, pauses, kills, drains, cuts of the network, and time that
- * passes. It also puts bugs into the source code, and must find each of them.
+ * Tries every order of a few steps with three hosts and one key: starts, calls, pauses, kills, drains, crashes of the process, cuts of the
+ * network, and time that passes. It also puts bugs into the source code, and must find each of them.
  */
 import { describe, expect, it } from 'vitest';
 import { moduleWith } from '../properties/mutants/build.ts';
-import { BUGS, RUNNING, SPLIT, WITHOUT_A } from './search/bugs.ts';
+import { BUGS, MOVING, RUNNING, SPLIT, WITHOUT_A } from './search/bugs.ts';
 import { type SearchOptions, search } from './search/search.ts';
 
 const SEARCHES: readonly SearchOptions[] = [
   ...[false, true].flatMap((hasStorage) =>
     [5, 500].flatMap((latencyMs) =>
-      [RUNNING, WITHOUT_A, SPLIT].map((before) => ({ depth: 2, hasStorage, latencyMs, before })),
+      [RUNNING, WITHOUT_A, SPLIT, MOVING].map((before) => ({ depth: 2, hasStorage, latencyMs, before })),
     ),
   ),
   { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },

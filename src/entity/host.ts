@@ -1,5 +1,5 @@
 /**
- * Carries out what `host-machine.ts` decides: it keeps the timers, exchanges messages with other nodes, and
+ * Carries out what `driver.ts` decides: it keeps the timers, exchanges messages with other nodes, and
  * starts and moves processes.
  */
 
@@ -14,28 +14,30 @@ import type { ProcessSystem } from '../process/system.ts';
 import type { AnyActor } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
-import type { Sending } from './arrivals.ts';
-import type { Reply, Report, TableData } from './placement/coordinator.ts';
-import { Deadlocks } from './routing/deadlocks.ts';
-import { doorOf } from './routing/door.ts';
+import { type Action, Driver, type Transfer } from './driver.ts';
+import { HostedEntity } from './hosted-entity.ts';
 import type { Definition } from './interface/entity.ts';
 import { type EntitiesSnapshot, EntityView, tooFew } from './interface/entity-view.ts';
 import { type Envelope, ONLY_IF_STORED } from './key/envelope.ts';
+import type { Sending } from './key/key-machine.ts';
+import type { Moment } from './key/keys.ts';
+import { Outbox } from './key/outbox.ts';
+import { listed } from './key/unsendable.ts';
+import type { Reply, Report, TableData } from './placement/coordinator.ts';
 import { BEAT_MS, type Beat, type MissingHost } from './placement/hearing.ts';
 import type { Around, HostAction, HostEvent } from './placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from './placement/host-machine.ts';
-import { HostedEntity } from './hosted-entity.ts';
 import { Moves } from './placement/moves.ts';
-import { Outbox } from './key/outbox.ts';
-import { Places } from './storage/places.ts';
+import { Transfers } from './placement/transfers.ts';
 import { checkAnswer, checkingArguments, type HostMethod } from './protocol.ts';
+import { Deadlocks } from './routing/deadlocks.ts';
+import { doorOf } from './routing/door.ts';
 import { Router } from './routing/router.ts';
 import { Routes } from './routing/routes.ts';
 import { CopyKeeper, holderOf } from './storage/copy-keeper.ts';
 import type { Storage } from './storage/index.ts';
+import { Places } from './storage/places.ts';
 import { StateCodec } from './storage/state-codec.ts';
-import { type Transfer, Transfers } from './placement/transfers.ts';
-import { listed } from './key/unsendable.ts';
 
 /**
  * The name of the process that exchanges heartbeats, reports and shards (groups of keys) with other nodes.
@@ -74,6 +76,7 @@ export class Entities {
   readonly #options: EntitiesOptions;
   readonly #system: ProcessSystem;
   readonly #machine: HostMachine;
+  readonly #driver: Driver;
   readonly #hosted: ReadonlyMap<string, HostedEntity>;
   readonly #copies: CopyKeeper;
   readonly #outbox: Outbox;
@@ -146,6 +149,10 @@ export class Entities {
       nowMs: clock.nowMs(),
       port: options.port,
     });
+    this.#driver = new Driver(
+      this.#machine,
+      new Map(Array.from(this.#hosted, ([name, { keys }]) => [name, keys])),
+    );
     this.router = new Router({
       system,
       routes: this.#routes,
@@ -158,13 +165,13 @@ export class Entities {
       hasHosts: () => this.#hearing.view(clock.nowMs(), this.#machine.isHost) !== undefined,
     });
     this.#transfers = new Transfers({
-      node,
+      system,
+      driver: this.#driver,
       hosted: this.#hosted,
       routes: this.#routes,
       moves: this.#moves,
-      isLeaving: () => this.#machine.isLeaving,
-      heardMs: (peer) => this.#hearing.lastBeat(peer)?.sentMs ?? 0,
-      step: (event) => this.#machine.step(event, this.#around()),
+      around: () => this.#around(),
+      perform: (actions) => this.#performAll(actions),
       call: (to, transfer) => this.#call(to, 'take', [transfer]),
       compareStorages: (entity, to) =>
         this.#places.compareOnce(entity, to, this.#hearing.lastBeat(to)?.creation),
@@ -240,12 +247,12 @@ export class Entities {
           this.#hosted.get(entity)?.arrived(from, key, onlyIfStored ? ONLY_IF_STORED : envelope);
         },
         willSend: (to: string, entity: string, keys: readonly string[]) =>
-          keys.map((key) => this.#hosted.get(entity)?.sends(key, to) ?? 'none'),
+          keys.map((key) => this.#hosted.get(entity)?.keys.machines.get(key)?.sends(to) ?? 'none'),
         waits: (path: readonly string[], to: string) => this.#deadlocks.follow(path, to),
         deadlock: (path: readonly string[]) => this.#deadlocks.found(path),
         findMark: (entity: string, mark: string) => this.#places.find(entity, mark),
         storagesDiffer: (text: string) => this.#places.report(text),
-        whereis: (entity: string, key: string) => this.#hosted.get(entity)?.live.get(key)?.pid,
+        whereis: (entity: string, key: string) => this.#hosted.get(entity)?.processOf(key)?.pid,
         left: (node: string, table: TableData) => {
           this.#routes.replace(node, table);
           this.#step({ type: 'left', node });
@@ -258,10 +265,11 @@ export class Entities {
 
   // ---- The machine ----
 
-  #around(): Around {
+  #around(): Around & Moment {
     const { hasDiscovery, peers, missing } = this.#options;
     return {
       nowMs: this.#system.clock.nowMs(),
+      isStopping: this.#system.stopping,
       hasDiscovery,
       peers,
       missing,
@@ -270,12 +278,19 @@ export class Entities {
   }
 
   #step(event: HostEvent): void {
-    for (const action of this.#machine.step(event, this.#around())) this.#perform(action);
+    this.#performAll(this.#driver.step(event, this.#around()));
   }
 
-  #perform(action: HostAction): void {
+  #performAll(actions: readonly Action[]): void {
+    for (const action of actions) this.#perform(action);
+  }
+
+  #perform(action: Action): void {
     const { clock, logger } = this.#system;
     switch (action.type) {
+      case 'key':
+        this.#hosted.get(action.entity)!.perform(action.key, action.action);
+        break;
       case 'beat':
         for (const node of action.to) this.#cast(node, 'beat', [action.beat]);
         break;
@@ -313,11 +328,8 @@ export class Entities {
         this.#hosted.get(entity)!.took(shards);
         break;
       }
-      case 'lease':
-        this.#hosted.get(action.entity)!.leaseExtended(action.wasOver);
-        break;
       case 'stop processes':
-        this.#hosted.get(action.entity)!.stopAll('partition');
+        this.#hosted.get(action.entity)!.alarms.clear();
         break;
       case 'too few': {
         const { entity } = action;
@@ -335,9 +347,6 @@ export class Entities {
       case 'check end':
         this.#checkLeft();
         break;
-      case 'check states':
-        for (const hosted of this.#hosted.values()) hosted.checkStates(hosted.holdings.owned);
-        break;
       case 'table':
         this.#routes.load(action.table);
         break;
@@ -352,7 +361,9 @@ export class Entities {
         break;
       case 'give':
       case 'taken':
-        // `Transfers` gets these actions.
+      case 'lease':
+      case 'check states':
+        // `Transfers` and the driver use these actions.
         break;
       default:
         action satisfies never;
@@ -452,7 +463,7 @@ export class Entities {
   nodeDown(node: string): void {
     this.router.nodeDown(node);
     this.#routes.forgetLeaving(node);
-    for (const hosted of this.#hosted.values()) hosted.lost(node);
+    for (const hosted of this.#hosted.values()) hosted.reportLost(node);
     this.#step({ type: 'nodedown', node });
   }
 
@@ -491,9 +502,9 @@ export class Entities {
   #checkLeft(): void {
     if (this.#left === undefined) return;
     let isBusy = !this.#outbox.isEmpty;
-    for (const [name, { holdings, live }] of this.#hosted) {
+    for (const [name, { holdings, keys }] of this.#hosted) {
       const { owned, giving, given } = holdings;
-      if (!this.#machine.stay.includes(name)) isBusy ||= owned.size > 0 || live.size > 0;
+      if (!this.#machine.stay.includes(name)) isBusy ||= owned.size > 0 || keys.machines.size > 0;
       isBusy ||= giving.size > 0 || given.length > 0;
     }
     if (isBusy) return;

@@ -10,9 +10,9 @@
  * its place learns everything from the next reports. All nodes have a table of owners. If the table is out of
  * date, the former owner refuses a call, and the caller sends it again.
  *
- * **Normal operation.** Each host sends a heartbeat to all nodes each second (`hearing.ts`), and a report to
- * the coordinator. The answer extends its lease to 10 s from the time of the report, gives it free shards,
- * and orders it to give shards to other hosts (`coordinator.ts`).
+ * **Normal operation.** Each host sends a heartbeat to all nodes each second, and a report to the
+ * coordinator. The answer extends its lease to 10 s from the time of the report, gives it free shards, and
+ * orders it to give shards to other hosts.
  *
  * **A host joins.** A new host waits until discovery has found others, or for 2 s. A new coordinator gives
  * out free shards only when each connected node has answered: with a heartbeat, or that it hosts no entities.
@@ -59,7 +59,22 @@
  * Entities do not use global names, because registering a global name waits while any node of the cluster is
  * silent.
  *
- * `host-machine.ts` decides what a host does, without I/O, and `host.ts` carries it out. `hosted-entity.ts`
- * runs the processes of one entity, `router.ts` brings calls to them, and `transfers.ts` moves shards.
+ * # The life of a key
+ *
+ * On each host, a key is in one phase: *absent*, *awaiting state* (it moves here), *awaiting lease*,
+ * *opening* (the storage is read and the setup runs), *running*, *leaving* (the last handler ends and the
+ * state is saved), or *sending* (the state goes to the next host). `key/key-machine.ts` has the transitions,
+ * and tells what happens to a key that crashes while it moves.
+ *
+ * # The folders
+ *
+ * - `interface/`: what users see: `entity()`, `self`, feeds, and the answers for tools.
+ * - `placement/`: which host owns which shard. `host-machine.ts` decides it.
+ * - `key/`: one key on one host. `key-machine.ts` decides, and `behaviour.ts` is the process.
+ * - `routing/`: how a call finds the process.
+ * - `storage/`: where states are kept.
+ *
+ * `driver.ts` drives both machines, still without I/O. `host.ts` carries out the actions for the host, and
+ * `hosted-entity.ts` those for the keys of one entity.
  */
 export { Entities } from './host.ts';

@@ -20,11 +20,11 @@ import {
   shape,
   string,
 } from '../term/shape.ts';
+import type { Transfer } from './driver.ts';
 import type { EntityReport, Give, Part, Reply, Report, TableData } from './placement/coordinator.ts';
 import type { Beat } from './placement/hearing.ts';
 import { shardsOf } from './placement/shards.ts';
 import type { Copy } from './storage/copy.ts';
-import type { Transfer } from './placement/transfers.ts';
 
 const SHARDS = shardsOf(false);
 const shard = integer(0, SHARDS - 1);

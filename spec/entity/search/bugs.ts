@@ -15,7 +15,40 @@ export const SPLIT = [
   'call b',
 ];
 
+/** `a` has given the key to `b`, and still runs a long method. `b` awaits the state. */
+export const MOVING = [
+  'start a',
+  'wait 12000',
+  'call a',
+  'block a',
+  'start b',
+  'wait 12000',
+  'leave a',
+  'wait 1500',
+];
+
 export const BUGS = [
+  {
+    bug: 'a process that crashes while it leaves starts again on its old host',
+    file: 'entity/key/key-machine.ts',
+    find: 'return this.end(ONLY_IF_STORED, hasOtherState, around);',
+    replace: 'this.order = undefined;\nthis.hasOpened = false;\nreturn this.start(NONE, around);',
+    foundBy: { depth: 1, hasStorage: true, latencyMs: 5, before: MOVING },
+  },
+  {
+    bug: 'if a process crashes while it awaits its state, no other one awaits it',
+    file: 'entity/key/key-machine.ts',
+    find: 'return this.end(ONLY_IF_STORED, hasOtherState, around);',
+    replace: 'return this.end(ONLY_IF_STORED, false, around);',
+    foundBy: { depth: 1, hasStorage: false, latencyMs: 5, before: MOVING },
+  },
+  {
+    bug: 'a process awaits its state for ever if the connection to the old host is lost',
+    file: 'entity/key/key-machine.ts',
+    find: 'return this.arrive(event.from, undefined, around);',
+    replace: 'return NONE;',
+    foundBy: { depth: 1, hasStorage: true, latencyMs: 5, before: MOVING },
+  },
   {
     bug: 'a host takes free keys before each node that it finds has answered',
     file: 'entity/placement/coordinator.ts',

@@ -46,7 +46,7 @@ export function search(options: SearchOptions): Found {
 }
 
 function copyOf<T>(value: T, known = new Map<unknown, unknown>()): T {
-  if (typeof value !== 'object' || value === null) return value;
+  if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;
   if (known.has(value)) return known.get(value) as T;
   if (value instanceof Map) {
     const copy = new Map();

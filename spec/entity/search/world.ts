@@ -1,34 +1,42 @@
 /**
- * A small world for `search.ts`: three hosts and one key. Each host runs the real `HostMachine`. The network, the storage and the processes are
- * short models of the rest, without clocks or randomness.
+ * A small world for `search.ts`: three hosts and one key. Each host runs the real `Driver` with both of its machines. The network, the
+ * storage and the process (`process.ts`) are short models of the rest, without clocks or randomness.
  */
+import { type Action, Driver, NOT_TAKEN, type Taken, type Transfer } from '../../../src/entity/driver.ts';
+import { type Envelope, survivor } from '../../../src/entity/key/envelope.ts';
+import type { KeyAction, KeyEvent, Sending } from '../../../src/entity/key/key-machine.ts';
+import { Keys, type Moment } from '../../../src/entity/key/keys.ts';
 import type { Reply, Report } from '../../../src/entity/placement/coordinator.ts';
 import { BEAT_MS, type Beat, LEASE_MS, type MissingHost } from '../../../src/entity/placement/hearing.ts';
 import { Holdings } from '../../../src/entity/placement/holdings.ts';
-import type { Around, Group, HostAction, HostEvent } from '../../../src/entity/placement/host-events.ts';
+import type { Around, Group, HostEvent } from '../../../src/entity/placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from '../../../src/entity/placement/host-machine.ts';
+import { type Call, newRun, RULES, type Run, type Stored, work } from './process.ts';
 
 export const NAMES = ['a', 'b', 'c'] as const;
 type Name = (typeof NAMES)[number];
-const ENTITY = 'key';
+const ENTITY = 'entity';
+const KEY = 'key';
 /** Far from 0, so that `search.ts` can tell times from other numbers. */
 const START_MS = 1_000_000_000;
 /** A host that has found no other one by then starts alone. */
 const FOUND_MS = 2_000;
 
-interface Call {
-  readonly number: number;
-  readonly from: Name;
+/** A move that waits for the answer of the other host. */
+interface Offer {
+  readonly group: Group;
+  readonly keys: readonly string[];
 }
 
 type Message =
   | { readonly type: 'beat'; readonly beat: Beat }
-  | { readonly type: 'report now' | 'ask' | 'hosts' | 'left' }
+  | { readonly type: 'report now' | 'ask' | 'hosts' | 'left' | 'is late' }
   | { readonly type: 'report'; readonly report: Report; readonly hops: number; readonly id: number }
   | { readonly type: 'reply'; readonly reply: Reply | undefined; readonly id: number }
-  | { readonly type: 'take'; readonly group: Group; readonly runs: boolean; readonly heardMs: number }
-  | { readonly type: 'taken'; readonly group: Group; readonly shards: readonly number[] }
-  | { readonly type: 'state'; readonly state: readonly number[] | undefined }
+  | { readonly type: 'take'; readonly offer: Offer; readonly transfer: Transfer }
+  | { readonly type: 'taken'; readonly offer: Offer; readonly taken: Taken }
+  | { readonly type: 'state'; readonly state: Envelope | undefined }
+  | { readonly type: 'will send'; readonly answer: Sending }
   | { readonly type: 'call'; readonly call: Call }
   | { readonly type: 'moved'; readonly call: Call; readonly to: Name | undefined }
   | { readonly type: 'answer'; readonly call: Call };
@@ -40,34 +48,30 @@ interface Packet {
   readonly message: Message;
 }
 
-interface Run {
-  state: number[];
-  readonly token: number;
-  /** The host that will send the state. */
-  waitsFor: Name | undefined;
-}
-
 interface Host {
   readonly name: Name;
   readonly creation: number;
   readonly holdings: Holdings;
   readonly machine: HostMachine;
+  readonly keys: Keys<Run>;
+  readonly driver: Driver;
   readonly connected: Name[];
   readonly startedMs: number;
   tickMs: number;
   settleMs: number;
   isPaused: boolean;
-  run: Run | undefined;
   owner: Name | undefined;
   waiting: Call[];
   /** Questions to other hosts that are not answered yet. */
-  asked: { readonly to: string; readonly untilMs: number; readonly about: number | Group }[];
+  asked: { readonly to: string; readonly untilMs: number; readonly about: number | Offer }[];
   /** Where the answers to other hosts' reports go, by the numbers that this host has given them. */
   readonly passed: Map<number, { readonly to: Name; readonly id: number }>;
   reports: number;
 }
 
 const port = (): number => 1;
+const machineOf = ({ keys }: Host) => keys.machines.get(KEY);
+const runOf = (host: Host): Run | undefined => machineOf(host)?.process;
 
 export class World {
   nowMs = START_MS;
@@ -79,7 +83,7 @@ export class World {
   cut: Name | undefined;
   /** Until then, these two hosts may both run the key, because a cut or a pause has kept them apart. */
   readonly excusedMs = new Map<string, number>();
-  readonly storage = { state: [] as readonly number[], token: 0 };
+  readonly storage: Stored = { state: undefined, token: 0 };
   calls = 0;
   starts = 0;
   /** The numbers of answered calls that must never be lost. */
@@ -105,6 +109,13 @@ export class World {
       if (this.cut === undefined) steps.push(`cut ${name}`);
     }
     if (this.cut !== undefined) steps.push('heal');
+    // These faults matter only in the middle of a move, which a long method prolongs.
+    if (this.hosts.some((host) => runOf(host)?.isBlocked))
+      for (const host of this.hosts.filter(({ isPaused }) => !isPaused)) {
+        steps.push(`reset ${host.name}`);
+        if (runOf(host) !== undefined) steps.push(`crash ${host.name}`);
+        if (runOf(host)?.isBlocked) steps.push(`unblock ${host.name}`);
+      }
     return steps;
   }
 
@@ -118,6 +129,10 @@ export class World {
     else if (what === 'call') this.call(host!);
     else if (what === 'kill') this.kill(host!);
     else if (what === 'drain') this.drain(host!);
+    else if (what === 'leave') this.step(host!, { type: 'leave' });
+    else if (what === 'block' || what === 'unblock') runOf(host!)!.isBlocked = what === 'block';
+    else if (what === 'crash') this.crash(host!);
+    else if (what === 'reset') this.reset(host!);
     else if (what === 'pause') {
       host!.isPaused = true;
       this.excuse(whom, Number.POSITIVE_INFINITY);
@@ -132,17 +147,23 @@ export class World {
     this.starts += 1;
     const holdings = new Holdings({ shards: 1, version: 1, members: undefined });
     const options = { node: name, creation: this.starts, weight: 1, nowMs: this.nowMs, port };
+    const machine = new HostMachine({ ...options, entities: new Map([[ENTITY, holdings]]) });
+    const keys = new Keys<Run>(ENTITY, holdings, {
+      storage: this.hasStorage ? 'shared' : 'none',
+      merges: false,
+    });
     this.hosts.push({
       name,
       creation: this.starts,
       holdings,
-      machine: new HostMachine({ ...options, entities: new Map([[ENTITY, holdings]]) }),
+      machine,
+      keys,
+      driver: new Driver(machine, new Map([[ENTITY, keys]])),
       connected: [],
       startedMs: this.nowMs,
       tickMs: Number.POSITIVE_INFINITY,
       settleMs: Number.POSITIVE_INFINITY,
       isPaused: false,
-      run: undefined,
       owner: undefined,
       waiting: [],
       asked: [],
@@ -176,14 +197,29 @@ export class World {
   private kill(host: Host): void {
     this.hosts = this.hosts.filter((one) => one !== host);
     const isMoving = this.packets.some(({ from, message }) => from === host.name && message.type === 'state');
-    if (!this.hasStorage && (host.run !== undefined || isMoving)) this.kept = [];
+    if (!this.hasStorage && (machineOf(host) !== undefined || isMoving)) this.kept = [];
     for (const other of this.hosts) this.disconnect(other, host.name);
   }
 
+  private crash(host: Host): void {
+    if (!this.hasStorage && runOf(host)!.state !== undefined) this.kept = [];
+    this.stepKey(host, { type: 'crashed' });
+  }
+
+  /** The host loses its connections, and makes new ones within a second. */
+  private reset(host: Host): void {
+    if (!this.hasStorage) this.kept = [];
+    for (const other of this.hosts) {
+      this.disconnect(host, other.name);
+      this.disconnect(other, host.name);
+    }
+  }
+
   private drain(host: Host): void {
+    if (runOf(host)?.isBlocked) this.do(`unblock ${host.name}`);
     const hadOthers = host.connected.length > 0;
     this.step(host, { type: 'leave' });
-    for (let i = 0; i < 40 && (host.holdings.owned.size > 0 || host.run !== undefined); i += 1)
+    for (let i = 0; i < 40 && (host.holdings.owned.size > 0 || machineOf(host) !== undefined); i += 1)
       this.advance(500);
     // The last host takes its states with it.
     if (!this.hasStorage && !hadOthers) this.kept = [];
@@ -211,6 +247,7 @@ export class World {
     const endMs = this.nowMs + ms;
     while (this.problem === undefined) {
       const awake = this.hosts.filter((host) => !host.isPaused);
+      for (const host of awake) this.work(host);
       let atMs = endMs;
       for (const { tickMs, settleMs } of awake) atMs = Math.min(atMs, tickMs, settleMs);
       const packet = this.packets.find(
@@ -242,6 +279,7 @@ export class World {
     if (!host.machine.isOpen) return;
     for (const question of host.asked) if (this.nowMs >= question.untilMs) this.fail(host, question);
     this.step(host, { type: 'tick' });
+    for (const from of host.keys.late(this.nowMs).keys()) this.send(host, from, { type: 'is late' });
     this.step(host, { type: 'report' });
     this.retry(host);
   }
@@ -279,17 +317,16 @@ export class World {
     this.packets = this.packets.filter(
       ({ from, to }) => !(from === node && to === host.name) && !(from === host.name && to === node),
     );
-    if (host.run?.waitsFor === node) host.run.waitsFor = undefined;
     this.step(host, { type: 'nodedown', node });
     for (const question of host.asked) if (question.to === node) this.fail(host, question);
   }
 
-  private ask(host: Host, to: string, about: number | Group): void {
+  private ask(host: Host, to: string, about: number | Offer): void {
     host.asked.push({ to, untilMs: this.nowMs + ANSWER_MS, about });
   }
 
   /** Returns false if the answer comes too late. */
-  private isAsked(host: Host, about: number | Group): boolean {
+  private isAsked(host: Host, about: number | Offer): boolean {
     const { length } = host.asked;
     host.asked = host.asked.filter((question) => question.about !== about);
     return host.asked.length < length;
@@ -298,7 +335,7 @@ export class World {
   private fail(host: Host, { about }: Host['asked'][number]): void {
     if (!this.isAsked(host, about)) return;
     if (typeof about === 'number') this.step(host, { type: 'replied', reply: undefined });
-    else this.moved(host, about, []);
+    else this.moved(host, about, NOT_TAKEN);
   }
 
   private missing(host: Host): MissingHost[] {
@@ -314,8 +351,9 @@ export class World {
     this.packets.push(packet);
   }
 
-  private around(host: Host): Around {
+  private around(host: Host): Around & Moment {
     return {
+      isStopping: false,
       nowMs: this.nowMs,
       peers: () => [...host.connected],
       hasDiscovery: true,
@@ -324,16 +362,23 @@ export class World {
     };
   }
 
-  // ---- The driver of a host ----
+  // ---- The actions of a host ----
 
-  private step(host: Host, event: HostEvent): readonly HostAction[] {
-    const actions = host.machine.step(event, this.around(host));
+  private step(host: Host, event: HostEvent): readonly Action[] {
+    const actions = host.driver.step(event, this.around(host));
     for (const action of actions) this.perform(host, action);
     return actions;
   }
 
-  private perform(host: Host, action: HostAction): void {
+  private stepKey(host: Host, event: KeyEvent): void {
+    for (const action of host.keys.step(KEY, event, this.around(host))) this.perform(host, action);
+  }
+
+  private perform(host: Host, action: Action): void {
     switch (action.type) {
+      case 'key':
+        this.performForKey(host, action.action);
+        break;
       case 'beat':
         for (const to of action.to) this.send(host, to, { type: 'beat', beat: action.beat });
         break;
@@ -369,13 +414,6 @@ export class World {
       case 'settle':
         host.settleMs = this.nowMs + action.afterMs;
         break;
-      case 'lease':
-        if (action.wasOver) this.checkState(host);
-        this.retry(host);
-        break;
-      case 'check states':
-        this.checkState(host);
-        break;
       case 'order moves': {
         const actions = this.step(host, { type: 'move', orders: action.orders });
         if (actions.length === 0) this.step(host, { type: 'moves over', hasMoved: true });
@@ -384,8 +422,10 @@ export class World {
       case 'give': {
         const { group } = action;
         const heardMs = host.machine.hearing.lastBeat(group.to)?.sentMs ?? 0;
-        this.ask(host, group.to, group);
-        this.send(host, group.to, { type: 'take', group, runs: host.run !== undefined, heardMs });
+        const offer = { group, keys: host.keys.live() };
+        const transfer = { ...group, from: host.name, keys: offer.keys, heardMs };
+        this.ask(host, group.to, offer);
+        this.send(host, group.to, { type: 'take', offer, transfer });
         break;
       }
       case 'table': {
@@ -401,6 +441,8 @@ export class World {
         this.retry(host);
         break;
       case 'taken':
+      case 'lease':
+      case 'check states':
       case 'check end':
       case 'stop processes':
       case 'too few':
@@ -444,14 +486,16 @@ export class World {
         this.take(host, from, message);
         break;
       case 'taken':
-        if (this.isAsked(host, message.group)) this.moved(host, message.group, message.shards);
+        if (this.isAsked(host, message.offer)) this.moved(host, message.offer, message.taken);
         break;
       case 'state':
-        if (host.run?.waitsFor === from) {
-          host.run.waitsFor = undefined;
-          if (message.state !== undefined) host.run.state = [...message.state];
-        }
-        this.retry(host);
+        this.stepKey(host, { type: 'arrived', from, state: message.state });
+        break;
+      case 'is late':
+        this.send(host, from, { type: 'will send', answer: machineOf(host)?.sends(from) ?? 'none' });
+        break;
+      case 'will send':
+        this.stepKey(host, { type: 'answered', from, answer: message.answer });
         break;
       case 'left':
         this.step(host, { type: 'left', node: from });
@@ -471,72 +515,55 @@ export class World {
     }
   }
 
-  private take(host: Host, from: Name, { group, runs, heardMs }: Extract<Message, { type: 'take' }>): void {
-    const [answer] = this.step(host, { type: 'take', group, heardMs });
-    const shards = answer?.type === 'taken' ? answer.shards : [];
-    this.send(host, from, { type: 'taken', group, shards });
-    if (shards.length === 0) return;
-    host.owner = host.name;
-    if (host.run !== undefined) {
-      if (group.isConflict) this.checkState(host);
-    } else if (runs) this.begin(host, from);
+  private take(host: Host, from: Name, { offer, transfer }: Extract<Message, { type: 'take' }>): void {
+    const { taken, actions } = host.driver.take(transfer, this.around(host));
+    for (const action of actions) this.perform(host, action);
+    this.send(host, from, { type: 'taken', offer, taken });
+    if (taken.shards.length > 0) host.owner = host.name;
   }
 
-  private moved(host: Host, group: Group, taken: readonly number[]): void {
-    this.step(host, { type: 'moved', group, taken });
-    if (taken.length > 0) {
-      host.owner = group.to as Name;
-      if (host.run !== undefined) {
-        // With a storage, the next process loads the state.
-        const state = this.hasStorage ? undefined : host.run.state;
-        host.run = undefined;
-        this.send(host, group.to, { type: 'state', state });
-      }
-    }
+  private moved(host: Host, { group, keys }: Offer, taken: Taken): void {
+    const { actions } = host.driver.gave(group, keys, taken, this.around(host));
+    if (taken.shards.length > 0) host.owner = group.to as Name;
+    for (const action of actions) this.perform(host, action);
     this.step(host, { type: 'moves over', hasMoved: true });
   }
 
-  // ---- The process of the key ----
+  // ---- The key ----
 
-  private begin(host: Host, waitsFor?: Name): void {
-    const { storage } = this;
-    storage.token += 1;
-    const state = this.hasStorage ? [...storage.state] : [];
-    host.run = { state, token: storage.token, waitsFor };
+  private performForKey(host: Host, action: KeyAction): void {
+    if (action.type === 'start') machineOf(host)!.process = newRun();
+    else if (action.type === 'open') runOf(host)!.states = action.states;
+    else if (action.type === 'check' || action.type === 'resume') runOf(host)!.mustCheck = true;
+    else if (action.type === 'send') {
+      this.send(host, action.to, { type: 'state', state: survivor(action.states, RULES) });
+      this.stepKey(host, { type: 'sent', to: action.to });
+    }
   }
 
-  /** If another process has saved a newer state, the next call starts a process that loads it. */
-  private checkState(host: Host): void {
-    if (this.hasStorage && host.run !== undefined && host.run.token !== this.storage.token)
-      host.run = undefined;
+  private work(host: Host): void {
+    if (runOf(host) === undefined) return;
+    const around = {
+      storage: this.hasStorage ? this.storage : undefined,
+      hasLease: this.nowMs < host.holdings.leaseMs,
+      step: (event: KeyEvent) => this.stepKey(host, event),
+      answer: (call: Call) =>
+        call.from === host.name ? this.answer(call) : this.send(host, call.from, { type: 'answer', call }),
+      redeliver: (call: Call) => this.route(host, call),
+    };
+    while (runOf(host) !== undefined && work(machineOf(host)!, around));
   }
 
   private route(host: Host, call: Call): void {
     const { holdings, owner } = host;
-    if (host.run === undefined && holdings.owned.size > 0) this.begin(host);
-    const { run } = host;
-    if (run !== undefined) {
-      if (run.waitsFor !== undefined || this.nowMs >= holdings.leaseMs) host.waiting.push(call);
-      else this.handle(host, run, call);
-    } else if (call.from !== host.name)
+    if (runOf(host) === undefined && holdings.owned.size > 0) this.stepKey(host, { type: 'needed' });
+    const run = runOf(host);
+    if (run !== undefined) run.mailbox.push(call);
+    else if (call.from !== host.name)
       this.send(host, call.from, { type: 'moved', call, to: owner === host.name ? undefined : owner });
     else if (owner === undefined || owner === host.name || host.machine.hearing.isSilent(owner, this.nowMs))
       host.waiting.push(call);
     else this.send(host, owner, { type: 'call', call });
-  }
-
-  private handle(host: Host, run: Run, call: Call): void {
-    if (this.hasStorage) {
-      if (run.token !== this.storage.token) {
-        // The call fails, and the next one loads the newer state.
-        host.run = undefined;
-        return;
-      }
-      if (run.waitsFor === undefined) run.state = [...new Set([...run.state, call.number])];
-      this.storage.state = run.state;
-    } else run.state.push(call.number);
-    if (call.from === host.name) this.answer(call);
-    else this.send(host, call.from, { type: 'answer', call });
   }
 
   private answer({ number }: Call): void {
@@ -556,9 +583,11 @@ export class World {
 
   private check(): void {
     const running = this.hosts.filter(
-      ({ run, holdings, isPaused }) =>
-        run !== undefined && run.waitsFor === undefined && !isPaused && this.nowMs < holdings.leaseMs,
+      (host) => machineOf(host)?.phase === 'running' && !host.isPaused && this.nowMs < host.holdings.leaseMs,
     );
+    for (const { name, holdings } of running)
+      if (holdings.owned.size + holdings.giving.size === 0)
+        this.problem ??= `the key runs on ${name}, which has given it away`;
     for (const one of running)
       for (const other of running)
         if (one.name < other.name && (this.excusedMs.get(`${one.name},${other.name}`) ?? 0) < this.nowMs)
@@ -568,15 +597,17 @@ export class World {
   /** While a host is alone, it cannot know what the others have saved. */
   private findOldStates(): void {
     if (!this.hasStorage || this.hosts.length < 2) return;
-    for (const { name, run } of this.hosts)
-      if (run !== undefined && this.kept.some((number) => !run.state.includes(number)))
-        this.problem ??= `a read on ${name} gives an old state`;
+    for (const host of this.hosts)
+      if (this.kept.some((number) => runOf(host)?.state?.includes(number) === false))
+        this.problem ??= `a read on ${host.name} gives an old state`;
   }
 
   /** All faults end. Then a call from each host must be answered, and no state may be lost. */
   finish(): void {
     if (this.cut !== undefined) this.do('heal');
     for (const { name, isPaused } of this.hosts) if (isPaused) this.do(`resume ${name}`);
+    for (const host of this.hosts) if (runOf(host)?.isBlocked) this.do(`unblock ${host.name}`);
+    for (const host of this.hosts) if (host.machine.isLeaving) this.drain(host);
     if (this.hosts.length === 0) return;
     this.advance(30_000);
     this.findOldStates();
@@ -589,8 +620,8 @@ export class World {
       }
       if (this.answered.length === length) this.problem ??= `a call from ${host.name} is not answered`;
     }
-    const [run] = this.hosts.flatMap((host) => host.run ?? []);
-    const lost = this.kept.filter((number) => run?.state.includes(number) !== true);
+    const [run] = this.hosts.flatMap((host) => runOf(host) ?? []);
+    const lost = this.kept.filter((number) => run?.state?.includes(number) !== true);
     if (lost.length > 0) this.problem ??= `the answered calls ${lost.join()} are lost`;
   }
 }

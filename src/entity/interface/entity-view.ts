@@ -3,11 +3,10 @@ import type { ActorSelf } from '../../actor/actor-self.ts';
 import { CallTimeoutError, messageOf } from '../../errors.ts';
 import type { EntityAddress } from '../../process/destination.ts';
 import type { ProcessSystem } from '../../process/system.ts';
-import type { EntityBehaviour } from '../key/behaviour.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import type { EntityMove, Moves } from '../placement/moves.ts';
-import type { Routes } from '../routing/routes.ts';
 import { shardOf, shardsOf } from '../placement/shards.ts';
+import type { Routes } from '../routing/routes.ts';
 
 /** What one node does for one entity. */
 export interface EntityNumbers {
@@ -195,7 +194,7 @@ export class EntityView {
     const hosted = all.get(entity);
     if (hosted === undefined) return undefined;
     const { members, onPartition } = hosted.definition.options;
-    const behaviour = hosted.live.get(key)?.behaviour as EntityBehaviour | undefined;
+    const behaviour = hosted.behaviourOf(key);
     return {
       isOwner: hosted.owns(key),
       since: behaviour?.hasBegun ? behaviour.startedAtMs : undefined,
@@ -246,15 +245,13 @@ function firstKeys(keys: Iterable<string>, limit: number, search: string): reado
 
 function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
   let [runningKeys, keysWithAlarms] = [0, 0];
-  const behaviourOf = (key: string) => hosted.live.get(key)?.behaviour as EntityBehaviour | undefined;
-  for (const { behaviour } of hosted.live.values()) {
-    const { hasBegun, hasAlarms } = behaviour as EntityBehaviour;
+  for (const { hasBegun, hasAlarms } of hosted.behaviours()) {
     if (hasBegun) runningKeys += 1;
     if (hasAlarms) keysWithAlarms += 1;
   }
   // `hosted.alarms` still contains alarms of keys that have moved to other nodes.
   for (const key of hosted.alarms.keys())
-    if (hosted.owns(key) && !behaviourOf(key)?.hasAlarms) keysWithAlarms += 1;
+    if (hosted.owns(key) && !hosted.behaviourOf(key)?.hasAlarms) keysWithAlarms += 1;
   return {
     isSingleton: hosted.definition.isSingleton,
     shards: hosted.holdings.owned.size,

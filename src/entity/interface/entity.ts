@@ -1,11 +1,6 @@
 /**
- * An entity is an actor that runs as one process per key in the whole cluster. `entity()` and `singleton()`
- * define entities. `host.ts` runs the processes of one node, and agrees with other nodes on the owner of each
- * key. `router.ts` finds the process for a call. `behaviour.ts` is one process. `runtime.ts` creates the
- * parts, and calls them through `Entities`.
- *
- * This folder does not use the cluster-wide names of Erlang's module `global`, because no name can be
- * registered while a connected node does not answer.
+ * `entity()` and `singleton()`, and the checks of their options. An entity is an actor that runs as one
+ * process per key in the whole cluster.
  */
 import {
   checkFunction,
@@ -20,8 +15,8 @@ import { OptionsError } from '../../errors.ts';
 import { EntityAddress } from '../../process/destination.ts';
 import { checkNamed } from '../../process/options.ts';
 import type { Actor, AnyActor, MethodsOf } from '../../process/types.ts';
-import type { EntitySelf } from './self.ts';
 import { REAL, type RealStorage, type Storage } from '../storage/index.ts';
+import type { EntitySelf } from './self.ts';
 
 /** Options of `entity()` and `singleton()`. */
 // biome-ignore lint/suspicious/noExplicitAny: the state of any entity

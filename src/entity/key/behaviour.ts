@@ -13,19 +13,17 @@ import { type Behaviour, type Process, READY, runningProcess } from '../../proce
 import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../../process/reasons.ts';
 import type { Keeper, Kept } from '../../process/types.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
-import { Alarms, Delays, firstAlarm } from './alarms.ts';
 import type { Definition } from '../interface/entity.ts';
-import { type Envelope, merged, ONLY_IF_STORED, upgraded } from './envelope.ts';
 import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from '../interface/feed.ts';
-import { mark, mayRemove, Removal } from './removal.ts';
 import { EntitySelf } from '../interface/self.ts';
 import { fullKey } from '../placement/shards.ts';
 import type { Storage } from '../storage/index.ts';
 import { type StateCodec, whyUnsendable } from '../storage/state-codec.ts';
+import { Alarms, Delays, firstAlarm } from './alarms.ts';
+import { type Envelope, ONLY_IF_STORED, survivor, upgraded } from './envelope.ts';
+import type { KeyEvent, KeyMachine, Leave } from './key-machine.ts';
+import { mark, mayRemove, Removal } from './removal.ts';
 import { StoredKey } from './stored-key.ts';
-
-/** `onStop` gets this word as its reason. */
-export type Leave = 'idle' | 'moved' | 'conflict' | 'partition' | 'merge' | 'removed' | 'shutdown' | 'fenced';
 
 export interface EntityOwner {
   readonly definition: Definition;
@@ -35,12 +33,13 @@ export interface EntityOwner {
   readonly copiesStates: boolean;
   /** When the lease ends, on the clock of this node. No handler may start later. */
   readonly leaseMs: number;
-  readonly paused: Set<EntityBehaviour>;
+  /** Hosts that cannot read the states that this host has saved. */
+  readonly strangers: ReadonlySet<string>;
   readonly shardOf: (key: string) => number;
   /** Logs an error of the user's code. */
   readonly logError: (text: string) => void;
-  /** Whether the key moves to a host that cannot read the states that this host has saved. */
-  movesToStranger(key: string): boolean;
+  /** Gives an event to the machine of a key. */
+  step(key: string, event: KeyEvent): void;
   /** Called for each use of `self.sendAfter()`. */
   usesTimer(): void;
   /**
@@ -104,11 +103,9 @@ export class EntityBehaviour implements Behaviour {
   readonly key: string;
   readonly process: Process;
   readonly #owner: EntityOwner;
-  /**
-   * The state that the last process of this key sends from another node. After a split of the cluster, it may
-   * be merged from the states of two processes.
-   */
-  #arriving: Promise<Envelope | undefined> | undefined;
+  readonly #machine: KeyMachine;
+  /** From the action `open` until the process has used them: the states of earlier processes. */
+  #states: readonly Envelope[] | undefined;
   /**
    * The state that the last process has left. Until the program calls `onSave`, it is also the state of this
    * process.
@@ -132,22 +129,16 @@ export class EntityBehaviour implements Behaviour {
   #delays: Delays | undefined;
   #feeds: Feeds | undefined;
   #lastProblem = '';
-  #order: Leave | undefined;
   #resume: (() => void) | undefined;
   usedMs: number;
   /** Milliseconds since 1970. */
   readonly startedAtMs: number;
 
-  constructor(
-    process: Process,
-    owner: EntityOwner,
-    key: string,
-    arriving: Promise<Envelope | undefined> | undefined,
-  ) {
+  constructor(process: Process, owner: EntityOwner, key: string, machine: KeyMachine) {
     this.process = process;
     this.#owner = owner;
     this.key = key;
-    this.#arriving = arriving;
+    this.#machine = machine;
     this.usedMs = process.system.clock.nowMs();
     this.startedAtMs = process.system.clock.wallMs();
   }
@@ -174,66 +165,52 @@ export class EntityBehaviour implements Behaviour {
   }
 
   init(): unknown {
-    const { storage } = this.#owner;
-    if (storage === undefined && this.#arriving === undefined && this.#hasLease) return this.#begin();
-    return this.#load();
+    if (this.#owner.storage !== undefined || this.#states?.length !== 0) return this.#load();
+    this.#states = undefined;
+    const result = this.#begin();
+    if (isPromise(result)) return result.then(() => this.#step({ type: 'opened' }));
+    this.#step({ type: 'opened' });
+    return undefined;
   }
 
   async #load(): Promise<void> {
-    const { storage, copiesStates } = this.#owner;
+    const { storage, copiesStates, definition, logError } = this.#owner;
     if (copiesStates && !this.key.isWellFormed())
       throw new EncodeError(
         'copies() cannot send a key with half of a surrogate pair to other nodes; use toWellFormed() of it',
         'key',
       );
-    this.#saved = await this.#arriving;
-    this.#arriving = undefined;
-    while (!this.#hasLease && this.#order === undefined) await this.#lease();
-    if (this.#order !== undefined) return;
-    const arrived = this.#saved;
-    this.#saved = arrived === ONLY_IF_STORED ? undefined : arrived;
-    if (storage !== undefined) await this.#open(storage, this.#saved);
-    if (arrived === undefined || this.#saved !== undefined) {
+    if (this.#states === undefined && this.#machine.phase !== 'leaving') await this.#nextAction();
+    const states = this.#states;
+    if (states === undefined) return;
+    this.#states = undefined;
+    const stored = storage && { state: await this.#openStorage(storage), isCopy: copiesStates };
+    this.#saved = survivor(
+      states,
+      { key: this.fullKey, options: definition.options, report: logError },
+      stored,
+    );
+    if (this.#saved === ONLY_IF_STORED) {
+      // The key was removed. Its setup must not create it again, unless a message asks for the key.
+      if (this.#order === undefined) this.#end('removed');
+    } else {
+      if (stored !== undefined && this.#saved !== stored.state)
+        await this.#write(this.#saved!).catch((error) => {
+          if (!isUnsendable(error)) throw error;
+        });
       await this.#begin();
-      return;
     }
-    // The key was removed. Its setup must not create it again, unless a message asks for the key.
-    this.#saved = ONLY_IF_STORED;
-    if (this.#order === undefined) this.leave('removed');
+    this.#step({ type: 'opened' });
   }
 
-  /** Chooses between the stored state and the one that has arrived. */
-  async #open(storage: Storage, arrived: Envelope | undefined): Promise<void> {
-    const { definition, copiesStates, logError } = this.#owner;
+  #openStorage(storage: Storage): Promise<Envelope | undefined> {
     this.#stored = new StoredKey({
       storage,
       fullKey: this.fullKey,
       shard: this.#owner.shardOf(this.key),
       saved: (alarmMs) => this.#owner.alarmSet(this.key, alarmMs),
     });
-    const stored = await this.#stored.open();
-    this.#saved = stored;
-    if (arrived === undefined) return;
-    if (copiesStates && stored === undefined) {
-      // The removal may be that of another part of a split cluster. It must not undo the saves of this part.
-      this.#saved = arrived;
-    } else if (arrived.isFenced) {
-      // A third process had already replaced the old process. What it has saved or removed must hold.
-      if (stored === undefined) return;
-      this.#saved = merged(arrived, stored, definition.options, this.fullKey, logError);
-    } else {
-      // With `copies()`, the received state was saved too. So `stored` contains it, and perhaps also what
-      // another part of the cluster has saved.
-      if (copiesStates || arrived.isStored) return;
-      this.#saved = arrived;
-    }
-    await this.#write(this.#saved!).catch((error) => {
-      if (!isUnsendable(error)) throw error;
-    });
-  }
-
-  get #hasLease(): boolean {
-    return this.process.system.clock.nowMs() < this.#owner.leaseMs;
+    return this.#stored.open();
   }
 
   #begin(): unknown {
@@ -283,10 +260,7 @@ export class EntityBehaviour implements Behaviour {
     if (this.#removal?.isActive && this.#order === undefined) return this.#handleAfterRemoval(message);
     if (this.#order !== undefined) return this.#leave(message, this.#order);
     if (message === WAKE) return undefined;
-    if (nowMs >= this.#owner.leaseMs)
-      return this.#lease()
-        .then(() => this.#check())
-        .then(() => this.handle(message));
+    if (nowMs >= this.#owner.leaseMs) return this.#handleAfterPause(message);
     this.beginHandler();
     if (message instanceof Due) return message.run();
     const result = this.#inner!.handle(message);
@@ -295,11 +269,18 @@ export class EntityBehaviour implements Behaviour {
       : result;
   }
 
+  async #handleAfterPause(message: unknown): Promise<unknown> {
+    this.#step({ type: 'lease over' });
+    await this.#nextAction();
+    await this.#check();
+    return this.process.alive ? this.handle(message) : undefined;
+  }
+
   async #handleAfterRemoval(message: unknown): Promise<unknown> {
     // What follows may have inherited the mark of the removal.
     mark();
     await this.#removal!.settled();
-    if (this.#removal!.isRemoved) this.#order ??= 'removed';
+    if (this.#removal!.isRemoved && this.#order === undefined) this.#end('removed');
     return this.process.alive ? this.handle(message) : undefined;
   }
 
@@ -343,33 +324,54 @@ export class EntityBehaviour implements Behaviour {
       await this.#write(this.#envelope());
     } catch (error) {
       // Any other error fails the next save, too.
-      if (error instanceof FencedError && this.#order === undefined) this.leave('merge');
+      if (error instanceof FencedError && this.#order === undefined) this.#end('merge');
     }
   }
 
-  /** Resolves when the host has a lease again, or has told this process to end. */
-  #lease(): Promise<void> {
+  // ---- The machine of the key ----
+
+  /** The machine of a process that has ended belongs to its successor. */
+  #step(event: KeyEvent): void {
+    if (this.#machine.process === this.process) this.#owner.step(this.key, event);
+  }
+
+  get #order(): Leave | undefined {
+    return this.#machine.order;
+  }
+
+  /** Ends the process after the running handler. */
+  #end(why: Leave): void {
+    this.#step({ type: 'order', why });
+  }
+
+  /** Resolves at the action `open`, `resume` or `wake`. */
+  #nextAction(): Promise<void> {
     return new Promise((resolve) => {
-      this.#owner.paused.add(this);
       this.#resume = resolve;
     });
   }
 
+  open(states: readonly Envelope[]): void {
+    this.#states = states;
+    this.resume();
+  }
+
   resume(): void {
-    this.#owner.paused.delete(this);
     this.#resume?.();
     this.#resume = undefined;
   }
 
-  /** Ends the process after the running handler. If `leave` is called again, only the reason changes. */
-  leave(why: Leave): void {
-    if (why === 'idle' && (this.#order !== undefined || this.#kept?.isBusy())) return;
-    // If the key moves on meanwhile, its next host gets the merged state.
-    if (this.#order === 'merge' && (why === 'moved' || why === 'conflict')) return;
-    this.#order = why;
-    if (this.#resume !== undefined) this.resume();
-    else this.process.post(WAKE);
+  wake(): void {
+    this.resume();
+    this.process.post(WAKE);
   }
+
+  /** Whether a statechart has work that the end of the process would cancel. */
+  get isWorking(): boolean {
+    return this.#kept?.isBusy() === true;
+  }
+
+  // ---- The end ----
 
   get hasTerminate(): boolean {
     return this.#inner?.hasTerminate ?? false;
@@ -392,8 +394,7 @@ export class EntityBehaviour implements Behaviour {
       why === 'idle' &&
       (left === undefined || (process.mailbox?.length ?? 0) > 0 || process.extras?.streams?.size)
     ) {
-      // Meanwhile, the host may have ordered the process to move.
-      if (this.#order === 'idle') this.#order = undefined;
+      this.#step({ type: 'stays' });
       return;
     }
     this.#leaving = left?.envelope;
@@ -432,7 +433,7 @@ export class EntityBehaviour implements Behaviour {
     const isMerge = why === 'conflict' || why === 'merge';
     try {
       if (this.keepsState) await this.#write(envelope!);
-      if (this.#owner.movesToStranger(this.key)) return { envelope };
+      if (this.#owner.strangers.has(this.#machine.heir ?? '')) return { envelope };
       return { envelope: isMerge ? { ...envelope!, isStored: true } : undefined };
     } catch (error) {
       if (error instanceof FencedError)
@@ -512,7 +513,7 @@ export class EntityBehaviour implements Behaviour {
       if (this.#leaving !== undefined) this.#leaving = { ...envelope, isStored: !!this.#leaving.isStored };
       return envelope;
     } catch (error) {
-      if (error instanceof FencedError) this.leave('fenced');
+      if (error instanceof FencedError) this.#end('fenced');
       throw error;
     }
   }
@@ -535,7 +536,7 @@ export class EntityBehaviour implements Behaviour {
       try {
         await this.#stored?.remove();
       } catch (error) {
-        if (error instanceof FencedError) this.leave('fenced');
+        if (error instanceof FencedError) this.#end('fenced');
         throw error;
       }
       this.#alarms?.clear();

@@ -1,7 +1,7 @@
 import { messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
-import { mergeAlarms, type SavedAlarms } from './alarms.ts';
 import type { EntityOptions } from '../interface/entity.ts';
+import { mergeAlarms, type SavedAlarms } from './alarms.ts';
 
 export interface Envelope extends SavedAlarms {
   readonly state: unknown;
@@ -68,14 +68,45 @@ function noState(result: unknown): string | undefined {
   return result === undefined ? 'returned nothing' : undefined;
 }
 
+/** What `survivor` needs to know about a key. */
+export interface Rules {
+  /** The whole key, for errors. */
+  readonly key: string;
+  readonly options: EntityOptions;
+  /** Logs an error of the user's code. */
+  readonly report: (text: string) => void;
+}
+
+/**
+ * Chooses the state with which a key goes on. If it does not return `stored.state`, the storage lacks it.
+ *
+ * @param states - from earlier processes of the key. There are several if it ran in both parts of a split
+ *   cluster
+ * @param stored - what the storage has. Undefined without a storage, and for a state that is only passed on
+ * @returns undefined for a new key, and `ONLY_IF_STORED` for one that was removed
+ */
+export function survivor(
+  states: readonly (Envelope | undefined)[],
+  rules: Rules,
+  stored?: { readonly state: Envelope | undefined; readonly isCopy: boolean },
+): Envelope | undefined {
+  const arrived = states.reduce((mine, theirs) => merged(mine, theirs, rules), undefined);
+  if (stored === undefined) return arrived;
+  const { state, isCopy } = stored;
+  if (arrived === undefined) return state;
+  if (arrived === ONLY_IF_STORED) return state ?? ONLY_IF_STORED;
+  // The removal of a copy may be that of another part of a split cluster. It must not undo the saves of this
+  // part.
+  if (state === undefined && isCopy) return arrived;
+  // A third process had already replaced the old process. What it has saved or removed must hold.
+  if (arrived.isFenced) return state === undefined ? ONLY_IF_STORED : merged(arrived, state, rules);
+  // The storage contains this state, and with `copies()` perhaps also what another part has saved.
+  if (isCopy || arrived.isStored) return state ?? ONLY_IF_STORED;
+  return arrived;
+}
+
 /** Calls the option `merge`. If it fails, only one state is lost. */
-function mergeStates(
-  mine: unknown,
-  theirs: unknown,
-  { merge }: EntityOptions,
-  key: string,
-  report: (text: string) => void,
-): unknown {
+function mergeStates(mine: unknown, theirs: unknown, { key, options: { merge }, report }: Rules): unknown {
   if (merge === undefined) return mine;
   let why: string | undefined;
   try {
@@ -90,13 +121,12 @@ function mergeStates(
 }
 
 /** Unites the states of two processes that have run the same key in two parts of a cluster. */
-export function merged(
+function merged(
   mine: Envelope | undefined,
   theirs: Envelope | undefined,
-  options: EntityOptions,
-  key: string,
-  report: (text: string) => void,
+  rules: Rules,
 ): Envelope | undefined {
+  const { key, options } = rules;
   if (mine === undefined || theirs === undefined) return mine ?? theirs;
   if (mine === ONLY_IF_STORED) return theirs;
   if (theirs === ONLY_IF_STORED) return mine;
@@ -107,7 +137,7 @@ export function merged(
   const current = ours.isFenced ? others : ours;
   const { alarms, moreAlarms } = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : current;
   return {
-    state: mergeStates(ours.state, others.state, options, key, report),
+    state: mergeStates(ours.state, others.state, rules),
     version: ours.version,
     alarms,
     ...(moreAlarms && { moreAlarms }),

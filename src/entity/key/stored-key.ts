@@ -5,9 +5,9 @@
 import { FencedError } from '../../errors.ts';
 import { currentScope, type Scope } from '../../platform/scope.ts';
 import { isUnsendable } from '../../process/reasons.ts';
+import type { Storage } from '../storage/index.ts';
 import { firstAlarm } from './alarms.ts';
 import { type Envelope, open, pack } from './envelope.ts';
-import type { Storage } from '../storage/index.ts';
 
 export interface StoredKeyOptions {
   readonly storage: Storage;

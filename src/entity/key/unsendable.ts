@@ -3,10 +3,9 @@
  * a class. Such a process can run, but must not move, because its state would be lost.
  */
 import { isBusy } from '../../process/drain.ts';
-import type { Process } from '../../process/process.ts';
 import type { ProcessSystem } from '../../process/system.ts';
-import type { EntityBehaviour } from './behaviour.ts';
 import type { StateCodec } from '../storage/state-codec.ts';
+import type { EntityBehaviour } from './behaviour.ts';
 
 /** How many keys one log line names. */
 const MAX_NAMED = 20;
@@ -24,14 +23,14 @@ interface Links {
 }
 
 export class Unsendable {
-  readonly #live: ReadonlyMap<string, Process>;
+  readonly #behaviourOf: (key: string) => EntityBehaviour | undefined;
   readonly #links: Links;
   /** Keys whose processes have started since the last check. */
   readonly #started = new Set<string>();
   readonly #named = new WeakSet<EntityBehaviour>();
 
-  constructor(live: ReadonlyMap<string, Process>, links: Links) {
-    this.#live = live;
+  constructor(behaviourOf: (key: string) => EntityBehaviour | undefined, links: Links) {
+    this.#behaviourOf = behaviourOf;
     this.#links = links;
   }
 
@@ -45,7 +44,7 @@ export class Unsendable {
    */
   checkStarted(): void {
     const idle = [...this.#started].filter((key) => {
-      const process = this.#live.get(key);
+      const process = this.#behaviourOf(key)?.process;
       return process === undefined || !isBusy(process);
     });
     for (const key of idle) this.#started.delete(key);
@@ -61,7 +60,7 @@ export class Unsendable {
     const unnamed: string[] = [];
     let why = '';
     for (const key of keys) {
-      const behaviour = this.#live.get(key)?.behaviour as EntityBehaviour | undefined;
+      const behaviour = this.#behaviourOf(key);
       const problem = behaviour?.whyUnsendable(this.#links.codec);
       if (behaviour === undefined || problem === undefined) continue;
       const isSaved =

@@ -1,5 +1,5 @@
 /**
- * Decides what one host does, so that each key has one process in the cluster. `index.ts` tells the whole
+ * Decides what one host does, so that each key has one process in the cluster. `../index.ts` tells the whole
  * protocol.
  *
  * It does no I/O and reads no clock: `step` takes an event and returns actions, and `host.ts` carries them

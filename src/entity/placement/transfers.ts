@@ -1,36 +1,22 @@
-import type { Give } from './coordinator.ts';
-import type { Group, HostAction, HostEvent } from './host-events.ts';
+/** Moves shards between this host and others: it asks the other host, and tells the driver the answer. */
+import type { ProcessSystem } from '../../process/system.ts';
+import { type Action, type Driver, NOT_TAKEN, type Taken, type Transfer } from '../driver.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
-import type { Moves } from './moves.ts';
+import type { Moment } from '../key/keys.ts';
 import type { Routes } from '../routing/routes.ts';
-
-export interface Transfer {
-  readonly entity: string;
-  readonly from: string;
-  readonly shards: readonly number[];
-  /** The states of these keys are sent later. */
-  readonly keys: readonly string[];
-  /** Whether both hosts have run the shards. */
-  readonly isConflict: boolean;
-  /** When the receiver sent the last heartbeat that the sender has heard, on the clock of the receiver. */
-  readonly heardMs: number;
-}
-
-interface Taken {
-  readonly shards: readonly number[];
-  readonly running: readonly string[];
-}
+import type { Give } from './coordinator.ts';
+import type { Around, Group } from './host-events.ts';
+import type { Moves } from './moves.ts';
+import { fullKey } from './shards.ts';
 
 export interface TransfersOptions {
-  readonly node: string;
+  readonly system: ProcessSystem;
+  readonly driver: Driver;
   readonly hosted: ReadonlyMap<string, HostedEntity>;
   readonly routes: Routes;
   readonly moves: Moves;
-  /** Whether this node will stop. */
-  isLeaving(): boolean;
-  /** Has the same meaning as `heardMs` in `Transfer`. */
-  heardMs(node: string): number;
-  step(event: HostEvent): readonly HostAction[];
+  around(): Around & Moment;
+  perform(actions: readonly Action[]): void;
   call(to: string, transfer: Transfer): Promise<unknown>;
   /** Finds out whether the other host can read the states that this host has saved. */
   compareStorages(entity: string, to: string): Promise<void>;
@@ -50,7 +36,7 @@ export class Transfers {
    */
   async give(all: readonly Give[]): Promise<boolean> {
     const orders = await this.#withoutLoss(this.#withoutStreams(all));
-    const actions = this.#options.step({ type: 'move', orders });
+    const actions = this.#options.driver.step({ type: 'move', orders }, this.#options.around());
     const moves = actions.map((action) => (action.type === 'give' ? this.#transfer(action.group) : false));
     return (await Promise.all(moves)).includes(true);
   }
@@ -77,47 +63,48 @@ export class Transfers {
     const moving = orders.filter(
       ({ entity, shard, isConflict }) => isConflict || !stuck.has(`${entity} ${shard}`),
     );
-    return moving.length === 0 && this.#options.isLeaving() ? orders : moving;
+    return moving.length === 0 && this.#options.driver.host.isLeaving ? orders : moving;
   }
 
   /** Returns whether the other host has taken any shard. */
   async #transfer(group: Group): Promise<boolean> {
     const { entity, shards, to, isConflict } = group;
-    const { node, hosted: all, routes, heardMs, step, call, compareStorages, changed } = this.#options;
-    const hosted = all.get(entity)!;
+    const { system, driver, hosted, routes, around, perform, call, compareStorages, changed } = this.#options;
     await compareStorages(entity, to);
-    const keys = hosted.liveIn(new Set(shards));
+    const offered = hosted.get(entity)!.keys.live(new Set(shards));
     // Another key cannot be sent. Its state reaches the other host only through the storage.
-    const sent = keys.filter((key) => key.isWellFormed());
-    const transfer = { entity, from: node, shards, keys: sent, isConflict, heardMs: heardMs(to) };
-    const answer = (await call(to, transfer).catch(() => undefined)) as Taken | undefined;
-    const taken = answer?.shards ?? [];
-    const running = new Set(answer?.running);
-    step({ type: 'moved', group, taken });
-    routes.set(entity, taken, to);
-    const moved = new Set(taken);
-    for (const key of keys)
-      if (moved.has(hosted.shardOf(key)))
-        hosted.handOver(key, to, isConflict || running.has(key) ? 'conflict' : 'moved');
+    const keys = offered.filter((key) => key.isWellFormed());
+    const heardMs = driver.host.hearing.lastBeat(to)?.sentMs ?? 0;
+    const transfer = { entity, from: system.node, shards, keys, isConflict, heardMs };
+    const taken = (await call(to, transfer).catch(() => NOT_TAKEN)) as Taken;
+    const { moved, actions } = driver.gave(group, offered, taken, around());
+    routes.set(entity, taken.shards, to);
+    if (moved > 0) system.telemetry.count(`entity.moved.${entity}`, moved);
+    perform(actions);
     changed();
-    return taken.length > 0;
+    return taken.shards.length > 0;
   }
 
-  take({ entity, from, shards, keys, isConflict, heardMs }: Transfer): Taken {
-    const { node, hosted: all, routes, moves, step, changed } = this.#options;
-    const [answer] = step({ type: 'take', group: { entity, shards, isConflict }, heardMs });
-    const hosted = all.get(entity);
-    if (answer?.type !== 'taken' || answer.shards.length === 0 || hosted === undefined)
-      return { shards: [], running: [] };
-    const taken = new Set(answer.shards);
-    const arriving = keys.filter((key) => taken.has(hosted.shardOf(key)));
-    const running = arriving.filter((key) => hosted.live.has(key));
-    moves.took(entity, from, taken.size, arriving, running.length);
-    hosted.took(answer.shards);
-    hosted.expect(from, arriving);
-    if (isConflict) hosted.checkStates(taken);
-    routes.set(entity, answer.shards, node);
+  take(transfer: Transfer): Taken {
+    const { entity, from } = transfer;
+    const { system, driver, hosted, routes, moves, around, perform, changed } = this.#options;
+    const { taken, arriving, actions } = driver.take(transfer, around());
+    if (taken.shards.length === 0) return taken;
+    moves.took(entity, from, taken.shards.length, arriving, taken.running.length);
+    this.#reportConflicts(transfer, taken);
+    perform(actions);
+    hosted.get(entity)!.took(taken.shards);
+    routes.set(entity, taken.shards, system.node);
     changed();
-    return { shards: answer.shards, running };
+    return taken;
+  }
+
+  #reportConflicts({ entity, from }: Transfer, { running }: Taken): void {
+    if (running.length === 0) return;
+    const { logger, telemetry } = this.#options.system;
+    telemetry.count(`entity.conflicts.${entity}`, running.length);
+    const more = running.length === 1 ? '' : ` and ${running.length - 1} more`;
+    const names = `${fullKey(entity, running[0]!)}${more}`;
+    logger.info('process', `${names} ran here and on ${from} while the nodes were not connected`);
   }
 }

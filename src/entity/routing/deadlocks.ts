@@ -3,8 +3,8 @@ import type { PendingCall } from '../../process/pending-calls.ts';
 import { Process } from '../../process/process.ts';
 import { deadlockReason } from '../../process/reasons.ts';
 import type { ProcessSystem } from '../../process/system.ts';
-import { EntityBehaviour } from '../key/behaviour.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
+import { EntityBehaviour } from '../key/behaviour.ts';
 import { fullKey } from '../placement/shards.ts';
 
 /** In a longer circle of entities that wait for each other, the calls end with their timeouts. */
@@ -47,9 +47,9 @@ export class Deadlocks {
       else calls.push(call);
     };
     const { hosted, system } = this.#options;
-    for (const { name, live } of hosted.values())
-      for (const [key, { pendingCalls }] of live)
-        for (let call = pendingCalls; call !== undefined; call = call.nextOfCaller)
+    for (const { name, keys } of hosted.values())
+      for (const [key, { process }] of keys.machines)
+        for (let call = process?.pendingCalls; call !== undefined; call = call.nextOfCaller)
           add(fullKey(name, key), call);
     // The code of an entity may also use `node` for its calls.
     for (let call = system.outside.pendingCalls; call !== undefined; call = call.nextOfCaller)

@@ -9,7 +9,6 @@
  * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
  * calls that are still on their way to it, even if it becomes the owner again meanwhile.
  */
-import { ExitError } from '../../errors.ts';
 import { At, type EntityAddress, entranceOf } from '../../process/destination.ts';
 import { type Caller, type CallFailure, Cast, GEN_CAST, PendingCall } from '../../process/pending-calls.ts';
 import type { Process } from '../../process/process.ts';
@@ -27,10 +26,10 @@ import type { ProcessSystem } from '../../process/system.ts';
 import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
-import { noHost } from '../interface/entity-view.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
-import type { Routes } from './routes.ts';
+import { noHost } from '../interface/entity-view.ts';
 import { fullKey } from '../placement/shards.ts';
+import type { Routes } from './routes.ts';
 
 /**
  * The first element of the messages that Beamish nodes send each other for entities, except calls:
@@ -113,7 +112,7 @@ export class Router implements AddressRouter {
   }
 
   find({ entity, key }: EntityAddress): Process | undefined {
-    return this.#options.hosted.get(entity)?.live.get(key);
+    return this.#options.hosted.get(entity)?.processOf(key);
   }
 
   receiver(to: EntityAddress): Process | undefined {
@@ -216,15 +215,11 @@ export class Router implements AddressRouter {
   /** Starts the process if this node owns the key and none runs. */
   #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | undefined {
     const hosted = this.#options.hosted.get(to.entity);
-    const process = hosted?.live.get(to.key);
+    const process = hosted?.processOf(to.key);
     if (process !== undefined || hosted?.owns(to.key) !== true) return process;
-    try {
-      return hosted.start(to.key);
-    } catch (error) {
-      if (!(error instanceof ExitError)) throw error;
-      if (call !== undefined) this.#system.calls.fail(call, 'refused', SHUTDOWN);
-      return 'failed';
-    }
+    const started = hosted.start(to.key);
+    if (started === undefined && call !== undefined) this.#system.calls.fail(call, 'refused', SHUTDOWN);
+    return started ?? 'failed';
   }
 
   #routeMessage(to: EntityAddress, message: unknown, hops: number, sinceMs: number, order: number): void {
