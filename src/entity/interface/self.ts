@@ -45,6 +45,9 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * another node, and before it stops because it is idle or because its node stops. The next process of this
    * key gets the state as `saved`. Debugging tools, such as `beamish ps`, show it too, unless `onGetState` is
    * set.
+   *
+   * A move or stop writes the state only if it has changed since the last save, or since the setup. So a
+   * value that the setup generates, such as a random id, needs `self.save()`.
    */
   onSave(read: () => State): void {
     if (typeof read !== 'function')

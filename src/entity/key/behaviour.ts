@@ -198,9 +198,23 @@ export class EntityBehaviour implements Behaviour {
         await this.#write(this.#saved!).catch((error) => {
           if (!isUnsendable(error)) throw error;
         });
+      const loaded = this.#saved;
       await this.#begin();
+      this.#stored?.begins(() => this.#asLoaded(loaded));
     }
     this.#step({ type: 'opened' });
+  }
+
+  /** Returns the current state, unless `upgrade` or a deploy has changed what the storage must know. */
+  #asLoaded(loaded: Envelope | undefined): Envelope | undefined {
+    try {
+      const envelope = this.#readEnvelope();
+      const isUpgraded = loaded !== undefined && loaded.version !== envelope.version;
+      return isUpgraded || firstAlarm(envelope) !== (loaded && firstAlarm(loaded)) ? undefined : envelope;
+    } catch {
+      // The function of `onSave` may work only after the first call.
+      return undefined;
+    }
   }
 
   #openStorage(storage: Storage): Promise<Envelope | undefined> {
@@ -431,9 +445,14 @@ export class EntityBehaviour implements Behaviour {
     // If two nodes have run this key, their two states are merged. The storage keeps only one of these
     // states, so this state is returned too.
     const isMerge = why === 'conflict' || why === 'merge';
+    const movesToStranger = (): boolean => this.#owner.strangers.has(this.#machine.heir ?? '');
     try {
-      if (this.keepsState) await this.#write(envelope!);
-      if (this.#owner.strangers.has(this.#machine.heir ?? '')) return { envelope };
+      await this.#stored!.settled();
+      // Only a write shows whether another process has replaced this one.
+      const mustWrite = isMerge || movesToStranger() || !this.#stored!.has(envelope!);
+      if (this.keepsState && mustWrite) await this.#write(envelope!);
+      else this.#owner.alarmSet(this.key, firstAlarm(envelope!));
+      if (movesToStranger()) return { envelope };
       return { envelope: isMerge ? { ...envelope!, isStored: true } : undefined };
     } catch (error) {
       if (error instanceof FencedError)

@@ -1,11 +1,15 @@
 /**
  * One key in its storage. Its writes reach the storage one after the other, so that an older state never
  * overwrites a newer one, also if a write takes long.
+ *
+ * It remembers a hash of the last state, so that a process that ends writes nothing if nothing has changed.
  */
+import { createHash } from 'node:crypto';
 import { FencedError } from '../../errors.ts';
 import { currentScope, type Scope } from '../../platform/scope.ts';
 import { isUnsendable } from '../../process/reasons.ts';
 import type { Storage } from '../storage/index.ts';
+import { StateCodec } from '../storage/state-codec.ts';
 import { firstAlarm } from './alarms.ts';
 import { type Envelope, open, pack } from './envelope.ts';
 
@@ -17,12 +21,26 @@ export interface StoredKeyOptions {
   readonly saved: (alarmMs: number | undefined) => void;
 }
 
+const codec = new StateCodec();
+
+/** Returns undefined for a state that only the user's own storage can encode. It always counts as changed. */
+function hashOf({ state, version, alarms, moreAlarms }: Envelope): number | undefined {
+  try {
+    const bytes = codec.encode([state, version, Object.entries(alarms).sort(), moreAlarms]);
+    return createHash('sha256').update(bytes).digest().readUIntBE(0, 6);
+  } catch {
+    return undefined;
+  }
+}
+
 export class StoredKey {
   readonly #options: StoredKeyOptions;
   #token: unknown;
   /** Whether `#token` is valid. `remove` makes it invalid. */
   #isOpen = false;
-  #lastWrite: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> | undefined;
+  /** Of the state that needs no write. Undefined after a write that has failed. */
+  #hash: number | undefined;
   /** The last write, if it has not begun. The storage sees the stores of the call whose state it gets. */
   #waiting: { envelope: Envelope; scope: Scope } | undefined;
 
@@ -50,7 +68,7 @@ export class StoredKey {
     const { storage, fullKey, shard, saved } = this.#options;
     if (replaces && this.#waiting !== undefined) {
       Object.assign(this.#waiting, { envelope: given, scope: currentScope() });
-      return this.#lastWrite;
+      return this.#lastWrite!;
     }
     const write = { envelope: given, scope: currentScope() };
     this.#waiting = write;
@@ -58,15 +76,36 @@ export class StoredKey {
       if (this.#waiting === write) this.#waiting = undefined;
       const { envelope, scope } = write;
       const alarm = firstAlarm(envelope);
+      this.#hash = undefined;
       if (!this.#isOpen) await this.#openAgain();
+      const hash = hashOf(envelope);
       try {
         await scope.run(() => storage.save(fullKey, pack(envelope), this.#token, { shard, alarm }));
       } catch (error) {
         if (isUnsendable(error)) error.message = `the state of ${fullKey} cannot be saved: ${error.message}`;
         throw error;
       }
+      this.#hash = hash;
       saved(alarm);
     });
+  }
+
+  /**
+   * Called after the setup. Unless it has written, its state needs no write: the next setup makes it again.
+   */
+  begins(read: () => Envelope | undefined): void {
+    const envelope = this.#lastWrite === undefined ? read() : undefined;
+    if (envelope !== undefined) this.#hash = hashOf(envelope);
+  }
+
+  /** Resolves after the pending writes. */
+  async settled(): Promise<void> {
+    await this.#lastWrite?.catch(() => {});
+  }
+
+  /** Whether this state needs no write. */
+  has(envelope: Envelope): boolean {
+    return this.#hash !== undefined && this.#hash === hashOf(envelope);
   }
 
   /** Called when the key is saved after it was removed. */
@@ -81,6 +120,7 @@ export class StoredKey {
   remove(): Promise<void> {
     this.#waiting = undefined;
     return this.#afterWrites(async () => {
+      this.#hash = undefined;
       if (this.#isOpen) await this.#options.storage.remove(this.#options.fullKey, this.#token);
       this.#isOpen = false;
     });
@@ -88,7 +128,7 @@ export class StoredKey {
 
   /** A failed write does not stop the next one. */
   #afterWrites(write: () => Promise<void>): Promise<void> {
-    this.#lastWrite = this.#lastWrite.then(write, write);
+    this.#lastWrite = (this.#lastWrite ?? Promise.resolve()).then(write, write);
     return this.#lastWrite;
   }
 }

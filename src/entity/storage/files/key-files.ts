@@ -104,7 +104,7 @@ export class KeyFiles {
 
   async #change(token: Token, key: string, { line, state, details }: Change): Promise<void> {
     const file = this.#fileOf(key);
-    // A node that stops saves all states of its processes, and most of them are on the disk already.
+    // For example, the check after a split saves states that are on the disk already.
     const isSaved = line === token.line && line !== REMOVED;
     const before = token.details;
     const hasMoved = before.alarm !== details.alarm || before.shard !== details.shard;
