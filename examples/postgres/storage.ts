@@ -113,6 +113,14 @@ export function postgres(pool: Pool): Storage {
       ]);
       return rows.map(({ key }) => fromText(key));
     },
+    async dueShards(until) {
+      const { rows } = await query(
+        `SELECT number FROM generate_series(0, 1023) number
+         WHERE (SELECT min(alarm) FROM entities WHERE shard = number AND alarm IS NOT NULL) < $1`,
+        [until],
+      );
+      return rows.map(({ number }) => number);
+    },
     async keys(name) {
       const { rows } = await query(
         'SELECT key FROM entities WHERE starts_with(key, $1) AND state IS NOT NULL',

@@ -206,7 +206,7 @@ describe('an overdue alarm', () => {
   it('is not repeated after a failure if a call replaces it', async () => {
     let fails = 1;
     const { set } = await overdue({ ring: () => fails-- > 0 && Promise.reject(new Error('down')) });
-    await cluster.advance(5_000);
+    await cluster.until(() => rung.length > 0, { withinMs: 5_000 });
     expect(rung.splice(0)).toEqual(['x']);
     await set({ in: 90_000 });
     await expectRung(['y'], ['x']);

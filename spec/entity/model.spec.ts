@@ -134,6 +134,8 @@ function define({ clock }: SimCluster, models: readonly Model[]) {
       const alarm = model.alarms.get(name);
       model.check(alarm !== undefined && alarm.atMs <= clock.wallMs(), `${name} rang, but is not due`);
       const all = plan.rings[model.rings++] ?? [];
+      // The changes of earlier calls are saved before the handler.
+      store();
       if (all === 'fail') {
         for (const one of model.alarms.values()) one.lateMs = Number.POSITIVE_INFINITY;
         throw new Error('the handler fails');
@@ -143,8 +145,8 @@ function define({ clock }: SimCluster, models: readonly Model[]) {
       store();
     });
     self.onStop(async (reason) => {
-      // Only a crash has no word as its reason, and saves nothing by itself.
-      if (typeof reason === 'string') store();
+      // Only a crash has no word as its reason, and saves nothing by itself. Other stops save a change.
+      if (typeof reason === 'string' && value !== (model.stored ?? 0)) store();
       // A timer can still save meanwhile.
       model.handlers += 1;
       await sleep(5);
@@ -172,7 +174,7 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
   const call = async (model: Model, key: number, actions: Actions) => {
     model.calls += 1;
     await node.call(Cell(String(key)), 'run', actions).catch(({ message }) => {
-      model.check(message.includes('the handler fails'), `a call failed: ${message}`);
+      model.check(false, `a call failed: ${message}`);
     });
     model.calls -= 1;
   };

@@ -15,7 +15,7 @@ import type { AnyActor } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { type Action, Driver, type Transfer } from './driver.ts';
-import { HostedEntity } from './hosted-entity.ts';
+import { type EntityLinks, HostedEntity } from './hosted-entity.ts';
 import type { Definition } from './interface/entity.ts';
 import { type EntitiesSnapshot, EntityView, tooFew } from './interface/entity-view.ts';
 import { type Envelope, ONLY_IF_STORED } from './key/envelope.ts';
@@ -34,8 +34,10 @@ import { Deadlocks } from './routing/deadlocks.ts';
 import { doorOf } from './routing/door.ts';
 import { Router } from './routing/router.ts';
 import { Routes } from './routing/routes.ts';
+import { AlarmSearch } from './storage/alarm-search.ts';
 import { CopyKeeper, holderOf } from './storage/copy-keeper.ts';
 import type { Storage } from './storage/index.ts';
+import { Pacer } from './storage/pacer.ts';
 import { Places } from './storage/places.ts';
 import { StateCodec } from './storage/state-codec.ts';
 
@@ -125,6 +127,12 @@ export class Entities {
       call: (to, method, args) => this.#call(to, 'copies', [method, args]),
     });
     this.#outbox = new Outbox(options.drained);
+    const shared = new Map<unknown, ReturnType<EntityLinks['sharedBy']>>();
+    const sharedBy: EntityLinks['sharedBy'] = (storage) => {
+      if (!shared.has(storage))
+        shared.set(storage, { pacer: new Pacer(clock), search: new AlarmSearch(system) });
+      return shared.get(storage)!;
+    };
     this.#hosted = new Map(
       definitions.map((definition) => [
         definition.name,
@@ -133,6 +141,7 @@ export class Entities {
           copies: this.#copies,
           codec,
           outbox: this.#outbox,
+          sharedBy,
           sendState: (to, ...state) => this.#cast(to, 'state', [node, ...state]),
           redeliver: (to, messages) => this.router.redeliver(to, messages),
           willSend: async (from, name, keys) =>
@@ -329,7 +338,7 @@ export class Entities {
         break;
       }
       case 'stop processes':
-        this.#hosted.get(action.entity)!.alarms.clear();
+        this.#hosted.get(action.entity)!.alarms.times.clear();
         break;
       case 'too few': {
         const { entity } = action;

@@ -11,26 +11,23 @@ import type { Process } from '../process/process.ts';
 import { isUnsendable } from '../process/reasons.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import type { Definition } from './interface/entity.ts';
+import { AlarmStarts } from './key/alarm-starts.ts';
 import { EntityBehaviour, type EntityOwner } from './key/behaviour.ts';
 import { type Envelope, ONLY_IF_STORED, open, pack, survivor } from './key/envelope.ts';
 import type { KeyAction, KeyEvent, Leave, Sending } from './key/key-machine.ts';
 import { Keys } from './key/keys.ts';
 import type { Outbox } from './key/outbox.ts';
 import { listed, Unsendable } from './key/unsendable.ts';
+import { BEAT_MS } from './placement/hearing.ts';
 import { Holdings } from './placement/holdings.ts';
 import { fullKey, shardsOf } from './placement/shards.ts';
+import type { AlarmSearch } from './storage/alarm-search.ts';
 import { storageOn } from './storage/copies.ts';
 import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage, Storage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
+import type { Pacer } from './storage/pacer.ts';
 import { type StateCodec, whyUnsendable } from './storage/state-codec.ts';
-
-/**
- * How often the storage is asked for alarms. A process with an alarm may start this long before the alarm.
- */
-const ASK_MS = 60_000;
-/** How long it waits until it asks again if the storage has failed. */
-const ASK_AGAIN_MS = 5_000;
 
 /** If the wall clock moves by more than this against the clock for durations, it has jumped. */
 const JUMP_MS = 500;
@@ -47,6 +44,8 @@ export interface EntityLinks {
   readonly copies: CopyKeeper;
   readonly codec: StateCodec;
   readonly outbox: Outbox;
+  /** Returns what all entities with this storage share. */
+  sharedBy(storage: unknown): { readonly pacer: Pacer; readonly search: AlarmSearch };
   /** Returns false if the next state should wait. */
   sendState(
     to: string,
@@ -67,16 +66,17 @@ export class HostedEntity implements EntityOwner {
   readonly strangers = new Set<string>();
   readonly holdings: Holdings;
   readonly keys: Keys<Process>;
-  /**
-   * The next alarm of each key, in milliseconds since 1970. If the key has no process then, `tick` starts
-   * one.
-   */
-  readonly alarms = new Map<string, number>();
+  readonly alarms: AlarmStarts;
+  readonly pacer: Pacer;
   /** Set when a drain has reached its limit: open streams no longer keep their keys here. */
   endsStreams = false;
   /** Whether a key has stayed here because of an open stream. */
   waitsForStreams = false;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  /** How many idle processes wait in the pacer for their end. */
+  #idle = 0;
+  /** The keys that wait in the pacer for their turn at the storage. */
+  readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
+  readonly #search: AlarmSearch;
   /** The difference between the two clocks when the timers were started. */
   #clocksMs = Number.NaN;
   #usesTimers = false;
@@ -105,8 +105,26 @@ export class HostedEntity implements EntityOwner {
       pack(survivor([open(mine), open(theirs)], { key, options, report: this.logError })!);
     const storage = storageOn(options.storage, links.copies, options.merge && merge);
     const kind = storage === undefined ? 'none' : storage === options.storage ? 'shared' : 'copies';
+    const { clock } = links.system;
+    const { pacer, search } = links.sharedBy(kind === 'copies' ? links.copies : storage);
+    this.pacer = pacer;
+    this.#search = search;
     // `copies()` gets no time limit. It waits until each other node has answered or is lost.
-    this.storage = kind === 'shared' ? limited(storage!, links.system.clock) : storage;
+    this.storage = storage && pacer.watch(kind === 'shared' ? limited(storage, clock) : storage);
+    if (this.storage !== undefined)
+      search.add(this.name, {
+        storage: this.storage,
+        owned: this.holdings.owned,
+        found: (key) => this.#found(key),
+      });
+    this.alarms = new AlarmStarts({
+      clock,
+      pacer,
+      owns: (key) => this.owns(key),
+      hasProcess: (key) => this.processOf(key) !== undefined,
+      // The key may have been removed since its alarm was read.
+      start: (key) => void this.start(key, ONLY_IF_STORED),
+    });
     this.keys = new Keys(this.name, this.holdings, { storage: kind, merges: options.merge !== undefined });
   }
 
@@ -148,6 +166,29 @@ export class HostedEntity implements EntityOwner {
 
   processOf(key: string): Process | undefined {
     return this.keys.machines.get(key)?.process;
+  }
+
+  /** Returns the process for a message. Somebody waits for it now, so its work is not paced any more. */
+  receiver(key: string): Process | undefined {
+    if (this.#turns.size > 0) this.#turns.get(key)?.begin();
+    return this.processOf(key);
+  }
+
+  turn(key: string): Promise<void> | undefined {
+    if (this.pacer.hasRoom) return undefined;
+    if (!this.#turns.has(key)) {
+      let resolve!: () => void;
+      const promise = new Promise<void>((settle) => {
+        resolve = settle;
+      });
+      const begin = (): void => {
+        if (this.#turns.get(key)?.begin === begin) this.#turns.delete(key);
+        resolve();
+      };
+      this.#turns.set(key, { promise, begin });
+      this.pacer.add('storage call', begin);
+    }
+    return this.#turns.get(key)!.promise;
   }
 
   behaviourOf(key: string): EntityBehaviour | undefined {
@@ -218,12 +259,8 @@ export class HostedEntity implements EntityOwner {
     const process = system.start(program as never, []);
     machine.process = process;
     if (this.storage === undefined) this.#unsendable.started(key);
-    this.alarms.delete(key);
+    this.alarms.set(key, undefined);
     system.telemetry.count(`entity.started.${this.name}`);
-    system.whenEnded(process, () => {
-      (process.behaviour as EntityBehaviour).stopTimers();
-      if (machine.process === process) this.#crashed(key);
-    });
   }
 
   left(behaviour: EntityBehaviour, why: Leave, state: Envelope | undefined, rest: readonly unknown[]): void {
@@ -233,17 +270,15 @@ export class HostedEntity implements EntityOwner {
     this.#links.redeliver(new EntityAddress(this.name, key), rest);
   }
 
-  #crashed(key: string): void {
+  crashed(key: string, rest: readonly unknown[]): void {
     const { clock } = this.#links.system;
-    // The alarm may have caused the crash. So it is not tried again each second, but only when the storage is
-    // asked for alarms.
-    if (this.alarms.get(key)! <= clock.wallMs()) this.alarms.delete(key);
     if (this.definition.isSingleton) {
       const nowMs = clock.nowMs();
       this.#crashes = nowMs - this.#restartMs > STABLE_MS ? 1 : this.#crashes + 1;
       this.#restartMs = nowMs + backoffMs(this.#crashes, RESTART_MS, STABLE_MS);
     }
     this.step(key, { type: 'crashed' });
+    this.#links.redeliver(new EntityAddress(this.name, key), rest);
   }
 
   /**
@@ -253,11 +288,12 @@ export class HostedEntity implements EntityOwner {
    */
   shutDown(isDrained: boolean): Process[] {
     this.holdings.owned.clear();
-    this.alarms.clear();
+    this.alarms.times.clear();
     const ending = [...this.behaviours()].filter(
       ({ keepsState }) => isDrained || (this.storage !== undefined && keepsState),
     );
     for (const { key } of ending) this.step(key, { type: 'order', why: 'shutdown' });
+    for (const { begin } of this.#turns.values()) begin();
     return ending.map(({ process }) => process);
   }
 
@@ -265,14 +301,15 @@ export class HostedEntity implements EntityOwner {
 
   /** Called when this host has got these shards. */
   took(shards: readonly number[]): void {
-    if (shards.length > 0) void this.#findAlarms(shards);
+    if (this.storage !== undefined) this.#search.search(shards);
     this.#startSingleton();
   }
 
   /** Called once a second. */
   tick(nowMs: number): void {
     this.#startSingleton();
-    this.#startDue();
+    this.alarms.tick();
+    this.#search.tick(nowMs);
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
     void this.#askForLateStates(nowMs);
@@ -291,60 +328,31 @@ export class HostedEntity implements EntityOwner {
 
   #stopIdle(nowMs: number): void {
     const { idleTimeout = Number.POSITIVE_INFINITY } = this.definition.options;
-    if (idleTimeout === Number.POSITIVE_INFINITY) return;
+    if (idleTimeout === Number.POSITIVE_INFINITY || this.#idle > 0) return;
     for (const behaviour of this.behaviours()) {
       if (behaviour.process.extras?.streams?.size) behaviour.usedMs = nowMs;
-      else if (nowMs - behaviour.usedMs >= idleTimeout && this.#mayStop(behaviour))
-        this.step(behaviour.key, { type: 'order', why: 'idle' });
+      const isIdle = (): boolean => nowMs - behaviour.usedMs >= idleTimeout && this.#mayStop(behaviour);
+      if (behaviour.process.extras?.streams?.size || !isIdle()) continue;
+      this.#idle += 1;
+      this.pacer.add('message', () => {
+        this.#idle -= 1;
+        if (this.behaviourOf(behaviour.key) === behaviour && isIdle())
+          this.step(behaviour.key, { type: 'order', why: 'idle' });
+      });
     }
   }
 
-  #mayStop({ process, isWorking, hasAlarms }: EntityBehaviour): boolean {
-    return !isBusy(process) && !isWorking && (this.storage !== undefined || !hasAlarms);
+  #mayStop({ process, isWorking, hasAlarms, nextAlarmMs }: EntityBehaviour): boolean {
+    if (isBusy(process) || isWorking) return false;
+    if (this.storage === undefined) return !hasAlarms;
+    // The next tick would start it too late for such an alarm.
+    return nextAlarmMs === undefined || nextAlarmMs > this.#links.system.clock.wallMs() + BEAT_MS;
   }
 
-  #startDue(): void {
-    const { clock } = this.#links.system;
-    const [nowMs, wallMs] = [clock.nowMs(), clock.wallMs()];
-    for (const [key, atMs] of this.alarms) if (atMs <= wallMs && this.owns(key)) this.#startForAlarm(key);
-    if (nowMs - this.#askedMs < ASK_MS) return;
-    this.#askedMs = nowMs;
-    void this.#findAlarms([...this.holdings.owned]);
-  }
-
-  async #findAlarms(shards: readonly number[]): Promise<void> {
-    const { storage } = this;
-    if (storage === undefined) return;
-    const { clock, logger } = this.#links.system;
-    const prefix = `${this.name}/`;
-    try {
-      for (const shard of shards) {
-        // A call after the end of the node would open the storage again.
-        if (this.#links.system.stopping) return;
-        for (const key of await storage.due(shard, clock.wallMs() + ASK_MS))
-          if (key === this.name) this.#startSingleton();
-          // The process sets its own timer, so it may start a little before the alarm.
-          else if (key.startsWith(prefix) && this.holdings.owned.has(shard))
-            this.#startForAlarm(key.slice(prefix.length));
-      }
-    } catch (error) {
-      this.#askedMs = clock.nowMs() - ASK_MS + ASK_AGAIN_MS;
-      logger.oncePerMinute(
-        'process',
-        `alarms of ${this.name}`,
-        `cannot read the alarms of ${this.name}: ${messageOf(error)}`,
-      );
-    }
-  }
-
-  /** The key may have been removed since its alarm was read. */
-  #startForAlarm(key: string): void {
-    if (this.processOf(key) === undefined) this.start(key, ONLY_IF_STORED);
-  }
-
-  alarmSet(key: string, atMs: number | undefined): void {
-    if (atMs === undefined) this.alarms.delete(key);
-    else this.alarms.set(key, atMs);
+  /** The storage has an alarm of this key for the next minute. */
+  #found(key: string): void {
+    if (this.definition.isSingleton) this.#startSingleton();
+    else if (key !== '') this.alarms.start(key);
   }
 
   /** The timers of the processes stand still while the machine sleeps. */

@@ -104,6 +104,10 @@ const envelope = fields({
   moreAlarms: optional(listOf(positions(string, alarmMs))),
 });
 
+const failingAlarms = optional(
+  listOf(fields({ key: string, name: string, attempts: number, error: string })),
+);
+
 const opening = positions(number, string);
 const copy = fields<Copy>({
   opening,
@@ -138,7 +142,7 @@ const METHODS = {
   whereis: method([string, string], optional(shape('a pid', (value) => value instanceof Pid))),
   left: method([string, table]),
   copies: method([oneOf('open', 'put', 'keep', 'drop', 'due', 'keys'), listOf(anything)]),
-  snapshot: method([], fields({ hosted: recordOf(fields({})), moves: listOf(fields({})) })),
+  snapshot: method([], fields({ hosted: recordOf(fields({ failingAlarms })), moves: listOf(fields({})) })),
   keyHere: method(
     [string, string],
     optional(
@@ -149,6 +153,7 @@ const METHODS = {
         owner: optional(string),
         coordinator: optional(string),
         members: optional(number),
+        failingAlarms,
       }),
     ),
   ),
@@ -164,7 +169,7 @@ const COPIES: Readonly<Record<string, Method>> = {
   put: method([string, copy], stored),
   keep: method([listOf(positions(string, copy))], stored),
   drop: method([string, recordOf(number)]),
-  due: method([shard, number], strings),
+  due: method([shard, number], (answer) => (Array.isArray(answer) ? strings : fields({ shards }))(answer)),
   keys: method([string], strings),
 };
 

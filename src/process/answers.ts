@@ -97,6 +97,18 @@ export class Answers {
     return tuple(GEN_CALL, tuple(message.caller.pid, refs.callRef(message.number)), message.toTerm());
   }
 
+  /** Undoes `toMessage` for a call that no `receive` has taken, so that another process can handle it. */
+  toCall(process: Process, message: unknown): unknown {
+    const from =
+      message instanceof Tuple && message.elements[0] === GEN_CALL ? message.elements[1] : undefined;
+    const tag = from instanceof Tuple ? from.elements[1] : undefined;
+    const { calls } = this.#system;
+    const call = tag instanceof Ref ? calls.pendingCallOf(tag) : undefined;
+    if (call === undefined || process.extras?.unanswered?.delete(call) !== true) return message;
+    calls.pending.forgetNumber(call);
+    return call;
+  }
+
   // ---- Answers to a process of this node ----
 
   answer(call: PendingCall, value: unknown): void {

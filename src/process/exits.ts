@@ -85,6 +85,7 @@ export class Exits {
     const { extras, mailbox } = process;
     const { calls, clock, signals, startScope } = this.#system;
     this.#system.forgetNames(process);
+    if (process.behaviour?.ended !== undefined) startScope.run(() => process.behaviour!.ended!());
     if (process.current !== undefined) calls.fail(process.current, 'exited', reason, error);
     if (extras?.unanswered !== undefined)
       for (const call of extras.unanswered) calls.fail(call, 'exited', reason, error);

@@ -34,6 +34,8 @@ export interface Behaviour {
   readonly hasTerminate: boolean;
   /** Runs before the end of the process is announced, unless the process is killed. */
   terminate(reason: unknown): unknown;
+  /** Called when the process has ended, before the calls in its mailbox fail. */
+  ended?(): void;
   /** Returns the state, for debugging tools and the dashboard. Absent if there is none. */
   readState?(): unknown;
   /** The key, if this is the process of an entity. */

@@ -4,9 +4,12 @@ import { CallTimeoutError, messageOf } from '../../errors.ts';
 import type { EntityAddress } from '../../process/destination.ts';
 import type { ProcessSystem } from '../../process/system.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
+import type { FailingAlarm } from '../key/failing-alarms.ts';
 import type { EntityMove, Moves } from '../placement/moves.ts';
 import { shardOf, shardsOf } from '../placement/shards.ts';
 import type { Routes } from '../routing/routes.ts';
+
+const NAMED_KEYS = 10;
 
 /** What one node does for one entity. */
 export interface EntityNumbers {
@@ -23,6 +26,10 @@ export interface EntityNumbers {
   readonly runningKeys: number;
   /** How many of this node's keys have an alarm that the node knows of, whether their process runs or not. */
   readonly keysWithAlarms: number;
+  /** How many keys have an alarm whose handler has failed, and will be repeated. Absent if there are none. */
+  readonly keysWithFailingAlarms?: number;
+  /** One such alarm for each of the first ten of these keys. */
+  readonly failingAlarms?: readonly FailingAlarm[];
   /**
    * Whether this node may run the processes now. This right is a lease, which the coordinator extends each
    * second. Without a lease, messages wait. The coordinator refuses it, for example, with
@@ -58,6 +65,8 @@ export interface EntityPlace {
   readonly coordinator: string | undefined;
   /** Why no node can run the key now, as a sentence. Undefined if a node can run it. */
   readonly unavailable: string | undefined;
+  /** The alarms whose handlers have failed, and will be repeated. Absent if there are none. */
+  readonly failingAlarms?: readonly FailingAlarm[];
 }
 
 export interface NodeAnswer<T> {
@@ -68,7 +77,11 @@ export interface NodeAnswer<T> {
 
 /** A page of keys, which are sorted as text. */
 export interface KeysPage {
-  readonly keys: readonly { readonly key: string; readonly node: string | undefined }[];
+  readonly keys: readonly {
+    readonly key: string;
+    readonly node: string | undefined;
+    readonly hasFailingAlarm?: true;
+  }[];
   readonly hasMore: boolean;
   readonly failed: readonly { readonly node: string; readonly error: string }[];
 }
@@ -80,10 +93,11 @@ interface KeyHere {
   readonly owner: string | undefined;
   readonly coordinator: string | undefined;
   readonly members: number | undefined;
+  readonly failingAlarms?: readonly FailingAlarm[];
 }
 
 interface KeysHere {
-  readonly keys: readonly (readonly [key: string, isRunning: boolean])[];
+  readonly keys: readonly (readonly [key: string, isRunning: boolean, hasFailingAlarm?: boolean])[];
   readonly hasMore: boolean;
 }
 
@@ -146,6 +160,7 @@ export class EntityView {
       shard: shardOf(key, shardsOf(key === '')),
       coordinator: (found ?? hosts[0])?.coordinator,
       unavailable: found?.hasLease ? undefined : whyNot(entity, hosts, owner, found !== undefined),
+      ...(found?.failingAlarms?.length && { failingAlarms: found.failingAlarms }),
     };
   }
 
@@ -162,8 +177,15 @@ export class EntityView {
       for (const [key, isRunning] of answer?.keys ?? [])
         if (isRunning) nodes.set(key, node);
         else if (!nodes.has(key)) nodes.set(key, undefined);
+    const failing = new Set(
+      answers.flatMap(({ answer }) => answer?.keys.flatMap(([key, , fails]) => (fails ? [key] : [])) ?? []),
+    );
     // Each host has sent its first `limit` keys, so the first `limit` keys of all hosts are complete.
-    const keys = firstKeys(nodes.keys(), limit, search).map((key) => ({ key, node: nodes.get(key) }));
+    const keys = firstKeys(nodes.keys(), limit, search).map((key) => ({
+      key,
+      node: nodes.get(key),
+      ...(failing.has(key) && { hasFailingAlarm: true as const }),
+    }));
     return {
       keys,
       hasMore: nodes.size > limit || answers.some(({ answer }) => answer?.hasMore),
@@ -202,6 +224,7 @@ export class EntityView {
       owner: routes.ownerOf(entity, key),
       coordinator: this.#options.coordinator(),
       members: onPartition === 'stop' ? members : undefined,
+      failingAlarms: hosted.alarms.failing.of(key),
     };
   }
 
@@ -219,7 +242,9 @@ export class EntityView {
     const isWanted = (key: string): boolean => key > after && key.toLowerCase().includes(wanted);
     const found = [...running, ...stored.filter((key) => !running.has(key))].filter(isWanted);
     return {
-      keys: firstKeys(found, limit, search).map((key) => [key, running.has(key)] as const),
+      keys: firstKeys(found, limit, search).map(
+        (key) => [key, running.has(key), hosted.alarms.failing.of(key).length > 0] as const,
+      ),
       hasMore: found.length > limit,
     };
   }
@@ -244,13 +269,14 @@ function firstKeys(keys: Iterable<string>, limit: number, search: string): reado
 }
 
 function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
+  const { failing } = hosted.alarms;
   let [runningKeys, keysWithAlarms] = [0, 0];
   for (const { hasBegun, hasAlarms } of hosted.behaviours()) {
     if (hasBegun) runningKeys += 1;
     if (hasAlarms) keysWithAlarms += 1;
   }
-  // `hosted.alarms` still contains alarms of keys that have moved to other nodes.
-  for (const key of hosted.alarms.keys())
+  // `times` still contains alarms of keys that have moved to other nodes.
+  for (const key of hosted.alarms.times.keys())
     if (hosted.owns(key) && !hosted.behaviourOf(key)?.hasAlarms) keysWithAlarms += 1;
   return {
     isSingleton: hosted.definition.isSingleton,
@@ -258,6 +284,10 @@ function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
     movingShards: hosted.holdings.giving.size,
     runningKeys,
     keysWithAlarms,
+    ...(failing.size > 0 && {
+      keysWithFailingAlarms: failing.size,
+      failingAlarms: [...failing.keys()].slice(0, NAMED_KEYS).map((key) => failing.of(key)[0]!),
+    }),
     hasLease: nowMs < hosted.leaseMs,
   };
 }

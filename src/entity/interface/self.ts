@@ -5,6 +5,8 @@ import type { Process } from '../../process/process.ts';
 import type { Feed, FeedOptions, FeedState } from './feed.ts';
 import { type Presence, Visitors } from './presence.ts';
 
+export type AlarmHandler = Parameters<EntitySelf['onAlarm']>[0];
+
 interface EntityProcess {
   readonly key: string;
   readonly fullKey: string;
@@ -14,7 +16,7 @@ interface EntityProcess {
   remove(): Promise<void>;
   alarm(name: string, atMs: number | undefined): Promise<void>;
   usesTimer(): void;
-  onAlarm(handler: (name: string) => unknown): void;
+  onAlarm(handler: AlarmHandler): void;
   beginHandler(): void;
 }
 
@@ -166,10 +168,13 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Sets the handler of alarms. If the process ends before the handler is done, the next process calls its
-   * handler again, after up to a minute.
+   * Sets the handler of alarms. A handler that fails is repeated with exponential backoff, from 1 second to 1
+   * minute, and fails no waiting call. With a `storage`, the key first restarts, which undoes the handler's
+   * unsaved changes.
+   *
+   * @param handler - `attempt` counts from 1, and again from 1 on another node
    */
-  onAlarm(handler: (name: string) => unknown): void {
+  onAlarm(handler: (name: string, details: { readonly attempt: number }) => unknown): void {
     this.#entity.onAlarm(handler);
   }
 

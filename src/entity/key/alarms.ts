@@ -51,9 +51,21 @@ export function mergeAlarms(mine: SavedAlarms, theirs: SavedAlarms): SavedAlarms
   return toSaved([...ours.filter(([name]) => isOurs(name)), ...others.filter(([name]) => !isOurs(name))]);
 }
 
+export interface AlarmsOwner {
+  readonly clock: Clock;
+  /** Called when an alarm is due. Its handler must run between `begin` and `done`. */
+  ring(name: string): void;
+  /** Runs `work` when the node has time for it. */
+  pace(work: () => void): void;
+  /** How long an alarm must wait because its handler has failed. */
+  pauseMs(name: string): number;
+}
+
 export class Alarms {
+  /** The alarm whose handler runs, or whose end is being saved. */
+  attempted: string | undefined;
   readonly #clock: Clock;
-  readonly #ring: (name: string) => void;
+  readonly #owner: AlarmsOwner;
   readonly #next = new Map<string, number>();
   /**
    * Alarms whose handler has begun, or whose time was missed. They stay here until the handler is done, so
@@ -64,10 +76,28 @@ export class Alarms {
   #ringing: string | undefined;
   #timer: TimerHandle | undefined;
 
-  /** @param ring - called when an alarm is due. Its handler must run between `begin` and `done` */
-  constructor(clock: Clock, ring: (name: string) => void) {
-    this.#clock = clock;
-    this.#ring = ring;
+  constructor(owner: AlarmsOwner) {
+    this.#clock = owner.clock;
+    this.#owner = owner;
+  }
+
+  isDue(name: string): boolean {
+    return this.#due.has(name);
+  }
+
+  /** The time until the next alarm rings. Undefined if there is none. */
+  get leftMs(): number | undefined {
+    return this.size === 0
+      ? undefined
+      : this.#left().reduce((least, [, ms]) => Math.min(least, ms), Number.POSITIVE_INFINITY);
+  }
+
+  #left(): Entry[] {
+    const nowMs = this.#clock.wallMs();
+    return [...this.#due, ...this.#next].map(([name, atMs]) => [
+      name,
+      Math.max(atMs - nowMs, this.#owner.pauseMs(name)),
+    ]);
   }
 
   get size(): number {
@@ -100,6 +130,7 @@ export class Alarms {
 
   /** Returns false if the alarm was removed or postponed since `ring` was called. */
   begin(name: string): boolean {
+    if (this.#owner.pauseMs(name) > 0) return false;
     if (!this.#due.has(name)) {
       const atMs = this.#next.get(name);
       if (atMs === undefined || atMs > this.#clock.wallMs()) return false;
@@ -107,12 +138,19 @@ export class Alarms {
       this.#due.set(name, atMs);
     }
     this.#ringing = name;
+    this.attempted = name;
     return true;
   }
 
   done(name: string): void {
     this.#ringing = undefined;
     this.#due.delete(name);
+    this.restart();
+  }
+
+  /** The alarm stays due. */
+  failed(): void {
+    this.#ringing = undefined;
     this.restart();
   }
 
@@ -125,17 +163,22 @@ export class Alarms {
 
   restart(): void {
     this.stop();
-    const times = [...this.#next.values(), ...this.#due.values()];
-    if (times.length === 0) return;
-    const firstMs = times.reduce((one, other) => Math.min(one, other));
-    this.#timer = this.#clock.setTimeout(() => this.#ringDue(), Math.max(0, firstMs - this.#clock.wallMs()));
+    const { leftMs } = this;
+    if (leftMs === undefined) return;
+    const timer = this.#clock.setTimeout(
+      () =>
+        this.#owner.pace(() => {
+          if (this.#timer === timer) this.#ringDue();
+        }),
+      Math.max(0, leftMs),
+    );
+    this.#timer = timer;
   }
 
   #ringDue(): void {
-    const nowMs = this.#clock.wallMs();
-    const due = [...this.#due, ...this.#next].filter(([, atMs]) => atMs <= nowMs);
-    for (const [name] of due) this.#ring(name);
-    // Otherwise `done` starts the timer for the other alarms.
+    const due = this.#left().filter(([, leftMs]) => leftMs <= 0);
+    for (const [name] of due) this.#owner.ring(name);
+    // Otherwise `done` or `failed` starts the timer for the other alarms.
     if (due.length === 0) this.restart();
   }
 

@@ -10,15 +10,17 @@ import { isPromise } from '../../platform/listeners.ts';
 import { atMost } from '../../platform/wait.ts';
 import { deadError } from '../../process/exits.ts';
 import { type Behaviour, type Process, READY, runningProcess } from '../../process/process.ts';
-import { describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../../process/reasons.ts';
+import { describeReason, describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../../process/reasons.ts';
 import type { Keeper, Kept } from '../../process/types.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
 import type { Definition } from '../interface/entity.ts';
 import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from '../interface/feed.ts';
-import { EntitySelf } from '../interface/self.ts';
+import { type AlarmHandler, EntitySelf } from '../interface/self.ts';
 import { fullKey } from '../placement/shards.ts';
 import type { Storage } from '../storage/index.ts';
+import type { Pacer } from '../storage/pacer.ts';
 import { type StateCodec, whyUnsendable } from '../storage/state-codec.ts';
+import type { AlarmStarts } from './alarm-starts.ts';
 import { Alarms, Delays, firstAlarm } from './alarms.ts';
 import { type Envelope, ONLY_IF_STORED, survivor, upgraded } from './envelope.ts';
 import type { KeyEvent, KeyMachine, Leave } from './key-machine.ts';
@@ -42,11 +44,13 @@ export interface EntityOwner {
   step(key: string, event: KeyEvent): void;
   /** Called for each use of `self.sendAfter()`. */
   usesTimer(): void;
-  /**
-   * Called when a state is saved. `atMs` is the time of the key's next alarm. At that time, the host starts a
-   * process if none runs.
-   */
-  alarmSet(key: string, atMs: number | undefined): void;
+  /** Knows the next alarm of each key, and starts a process at that time if none runs. */
+  readonly alarms: AlarmStarts;
+  readonly pacer: Pacer;
+  /** Returns a promise if the storage is busy. A message to the key resolves it early. */
+  turn(key: string): Promise<void> | undefined;
+  /** `rest` contains the messages that the next process must handle. */
+  crashed(key: string, rest: readonly unknown[]): void;
   /**
    * Called when the process has handled its last message and saved its state. The host must then call `end`.
    * `rest` contains the messages that the process has not handled.
@@ -86,6 +90,8 @@ class Due {
   }
 }
 
+const isOwn = (message: unknown): boolean => message === WAKE || message instanceof Due;
+
 class EntityActor extends ActorBehaviour {
   readonly #entity: EntityBehaviour;
 
@@ -114,7 +120,7 @@ export class EntityBehaviour implements Behaviour {
   #inner: Behaviour | undefined;
   #read: (() => unknown) | undefined;
   #kept: Kept | undefined;
-  #onAlarm: ((name: string) => unknown) | undefined;
+  #onAlarm: AlarmHandler | undefined;
   #stored: StoredKey | undefined;
   /** The state for the next process, while `onStop` runs. Undefined if that process reads the storage. */
   #leaving: Envelope | undefined;
@@ -180,10 +186,8 @@ export class EntityBehaviour implements Behaviour {
         'copies() cannot send a key with half of a surrogate pair to other nodes; use toWellFormed() of it',
         'key',
       );
-    if (this.#states === undefined && this.#machine.phase !== 'leaving') await this.#nextAction();
-    const states = this.#states;
+    const states = await this.#awaitOpening();
     if (states === undefined) return;
-    this.#states = undefined;
     const stored = storage && { state: await this.#openStorage(storage), isCopy: copiesStates };
     this.#saved = survivor(
       states,
@@ -205,6 +209,34 @@ export class EntityBehaviour implements Behaviour {
     this.#step({ type: 'opened' });
   }
 
+  /**
+   * Returns the states of earlier processes, or undefined if this process must leave before it has opened.
+   */
+  async #awaitOpening(): Promise<readonly Envelope[] | undefined> {
+    while (this.process.alive) {
+      if (this.#states === undefined && this.#machine.phase !== 'leaving') await this.#nextAction();
+      const states = this.#states;
+      this.#states = undefined;
+      const turn = states && this.#turn();
+      if (turn === undefined) return states;
+      await turn;
+      const hasLease = this.process.system.clock.nowMs() < this.#owner.leaseMs;
+      if (this.process.alive && hasLease && this.#order === undefined) return states;
+      this.#step({ type: 'not opened', states: states! });
+    }
+    return undefined;
+  }
+
+  /** Returns a promise if the storage is busy, and nobody waits for this process. */
+  #turn(): Promise<void> | undefined {
+    const { mailbox } = this.process;
+    const { phase, order } = this.#machine;
+    if (phase !== 'opening' && !isOwn(mailbox?.handling)) return undefined;
+    if (order === 'shutdown' || order === 'partition') return undefined;
+    for (let at = 0; at < (mailbox?.length ?? 0); at += 1) if (!isOwn(mailbox!.at(at))) return undefined;
+    return this.#owner.turn(this.key);
+  }
+
   /** Returns the current state, unless `upgrade` or a deploy has changed what the storage must know. */
   #asLoaded(loaded: Envelope | undefined): Envelope | undefined {
     try {
@@ -222,7 +254,8 @@ export class EntityBehaviour implements Behaviour {
       storage,
       fullKey: this.fullKey,
       shard: this.#owner.shardOf(this.key),
-      saved: (alarmMs) => this.#owner.alarmSet(this.key, alarmMs),
+      saved: (alarmMs) => this.#owner.alarms.set(this.key, alarmMs),
+      turn: () => this.#turn(),
     });
     return this.#stored.open();
   }
@@ -237,6 +270,7 @@ export class EntityBehaviour implements Behaviour {
       this.#inner = new EntityActor(process, program as unknown as Setup, args, this);
       if (this.#saved !== undefined && firstAlarm(this.#saved) !== undefined)
         this.#makeAlarms().load(this.#saved);
+      this.#forgetFailures();
     } else {
       const input = { key: this.key };
       this.#inner =
@@ -420,13 +454,33 @@ export class EntityBehaviour implements Behaviour {
     this.#endHandler();
     if (this.#removal?.isActive) await this.#removal.settled();
     if (!process.alive) return;
-    this.stopTimers();
-    const rest = [message];
-    for (const { mailbox } = process; mailbox !== undefined && mailbox.length > 0; )
-      rest.push(mailbox.shift());
-    const isForNext = (one: unknown): boolean => one !== WAKE && !(one instanceof Due);
+    this.#stopTimers();
+    const rest = [...(isOwn(message) ? [] : [message]), ...this.#takeMessages()];
     const envelope = this.#removal?.isRemoved ? ONLY_IF_STORED : this.#leaving;
-    this.#owner.left(this, this.#order ?? why, envelope, rest.filter(isForNext));
+    this.#owner.left(this, this.#order ?? why, envelope, rest);
+  }
+
+  #takeMessages(): unknown[] {
+    const messages: unknown[] = [];
+    for (const { mailbox } = this.process; mailbox !== undefined && mailbox.length > 0; )
+      messages.push(this.process.system.answers.toCall(this.process, mailbox.shift()));
+    return messages.filter((message) => !isOwn(message));
+  }
+
+  /** If an alarm has ended the process, the waiting calls are not to blame. They go to the next process. */
+  ended(): void {
+    this.#stopTimers();
+    if (this.#machine.process !== this.process) return;
+    const { key, process } = this;
+    const { alarms } = this.#owner;
+    const alarm = this.#alarms?.attempted;
+    if (alarm !== undefined) {
+      this.#alarmFailed(alarm, process.exit!.reason);
+      alarms.set(key, process.system.clock.wallMs());
+    }
+    // The setup may fail each time. So it is not tried each second, but when the storage is asked for alarms.
+    else if (alarms.times.get(key)! <= process.system.clock.wallMs()) alarms.set(key, undefined);
+    this.#owner.crashed(key, alarm === undefined ? [] : this.#takeMessages());
   }
 
   /**
@@ -451,7 +505,7 @@ export class EntityBehaviour implements Behaviour {
       // Only a write shows whether another process has replaced this one.
       const mustWrite = isMerge || movesToStranger() || !this.#stored!.has(envelope!);
       if (this.keepsState && mustWrite) await this.#write(envelope!);
-      else this.#owner.alarmSet(this.key, firstAlarm(envelope!));
+      this.#owner.alarms.set(this.key, this.nextAlarmMs ?? firstAlarm(envelope!));
       if (movesToStranger()) return { envelope };
       return { envelope: isMerge ? { ...envelope!, isStored: true } : undefined };
     } catch (error) {
@@ -559,7 +613,8 @@ export class EntityBehaviour implements Behaviour {
         throw error;
       }
       this.#alarms?.clear();
-      this.#owner.alarmSet(this.key, undefined);
+      this.#forgetFailures();
+      this.#owner.alarms.set(this.key, undefined);
       this.#saved = undefined;
     });
   }
@@ -597,23 +652,36 @@ export class EntityBehaviour implements Behaviour {
   alarm(name: string, atMs: number | undefined): Promise<void> {
     const isSetup = this.#isInHandler && this.#handlers === SETUP;
     return this.#change(atMs === undefined ? 'update' : 'create', async () => {
-      this.#makeAlarms().set(name, atMs, isSetup);
+      const alarms = this.#makeAlarms();
+      // The setup and the handler run again after a failure. They must not shorten the pause.
+      if (!isSetup && name !== alarms.attempted)
+        this.#owner.alarms.failing.forget(this.key, (one) => one === name);
+      alarms.set(name, atMs, isSetup);
       await this.#save();
     });
   }
 
   #makeAlarms(): Alarms {
-    this.#alarms ??= new Alarms(this.process.system.clock, (name) =>
-      this.process.post(new Due(() => this.#ring(name))),
-    );
+    this.#alarms ??= new Alarms({
+      clock: this.process.system.clock,
+      ring: (name) => this.process.post(new Due(() => this.#ring(name))),
+      pace: (work) => this.#owner.pacer.add('message', work),
+      pauseMs: (name) => this.#owner.alarms.failing.pauseMs(this.key, name),
+    });
     return this.#alarms;
+  }
+
+  /** In milliseconds since 1970. */
+  get nextAlarmMs(): number | undefined {
+    const leftMs = this.#alarms?.leftMs;
+    return leftMs === undefined ? undefined : this.process.system.clock.wallMs() + leftMs;
   }
 
   usesTimer(): void {
     this.#owner.usesTimer();
   }
 
-  onAlarm(handler: (name: string) => unknown): void {
+  onAlarm(handler: AlarmHandler): void {
     this.#onAlarm = handler;
   }
 
@@ -633,21 +701,51 @@ export class EntityBehaviour implements Behaviour {
   }
 
   /** Called when the process has ended. A timer would keep the process in memory, and the program running. */
-  stopTimers(): void {
+  #stopTimers(): void {
     this.#endHandler();
     this.#alarms?.stop();
     this.#delays?.stop();
   }
 
+  /**
+   * With a storage, a failure ends the process, which undoes what the handler has changed. Without one, the
+   * process goes on, because its whole state would be lost.
+   */
   async #ring(name: string): Promise<void> {
-    if (!this.#alarms!.begin(name)) return;
+    const { storage, alarms: starts, logError } = this.#owner;
+    const alarms = this.#alarms!;
+    if (!alarms.begin(name)) return;
     if (this.#onAlarm === undefined)
-      this.#owner.logError(`${this.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
-    await this.#onAlarm?.(name);
+      logError(`${this.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
+    // A failure must not undo the unsaved changes of earlier calls.
+    if (this.#stored?.has(this.#readEnvelope()) === false) await this.#save();
+    try {
+      await this.#onAlarm?.(name, { attempt: starts.failing.attempts(this.key, name) + 1 });
+    } catch (error) {
+      if (storage !== undefined || this.process.exit !== undefined) throw error;
+      logError(`the alarm "${name}" of ${this.fullKey} failed, and is repeated: ${describeThrown(error)}`);
+      this.#alarmFailed(name, reasonOf(error));
+      alarms.attempted = undefined;
+      alarms.failed();
+      this.#forgetFailures();
+      return;
+    }
     this.#endHandler();
     await this.#change('update', async () => {
-      this.#alarms!.done(name);
+      alarms.done(name);
       await this.#save();
     });
+    alarms.attempted = undefined;
+    this.#forgetFailures();
+  }
+
+  #alarmFailed(name: string, reason: unknown): void {
+    this.#owner.alarms.failing.add(this.key, name, describeReason(reason));
+    this.process.system.telemetry.count(`entity.alarm_failed.${this.#owner.definition.name}`);
+  }
+
+  /** Forgets the failures of the alarms that are no longer due. */
+  #forgetFailures(): void {
+    this.#owner.alarms.failing.forget(this.key, (name) => this.#alarms?.isDue(name) !== true);
   }
 }

@@ -65,6 +65,8 @@ export type KeyEvent =
   /** Other hosts may have run the key, and saved newer states. */
   | { readonly type: 'doubted' }
   | { readonly type: 'opened' }
+  /** While the process waited for its turn at the storage, the lease has ended or an order has come. */
+  | { readonly type: 'not opened'; readonly states: readonly Envelope[] }
   | { readonly type: 'order'; readonly why: Leave; readonly heir?: string }
   /** An idle process does not end after all. */
   | { readonly type: 'stays' }
@@ -176,6 +178,10 @@ export class KeyMachine<Process = unknown> {
       case 'opened':
         this.assert(event, 'opening');
         this.hasOpened = true;
+        return this.proceed(around);
+      case 'not opened':
+        this.assert(event, 'opening');
+        this.states = [...event.states, ...this.states];
         return this.proceed(around);
       case 'order':
         return event.heir === undefined

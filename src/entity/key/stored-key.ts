@@ -19,6 +19,8 @@ export interface StoredKeyOptions {
   readonly shard: number;
   /** Called after each save, before the next write begins. `alarmMs` is the time of the key's first alarm. */
   readonly saved: (alarmMs: number | undefined) => void;
+  /** Returns a promise if the next write must wait for its turn at the storage. */
+  readonly turn: () => Promise<void> | undefined;
 }
 
 const codec = new StateCodec();
@@ -65,7 +67,7 @@ export class StoredKey {
    * @throws FencedError if another process has opened the key
    */
   save(given: Envelope, replaces = false): Promise<void> {
-    const { storage, fullKey, shard, saved } = this.#options;
+    const { storage, fullKey, shard, saved, turn } = this.#options;
     if (replaces && this.#waiting !== undefined) {
       Object.assign(this.#waiting, { envelope: given, scope: currentScope() });
       return this.#lastWrite!;
@@ -73,6 +75,8 @@ export class StoredKey {
     const write = { envelope: given, scope: currentScope() };
     this.#waiting = write;
     return this.#afterWrites(async () => {
+      const waits = turn();
+      if (waits !== undefined) await waits;
       if (this.#waiting === write) this.#waiting = undefined;
       const { envelope, scope } = write;
       const alarm = firstAlarm(envelope);

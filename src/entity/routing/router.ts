@@ -116,7 +116,9 @@ export class Router implements AddressRouter {
   }
 
   receiver(to: EntityAddress): Process | undefined {
-    return this.#queues.size > 0 && this.#queues.has(fullKey(to.entity, to.key)) ? undefined : this.find(to);
+    return this.#queues.size > 0 && this.#queues.has(fullKey(to.entity, to.key))
+      ? undefined
+      : this.#options.hosted.get(to.entity)?.receiver(to.key);
   }
 
   dispatch(call: PendingCall, to: EntityAddress): void {
@@ -215,7 +217,7 @@ export class Router implements AddressRouter {
   /** Starts the process if this node owns the key and none runs. */
   #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | undefined {
     const hosted = this.#options.hosted.get(to.entity);
-    const process = hosted?.processOf(to.key);
+    const process = hosted?.receiver(to.key);
     if (process !== undefined || hosted?.owns(to.key) !== true) return process;
     const started = hosted.start(to.key);
     if (started === undefined && call !== undefined) this.#system.calls.fail(call, 'refused', SHUTDOWN);

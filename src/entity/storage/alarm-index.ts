@@ -1,9 +1,6 @@
 import type { SaveDetails } from './index.ts';
 
-/**
- * The next alarms of keys, by shard. Hosts call `due` for each shard once a minute, so it must not look at
- * every key.
- */
+/** The next alarms of keys, by shard, so that a search need not look at every key. */
 export class AlarmIndex {
   readonly #shards = new Map<number, Map<string, number>>();
 
@@ -18,6 +15,13 @@ export class AlarmIndex {
     const keys = this.#shards.get(after.shard);
     if (keys === undefined) this.#shards.set(after.shard, new Map([[key, after.alarm]]));
     else keys.set(key, after.alarm);
+  }
+
+  dueShards(until: number): number[] {
+    return [...this.#shards].flatMap(([shard, keys]) => {
+      for (const alarm of keys.values()) if (alarm < until) return [shard];
+      return [];
+    });
   }
 
   due(shard: number, until: number): string[] {

@@ -8,6 +8,7 @@
 import { FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { isUnsendable } from '../../process/reasons.ts';
+import { shardsOf } from '../placement/shards.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';
 import type { SaveDetails, Storage } from './index.ts';
@@ -81,7 +82,12 @@ interface Answers {
   keep(entries: readonly Entry[]): Stored;
   /** Deletes copies from which a newer state was made. */
   drop(key: string, includes: Copy['includes']): void;
-  due(shard: number, until: number): readonly string[];
+  /** With `ofAll`, it returns the shards that have such keys. Earlier releases ignore this argument. */
+  due(
+    shard: number,
+    until: number,
+    ofAll?: boolean,
+  ): readonly string[] | { readonly shards: readonly number[] };
   keys(prefix: string): readonly string[];
 }
 
@@ -149,7 +155,8 @@ export class CopyKeeper {
       const copies = known.copies.filter((copy) => !isIncluded(copy, includes));
       this.#set(key, known, copies);
     },
-    due: (shard, until) => this.#alarms.due(shard, until),
+    due: (shard, until, ofAll) =>
+      ofAll === true ? { shards: this.#alarms.dueShards(until) } : this.#alarms.due(shard, until),
     keys: (prefix) =>
       [...this.#known]
         .filter(([key, { copies }]) => copies[0]?.bytes !== undefined && key.startsWith(prefix))
@@ -188,6 +195,13 @@ export class CopyKeeper {
         (token as Token).isRemoved = true;
       },
       due: (shard, until) => union('due', [shard, until]),
+      dueShards: async (until) => {
+        const answers = await this.#askAll<ReturnType<Answers['due']>>('due', [0, until, true]);
+        const all = Array.from({ length: shardsOf(false) }, (_, shard) => shard);
+        return [
+          ...new Set([...answers.values()].flatMap((answer) => ('shards' in answer ? answer.shards : all))),
+        ];
+      },
       keys: (name) => union('keys', [`${name}/`]),
     };
   }

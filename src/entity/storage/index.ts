@@ -40,6 +40,11 @@ export interface Storage {
   remove(key: string, token: unknown): Promise<void>;
   /** Returns the keys of a shard that have an alarm before `until`, in milliseconds since 1970. */
   due(shard: number, until: number): Promise<readonly string[]>;
+  /**
+   * Returns the shards for which `due` may return keys. Without it, a node calls `due` once a minute for each
+   * of its shards, up to 1,024 times.
+   */
+  dueShards?(until: number): Promise<readonly number[]>;
   /** Returns the keys of one entity that have a state, without the name of the entity. */
   keys(name: string): Promise<readonly string[]>;
   /**
@@ -112,6 +117,7 @@ export function memory(): Storage {
       entries.delete(key);
     },
     due: async (shard, until) => alarms.due(shard, until),
+    dueShards: async (until) => alarms.dueShards(until),
     keys: async (name) => {
       const prefix = `${name}/`;
       const keys: string[] = [];

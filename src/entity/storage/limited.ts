@@ -74,6 +74,9 @@ export function limited(storage: Storage, clock: Clock): Storage {
       write('save', key, token, () => storage.save(key, state, token, details)),
     remove: (key, token) => write('remove', key, token, () => storage.remove(key, token)),
     due: (shard, until) => call('due', `shard ${shard}`, () => storage.due(shard, until)),
+    ...(storage.dueShards && {
+      dueShards: (until) => call('dueShards', 'the storage', () => storage.dueShards!(until)),
+    }),
     keys: (name) => call('keys', name, () => storage.keys(name)),
     close: () => call('close', 'the storage', async () => storage.close?.()),
   };

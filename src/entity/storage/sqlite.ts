@@ -7,6 +7,7 @@ import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
 import { FencedError, messageOf, OptionsError } from '../../errors.ts';
+import { shardsOf } from '../placement/shards.ts';
 import { REAL, type RealStorage, type Storage } from './index.ts';
 import { StateCodec } from './state-codec.ts';
 
@@ -66,6 +67,9 @@ const STATEMENTS = {
   save: 'UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ? WHERE key = ? AND token IN (?, ?)',
   remove: 'DELETE FROM entities WHERE key = ? AND token IN (?, ?)',
   due: 'SELECT key FROM entities WHERE shard = ? AND alarm < ?',
+  // One look into the index for each shard, however many alarms there are.
+  dueShards: `WITH RECURSIVE shards (number) AS (SELECT 0 UNION ALL SELECT number + 1 FROM shards LIMIT ${shardsOf(false)})
+    SELECT number FROM shards WHERE EXISTS (SELECT 1 FROM entities WHERE shard = number AND alarm < ?)`,
   // In the order of characters, "0" comes directly after "/". So this finds all keys that begin with the name
   // and "/".
   keys: "SELECT key FROM entities WHERE key >= ? || '/' AND key < ? || '0' AND state IS NOT NULL",
@@ -247,6 +251,8 @@ export function sqlite(file: string): Storage {
     remove: async (key, token) => change(key, token as Token),
     due: async (shard, until) =>
       (await run((prepared) => prepared.due.all(shard, until))).map(({ key }) => fromText(key)),
+    dueShards: async (until) =>
+      (await run((prepared) => prepared.dueShards.all(until))).map(({ number }) => Number(number)),
     keys: async (name) =>
       (await run((prepared) => prepared.keys.all(toText(name), toText(name)))).map(({ key }) =>
         fromText(key).slice(name.length + 1),

@@ -161,6 +161,18 @@ export const METRICS: readonly Metric[] = [
     read: countedPerEntity('conflicts'),
   },
   {
+    name: 'beamish_entity_alarm_failures',
+    type: 'counter',
+    help: 'Failed runs of alarm handlers, by entity.',
+    read: countedPerEntity('alarm_failed'),
+  },
+  {
+    name: 'beamish_entity_failing_alarms',
+    type: 'gauge',
+    help: 'Keys with an alarm whose handler has failed and will be repeated, by entity.',
+    read: perEntity(({ keysWithFailingAlarms = 0 }) => keysWithFailingAlarms),
+  },
+  {
     name: 'beamish_entity_resent_calls',
     type: 'counter',
     help: 'Calls of this node that were sent again because the key had moved or its node was gone, by entity.',

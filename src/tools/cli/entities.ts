@@ -19,7 +19,11 @@ interface NodeAnswer {
 }
 
 interface KeysPage {
-  readonly keys: readonly { readonly key: string; readonly node: string | undefined }[];
+  readonly keys: readonly {
+    readonly key: string;
+    readonly node: string | undefined;
+    readonly hasFailingAlarm?: true;
+  }[];
   readonly hasMore: boolean;
   readonly failed: readonly { readonly node: string; readonly error: string }[];
 }
@@ -40,7 +44,7 @@ export const entities: Command = {
     'A shard is a group of keys that live on the same node.',
     'A lease is the permission to run processes of keys. Each node gets a new one every second. While a node waits for its lease, messages wait too.',
     'A key is running if it has a process. A sleeping key has only a saved state, and the next message starts its process.',
-    'An alarm starts the process of a key at a certain time.',
+    'An alarm starts the process of a key at a certain time. If its handler fails, it is repeated, and listed with its error.',
   ],
   async run(input, io) {
     const [, entity, key] = input.positionals;
@@ -107,6 +111,25 @@ function overviewLines(answers: readonly NodeAnswer[]): string[] {
 }
 
 function hostLines(hosts: readonly Host[]): string[] {
+  return [...hostTable(hosts), ...failingLines(hosts)];
+}
+
+function failingLines(hosts: readonly Host[]): string[] {
+  const count = hosts.reduce((sum, { numbers }) => sum + (numbers.keysWithFailingAlarms ?? 0), 0);
+  if (count === 0) return [];
+  const rows = hosts.flatMap(({ entity, numbers: { failingAlarms = [] } }) =>
+    failingAlarms.map(({ key, name, attempts, error }) => [
+      printable(key === '' ? entity : `${entity}/${key}`),
+      printable(name),
+      attempts,
+      printable(error),
+    ]),
+  );
+  const more = count > rows.length ? [`and ${count - rows.length} more keys`] : [];
+  return ['', ...table(['key', 'failing alarm', 'attempts', 'last error'], rows), ...more];
+}
+
+function hostTable(hosts: readonly Host[]): string[] {
   return table(
     ['entity', 'node', 'shards', 'running', 'alarms', 'state'],
     hosts.map(({ entity, node, numbers }) => [
@@ -122,9 +145,9 @@ function hostLines(hosts: readonly Host[]): string[] {
 
 function keyLines({ keys, hasMore }: KeysPage): string[] {
   if (keys.length === 0) return ['no keys'];
-  const rows = keys.map(({ key, node }) => [
+  const rows = keys.map(({ key, node, hasFailingAlarm }) => [
     printable(key),
-    node === undefined ? 'sleeps' : `runs on ${node}`,
+    (node === undefined ? 'sleeps' : `runs on ${node}`) + (hasFailingAlarm ? ', an alarm fails' : ''),
   ]);
   return [
     ...table(['key', 'process'], rows),
@@ -133,7 +156,7 @@ function keyLines({ keys, hasMore }: KeysPage): string[] {
 }
 
 function placeLines(name: string, place: EntityPlace): string[] {
-  const { node, since, shard, coordinator, unavailable } = place;
+  const { node, since, shard, coordinator, unavailable, failingAlarms = [] } = place;
   const process =
     since !== undefined
       ? `runs since ${new Date(since).toISOString()}`
@@ -145,6 +168,10 @@ function placeLines(name: string, place: EntityPlace): string[] {
     ['node', node ?? 'none'],
     ['process', process],
     ...(unavailable === undefined ? [] : [['problem', unavailable]]),
+    ...failingAlarms.map(({ name, attempts, error }) => [
+      'alarm',
+      printable(`${name} has failed in attempt ${attempts}: ${error}`),
+    ]),
     ['shard', `${shard}${coordinator === undefined ? '' : `, given to the node by ${coordinator}`}`],
   ]);
 }

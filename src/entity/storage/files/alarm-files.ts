@@ -32,6 +32,10 @@ interface Origin {
   readonly ageMs: number;
 }
 
+async function namesBefore(folder: string, until: number): Promise<string[]> {
+  return (await list(folder)).filter((name) => Number.parseFloat(name) < until);
+}
+
 export class AlarmFiles {
   readonly #at: string;
   readonly #keysAt: string;
@@ -70,12 +74,22 @@ export class AlarmFiles {
 
   /** While the index is made again, the result may lack alarms. A later call returns them. */
   async due(shard: number, until: number): Promise<string[]> {
+    await this.#refresh();
+    const folder = join(this.#at, String(shard));
+    return await collect(await namesBefore(folder, until), (name) => this.#read(join(folder, name)));
+  }
+
+  async dueShards(until: number): Promise<number[]> {
+    await this.#refresh();
+    return await collect(await list(this.#at), async (shard) =>
+      (await namesBefore(join(this.#at, shard), until)).length > 0 ? Number(shard) : undefined,
+    );
+  }
+
+  async #refresh(): Promise<void> {
     const origin = await this.#readOrigin();
     if (origin?.identity !== this.#known || origin === undefined || origin.ageMs > REFRESH_MS)
       await this.#check();
-    const folder = join(this.#at, String(shard));
-    const names = (await list(folder)).filter((name) => Number.parseFloat(name) < until);
-    return await collect(names, (name) => this.#read(join(folder, name)));
   }
 
   async #read(file: string): Promise<string | undefined> {

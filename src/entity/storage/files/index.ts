@@ -87,6 +87,7 @@ export function files(folder: string): Storage {
         await keyFiles.remove(key, token);
       }),
     due: (shard, until) => alarms.due(shard, until),
+    dueShards: (until) => alarms.dueShards(until),
     keys: async (name) =>
       await keysOf(join(root, 'keys'), name, (await alarms.isComplete()) ? await removed.all() : undefined),
     close: async () => alarms.close(),

@@ -1,6 +1,6 @@
 /** What the server sends to the page of the dashboard. Both use these types. */
 
-import type { EntityMove } from '../../../index.ts';
+import type { EntityMove, EntityNumbers } from '../../../index.ts';
 import type { NodeFinding } from '../../doctor/index.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type {
@@ -299,6 +299,8 @@ export interface EntityRow {
     readonly movingShards: number;
     readonly runningKeys: number;
     readonly hasLease: boolean;
+    readonly keysWithFailingAlarms?: number;
+    readonly failingAlarms?: EntityNumbers['failingAlarms'];
   }[];
 }
 

@@ -365,6 +365,7 @@ function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: O
           </tbody>
         </table>
       </div>
+      <FailingAlarms entity={entity} open={open} />
       {!isSingleton &&
         pages.map((after, index) => (
           <Keys
@@ -375,6 +376,44 @@ function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: O
           />
         ))}
     </section>
+  );
+}
+
+function FailingAlarms({ entity, open }: { readonly entity: EntityRow; readonly open: OpenProcess }) {
+  const { name: entityName, hosts } = entity;
+  const count = hosts.reduce((sum, { keysWithFailingAlarms = 0 }) => sum + keysWithFailingAlarms, 0);
+  if (count === 0) return null;
+  return (
+    <div class="scroll">
+      <table aria-label="Failing alarms">
+        <thead>
+          <tr>
+            <th class="warn">{plural(count, 'key')} with a failing alarm</th>
+            <th>Alarm</th>
+            <th class="number">Attempts</th>
+            <th>Last error</th>
+          </tr>
+        </thead>
+        <tbody>
+          {hosts
+            .flatMap(({ failingAlarms = [] }) => failingAlarms)
+            .map(({ key, name, attempts, error }) => (
+              <tr key={key}>
+                <td>
+                  <KeyLink
+                    address={key === '' ? entityName : `${entityName}/${key}`}
+                    text={key || entityName}
+                    open={open}
+                  />
+                </td>
+                <td>{name}</td>
+                <td class="number">{countText(attempts)}</td>
+                <td>{error}</td>
+              </tr>
+            ))}
+        </tbody>
+      </table>
+    </div>
   );
 }
 

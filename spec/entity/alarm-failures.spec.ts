@@ -1,0 +1,125 @@
+import { describe, expect, it } from 'vitest';
+import { type EntityOptions, type EntitySelf, entity, hosts, memory } from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/index.ts';
+
+const [A, B] = ['a@a.sim', 'b@b.sim'];
+
+/** The alarm `mail` takes 200 ms, changes the state, and fails as long as `mail.isDown`. */
+async function world(cluster: SimCluster, options: EntityOptions = { storage: memory() }) {
+  const mail = { isDown: true, how: 'throws' };
+  const rings: { name: string; attempt: number; second: number }[] = [];
+  let startMs = 0;
+  const Order = entity(
+    'order',
+    (self: EntitySelf<string[]>, _key, log: string[] = []) => {
+      self.onSave(() => log);
+      self.onAlarm(async (name, { attempt }) => {
+        rings.push({ name, attempt, second: Math.round((cluster.nowMs - startMs) / 1_000) });
+        log.push(name);
+        if (name !== 'mail') return;
+        await self.receive(() => false, { timeout: 200 }).catch(() => {});
+        if (!mail.isDown) return;
+        if (mail.how === 'is killed') node.exit(self.pid, 'kill');
+        throw new Error('mail service: 503');
+      });
+      return {
+        remind: (ms: number | undefined, name = 'mail') =>
+          self.alarm(ms === undefined ? ms : { in: ms }, name),
+        note: (text: string) => void log.push(text),
+        read: () => [...log],
+        remove: () => self.remove(),
+      };
+    },
+    options,
+  );
+  const node = await cluster.start(A, { entities: [Order], log: 'silent' });
+  const order = node.client(Order('17'));
+  await cluster.run(order.read());
+  startMs = cluster.nowMs;
+  await cluster.run(order.remind(0));
+  return { Order, node, order, mail, rings };
+}
+
+describe.each([
+  ['with a storage', () => ({ storage: memory() })],
+  ['with a storage and idle stops', () => ({ storage: memory(), idleTimeout: 500 })],
+  ['without a storage', () => ({})],
+])('an alarm whose handler fails, %s,', (_, options) => {
+  it('is repeated with pauses that double up to a minute, and is told its attempt', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { order, mail, rings } = await world(cluster, options());
+    await cluster.advance(200_000);
+    expect(rings.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+    expect(rings.map(({ second }) => second)).toEqual([0, 1, 3, 8, 16, 32, 64, 124, 185]);
+    mail.isDown = false;
+    await cluster.advance(200_000);
+    await cluster.run(order.remind(0));
+    await cluster.advance(1_000);
+    expect(rings.slice(9).map(({ attempt }) => attempt)).toEqual([10, 1]);
+  });
+
+  it('fails no call, and is not repeated sooner because of calls', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { order, rings } = await world(cluster, options());
+    const reads: Promise<unknown>[] = [];
+    for (let at = 0; at < 200; at += 1) {
+      reads.push(order.read());
+      await cluster.advance(50);
+    }
+    await cluster.run(Promise.all(reads));
+    expect(rings).toHaveLength(4);
+  });
+
+  it('does not delay the other alarms of its key', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { order, rings } = await world(cluster, options());
+    await cluster.run(order.remind(40_000, 'other'));
+    await cluster.advance(50_000);
+    expect(rings.filter(({ name }) => name === 'other')).toEqual([{ name: 'other', attempt: 1, second: 40 }]);
+  });
+
+  it.each([
+    ['postponed', (order) => order.remind(86_400_000)],
+    ['cancelled', (order) => order.remind(undefined)],
+    ['removed with its key', (order) => order.remove()],
+  ])('is over when it is %s', async (_, end) => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { node, order, rings } = await world(cluster, options());
+    await cluster.advance(2_000);
+    await cluster.run(end(order));
+    await cluster.advance(120_000);
+    expect(rings).toHaveLength(2);
+    expect(node.inspect().entities.hosted.order).not.toHaveProperty('keysWithFailingAlarms');
+  });
+});
+
+describe('a failing alarm', () => {
+  it('loses its own changes, but not the unsaved changes of calls', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { order, mail } = await world(cluster);
+    await cluster.advance(2_000);
+    await cluster.run(order.note('paid'));
+    await cluster.advance(3_000);
+    mail.isDown = false;
+    await cluster.advance(10_000);
+    expect(await cluster.run(order.read())).toEqual(['paid', 'mail']);
+  });
+
+  it('gets the same pauses if its process is killed', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { mail, rings } = await world(cluster);
+    mail.how = 'is killed';
+    await cluster.advance(10_000);
+    expect(rings.map(({ second }) => second)).toEqual([0, 1, 3, 8]);
+  });
+
+  it('shows in `inspect()` and in `locate()` of any node', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { Order, node } = await world(cluster);
+    const caller = await cluster.start(B, { discovery: hosts([A]) });
+    await cluster.advance(5_000);
+    const failingAlarms = [{ key: '17', name: 'mail', attempts: 3, error: 'Error: mail service: 503' }];
+    expect(node.inspect().entities.hosted.order).toMatchObject({ keysWithFailingAlarms: 1, failingAlarms });
+    expect(await cluster.run(caller.locate(Order('17')))).toMatchObject({ failingAlarms });
+  });
+});

@@ -1,0 +1,140 @@
+import { describe, expect, it } from 'vitest';
+import {
+  copies,
+  type EntityOptions,
+  type EntitySelf,
+  entity,
+  hosts,
+  memory,
+  type Storage,
+} from '../../src/index.ts';
+import { SimCluster } from '../../src/testing/index.ts';
+
+const [A, B] = ['a@a.sim', 'b@b.sim'];
+const KEYS = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
+/** The pacer's 64 calls, and some that were let through just before. */
+const MOST = 80;
+
+/** A storage whose calls take 20 ms. */
+async function world(cluster: SimCluster, options: EntityOptions, handlerMs = 0) {
+  const inner = memory();
+  const load = { now: 0, most: 0 };
+  const slowly =
+    (method) =>
+    async (...args) => {
+      load.most = Math.max(load.most, ++load.now);
+      await new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, 20));
+      load.now -= 1;
+      return inner[method](...args);
+    };
+  const storage: Storage = { ...inner, open: slowly('open'), save: slowly('save') };
+  const rung: string[] = [];
+  const Job = entity(
+    'job',
+    (self: EntitySelf<number>, key: string, count = 0) => {
+      self.onSave(() => count);
+      self.onAlarm(async () => {
+        rung.push(key);
+        if (handlerMs === 0) return;
+        await self.receive(() => false, { timeout: handlerMs }).catch(() => {});
+        await self.save();
+      });
+      return { plan: (atMs: number) => self.alarm(atMs), add: () => ++count };
+    },
+    { storage, ...options },
+  );
+  const nodeOptions = { entities: [Job], discovery: hosts([A, B]) };
+  const node = await cluster.start(A, nodeOptions);
+  const all = async (call: (job) => Promise<unknown>, from = node) => {
+    const answers = await cluster.run(Promise.all(KEYS.map((key) => call(from.client(Job(key))))));
+    load.most = 0;
+    return answers;
+  };
+  return { Job, node, nodeOptions, all, load, rung };
+}
+
+describe('work that nobody waits for has few calls at the storage', () => {
+  it.each([
+    ['keys without a process', { idleTimeout: 1_000 }, 0],
+    ['running keys', {}, 0],
+    ['handlers that take a second and then save', {}, 1_000],
+  ])('in a burst of alarms of %s', async (_, options, handlerMs) => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const { all, load, rung } = await world(cluster, options, handlerMs);
+    const atMs = cluster.clock.wallMs() + 20_000;
+    await all((job) => job.plan(atMs));
+    await cluster.advance(30_000);
+    expect(rung.toSorted()).toEqual(KEYS.toSorted());
+    expect(load.most).toBeLessThan(MOST);
+  });
+
+  it('when many changed keys become idle', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const { node, all, load } = await world(cluster, { idleTimeout: 1_000 });
+    await all((job) => job.add());
+    await cluster.advance(5_000);
+    expect(node.inspect().entities.hosted.job!.runningKeys).toBe(0);
+    expect(load.most).toBeLessThan(MOST);
+    expect(new Set(await all((job) => job.add()))).toEqual(new Set([2]));
+  });
+});
+
+it('a call does not wait behind the alarms, also if its key has one', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const { Job, node, all, rung } = await world(cluster, { idleTimeout: 1_000 });
+  const atMs = cluster.clock.wallMs() + 20_000;
+  await all((job) => job.plan(atMs));
+  await cluster.run(cluster.until(() => rung.length > 0, { withinMs: 30_000 }));
+  await cluster.run(Promise.all([rung[0]!, KEYS.at(-1)!, 'new'].map((key) => node.call(Job(key), 'add'))));
+  expect(rung.length).toBeLessThan(KEYS.length / 2);
+});
+
+it('alarms go on while calls fill the storage', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const { Job, node, rung } = await world(cluster, {});
+  await cluster.run(node.call(Job('late'), 'plan', cluster.clock.wallMs() + 200));
+  let isOver = false;
+  const callers = KEYS.slice(0, 200).map(async (key, at) => {
+    await new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, at / 10));
+    while (!isOver) await node.call(Job(key), 'plan', cluster.clock.wallMs() + 1e6);
+  });
+  await cluster.advance(400);
+  expect(rung).toEqual(['late']);
+  isOver = true;
+  await cluster.run(Promise.all(callers));
+});
+
+describe('an idle node with many entities', () => {
+  const entitiesWith = (storage: () => Storage) =>
+    Array.from({ length: 5 }, (_, at) => entity(`type${at}`, () => ({}), { storage: storage() }));
+
+  it.each([
+    ['once a minute', true, 1],
+    ['once a minute for each shard, if it has only the five functions', false, 1_024],
+  ])('asks its storage %s', async (_, hasDueShards, expected) => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    let calls = 0;
+    const count = async () => {
+      calls += 1;
+      return [];
+    };
+    const storage = { ...memory(), due: count, dueShards: hasDueShards ? count : undefined };
+    await cluster.start(A, { entities: entitiesWith(() => storage) });
+    await cluster.advance(10_000);
+    calls = 0;
+    await cluster.advance(60_000);
+    expect(calls).toBe(expected);
+  });
+
+  it('asks the other nodes once a minute with copies()', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const options = { entities: entitiesWith(copies), discovery: hosts([A, B]) };
+    const [a] = await Promise.all([cluster.start(A, options), cluster.start(B, options)]);
+    await cluster.advance(20_000);
+    const received = () => a.inspect().connections[0]!.received;
+    const before = received();
+    await cluster.advance(60_000);
+    // A heartbeat and a report each second.
+    expect(received() - before).toBeLessThan(130);
+  });
+});

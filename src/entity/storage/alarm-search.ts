@@ -1,0 +1,81 @@
+/**
+ * Asks one storage for the alarms of the next minute, for all entities of a host that use it: once a minute,
+ * and when the host gets shards.
+ */
+import { messageOf } from '../../errors.ts';
+import type { ProcessSystem } from '../../process/system.ts';
+import type { Storage } from './index.ts';
+
+/** A process with an alarm may start this long before the alarm. It sets its own timer. */
+const ASK_MS = 60_000;
+/** How long it waits until it asks again if the storage has failed. */
+const ASK_AGAIN_MS = 5_000;
+
+export interface Searcher {
+  readonly storage: Storage;
+  readonly owned: ReadonlySet<number>;
+  /** `key` is empty for a singleton. It may belong to a shard of another host. */
+  found(key: string): void;
+}
+
+export class AlarmSearch {
+  readonly #system: ProcessSystem;
+  readonly #entities = new Map<string, Searcher>();
+  /** The shards for the next search. */
+  #wanted = new Set<number>();
+  #isSearching = false;
+  #nextMs = Number.NEGATIVE_INFINITY;
+
+  constructor(system: ProcessSystem) {
+    this.#system = system;
+  }
+
+  add(entity: string, searcher: Searcher): void {
+    this.#entities.set(entity, searcher);
+  }
+
+  /** Called at least once a second. */
+  tick(nowMs: number): void {
+    if (nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + ASK_MS;
+    for (const { owned } of this.#entities.values()) this.search(owned);
+  }
+
+  search(shards: Iterable<number>): void {
+    for (const shard of shards) this.#wanted.add(shard);
+    if (this.#isSearching || this.#wanted.size === 0) return;
+    this.#isSearching = true;
+    // Other entities usually get their shards in the same moment.
+    queueMicrotask(() => void this.#searchWanted());
+  }
+
+  async #searchWanted(): Promise<void> {
+    const { clock, logger } = this.#system;
+    try {
+      while (this.#wanted.size > 0) {
+        const shards = this.#wanted;
+        this.#wanted = new Set();
+        await this.#searchIn(shards);
+      }
+    } catch (error) {
+      this.#nextMs = clock.nowMs() + ASK_AGAIN_MS;
+      const what = `alarms of ${[...this.#entities.keys()].join(', ')}`;
+      logger.oncePerMinute('process', what, `cannot read the ${what}: ${messageOf(error)}`);
+    }
+    this.#isSearching = false;
+  }
+
+  async #searchIn(shards: ReadonlySet<number>): Promise<void> {
+    const { storage } = this.#entities.values().next().value!;
+    const until = (): number => this.#system.clock.wallMs() + ASK_MS;
+    // A call after the end of the node would open the storage again.
+    if (this.#system.stopping) return;
+    for (const shard of (await storage.dueShards?.(until())) ?? shards) {
+      if (this.#system.stopping) return;
+      for (const key of shards.has(shard) ? await storage.due(shard, until()) : []) {
+        const [entity = ''] = key.split('/', 1);
+        this.#entities.get(entity)?.found(key.slice(entity.length + 1));
+      }
+    }
+  }
+}
