@@ -38,6 +38,18 @@ export type ErrorCode =
 export abstract class BeamishError extends Error {
   /** The name of the class. It stays the same in all versions, also in bundles that rename classes. */
   abstract readonly code: ErrorCode;
+  /**
+   * For the error of a call: false if the method has not run and never will, so that the call can be repeated
+   * safely. True if it has run, or may have.
+   */
+  declare readonly mayHaveRun: boolean;
+}
+
+Object.defineProperty(BeamishError.prototype, 'mayHaveRun', { value: true, writable: true });
+
+/** Sets `mayHaveRun` of an error that was made for one call. */
+export function ofCall<T>(error: T, mayHaveRun: boolean): T {
+  return error instanceof BeamishError ? Object.assign(error, { mayHaveRun }) : error;
 }
 
 /**
@@ -159,7 +171,9 @@ export class MovedError extends BeamishError {
 
 /**
  * There was no reply in time. A method that has begun may still run; its `callSignal` is aborted. A call that
- * still waited in the mailbox is dropped, so use a longer timeout or `cast()` for work that must happen.
+ * still waited in the mailbox is dropped, so use a longer timeout or `cast()` for work that must happen. An
+ * overloaded process refuses a call with this error before its time is up. `mayHaveRun` tells the cases
+ * apart.
  */
 export class CallTimeoutError extends BeamishError {
   readonly code = 'CallTimeoutError';

@@ -3,6 +3,7 @@ import { isIterated } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { currentScope, type Scope } from '../platform/scope.ts';
 import type { TraceContext } from '../platform/tracing.ts';
+import type { Deadline } from '../process/overload.ts';
 import { PendingCall } from '../process/pending-calls.ts';
 import type { Process } from '../process/process.ts';
 import { RESUMES } from '../process/streams/index.ts';
@@ -18,6 +19,7 @@ export class TermCaller {
   readonly tag: unknown;
   readonly trace: TraceContext | undefined;
   readonly context: CallContext | undefined;
+  deadline: Deadline | undefined = undefined;
   isDeferred = false;
   settled = false;
 

@@ -17,6 +17,7 @@ import { applyIsolated, isolated } from '../platform/scope.ts';
 import { runWorker } from '../pool/worker.ts';
 import { runAround } from '../process/around-call.ts';
 import { isAbort } from '../process/cancel.ts';
+import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload.ts';
 import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
 import { type Behaviour, type Process, runningProcess } from '../process/process.ts';
 import {
@@ -73,6 +74,7 @@ class Hooks {
   onSave: (() => unknown) | undefined = undefined;
   onReplaceState: ((state: unknown) => void) | undefined = undefined;
   signals: CallSignals | undefined = undefined;
+  overload: Overload | undefined = undefined;
   /** The caller of the running method, after `deferReply`. */
   deferred: Asker | undefined = undefined;
 }
@@ -233,13 +235,14 @@ export class ActorBehaviour implements Behaviour {
       answers.traceOf(message),
       answers.contextOf(message),
     );
+    caller.deadline = answers.deadlineOf(caller.pid, caller.tag);
     return this.#handleRequest(caller, message.elements[2]);
   }
 
   #handleRequest(caller: Asker, request: unknown): unknown {
     const method = methodOf(request);
     if (method === undefined) {
-      this.#refuse(caller, tuple(UNDEF, request));
+      this.#refuseUnbegun(caller, tuple(UNDEF, request));
       return undefined;
     }
     return this.#handleCall(caller, method, argsOf(request));
@@ -253,14 +256,42 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #handleCall(caller: Asker, method: string, args: readonly unknown[]): unknown {
+    const { deadline } = caller;
+    if (deadline === undefined) return this.#runCall(caller, method, args);
+    const { roughMs } = this.#process.system.scheduler;
+    const overload = this.#hooks?.overload;
+    return isLate(deadline, roughMs) || (overload !== undefined && roughMs < overload.untilMs)
+      ? this.#runUnlessOverloaded(caller, method, args, deadline)
+      : this.#runCall(caller, method, args);
+  }
+
+  #runUnlessOverloaded(caller: Asker, method: string, args: readonly unknown[], deadline: Deadline): unknown {
+    const { label, system } = this.#process;
+    this.hooks.overload ??= new Overload();
+    const { overload } = this.hooks;
+    const startMs = system.clock.nowMs();
+    if (overload.refuses(deadline, startMs)) {
+      system.telemetry.count('call.overloaded');
+      const line = `${label} is overloaded, and refuses the calls that it could not answer in time. Make it faster, or divide its work`;
+      system.logger.oncePerMinute('process', 'overloaded', line);
+      this.#refuseUnbegun(caller, OVERLOADED);
+      return undefined;
+    }
+    const ran = (): void => overload.ran(deadline, startMs, system.clock.nowMs());
+    const result = this.#runCall(caller, method, args);
+    return isPromise(result) ? result.then(ran) : ran();
+  }
+
+  #runCall(caller: Asker, method: string, args: readonly unknown[]): unknown {
     const handlers = this.#handlers;
     // If a getter throws, the process ends, and the call must fail.
     if (caller instanceof PendingCall) this.#process.current = caller;
     const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
     if (typeof handler !== 'function') {
-      this.#refuse(caller, tuple(UNDEF, atom(method)));
+      this.#refuseUnbegun(caller, tuple(UNDEF, atom(method)));
       return undefined;
     }
+    if (caller instanceof PendingCall) caller.mayHaveRun = true;
     this.#caller = caller;
     let result: unknown;
     try {
@@ -526,6 +557,12 @@ export class ActorBehaviour implements Behaviour {
   #settle(caller: TermCaller): void {
     caller.settled = true;
     if (caller.isDeferred) this.#process.extra.deferredReplies -= 1;
+  }
+
+  #refuseUnbegun(caller: Asker, reason: unknown): void {
+    const { calls, answers } = this.#process.system;
+    if (caller instanceof PendingCall) calls.fail(caller, 'refused', reason);
+    else answers.refuseUnbegun(this.#process, caller.pid, caller.tag, reason);
   }
 
   #refuse(caller: Asker, reason: unknown): void {

@@ -5,6 +5,7 @@
  * A connection does not depend on processes or on other connections. Its owner decides which peers may
  * connect, and attaches the object that handles the received messages (`ControlSink`).
  */
+
 import {
   type BeamishError,
   ConnectionError,
@@ -19,7 +20,7 @@ import { LengthFramer } from '../term/bytes/framer.ts';
 import type { ByteWriter } from '../term/bytes/writer.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import type { DistEncoder } from '../wire/control/encode.ts';
-import type { ControlSink } from '../wire/control/sink.ts';
+import type { CallTime, ControlSink } from '../wire/control/sink.ts';
 import { Acceptor } from '../wire/handshake/acceptor.ts';
 import { ourChallenge } from '../wire/handshake/digest.ts';
 import type { CloseAction, LocalNode, PeerNode, UpAction } from '../wire/handshake/handshake.ts';
@@ -116,6 +117,7 @@ export class Connection {
     });
     const capabilities =
       Capability.CALLS |
+      Capability.OVERLOAD |
       (settings.payload === 'msgpack' ? Capability.MSGPACK : 0) |
       (dialled === undefined ? Capability.REVERSIBLE : (dialled.capabilities ?? 0));
     const local: LocalNode = {
@@ -255,10 +257,10 @@ export class Connection {
    * node, or while a long message of the same sender is being sent.
    * @throws EncodeError if too many bytes are unsent
    */
-  writeCall(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): boolean {
+  writeCall(from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: CallTime): boolean {
     const session = this.#session!;
     this.#checkUnsent(session);
-    if (!session.encoder.call(session.buffer.writer, from, target, ref, request)) return false;
+    if (!session.encoder.call(session.buffer.writer, from, target, ref, request, time)) return false;
     this.#wrote(session);
     return true;
   }

@@ -6,6 +6,7 @@
  * `process/messages.ts` finds the process, and its mailbox stores the message. No promise or event object is
  * created for a message. When handlers lag, the connection stops reading, and TCP slows the sender down.
  */
+
 import type { BeamishError } from '../errors.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Logger } from '../platform/logger.ts';
@@ -13,7 +14,7 @@ import type { ProcessSystem } from '../process/system.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
-import type { ControlSink } from '../wire/control/sink.ts';
+import type { CallTime, ControlSink } from '../wire/control/sink.ts';
 import { Unreadable } from '../wire/payload/unreadable.ts';
 import type { Connection } from './connection.ts';
 
@@ -154,11 +155,11 @@ export class Inbound implements ControlSink {
     this.#processes.signals.monitorExitFrom(from, to, ref, this.#reason(reason));
   }
 
-  call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): void {
+  call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: CallTime): void {
     this.received++;
     const { answers, signals } = this.#processes;
     if (!(request instanceof Unreadable)) {
-      answers.callFrom(from, target, ref, request);
+      answers.callFrom(from, target, ref, request, time);
       return;
     }
     signals.monitorFrom(from, target, ref);

@@ -13,13 +13,17 @@
  * Encoding a message runs getters, iterators and proxies of the user, which may send messages too. Such
  * messages wait until the current frame is complete (`#isWriting`).
  */
+
 import { EncodeError } from '../errors.ts';
 import type { RemoteName, SignalSink } from '../process/services.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { inspectStart } from '../term/print.ts';
 import { tuple } from '../term/tuple.ts';
+import type { CallTime } from '../wire/control/sink.ts';
 import { DistFlag, hasFlag } from '../wire/handshake/flags.ts';
+import { can } from '../wire/handshake/handshake.ts';
+import { Capability } from '../wire/handshake/messages.ts';
 import type { Connection } from './connection.ts';
 import type { Connections } from './connections.ts';
 import { Snapshots } from './waiting-signals.ts';
@@ -112,6 +116,11 @@ export class Outbound implements SignalSink {
 
   isBeam(node: string): boolean {
     return this.#connections.up(node)?.isBeamish === false;
+  }
+
+  knowsOverload(node: string): boolean {
+    const connection = this.#connections.up(node);
+    return connection !== undefined && can(connection.peer, Capability.OVERLOAD);
   }
 
   isConnecting(node: string): boolean {
@@ -234,9 +243,9 @@ export class Outbound implements SignalSink {
     this.#signal(to.node, ({ encoder, writer }) => encoder.groupLeader(writer, leader, to));
   }
 
-  sendCall(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown): boolean {
+  sendCall(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown, time?: CallTime): boolean {
     const what = pidOrName(target);
-    return this.#writeNow(target.node, (connection) => connection.writeCall(from, what, ref, request));
+    return this.#writeNow(target.node, (connection) => connection.writeCall(from, what, ref, request, time));
   }
 
   sendReply(from: Pid, to: Pid, ref: Ref, value: unknown): boolean {

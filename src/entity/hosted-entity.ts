@@ -256,7 +256,8 @@ export class HostedEntity implements EntityOwner {
       behave: (process: Process) => new EntityBehaviour(process, this, key, machine),
       ...(this.definition.usesJson && { fromBeam: messageToJson }),
     };
-    const process = system.start(program as never, []);
+    const { mailbox } = this.definition.options;
+    const process = system.start(program as never, [], mailbox && { mailbox });
     machine.process = process;
     if (this.storage === undefined) this.#unsendable.started(key);
     this.alarms.set(key, undefined);

@@ -135,6 +135,7 @@ export class StandIn implements Behaviour {
   /** Passes on a call of this node. */
   #call(call: PendingCall): void {
     if (call.isCancelled) return;
+    call.mayHaveRun = true;
     const process = this.#process;
     const { answers, calls } = process.system;
     const { extra } = process;

@@ -16,9 +16,10 @@ import { toTerm } from '../term/json.ts';
 import { ImproperList } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { isOfProgram } from './drain.ts';
+import { type Deadline, type Remaining, remainingIn } from './overload.ts';
 import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall } from './pending-calls.ts';
-import type { Process } from './process.ts';
-import { DRAINING, describePid, isUnsendable, replyErrorOf, replyReason } from './reasons.ts';
+import type { Monitor, Process } from './process.ts';
+import { DRAINING, describePid, isUnsendable, notRunReason, replyErrorOf, replyReason } from './reasons.ts';
 import { isOfCall } from './refs.ts';
 import { isHandle } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
@@ -40,17 +41,17 @@ export class Answers {
   // ---- Calls that arrive ----
 
   /** CALL from another Beamish node: a request together with the caller's monitor. */
-  callFrom(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): void {
+  callFrom(from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: Remaining): void {
     if (this.#system.draining) {
       const process = target instanceof Pid ? this.#system.lookup(target) : this.#system.named(target.name);
       // A process that has ended may soon run on another node. The reason `draining` tells the caller to
       // retry; `noproc` would not.
       if (process === undefined || isOfProgram(process)) {
-        this.#system.sink.monitorExit(target, from, ref, DRAINING);
+        this.#system.signals.refuseUnwatched(from, target, ref, DRAINING);
         return;
       }
     }
-    this.#system.signals.monitorFrom(from, target, ref);
+    this.#setDeadline(this.#system.signals.monitorFrom(from, target, ref), time);
     const message = tuple(GEN_CALL, tuple(from, ref), request);
     if (target instanceof Pid) this.#system.messages.deliver(target, message, from);
     else this.#system.messages.deliverName(target, message, from);
@@ -61,6 +62,19 @@ export class Answers {
     const span = this.#system.tracing?.fromText(trace);
     if (span !== undefined) this.#traces.set(message, span);
     this.setContext(message, contextIn(trace));
+    const [caller, tag] = message.elements[1] instanceof Tuple ? message.elements[1].elements : [];
+    if (caller instanceof Pid && isOfCall(tag))
+      this.#setDeadline(this.#system.signals.watcherOf(caller, tag), remainingIn(trace));
+  }
+
+  #setDeadline(monitor: Monitor | undefined, time: Remaining | undefined): void {
+    if (monitor !== undefined && time !== undefined)
+      monitor.deadline = { deadlineMs: this.#system.scheduler.roughMs + time[0], timeoutMs: time[1] };
+  }
+
+  /** Undefined for calls of Erlang nodes and of earlier releases. */
+  deadlineOf(caller: Pid, tag: unknown): Deadline | undefined {
+    return isOfCall(tag) ? this.#system.signals.watcherOf(caller, tag)?.deadline : undefined;
   }
 
   setContext(message: Tuple, context: CallContext | undefined): void {
@@ -84,6 +98,7 @@ export class Answers {
   toMessage(process: Process, message: PendingCall | Cast): Tuple {
     if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
     const { calls, refs } = this.#system;
+    message.mayHaveRun = true;
     if (message.number === 0) {
       const number = refs.next();
       message.number = number;
@@ -106,6 +121,7 @@ export class Answers {
     const call = tag instanceof Ref ? calls.pendingCallOf(tag) : undefined;
     if (call === undefined || process.extras?.unanswered?.delete(call) !== true) return message;
     calls.pending.forgetNumber(call);
+    call.mayHaveRun = false;
     return call;
   }
 
@@ -187,12 +203,18 @@ export class Answers {
     else telemetry.count('call.refused_unheard');
   }
 
+  /** Refuses a call for which no handler has begun. */
+  refuseUnbegun(from: Caller, caller: Pid, tag: unknown, reason: unknown): void {
+    const isTold = isOfCall(tag) && this.#system.sink.knowsOverload?.(caller.node) === true;
+    this.refuseTerm(from, caller, tag, isTold ? notRunReason(reason) : reason);
+  }
+
   /** Refuses a dropped message if it is a call, so that the caller does not wait for its timeout. */
   refuseDropped(message: unknown, reason: unknown): void {
     if (!(message instanceof Tuple) || message.elements[0] !== GEN_CALL) return;
     const from = message.elements[1];
     if (from instanceof Tuple && from.elements[0] instanceof Pid) {
-      this.refuseTerm(this.#system.outside, from.elements[0], from.elements[1], reason);
+      this.refuseUnbegun(this.#system.outside, from.elements[0], from.elements[1], reason);
     }
   }
 }

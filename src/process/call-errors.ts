@@ -1,11 +1,12 @@
 /**
  * Makes the error that a caller gets when its call fails. `late-calls.ts` describes calls without an answer.
  */
-import type { ExitError, ReplyError } from '../errors.ts';
+import { type BeamishError, CallTimeoutError, ofCall } from '../errors.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
 import { describeTarget } from './late-calls.ts';
+import { OVERLOADED } from './overload.ts';
 import type { CallFailure, PendingCall } from './pending-calls.ts';
 import {
   DRAINING,
@@ -38,11 +39,25 @@ export function callError(
   reason: unknown,
   cause: unknown,
   advice: string,
-): ExitError | ReplyError {
+): BeamishError {
   const answered = replyErrorOf(reason);
-  if (answered !== undefined) return answered;
+  return answered ?? ofCall(failureOf(call, how, reason, cause, advice), call.mayHaveRun);
+}
+
+function failureOf(
+  call: PendingCall,
+  how: CallFailure,
+  reason: unknown,
+  cause: unknown,
+  advice: string,
+): BeamishError {
   const target = describeTarget(call);
   const what = call.method === undefined ? 'request' : `call of ${call.method}`;
+  if (reason === OVERLOADED && !call.mayHaveRun) {
+    const { timeoutMs } = call.deadline ?? call;
+    const why = `${target} is overloaded, and could not answer within ${timeoutMs} ms, so the method has not run`;
+    return new CallTimeoutError(`${what} failed: ${why}. Retry later, or make fewer calls`, timeoutMs);
+  }
   if (how === 'unreachable')
     return unreachableError(`${what} failed: there is no connection to the node of ${target}`, target, cause);
   const message = `${what} failed: ${whyFailed(call, target, how, reason)} (${describeReason(reason)})`;

@@ -16,7 +16,7 @@
  * shows that it belongs to a call. Between two Beamish nodes, the control message CALL replaces the monitor
  * and the request, and REPLY replaces the answer and the removal of the monitor.
  */
-import { BeamishError, ExitError } from '../errors.ts';
+import { BeamishError, ExitError, ofCall } from '../errors.ts';
 import { activeContext, type CallContext, toHeader } from '../platform/call-context.ts';
 import type { Telemetry } from '../platform/events.ts';
 import { Atom } from '../term/atom.ts';
@@ -28,6 +28,7 @@ import { type AnyDestination, At, describeDestination, isRouted, type RoutedAddr
 import { isOfProgram } from './drain.ts';
 import { describeTarget, LateCalls } from './late-calls.ts';
 import { DEFAULT_CALL_TIMEOUT_MS, type PlainCallOptions } from './options.ts';
+import { remaining, toLine } from './overload.ts';
 import {
   type Caller,
   type CallFailure,
@@ -39,7 +40,7 @@ import {
   requestTerm,
 } from './pending-calls.ts';
 import { Process, runningProcess } from './process.ts';
-import { CALLING_SELF, copiedReason, DRAINING, MAILBOX_FULL, NOPROC, SHUTDOWN } from './reasons.ts';
+import { CALLING_SELF, copiedReason, DRAINING, isNotRun, MAILBOX_FULL, NOPROC, SHUTDOWN } from './reasons.ts';
 import type { RefSource } from './refs.ts';
 import { isHandle, readerOf } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
@@ -82,7 +83,7 @@ export class Calls {
       target = this.#targetFor(caller, to);
       call = this.#make(caller, target, method, args, request);
     } catch (error) {
-      return Promise.reject(error);
+      return Promise.reject(ofCall(error, false));
     }
     // Requests without a method come mostly from our own services, such as global names. They need no trace.
     if (system.tracing !== undefined && method !== undefined) call.trace = system.tracing.active();
@@ -149,8 +150,14 @@ export class Calls {
    */
   transmit(call: PendingCall, target: Pid | At): void {
     call.target = target;
-    const { sink, signals, tracing } = this.#system;
-    const header = toHeader(tracing, call.trace, call.context);
+    call.mayHaveRun = true;
+    const { sink, signals, tracing, scheduler } = this.#system;
+    const { deadline } = call;
+    const time =
+      deadline && remaining(deadline, Math.max(scheduler.roughMs, deadline.deadlineMs - deadline.timeoutMs));
+    const lines = toHeader(tracing, call.trace, call.context);
+    // A call that waits for its connection would arrive with too much time.
+    const header = lines && time && !sink.isConnecting?.(target.node) ? `${toLine(time)}\n${lines}` : lines;
     const number = this.#refs.next();
     const ref = this.#refs.callRef(number);
     const from = call.caller.pid;
@@ -159,14 +166,14 @@ export class Calls {
     const request = call.toTerm();
     try {
       if (call.monitors) {
-        if (header === undefined && sink.sendCall?.(from, target, ref, request) === true) return;
+        if (header === undefined && sink.sendCall?.(from, target, ref, request, time) === true) return;
         sink.monitor(from, target, ref);
       }
       // `monitor` may have ended the call at once, because the target cannot be reached.
       if (call.settled) return;
       this.#send(from, target, tuple(GEN_CALL, tuple(from, ref), request), header);
     } catch (error) {
-      if (error instanceof BeamishError) this.pending.fail(call, error);
+      if (error instanceof BeamishError) this.pending.fail(call, ofCall(error, false));
       else this.pending.reject(call, error);
     }
   }
@@ -294,6 +301,10 @@ export class Calls {
     const { target } = call;
     const { encodeLocal: copy, router, signals } = this.#system;
     if (isRemote(target)) {
+      if (isNotRun(reason)) {
+        call.mayHaveRun = false;
+        reason = reason.elements[1];
+      }
       // The target's node has removed our monitor already, so we send no DEMONITOR_P.
       if (byNode === undefined || byNode === target.node) signals.findPeer(target.node)?.calls.delete(call);
       if (call.routed !== undefined && router!.takesBack(call, how, reason)) return;
@@ -325,11 +336,14 @@ export class Calls {
   withdraw(call: PendingCall): void {
     this.#system.signals.findPeer((call.target as Pid | At).node)?.calls.delete(call);
     this.pending.forgetNumber(call);
+    call.mayHaveRun = false;
   }
 
   /** Routed calls to an unreachable node have not begun. So the router sends them again, to another node. */
   unreachable(node: string): void {
-    const calls = [...(this.#system.signals.findPeer(node)?.calls ?? [])].filter((call) => call.routed);
+    const all = [...(this.#system.signals.findPeer(node)?.calls ?? [])];
+    for (const call of all) call.mayHaveRun = false;
+    const calls = all.filter((call) => call.routed);
     for (const call of calls) this.withdraw(call);
     if (calls.length > 0) this.#system.router!.unreachable(node, calls);
   }

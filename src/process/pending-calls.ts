@@ -2,7 +2,7 @@
  * Calls that wait for their answer, their timeout, or the end of their caller. `calls.ts` sends the calls.
  */
 import { recognise } from '../copies.ts';
-import { type BeamishError, CallTimeoutError } from '../errors.ts';
+import { type BeamishError, CallTimeoutError, ofCall } from '../errors.ts';
 import type { CallContext } from '../platform/call-context.ts';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { RejectionOwner, Rejections } from '../platform/index.ts';
@@ -13,6 +13,7 @@ import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type At, type RoutedAddress, withKey } from './destination.ts';
 import type { PlainCallOptions } from './options.ts';
+import type { Deadline } from './overload.ts';
 import type { Process } from './process.ts';
 
 /** A process, or the code outside of all processes. */
@@ -65,6 +66,10 @@ export class PendingCall {
   /** Whether the caller's timeout or signal has ended the call: see `cancel.ts`. */
   isCancelled = false;
   onCancel: (() => void) | undefined = undefined;
+  /** Set when a handler takes the call, and while it is sent to another node that has not refused it. */
+  mayHaveRun = false;
+  /** If this call passes on another one: the deadline of that one. */
+  relayed: Deadline | undefined = undefined;
   /** Whether we monitor the target. Only used for targets on other nodes. */
   monitors = true;
   timeoutMs = -1;
@@ -97,6 +102,11 @@ export class PendingCall {
     this.args = args;
     this.request = request;
     this.owner = owner;
+  }
+
+  /** Undefined if the call must run whenever it has its turn. */
+  get deadline(): Deadline | undefined {
+    return this.timeoutMs > 0 && canCancel(this) ? this : this.relayed;
   }
 
   toTerm(): unknown {
@@ -363,7 +373,8 @@ export class PendingCalls {
     const nowMs = this.#clock.nowMs();
     for (let call = queue.first; call !== undefined && call.deadlineMs <= nowMs; call = queue.first) {
       call.isCancelled = canCancel(call);
-      this.fail(call, new CallTimeoutError(this.#late.describe(call), call.timeoutMs));
+      const error = new CallTimeoutError(this.#late.describe(call), call.timeoutMs);
+      this.fail(call, ofCall(error, call.mayHaveRun || !call.isCancelled));
     }
     if (queue.first !== undefined) {
       this.#startTimer(queue, this.#askLate(queue, queue.first, nowMs));

@@ -16,6 +16,7 @@ import type { At } from './destination.ts';
 import type { Backlog } from './long-mailboxes.ts';
 import { Mailbox } from './mailbox.ts';
 import type { MailboxOptions, ReceiveOptions } from './options.ts';
+import type { Deadline } from './overload.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
 import { describePid } from './reasons.ts';
 import { Receives } from './receive.ts';
@@ -99,6 +100,7 @@ export class Monitor {
   previous: Monitor = this;
   /** For the monitor of a call from another node: called if the caller cancels the call. */
   onCancel: (() => void) | undefined = undefined;
+  deadline: Deadline | undefined = undefined;
 
   constructor(
     ref: Ref,

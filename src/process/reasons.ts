@@ -35,6 +35,7 @@ export const DRAINING = atom('draining');
 
 /** `{moved, Node}`: the process is on another node now. The call has not begun. */
 const MOVED = atom('moved');
+const NOT_RUN = atom('not_run');
 const ENCODE_ERROR = atom('encode_error');
 /**
  * In a stack trace of Erlang, `{file, Path}` names the source file. The path is a list of character codes.
@@ -62,6 +63,18 @@ export function describeDeadlock(reason: unknown): string | undefined {
   const [first, ...others] = reason.elements[1] as string[];
   const circle = [...others, first].join(', which waits for ');
   return `a deadlock: ${first} waits for ${circle}. Let one of them use cast() instead of call()`;
+}
+
+/**
+ * `{not_run, Reason}` tells a Beamish node that its call is refused before a handler has begun. The reason
+ * alone cannot tell it: a handler may fail with the reason of a call that it has made.
+ */
+export function notRunReason(reason: unknown): Tuple {
+  return tuple(NOT_RUN, reason);
+}
+
+export function isNotRun(reason: unknown): reason is Tuple {
+  return reason instanceof Tuple && reason.length === 2 && reason.elements[0] === NOT_RUN;
 }
 
 export function movedReason(to: string | undefined): Tuple {

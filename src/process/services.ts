@@ -9,6 +9,7 @@ import type { GlobalName, Mfa, RoutedAddress } from './destination.ts';
 import type { GlobalRegistry } from './global-registry.ts';
 import type { Groups } from './groups.ts';
 import type { CallOptions } from './options.ts';
+import type { Remaining } from './overload.ts';
 import type { CallFailure, PendingCall } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import type { AnyActor } from './types.ts';
@@ -49,6 +50,8 @@ export interface SignalSink {
   isConnecting?(node: string): boolean;
   /** Whether that node is connected and is not a Beamish node. Absent if all nodes are Beamish nodes. */
   isBeam?(node: string): boolean;
+  /** Whether a connected node understands the reason `{not_run, Reason}`. */
+  knowsOverload?(node: string): boolean;
   sendAlias(from: Pid, alias: Ref, message: unknown): boolean;
   link(from: Pid, to: Pid): void;
   unlink(id: bigint, from: Pid, to: Pid): void;
@@ -63,7 +66,7 @@ export interface SignalSink {
    * understand this signal. Absent if no node does.
    * @throws EncodeError
    */
-  sendCall?(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown): boolean;
+  sendCall?(from: Pid, target: Pid | RemoteName, ref: Ref, request: unknown, time?: Remaining): boolean;
   /**
    * Sends the answer to a signal of `sendCall`. The answer also removes the monitor on both nodes. Returns
    * false, and sends nothing, if that node does not understand such an answer.

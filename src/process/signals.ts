@@ -17,7 +17,16 @@ import { cancelFrom } from './cancel.ts';
 import { At } from './destination.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
 import { DEAD, Monitor, type Process } from './process.ts';
-import { copiedReason, KILL, KILLED, NOCONNECTION, NOPROC, NORMAL, reasonAsText } from './reasons.ts';
+import {
+  copiedReason,
+  KILL,
+  KILLED,
+  NOCONNECTION,
+  NOPROC,
+  NORMAL,
+  notRunReason,
+  reasonAsText,
+} from './reasons.ts';
 import { cancelledBy, isOfCall, watchKey } from './refs.ts';
 import type { ProcessSystem } from './system.ts';
 import { Down, Exit } from './system-messages.ts';
@@ -278,21 +287,29 @@ export class Signals {
   }
 
   /** MONITOR_P: a process on another node wants to monitor a process of this node. */
-  monitorFrom(from: Pid, to: Pid | Atom, ref: Ref): void {
+  monitorFrom(from: Pid, to: Pid | Atom, ref: Ref): Monitor | undefined {
     const system = this.#system;
     const target = to instanceof Pid ? system.lookup(to) : system.named(to.name);
     if (target === undefined) {
-      system.sink.monitorExit(to, from, ref, NOPROC);
-      return;
+      this.refuseUnwatched(from, to, ref, NOPROC);
+      return undefined;
     }
     const { watchers } = this.peer(from.node);
     // A second monitor with the same reference would never be removed from its target.
     const key = watchKey(from, ref);
-    if (watchers.has(key)) return;
+    if (watchers.has(key)) return undefined;
     const address = to instanceof Pid ? to : new At(system.node, to);
     const monitor = new Monitor(ref, 0, from, target, address);
     target.addWatcher(monitor);
     watchers.set(key, monitor);
+    return monitor;
+  }
+
+  /** Answers a monitor, or a call, that has reached no process. */
+  refuseUnwatched(from: Pid, to: Pid | Atom, ref: Ref, reason: unknown): void {
+    const { sink } = this.#system;
+    const isTold = isOfCall(ref) && sink.knowsOverload?.(from.node) === true;
+    sink.monitorExit(to, from, ref, isTold ? notRunReason(reason) : reason);
   }
 
   /** DEMONITOR_P: a process on another node removes its monitor, or cancels its call. */

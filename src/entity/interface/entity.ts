@@ -13,7 +13,7 @@ import {
 } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import { EntityAddress } from '../../process/destination.ts';
-import { checkNamed } from '../../process/options.ts';
+import { checkNamed, checkSpawnOptions, type MailboxOptions } from '../../process/options.ts';
 import type { Actor, AnyActor, MethodsOf } from '../../process/types.ts';
 import { REAL, type RealStorage, type Storage } from '../storage/index.ts';
 import type { EntitySelf } from './self.ts';
@@ -31,6 +31,8 @@ export interface EntityOptions<State = any> {
    * Without `storage`, its state is lost when it stops. @default Infinity
    */
   readonly idleTimeout?: number;
+  /** The limit of the mailbox of each key, as for `spawn()`. @default no limit */
+  readonly mailbox?: MailboxOptions;
   /**
    * Unites the two states of a key that ran in both parts of a split cluster. Without `merge`, only one state
    * survives. With the storage `copies()`, it is the state of the process that started last, otherwise the
@@ -211,7 +213,17 @@ function addressing(definition: Definition): AnyEntity {
   ) as unknown as AnyEntity;
 }
 
-const KNOWN = ['storage', 'idleTimeout', 'merge', 'onPartition', 'members', 'version', 'upgrade', 'values'];
+const KNOWN = [
+  'storage',
+  'idleTimeout',
+  'mailbox',
+  'merge',
+  'onPartition',
+  'members',
+  'version',
+  'upgrade',
+  'values',
+];
 const STORAGE = ['open', 'save', 'remove', 'due', 'keys'] as const;
 
 function define(
@@ -229,16 +241,14 @@ function define(
       'another name: every JavaScript object has a property of this name',
       show(name),
     );
-  const { storage, idleTimeout, merge, onPartition, members, version, upgrade, values } = checkOptions(
-    '',
-    options,
-    KNOWN,
-  );
+  const { storage, idleTimeout, mailbox, merge, onPartition, members, version, upgrade, values } =
+    checkOptions('', options, KNOWN);
   if (storage !== undefined)
     for (const method of STORAGE)
       if (typeof storage?.[method] !== 'function')
         throw wrongOption('storage', `an object with the methods ${STORAGE.join(', ')}`, show(storage));
   if (idleTimeout !== undefined) checkMs('idleTimeout', idleTimeout, Number.POSITIVE_INFINITY);
+  if (mailbox !== undefined) checkSpawnOptions({ mailbox }, false);
   for (const [option, value] of Object.entries({ merge, upgrade }))
     if (value !== undefined) checkFunction(option, value);
   if (version !== undefined) checkInteger('version', version, 1, Number.MAX_SAFE_INTEGER);

@@ -1,11 +1,12 @@
 import { argsOf } from '../../actor/behaviour.ts';
-import { ExitError, messageOf, ReplyError } from '../../errors.ts';
+import { BeamishError, CallTimeoutError, ExitError, messageOf, ofCall, ReplyError } from '../../errors.ts';
 import type { CallContext } from '../../platform/call-context.ts';
 import { asService } from '../../process/as-service.ts';
 import { whenCancelled } from '../../process/cancel.ts';
 import { EntityAddress } from '../../process/destination.ts';
 import { messageToJson, requestToJson } from '../../process/json-messages.ts';
 import { RELAYS } from '../../process/options.ts';
+import { OVERLOADED } from '../../process/overload.ts';
 import { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../../process/pending-calls.ts';
 import type { Behaviour, Process } from '../../process/process.ts';
 import { isUnsendable, unsendableReason } from '../../process/reasons.ts';
@@ -72,7 +73,11 @@ class Door implements Behaviour {
     this.#relay(
       isBeamish ? this.#router.relayOf(caller.node) : process,
       content,
-      { trace: answers.traceOf(message), context: answers.contextOf(message) },
+      {
+        trace: answers.traceOf(message),
+        context: answers.contextOf(message),
+        deadline: answers.deadlineOf(caller, tag),
+      },
       (cancel) => whenCancelled(process.system, caller, tag, cancel),
     ).then(
       (value) => this.#answer(caller, tag, () => answers.answerTerm(process, caller, tag, value)),
@@ -80,7 +85,9 @@ class Door implements Behaviour {
         if (error === CANCELLED) return;
         this.#answer(caller, tag, () => {
           if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
-          else answers.refuseTerm(process, caller, tag, error instanceof ExitError ? error.reason : error);
+          else if (error instanceof BeamishError && !error.mayHaveRun)
+            answers.refuseUnbegun(process, caller, tag, reasonIn(error));
+          else answers.refuseTerm(process, caller, tag, reasonIn(error));
         });
       },
     );
@@ -89,6 +96,7 @@ class Door implements Behaviour {
   #callHere(call: PendingCall): void {
     const { calls } = this.#process.system;
     if (call.isCancelled) return;
+    call.mayHaveRun = true;
     const onCancel = (cancel: () => void): void => {
       call.onCancel = cancel;
     };
@@ -102,16 +110,19 @@ class Door implements Behaviour {
   #relay(
     caller: Caller,
     content: unknown,
-    { trace, context }: Pick<PendingCall, 'trace' | 'context'>,
+    { trace, context, deadline }: Pick<PendingCall, 'trace' | 'context' | 'deadline'>,
     onCancel: (cancel: () => void) => void,
   ): Promise<unknown> {
     const wanted = this.#read(content);
     if (wanted === undefined)
-      return Promise.reject(new ExitError(tuple(BADARG, content), this.#definition.name, BAD_REQUEST));
+      return Promise.reject(
+        ofCall(new ExitError(tuple(BADARG, content), this.#definition.name, BAD_REQUEST), false),
+      );
     const call = new PendingCall(caller, wanted.to, undefined, [], wanted.request, undefined);
     call.trace = trace;
     call.context = context;
     call.options = RELAYS;
+    call.relayed = deadline;
     const { pending } = this.#process.system.calls;
     pending.add(call, Number.POSITIVE_INFINITY, undefined);
     onCancel(() => pending.cancel(call, CANCELLED));
@@ -149,6 +160,12 @@ class Door implements Behaviour {
     const key = textOf(given);
     return key !== undefined && key !== '' ? { to: new EntityAddress(name, key), request } : undefined;
   }
+}
+
+/** A call that passes on another one has no timeout, so its `CallTimeoutError` is a refusal. */
+function reasonIn(error: unknown): unknown {
+  if (error instanceof CallTimeoutError) return OVERLOADED;
+  return error instanceof ExitError ? error.reason : error;
 }
 
 /** An Elixir string arrives as a string, an Erlang string as a list of code points. */

@@ -131,6 +131,12 @@ export const METRICS: readonly Metric[] = [
     read: ({ groups }) => groups?.which().length ?? 0,
   },
   {
+    name: 'beamish_overload_refusals',
+    type: 'counter',
+    help: 'Calls that overloaded processes of this node have refused.',
+    read: ({ telemetry }) => telemetry.counters()['call.overloaded'] ?? 0,
+  },
+  {
     name: 'beamish_entity_keys',
     type: 'gauge',
     help: 'Keys whose process runs on this node, by entity.',

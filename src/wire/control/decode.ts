@@ -258,12 +258,14 @@ export class DistDecoder {
         return;
       }
       case op.CALL: {
-        this.#expect(4);
+        const isTimed = this.#arity === 6;
+        if (!isTimed) this.#expect(4);
         const from = this.#peerPid();
         const target = this.#pidOrAtom();
         const ref = terms.readRef();
+        const time = isTimed ? ([terms.readInteger(), terms.readInteger()] as const) : undefined;
         terms.receiver = target;
-        this.sink.call(from, target, ref, this.#payload());
+        this.sink.call(from, target, ref, this.#payload(), time);
         return;
       }
       case op.REPLY: {

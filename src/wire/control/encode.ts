@@ -12,6 +12,7 @@
  * Of a long message, only the first fragment is written here. The other fragments go to the queue for long
  * messages, and so do the next messages of the same sender.
  */
+
 import { EncodeError } from '../../errors.ts';
 import { type Atom, atom } from '../../term/atom.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
@@ -28,6 +29,7 @@ import type { PayloadCodec } from '../payload/payload.ts';
 import type { AtomWriter } from './atom-cache.ts';
 import { type BulkQueue, fragmentHead } from './bulk.ts';
 import * as op from './operations.ts';
+import type { CallTime } from './sink.ts';
 
 export interface LinkFeatures {
   readonly DIST_MONITOR: boolean;
@@ -49,6 +51,8 @@ export interface DistEncoderOptions {
   readonly atoms?: AtomWriter | undefined;
   /** Whether the peer knows CALL, REPLY and traces as texts, as Beamish nodes do. @default false */
   readonly calls?: boolean;
+  /** Whether CALL may carry its time. @default false */
+  readonly callTimes?: boolean;
   /** Set if both nodes have the flag `FRAGMENTS`. */
   readonly bulk?: BulkQueue | undefined;
 }
@@ -78,6 +82,7 @@ export class DistEncoder {
   readonly #frameBytes: number;
   packed: Pick<PayloadCodec, 'write'> | undefined = undefined;
   readonly calls: boolean;
+  readonly #callTimes: boolean;
   readonly #headers: boolean;
   readonly #atoms: AtomWriter | undefined;
   readonly #bulk: BulkQueue | undefined;
@@ -97,6 +102,7 @@ export class DistEncoder {
     this.#features = options.features;
     this.#frameBytes = options.frameBytes;
     this.calls = options.calls ?? false;
+    this.#callTimes = options.callTimes ?? false;
     this.#headers = options.headers ?? false;
     this.#atoms = options.headers ? options.atoms : undefined;
     this.#bulk = options.headers ? options.bulk : undefined;
@@ -162,15 +168,21 @@ export class DistEncoder {
   }
 
   /**
-   * {200, From, PidOrName, Ref}, request. It replaces a MONITOR_P and a message. Returns false also while a
-   * long message of this sender is in the queue, because the monitor must not wait there.
+   * {200, From, PidOrName, Ref} or {200, From, PidOrName, Ref, LeftMs, TimeoutMs}, request. It replaces a
+   * MONITOR_P and a message. Returns false also while a long message of this sender is in the queue, because
+   * the monitor must not wait there.
    */
-  call(w: ByteWriter, from: Pid, target: Pid | Atom, ref: Ref, request: unknown): boolean {
+  call(w: ByteWriter, from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: CallTime): boolean {
     if (!this.calls || this.#bulk?.holds(from)) return false;
-    const start = this.#open(w, 4, op.CALL, from);
+    const isTimed = time !== undefined && this.#callTimes;
+    const start = this.#open(w, isTimed ? 6 : 4, op.CALL, from);
     writePid(w, from, this.#indexes);
     this.#field(w, start, target);
     this.#field(w, start, ref);
+    if (isTimed) {
+      this.#field(w, start, time[0]);
+      this.#field(w, start, time[1]);
+    }
     this.#payload(w, start, request);
     // A long request arrives late. A separate monitor overtakes it, and reports if the receiver ends before
     // the request arrives.

@@ -2,6 +2,9 @@ import type { Atom } from '../../term/atom.ts';
 import type { Pid, Ref } from '../../term/identifiers.ts';
 import type { Tuple } from '../../term/tuple.ts';
 
+/** How much of its timeout a call has left, in whole milliseconds. */
+export type CallTime = readonly [leftMs: number, timeoutMs: number];
+
 /**
  * Receives the decoded control messages of a connection, in the order of arrival. Trace tokens of Erlang
  * nodes are ignored. A message, reason or list of arguments is an `Unreadable` if it cannot be read, for
@@ -40,7 +43,7 @@ export interface ControlSink {
    * CALL: a request, with a monitor that reports if the called process ends. This report then answers the
    * request.
    */
-  call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown): void;
+  call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: CallTime): void;
   /** REPLY: the answer to a request of ours. It also removes the monitor with this reference. */
   reply(ref: Ref, value: unknown): void;
   groupLeader(from: Pid, to: Pid): void;

@@ -32,6 +32,8 @@ export const Capability = {
   REVERSIBLE: 4,
   /** This stream is no new connection. The existing one will go on in it. */
   REVERSES: 8,
+  /** CALL may carry its remaining time, and a refusal may say that the call has not run. */
+  OVERLOAD: 16,
 } as const;
 
 /**

@@ -1,0 +1,68 @@
+/**
+ * Load shedding. With more calls than a process can handle, each call reaches the head of the mailbox just
+ * before its timeout. It runs, and its caller has given up before it ends: full load, and no answer.
+ *
+ * Nothing is refused until that has happened once, to a call that needed less than half of its timeout. From
+ * then on, a waiting call is refused at its turn if too little of its time is left, so that the next one can
+ * succeed. This ends after one timeout without a refusal. No estimate is made when a call arrives, because a
+ * burst of quick calls would be refused after one slow call.
+ */
+import { atom } from '../term/atom.ts';
+
+/** The reason of a refusal. The caller gets a `CallTimeoutError`. */
+export const OVERLOADED = atom('overloaded');
+
+/** When the caller gives up, on the clock of this node. */
+export interface Deadline {
+  readonly deadlineMs: number;
+  /** The whole time of the call. */
+  readonly timeoutMs: number;
+}
+
+/** What a call carries to another node. */
+export type Remaining = readonly [leftMs: number, timeoutMs: number];
+
+/** Longer times, above 24 days, count as no deadline. */
+const MAX_MS = 2 ** 31 - 1;
+/** A call that has its turn sooner has not waited. */
+const WAITED_MS = 1;
+/** The line in the header of a call that has a trace or a context. */
+const LINE = /^beamish-time:(\d{1,10})\/(\d{1,10})$/m;
+
+export function remaining({ deadlineMs, timeoutMs }: Deadline, nowMs: number): Remaining | undefined {
+  return timeoutMs > MAX_MS ? undefined : [Math.max(0, Math.round(deadlineMs - nowMs)), Math.ceil(timeoutMs)];
+}
+
+export const toLine = ([leftMs, timeoutMs]: Remaining): string => `beamish-time:${leftMs}/${timeoutMs}`;
+
+export function remainingIn(header: string): Remaining | undefined {
+  const found = LINE.exec(header);
+  return found === null ? undefined : [Number(found[1]), Number(found[2])];
+}
+
+/** Only such a call can start the refusals, so the others need no exact time. */
+export const isLate = ({ deadlineMs, timeoutMs }: Deadline, nowMs: number): boolean =>
+  deadlineMs - nowMs < timeoutMs / 2;
+
+/** The state of one process. */
+export class Overload {
+  /** Until then, calls can be refused. */
+  untilMs = Number.NEGATIVE_INFINITY;
+  /** The duration of the last call that ran and timed out. */
+  #neededMs = 0;
+
+  refuses({ deadlineMs, timeoutMs }: Deadline, nowMs: number): boolean {
+    const leftMs = deadlineMs - nowMs;
+    const hasWaited = timeoutMs - leftMs > WAITED_MS;
+    if (nowMs >= this.untilMs || !hasWaited || leftMs >= Math.max(timeoutMs / 10, 2 * this.#neededMs))
+      return false;
+    this.untilMs = nowMs + timeoutMs;
+    return true;
+  }
+
+  ran({ deadlineMs, timeoutMs }: Deadline, startMs: number, endMs: number): void {
+    if (endMs < deadlineMs || endMs - startMs >= timeoutMs / 2) return;
+    this.untilMs = endMs + timeoutMs;
+    this.#neededMs = endMs - startMs;
+  }
+}
