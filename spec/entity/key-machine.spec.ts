@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Envelope, ONLY_IF_STORED } from '../../src/entity/key/envelope.ts';
-import { type KeyEvent, KeyMachine, type Sending, type Traits } from '../../src/entity/key/key-machine.ts';
+import { type Answer, type KeyEvent, KeyMachine, type Traits } from '../../src/entity/key/key-machine.ts';
 import { runs } from '../support/seeds.ts';
 
 const stateOf = (state: unknown): Envelope => ({ state, version: 1, alarms: {} });
@@ -56,7 +56,7 @@ describe('a state that another host should send', () => {
   });
 
   /** Returns the second in which the process stops waiting. */
-  function waiting(answer: Sending, ...events: KeyEvent[]): number | undefined {
+  function waiting(answer: Answer, ...events: KeyEvent[]): number | undefined {
     const { machine, around, step } = key();
     step({ type: 'expected', from: 'b' }, ...events);
     for (around.nowMs = 1_000; around.nowMs <= 60_000; around.nowMs += 1_000) {
@@ -75,8 +75,26 @@ describe('a state that another host should send', () => {
     expect(waiting('runs', MOVE)).toBe(4);
   });
 
-  it('is waited for if that host will send it', () => {
-    expect(waiting('sends')).toBeUndefined();
+  it('is waited for if that host will send it, also after a lost connection', () => {
+    expect(waiting('sends', { type: 'disconnected', from: 'b' })).toBeUndefined();
+  });
+
+  it('is waited for as long as a lease lasts if that host does not answer', () => {
+    expect(waiting('no answer')).toBe(10);
+  });
+
+  it('is not waited for after a lost connection if that host has an earlier release, which sends it only once', () => {
+    expect(waiting('unable')).toBeUndefined();
+    expect(waiting('unable', { type: 'disconnected', from: 'b' })).toBe(4);
+  });
+
+  it('is waited for also if the state of a second host arrives first', () => {
+    const { step } = key({ storage: 'none', merges: false });
+    step({ type: 'expected', from: 'b' }, { type: 'expected', from: 'c' });
+    expect(step({ type: 'arrived', from: 'c', state: undefined })).toEqual([]);
+    expect(step({ type: 'arrived', from: 'b', state: stateOf(1) })).toEqual([
+      { type: 'open', states: [stateOf(1)] },
+    ]);
   });
 });
 
@@ -93,6 +111,7 @@ it('after any events, a key has at most one process, and comes to rest', () => {
       { type: 'lease over' },
       { type: 'doubted' },
       { type: 'opened' },
+      { type: 'not opened', states: [] },
       { type: 'stays' },
       { type: 'crashed' },
       { type: 'left', state: stateOf(0) },
@@ -113,6 +132,7 @@ it('after any events, a key has at most one process, and comes to rest', () => {
       lease: 'awaiting lease',
       'lease over': 'running',
       opened: 'opening',
+      'not opened': 'opening',
       stays: 'leaving',
       left: 'leaving',
     };

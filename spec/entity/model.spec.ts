@@ -62,6 +62,8 @@ class Model {
   /** How many calls have no answer yet. */
   calls = 0;
   rings = 0;
+  /** Whether its process is on the way to another node. */
+  moves = false;
   readonly faults: string[] = [];
   readonly plan: KeyPlan;
 
@@ -85,7 +87,8 @@ function define({ clock }: SimCluster, models: readonly Model[]) {
     const model = models[Number(key)]!;
     const { plan } = model;
     model.check(saved === model.stored, `loaded ${saved}, not ${model.stored}`);
-    model.check(saved !== undefined || model.calls > 0, 'started without a state or a call');
+    model.check(saved !== undefined || model.calls > 0 || model.moves, 'started without a state or a call');
+    model.moves = false;
     let value = saved ?? 0;
     let isRemoved = false;
     const store = () => {
@@ -147,6 +150,7 @@ function define({ clock }: SimCluster, models: readonly Model[]) {
     self.onStop(async (reason) => {
       // Only a crash has no word as its reason, and saves nothing by itself. Other stops save a change.
       if (typeof reason === 'string' && value !== (model.stored ?? 0)) store();
+      model.moves = reason === 'moved' && !isRemoved;
       // A timer can still save meanwhile.
       model.handlers += 1;
       await sleep(5);

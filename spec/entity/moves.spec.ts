@@ -182,7 +182,7 @@ describe('a key whose node drains while a method runs', () => {
       await cluster.run(stopped);
       return count;
     };
-    return { a, b, kill, next };
+    return { a, b, kill, next, address: Count(key) };
   }
 
   it('goes on with its saved state if the old process crashes', async () => {
@@ -197,5 +197,28 @@ describe('a key whose node drains while a method runs', () => {
     const { b, kill, next } = await moving(cluster, {});
     kill(b);
     expect(await next()).toBe(3);
+  });
+
+  it.each([
+    ['while the method runs', 0],
+    ['while the state is under way', 4_000],
+  ])('keeps its state if the connection is lost for a moment %s', async (_, afterMs) => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 50 });
+    const { a, next } = await moving(cluster, {});
+    await cluster.advance(afterMs + 10);
+    cluster.reset(a.name, B);
+    await cluster.advance(1_000);
+    expect(await next()).toBe(3);
+    expect(cluster.timeline.toString()).not.toMatch(/is lost:|is dropped/);
+  });
+
+  it.each([
+    ['is killed', false, 2_000],
+    ['loses its power', true, 15_000],
+  ])('goes on with its saved state if the old node %s', async (_, silently, timeout) => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { b, address } = await moving(cluster, { storage: memory() });
+    cluster.crash(A, { silently });
+    expect(await cluster.run(b.client(address, { timeout }).add())).toBe(2);
   });
 });

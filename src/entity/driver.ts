@@ -5,11 +5,20 @@
  * It does no I/O either. `host.ts` carries out the actions on a real node, and `spec/entity/search/world.ts`
  * in the search through all orders of events.
  */
+import type { KeyEvent } from './key/key-machine.ts';
 import type { ActionOfKey, Keys, Moment } from './key/keys.ts';
 import type { Around, Group, HostAction, HostEvent } from './placement/host-events.ts';
 import type { HostMachine } from './placement/host-machine.ts';
 
-export type Action = HostAction | ActionOfKey;
+export type Action =
+  | HostAction
+  | ActionOfKey
+  | {
+      readonly type: 'states lost';
+      readonly entity: string;
+      readonly from: string;
+      readonly keys: readonly string[];
+    };
 
 /** Asks another host to take shards. */
 export interface Transfer {
@@ -43,13 +52,14 @@ export class Driver {
   }
 
   step(event: HostEvent, around: Around & Moment): Action[] {
-    const lost = event.type === 'nodedown' ? this.disconnected(event.node, around) : [];
+    const lost =
+      event.type === 'nodedown' ? this.toExpecting({ type: 'disconnected', from: event.node }, around) : [];
     return [...lost, ...this.host.step(event, around).flatMap((action) => this.forKeys(action, around))];
   }
 
-  private disconnected(from: string, moment: Moment): Action[] {
+  private toExpecting(event: KeyEvent & { readonly from: string }, moment: Moment): Action[] {
     return [...this.entities.values()].flatMap((keys) =>
-      keys.stepAll(keys.expecting(from), { type: 'disconnected', from }, moment),
+      keys.stepAll(keys.expecting(event.from), event, moment),
     );
   }
 
@@ -67,6 +77,15 @@ export class Driver {
         keys.holdings.owned.clear();
         return [action, ...keys.stepAll(keys.live(), { type: 'order', why: 'partition' }, moment)];
       }
+      case 'drop owner': {
+        // The program of that host has ended.
+        const from = action.node;
+        const lost = Array.from(
+          this.entities,
+          ([entity, keys]): Action => ({ type: 'states lost', entity, from, keys: keys.expecting(from) }),
+        );
+        return [action, ...lost, ...this.toExpecting({ type: 'arrived', from, state: undefined }, moment)];
+      }
       default:
         return [action];
     }
@@ -83,7 +102,10 @@ export class Driver {
       return { taken: NOT_TAKEN, arriving: [], actions: [] };
     const taken = new Set(answer.shards);
     const arriving = offered.filter((key) => taken.has(keys.shardOf(key)));
-    const running = arriving.filter((key) => keys.machines.get(key)?.hasProcess);
+    const running = arriving.filter((key) => {
+      const machine = keys.machines.get(key);
+      return machine?.hasProcess && machine.phase !== 'awaiting state';
+    });
     const actions = [
       ...keys.stepAll(arriving, { type: 'expected', from }, around),
       ...(isConflict ? doubt(keys, taken, around) : []),

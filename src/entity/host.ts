@@ -144,8 +144,9 @@ export class Entities {
           sharedBy,
           sendState: (to, ...state) => this.#cast(to, 'state', [node, ...state]),
           redeliver: (to, messages) => this.router.redeliver(to, messages),
-          willSend: async (from, name, keys) =>
-            (await this.#call(from, 'willSend', [node, name, keys])) as readonly Sending[],
+          willSend: async (from, name, keys, timeout) =>
+            (await this.#call(from, 'willSend', [node, name, keys], timeout)) as readonly Sending[],
+          sent: () => this.#checkLeft(),
         }),
       ]),
     );
@@ -250,10 +251,13 @@ export class Entities {
           entity: string,
           key: string,
           envelope: Envelope | undefined,
-          onlyIfStored?: boolean,
+          onlyIfStored = false,
+          isRepeated = false,
         ) => {
           this.#moves.arrived(entity, from);
-          this.#hosted.get(entity)?.arrived(from, key, onlyIfStored ? ONLY_IF_STORED : envelope);
+          this.#hosted
+            .get(entity)
+            ?.mail.arrived(from, key, onlyIfStored ? ONLY_IF_STORED : envelope, isRepeated);
         },
         willSend: (to: string, entity: string, keys: readonly string[]) =>
           keys.map((key) => this.#hosted.get(entity)?.keys.machines.get(key)?.sends(to) ?? 'none'),
@@ -299,6 +303,9 @@ export class Entities {
     switch (action.type) {
       case 'key':
         this.#hosted.get(action.entity)!.perform(action.key, action.action);
+        break;
+      case 'states lost':
+        this.#hosted.get(action.entity)!.mail.reportLost(action.from, action.keys);
         break;
       case 'beat':
         for (const node of action.to) this.#cast(node, 'beat', [action.beat]);
@@ -472,7 +479,6 @@ export class Entities {
   nodeDown(node: string): void {
     this.router.nodeDown(node);
     this.#routes.forgetLeaving(node);
-    for (const hosted of this.#hosted.values()) hosted.reportLost(node);
     this.#step({ type: 'nodedown', node });
   }
 

@@ -2,22 +2,19 @@
  * One entity on one host. It tells the machines of its keys (`key/key-machine.ts`) what happens to their
  * processes, and carries out their actions: it starts and wakes processes, and sends their states.
  */
-import { messageOf } from '../errors.ts';
 import { backoffMs } from '../platform/wait.ts';
 import { EntityAddress } from '../process/destination.ts';
 import { isBusy } from '../process/drain.ts';
 import { messageToJson } from '../process/json-messages.ts';
 import type { Process } from '../process/process.ts';
-import { isUnsendable } from '../process/reasons.ts';
-import type { ProcessSystem } from '../process/system.ts';
 import type { Definition } from './interface/entity.ts';
 import { AlarmStarts } from './key/alarm-starts.ts';
 import { EntityBehaviour, type EntityOwner } from './key/behaviour.ts';
 import { type Envelope, ONLY_IF_STORED, open, pack, survivor } from './key/envelope.ts';
-import type { KeyAction, KeyEvent, Leave, Sending } from './key/key-machine.ts';
+import type { KeyAction, KeyEvent, Leave } from './key/key-machine.ts';
 import { Keys } from './key/keys.ts';
-import type { Outbox } from './key/outbox.ts';
-import { listed, Unsendable } from './key/unsendable.ts';
+import { type MailLinks, StateMail } from './key/state-mail.ts';
+import { Unsendable } from './key/unsendable.ts';
 import { BEAT_MS } from './placement/hearing.ts';
 import { Holdings } from './placement/holdings.ts';
 import { fullKey, shardsOf } from './placement/shards.ts';
@@ -27,7 +24,6 @@ import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage, Storage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
 import type { Pacer } from './storage/pacer.ts';
-import { type StateCodec, whyUnsendable } from './storage/state-codec.ts';
 
 /** If the wall clock moves by more than this against the clock for durations, it has jumped. */
 const JUMP_MS = 500;
@@ -39,24 +35,11 @@ const RESTART_MS = 500;
  */
 const STABLE_MS = 30_000;
 
-export interface EntityLinks {
-  readonly system: ProcessSystem;
+export interface EntityLinks extends MailLinks {
   readonly copies: CopyKeeper;
-  readonly codec: StateCodec;
-  readonly outbox: Outbox;
   /** Returns what all entities with this storage share. */
   sharedBy(storage: unknown): { readonly pacer: Pacer; readonly search: AlarmSearch };
-  /** Returns false if the next state should wait. */
-  sendState(
-    to: string,
-    entity: string,
-    key: string,
-    envelope: Envelope | undefined,
-    onlyIfStored?: true,
-  ): boolean;
   redeliver(to: EntityAddress, messages: readonly unknown[]): void;
-  /** Asks another host whether it will send the states of these keys. */
-  willSend(from: string, entity: string, keys: readonly string[]): Promise<readonly Sending[]>;
 }
 
 export class HostedEntity implements EntityOwner {
@@ -68,6 +51,7 @@ export class HostedEntity implements EntityOwner {
   readonly keys: Keys<Process>;
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
+  readonly mail: StateMail;
   /** Set when a drain has reached its limit: open streams no longer keep their keys here. */
   endsStreams = false;
   /** Whether a key has stayed here because of an open stream. */
@@ -80,7 +64,6 @@ export class HostedEntity implements EntityOwner {
   /** The difference between the two clocks when the timers were started. */
   #clocksMs = Number.NaN;
   #usesTimers = false;
-  #isAskingForStates = false;
   readonly #unsendable: Unsendable;
   /** When a singleton may start again after a crash. */
   #restartMs = Number.NEGATIVE_INFINITY;
@@ -126,6 +109,7 @@ export class HostedEntity implements EntityOwner {
       start: (key) => void this.start(key, ONLY_IF_STORED),
     });
     this.keys = new Keys(this.name, this.holdings, { storage: kind, merges: options.merge !== undefined });
+    this.mail = new StateMail(definition, this.keys, (key, event) => this.step(key, event), links);
   }
 
   get name(): string {
@@ -235,7 +219,7 @@ export class HostedEntity implements EntityOwner {
         this.behaviourOf(key)!.checkState();
         break;
       case 'send':
-        this.#sendState(action.to, key, action.states);
+        this.mail.send(action.to, key, action.states);
         break;
       default:
         action satisfies never;
@@ -313,7 +297,7 @@ export class HostedEntity implements EntityOwner {
     this.#search.tick(nowMs);
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
-    void this.#askForLateStates(nowMs);
+    void this.mail.askForLate(nowMs);
     this.#stopIdle(nowMs);
   }
 
@@ -390,69 +374,5 @@ export class HostedEntity implements EntityOwner {
       for (const { resumes } of process.extras?.streams ?? []) if (!resumes) shards.add(this.shardOf(key));
     this.waitsForStreams = shards.size > 0;
     return shards;
-  }
-
-  arrived(from: string, key: string, state: Envelope | undefined): void {
-    const isExpected = this.keys.machines.get(key)?.expected !== undefined;
-    this.step(key, { type: 'arrived', from, state });
-    if (!isExpected && state?.state !== undefined && this.storage === undefined)
-      this.#links.system.logger.oncePerMinute(
-        'process',
-        `dropped state of ${this.name}`,
-        `${fullKey(this.name, key)} ran on two nodes while they were not connected, and one state is dropped. To keep both, give ${this.name} the option merge`,
-      );
-  }
-
-  /** Called when the connection to a node is lost, before the machines learn it. */
-  reportLost(node: string): void {
-    const keys = this.keys.expecting(node).map((key) => fullKey(this.name, key));
-    if (keys.length === 0 || this.storage !== undefined) return;
-    const line = `the state of ${listed(keys)} is lost: the connection to ${node} broke while it moved. To keep it, give ${this.name} a storage`;
-    this.#links.system.logger.warn('process', line);
-  }
-
-  async #askForLateStates(nowMs: number): Promise<void> {
-    if (this.#isAskingForStates) return;
-    this.#isAskingForStates = true;
-    const ask = async ([from, keys]: readonly [string, readonly string[]]): Promise<void> => {
-      // Hosts of earlier releases cannot answer.
-      const answers = await this.#links.willSend(from, this.name, keys).catch(() => []);
-      for (const [at, key] of keys.entries())
-        this.step(key, { type: 'answered', from, answer: answers[at] ?? 'sends' });
-    };
-    await Promise.all(Array.from(this.keys.late(nowMs), ask));
-    this.#isAskingForStates = false;
-  }
-
-  #sendState(to: string, key: string, states: readonly Envelope[]): void {
-    const rules = { key: fullKey(this.name, key), options: this.definition.options, report: this.logError };
-    let [state] = states;
-    try {
-      state = survivor(states, rules);
-    } catch (error) {
-      this.logError(`one of the two states of ${rules.key} is lost: ${messageOf(error)}`);
-    }
-    this.#links.outbox.add(to, () => {
-      this.step(key, { type: 'sent', to });
-      return this.#send(to, key, state);
-    });
-  }
-
-  #send(to: string, key: string, envelope: Envelope | undefined): boolean {
-    try {
-      // Earlier releases would take this envelope for a state. They ignore the last argument.
-      if (envelope === ONLY_IF_STORED) return this.#links.sendState(to, this.name, key, undefined, true);
-      return this.#links.sendState(to, this.name, key, envelope);
-    } catch (error) {
-      if (!isUnsendable(error)) throw error;
-      if (envelope !== undefined) {
-        const why = whyUnsendable(this.#links.codec, () => envelope.state) ?? error.message;
-        this.logError(
-          `the state of ${fullKey(this.name, key)} is lost, because it cannot be sent to ${to}: ${why}`,
-        );
-      }
-      // The other node waits for a state.
-      return !key.isWellFormed() || this.#links.sendState(to, this.name, key, undefined);
-    }
   }
 }

@@ -133,7 +133,7 @@ const METHODS = {
   report: method([report, number], optional(reply)),
   reportNow: method([]),
   take: method([transfer], fields({ shards, running: strings })),
-  state: method([string, string, string, optional(envelope), optional(boolean)]),
+  state: method([string, string, string, optional(envelope), optional(boolean), optional(boolean)]),
   willSend: method([string, string, strings], listOf(oneOf('sends', 'runs', 'none'))),
   waits: method([strings, string]),
   deadlock: method([strings]),

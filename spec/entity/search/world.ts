@@ -30,7 +30,7 @@ interface Offer {
 
 type Message =
   | { readonly type: 'beat'; readonly beat: Beat }
-  | { readonly type: 'report now' | 'ask' | 'hosts' | 'left' | 'is late' }
+  | { readonly type: 'report now' | 'ask' | 'hosts' | 'left' | 'is late' | 'confirmed' }
   | { readonly type: 'report'; readonly report: Report; readonly hops: number; readonly id: number }
   | { readonly type: 'reply'; readonly reply: Reply | undefined; readonly id: number }
   | { readonly type: 'take'; readonly offer: Offer; readonly transfer: Transfer }
@@ -60,6 +60,8 @@ interface Host {
   tickMs: number;
   settleMs: number;
   isPaused: boolean;
+  /** The state that it sends each second, until the heir confirms it. */
+  letter?: { readonly to: string; readonly state: Envelope | undefined } | undefined;
   owner: Name | undefined;
   waiting: Call[];
   /** Questions to other hosts that are not answered yet. */
@@ -208,7 +210,6 @@ export class World {
 
   /** The host loses its connections, and makes new ones within a second. */
   private reset(host: Host): void {
-    if (!this.hasStorage) this.kept = [];
     for (const other of this.hosts) {
       this.disconnect(host, other.name);
       this.disconnect(other, host.name);
@@ -279,7 +280,12 @@ export class World {
     if (!host.machine.isOpen) return;
     for (const question of host.asked) if (this.nowMs >= question.untilMs) this.fail(host, question);
     this.step(host, { type: 'tick' });
-    for (const from of host.keys.late(this.nowMs).keys()) this.send(host, from, { type: 'is late' });
+    for (const from of host.keys.late(this.nowMs).keys()) {
+      this.stepKey(host, { type: 'answered', from, answer: 'no answer' });
+      this.send(host, from, { type: 'is late' });
+    }
+    if (host.letter !== undefined)
+      this.send(host, host.letter.to, { type: 'state', state: host.letter.state });
     this.step(host, { type: 'report' });
     this.retry(host);
   }
@@ -441,6 +447,7 @@ export class World {
         this.retry(host);
         break;
       case 'taken':
+      case 'states lost':
       case 'lease':
       case 'check states':
       case 'check end':
@@ -490,6 +497,11 @@ export class World {
         break;
       case 'state':
         this.stepKey(host, { type: 'arrived', from, state: message.state });
+        this.send(host, from, { type: 'confirmed' });
+        break;
+      case 'confirmed':
+        host.letter = undefined;
+        this.stepKey(host, { type: 'sent', to: from });
         break;
       case 'is late':
         this.send(host, from, { type: 'will send', answer: machineOf(host)?.sends(from) ?? 'none' });
@@ -536,8 +548,8 @@ export class World {
     else if (action.type === 'open') runOf(host)!.states = action.states;
     else if (action.type === 'check' || action.type === 'resume') runOf(host)!.mustCheck = true;
     else if (action.type === 'send') {
-      this.send(host, action.to, { type: 'state', state: survivor(action.states, RULES) });
-      this.stepKey(host, { type: 'sent', to: action.to });
+      host.letter = { to: action.to, state: survivor(action.states, RULES) };
+      this.send(host, action.to, { type: 'state', state: host.letter.state });
     }
   }
 

@@ -28,10 +28,14 @@
  *   one it starts the key only for a message.
  * - *The new process crashes while it awaits the state.* Its waiting calls fail. The state is not lost:
  *   another process takes its place and awaits it.
- * - *The connection is lost.* The heir stops waiting, and goes on with the saved state.
+ * - *The connection is lost.* The heir goes on waiting. The old host sends the state again until the heir
+ *   has confirmed it.
+ * - *The old host ends.* The heir goes on with the saved state: at once if it knows of the end, and otherwise
+ *   when it has had no answer for as long as a lease lasts.
  * - *The old host has missed the heir's acceptance*, and keeps the key. The heir asks for a late state. When
  *   it hears twice that none will come, it stops waiting.
  */
+import { LEASE_MS } from '../placement/hearing.ts';
 import { type Envelope, ONLY_IF_STORED } from './envelope.ts';
 
 export type Phase =
@@ -49,6 +53,9 @@ export type Leave = 'idle' | 'moved' | 'conflict' | 'partition' | 'merge' | 'rem
 /** Whether a host will send the state of a key. `runs`: it runs the key, but not for the host that asks. */
 export type Sending = 'sends' | 'runs' | 'none';
 
+/** `unable`: the release of the host is too old to say it. */
+export type Answer = Sending | 'unable' | 'no answer';
+
 export type KeyEvent =
   /** A message needs a process. For an alarm, `state` is `ONLY_IF_STORED`. */
   | { readonly type: 'needed'; readonly state?: Envelope | undefined }
@@ -56,7 +63,7 @@ export type KeyEvent =
   | { readonly type: 'expected'; readonly from: string }
   | { readonly type: 'arrived'; readonly from: string; readonly state: Envelope | undefined }
   /** The host whose state is late has said whether it will send it. */
-  | { readonly type: 'answered'; readonly from: string; readonly answer: Sending }
+  | { readonly type: 'answered'; readonly from: string; readonly answer: Answer }
   | { readonly type: 'disconnected'; readonly from: string }
   /** The host has a lease. */
   | { readonly type: 'lease' }
@@ -108,6 +115,9 @@ interface Expected {
   readonly sinceMs: number;
   /** Whether that host has said once that it sends no state. The state may have been under way then. */
   readonly isDoubtful: boolean;
+  /** When it last answered. */
+  readonly heardMs: number;
+  readonly wasDisconnected: boolean;
 }
 
 /** Longer than the old host waits for the heir to accept a move. */
@@ -125,8 +135,8 @@ export class KeyMachine<Process = unknown> {
   order: Leave | undefined = undefined;
   /** The host that gets the state when the process has ended. */
   heir: string | undefined = undefined;
-  /** The host whose state is on its way here. */
-  expected: Expected | undefined = undefined;
+  /** The hosts whose states are on their way here. */
+  private expected: readonly Expected[] = NONE;
   /** States that no process has used yet. Without the option `merge`, the first one wins. */
   private states: readonly Envelope[] = NONE;
   /** The host that the last action `send` has not reached yet. */
@@ -137,11 +147,21 @@ export class KeyMachine<Process = unknown> {
     return this.phase !== 'absent' && this.phase !== 'sending';
   }
 
-  /** Returns the host to ask whether it will send its state. */
-  lateHost(nowMs: number): string | undefined {
-    return this.expected !== undefined && nowMs - this.expected.sinceMs >= LATE_MS
-      ? this.expected.from
-      : undefined;
+  get isExpecting(): boolean {
+    return this.expected.length > 0;
+  }
+
+  private get hasOtherState(): boolean {
+    return this.isExpecting || this.states.length > 0;
+  }
+
+  expects(from: string): boolean {
+    return this.expected.some((one) => one.from === from);
+  }
+
+  /** Returns the hosts to ask whether they will send their states. */
+  lateHosts(nowMs: number): string[] {
+    return this.expected.flatMap(({ from, sinceMs }) => (nowMs - sinceMs >= LATE_MS ? [from] : []));
   }
 
   /** Answers a host that awaits the state. */
@@ -162,7 +182,8 @@ export class KeyMachine<Process = unknown> {
       case 'answered':
         return this.answered(event.from, event.answer, around);
       case 'disconnected':
-        return this.arrive(event.from, undefined, around);
+        this.update(event.from, { wasDisconnected: true });
+        return NONE;
       case 'lease':
         this.assert(event, 'awaiting lease');
         return this.proceed(around);
@@ -172,7 +193,7 @@ export class KeyMachine<Process = unknown> {
         return NONE;
       case 'doubted':
         this.assert(event, ...WITH_PROCESS);
-        if (around.traits.storage === 'none' || this.expected !== undefined) return NONE;
+        if (around.traits.storage === 'none' || this.isExpecting) return NONE;
         // Only a process that starts finds the copies of the other part, and merges them.
         return around.traits.storage === 'copies' ? this.leave('merge') : [{ type: 'check' }];
       case 'opened':
@@ -197,11 +218,9 @@ export class KeyMachine<Process = unknown> {
       case 'left':
         this.assert(event, 'leaving');
         return this.end(event.state, this.restarts(), around);
-      case 'crashed': {
+      case 'crashed':
         this.assert(event, ...WITH_PROCESS);
-        const hasOtherState = this.expected !== undefined || this.states.length > 0;
-        return this.end(ONLY_IF_STORED, hasOtherState, around);
-      }
+        return this.end(ONLY_IF_STORED, this.hasOtherState, around);
       case 'sent':
         if (this.sendsTo === event.to) this.sendsTo = undefined;
         if (this.phase === 'sending' && this.heir === undefined && this.sendsTo === undefined)
@@ -227,7 +246,7 @@ export class KeyMachine<Process = unknown> {
 
   /** Goes as far as the process can: to its order, or to its next message. */
   private proceed({ hasLease }: KeyAround): readonly KeyAction[] {
-    if (this.expected !== undefined && !this.hasOpened) this.phase = 'awaiting state';
+    if (this.isExpecting && !this.hasOpened) this.phase = 'awaiting state';
     else if (this.order !== undefined) {
       this.phase = 'leaving';
       return [{ type: 'wake' }];
@@ -247,38 +266,50 @@ export class KeyMachine<Process = unknown> {
   // ---- The state of another host ----
 
   private expect(from: string, around: KeyAround): readonly KeyAction[] {
-    const expected = { from, sinceMs: around.nowMs, isDoubtful: false };
+    const { nowMs, traits } = around;
+    const added = { from, sinceMs: nowMs, heardMs: nowMs, isDoubtful: false, wasDisconnected: false };
     if (!this.hasProcess) {
       const sent = this.sendNow();
-      this.expected = expected;
+      this.expected = [added];
       return [...sent, ...this.start(NONE, around)];
     }
     // The key may come back while our process still runs its last method.
     this.heir = undefined;
+    const isWaiting = this.phase === 'awaiting state';
     // Then the other state can neither be newer than ours, nor be merged with it.
-    if (around.traits.storage === 'none' && !around.traits.merges) return NONE;
-    this.expected = expected;
-    return this.phase === 'awaiting state' ? NONE : this.leave('merge');
+    if (!isWaiting && traits.storage === 'none' && !traits.merges) return NONE;
+    this.expected = [...this.expected.filter((one) => one.from !== from), added];
+    return isWaiting ? NONE : this.leave('merge');
   }
 
   private arrive(from: string, state: Envelope | undefined, around: KeyAround): readonly KeyAction[] {
-    // The state of another host comes too late: the key has moved again.
-    if (this.expected?.from !== from) return NONE;
+    if (!this.expects(from)) return NONE;
     this.assert({ type: 'arrived' }, 'awaiting state', 'opening', 'leaving', 'sending');
-    this.expected = undefined;
+    this.expected = this.expected.filter((one) => one.from !== from);
     this.states = [...this.states, ...listOf(state)];
+    if (this.isExpecting) return NONE;
+    this.expected = NONE;
     if (this.phase === 'sending') return this.sendNow();
     return this.phase === 'awaiting state' ? this.proceed(around) : NONE;
   }
 
-  private answered(from: string, answer: Sending, around: KeyAround): readonly KeyAction[] {
-    if (this.lateHost(around.nowMs) !== from) return NONE;
+  private answered(from: string, answer: Answer, around: KeyAround): readonly KeyAction[] {
+    const { nowMs } = around;
+    if (!this.lateHosts(nowMs).includes(from)) return NONE;
+    const { heardMs, isDoubtful, wasDisconnected } = this.expected.find((one) => one.from === from)!;
+    if (answer === 'no answer')
+      return nowMs - heardMs < LEASE_MS ? NONE : this.arrive(from, undefined, around);
     // As long as the other host runs the key, a process of ours must not begin without that state.
     const willBegin = this.hasProcess && this.order === undefined;
-    const isUseless = answer === 'none' || (answer === 'runs' && !willBegin);
-    if (isUseless && this.expected!.isDoubtful) return this.arrive(from, undefined, around);
-    this.expected = { ...this.expected!, isDoubtful: isUseless };
+    const isUseless =
+      answer === 'none' || (answer === 'runs' && !willBegin) || (answer === 'unable' && wasDisconnected);
+    if (isUseless && isDoubtful) return this.arrive(from, undefined, around);
+    this.update(from, { heardMs: nowMs, isDoubtful: isUseless });
     return NONE;
+  }
+
+  private update(from: string, change: Partial<Expected>): void {
+    this.expected = this.expected.map((one) => (one.from === from ? { ...one, ...change } : one));
   }
 
   // ---- The end ----
@@ -310,7 +341,7 @@ export class KeyMachine<Process = unknown> {
   /** Whether a process that leaves without an heir gets a successor at once. */
   private restarts(): boolean {
     const { order } = this;
-    if (order === 'fenced') return this.expected !== undefined || this.states.length > 0;
+    if (order === 'fenced') return this.hasOtherState;
     // With `moved` and `conflict`, the key has come back.
     return order === 'merge' || order === 'moved' || order === 'conflict';
   }
@@ -322,7 +353,7 @@ export class KeyMachine<Process = unknown> {
     this.states = [...listOf(state), ...this.states];
     if (this.heir === undefined) return restarts ? this.start(this.states, around) : this.forget();
     this.phase = 'sending';
-    return this.expected === undefined ? this.sendNow() : NONE;
+    return this.isExpecting ? NONE : this.sendNow();
   }
 
   /** Sends what this host has to an heir that still waits. */
@@ -336,7 +367,7 @@ export class KeyMachine<Process = unknown> {
   }
 
   private forget(): readonly KeyAction[] {
-    this.expected = undefined;
+    this.expected = NONE;
     this.states = NONE;
     this.phase = this.sendsTo === undefined ? 'absent' : 'sending';
     return NONE;

@@ -36,7 +36,7 @@ export class Keys<Process = unknown> {
     const actions = machine.step(event, { nowMs, isStopping, hasLease: nowMs < holdings.leaseMs, traits });
     if (machine.phase === 'absent') machines.delete(key);
     else machines.set(key, machine);
-    if (machine.phase === 'awaiting lease' || machine.expected !== undefined) waiting.add(key);
+    if (machine.phase === 'awaiting lease' || machine.isExpecting) waiting.add(key);
     else waiting.delete(key);
     return actions.map((action) => ({ type: 'key', entity, key, action }));
   }
@@ -62,18 +62,17 @@ export class Keys<Process = unknown> {
   }
 
   expecting(from: string): string[] {
-    return [...this.waiting].filter((key) => this.machines.get(key)!.expected?.from === from);
+    return [...this.waiting].filter((key) => this.machines.get(key)!.expects(from));
   }
 
   /** Returns the keys whose states are late, by the host that should send them. */
   late(nowMs: number): Map<string, string[]> {
     const late = new Map<string, string[]>();
-    for (const key of this.waiting) {
-      const from = this.machines.get(key)!.lateHost(nowMs);
-      if (from === undefined) continue;
-      if (!late.has(from)) late.set(from, []);
-      late.get(from)!.push(key);
-    }
+    for (const key of this.waiting)
+      for (const from of this.machines.get(key)!.lateHosts(nowMs)) {
+        if (!late.has(from)) late.set(from, []);
+        late.get(from)!.push(key);
+      }
     return late;
   }
 }
