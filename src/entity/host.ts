@@ -23,8 +23,16 @@ import type { Sending } from './key/key-machine.ts';
 import type { Moment } from './key/keys.ts';
 import { Outbox } from './key/outbox.ts';
 import { listed } from './key/unsendable.ts';
+import {
+  Abridged,
+  type Pulse,
+  type ShortReply,
+  type ShortReport,
+  shortReply,
+  type WholeBeat,
+} from './placement/abridged.ts';
 import type { Reply, Report, TableData } from './placement/coordinator.ts';
-import { BEAT_MS, type Beat, type MissingHost } from './placement/hearing.ts';
+import { BEAT_MS, type MissingHost } from './placement/hearing.ts';
 import type { Around, HostAction, HostEvent } from './placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from './placement/host-machine.ts';
 import { Moves } from './placement/moves.ts';
@@ -82,6 +90,7 @@ export class Entities {
   readonly #hosted: ReadonlyMap<string, HostedEntity>;
   readonly #copies: CopyKeeper;
   readonly #outbox: Outbox;
+  readonly #abridged: Abridged;
   readonly #routes = new Routes();
   readonly #moves: Moves;
   readonly router: Router;
@@ -108,6 +117,7 @@ export class Entities {
     this.#options = options;
     this.#system = system;
     this.#moves = new Moves(system);
+    this.#abridged = new Abridged(node);
     const answering = (): string[] => options.peers().filter((peer) => !this.#isSilent(peer));
     this.#copies = new CopyKeeper({
       codec,
@@ -234,14 +244,28 @@ export class Entities {
     return actor(ENTITIES, (self) =>
       checkingArguments({
         ...this.view.methods(self),
-        beat: (beat: Beat) => this.#step({ type: 'beat', beat }),
+        beat: (beat: WholeBeat) => {
+          this.#abridged.gotBeat(beat);
+          if (beat.outline !== undefined) this.#hasOutline(beat.from, beat.outline);
+          this.#step({ type: 'beat', beat });
+        },
+        pulse: (...pulse: Pulse) => {
+          const beat = this.#abridged.beatOf(pulse);
+          if (beat === undefined) this.#hasOutline(pulse[0], 0);
+          else this.#step({ type: 'beat', beat });
+        },
+        hasOutline: (node: string, outline: number) => this.#abridged.confirmed(node, outline),
         report: (report: Report, hops: number) => {
+          if (hops === 1) this.#abridged.gotReport(report);
           const reply = self.deferReply<Reply | undefined>();
-          this.#reports += 1;
-          const id = this.#reports;
-          this.#answers.set(id, reply.reply);
-          if (this.#machine.isCoordinator) this.#checkKinds(report);
-          this.#step({ type: 'reported', report, hops, id });
+          this.#reported(report, hops, reply.reply);
+          return reply;
+        },
+        reportAgain: (short: ShortReport) => {
+          const report = this.#abridged.reportOf(short);
+          if (report === undefined) return false;
+          const reply = self.deferReply<ShortReply | undefined>();
+          this.#reported(report, 1, (answer) => reply.reply(answer && shortReply(answer, report)));
           return reply;
         },
         reportNow: () => this.#step({ type: 'report' }),
@@ -308,7 +332,9 @@ export class Entities {
         this.#hosted.get(action.entity)!.mail.reportLost(action.from, action.keys);
         break;
       case 'beat':
-        for (const node of action.to) this.#cast(node, 'beat', [action.beat]);
+        for (const [at, beat] of this.#abridged.beats(action.beat, action.to).entries())
+          if ('from' in beat) this.#cast(action.to[at]!, 'beat', [beat]);
+          else this.#cast(action.to[at]!, 'pulse', beat);
         break;
       case 'report now':
         for (const node of action.to) this.#cast(node, 'reportNow', []);
@@ -386,15 +412,26 @@ export class Entities {
     }
   }
 
+  #hasOutline(node: string, outline: number): void {
+    if (!this.#isStopped) this.#cast(node, 'hasOutline', [this.#system.node, outline]);
+  }
+
+  #reported(report: Report, hops: number, answer: (reply: Reply | undefined) => void): void {
+    this.#reports += 1;
+    this.#answers.set(this.#reports, answer);
+    if (this.#machine.isCoordinator) this.#checkKinds(report);
+    this.#step({ type: 'reported', report, hops, id: this.#reports });
+  }
+
   #answer(id: number, reply: Reply | undefined): void {
     this.#answers.get(id)?.(reply);
     this.#answers.delete(id);
   }
 
   async #sendReport({ to, report, hops, id }: Extract<HostAction, { type: 'send report' }>): Promise<void> {
-    const reply = (await this.#call(to, 'report', [report, hops]).catch(() => undefined)) as
-      | Reply
-      | undefined;
+    const call = (method: HostMethod, sent: unknown) => this.#call(to, method, [sent, hops]);
+    const answer = id === undefined ? this.#abridged.report(to, report, call) : call('report', report);
+    const reply = (await answer.catch(() => undefined)) as Reply | undefined;
     if (id === undefined) this.#step({ type: 'replied', reply });
     else this.#answer(id, reply);
   }
@@ -478,6 +515,7 @@ export class Entities {
 
   nodeDown(node: string): void {
     this.router.nodeDown(node);
+    this.#abridged.forget(node);
     this.#routes.forgetLeaving(node);
     this.#step({ type: 'nodedown', node });
   }

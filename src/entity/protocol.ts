@@ -21,6 +21,7 @@ import {
   string,
 } from '../term/shape.ts';
 import type { Transfer } from './driver.ts';
+import type { ShortReply, ShortReport, WholeBeat } from './placement/abridged.ts';
 import type { EntityReport, Give, Part, Reply, Report, TableData } from './placement/coordinator.ts';
 import type { Beat } from './placement/hearing.ts';
 import { shardsOf } from './placement/shards.ts';
@@ -33,7 +34,7 @@ const strings = listOf(string);
 const moves = listOf(positions(shard, string));
 const part = optional(fields<Part>({ id: string, ageMs: number }));
 
-const beat = fields<Beat>({
+const beat = fields<WholeBeat>({
   from: string,
   creation: number,
   port: optional(integer(0, 0xffff)),
@@ -43,9 +44,10 @@ const beat = fields<Beat>({
   ageMs: number,
   coordinatorMs: number,
   lostAgeMs: number,
+  outline: optional(number),
 });
 
-const report = fields<Report>({
+const OF_REPORT = {
   host: string,
   creation: number,
   number,
@@ -55,6 +57,12 @@ const report = fields<Report>({
   partSize: number,
   coordinator: string,
   coordinatorMs: number,
+  table: string,
+  part,
+};
+const shortReport = fields<ShortReport>({ ...OF_REPORT, sameAs: number });
+const report = fields<Report>({
+  ...OF_REPORT,
   neighbours: strings,
   entities: recordOf(
     fields<EntityReport>({
@@ -66,8 +74,6 @@ const report = fields<Report>({
       given: moves,
     }),
   ),
-  table: string,
-  part,
 });
 
 const table = fields<TableData>({
@@ -75,16 +81,17 @@ const table = fields<TableData>({
   entities: recordOf(fields({ hosts: strings, owners: listOf(integer(-1, Number.MAX_SAFE_INTEGER)) })),
 });
 
-const reply = fields<Reply>({
+const OF_REPLY = {
   isAnswer: boolean,
-  leases: recordOf(number),
   partSize: number,
   part,
   take: recordOf(shards),
   give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
   stay: strings,
   table: optional(table),
-});
+};
+const reply = fields<Reply>({ ...OF_REPLY, leases: recordOf(number) });
+const shortReply = optional(fields<ShortReply>({ ...OF_REPLY, leases: optional(recordOf(number)) }));
 
 const transfer = fields<Transfer>({
   entity: string,
@@ -131,6 +138,9 @@ const method = (args: readonly Shape[], answer = anything): Method => ({ args: p
 const METHODS = {
   beat: method([beat]),
   report: method([report, number], optional(reply)),
+  pulse: method([string, number, number, optional(number), number, number, number]),
+  hasOutline: method([string, number]),
+  reportAgain: method([shortReport], (answer) => (answer === false ? undefined : shortReply(answer))),
   reportNow: method([]),
   take: method([transfer], fields({ shards, running: strings })),
   state: method([string, string, string, optional(envelope), optional(boolean), optional(boolean)]),
@@ -189,7 +199,7 @@ function withNames(beat: Partial<Beat> | undefined): unknown {
   if (!((beat?.from as unknown) instanceof Uint8Array) || !Array.isArray(beat!.hears)) return beat;
   const text = (name: unknown): unknown => (name instanceof Uint8Array ? Buffer.from(name).toString() : name);
   const hears = beat!.hears.map((pair) => (Array.isArray(pair) ? pair.map(text) : pair));
-  return { ...beat, from: text(beat!.from), coordinator: text(beat!.coordinator), hears };
+  return { ...beat, from: text(beat!.from), coordinator: text(beat!.coordinator), hears, outline: undefined };
 }
 
 /** Returns handlers that throw a TypeError for arguments of a wrong form. */

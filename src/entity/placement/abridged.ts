@@ -1,0 +1,138 @@
+/**
+ * Shortens the heartbeats and reports that hosts send each second: what has not changed since the receiver
+ * last got it is left out, and the receiver puts it back. So an idle cluster exchanges little, however many
+ * nodes and entities it has.
+ *
+ * A whole heartbeat has the number of its *outline*: its names and addresses. A receiver that confirms this
+ * number gets only the times from then on, until the outline changes. Earlier releases confirm nothing, so
+ * they always get whole heartbeats and reports.
+ */
+import type { Reply, Report } from './coordinator.ts';
+import { type Beat, LEASE_MS } from './hearing.ts';
+
+export type WholeBeat = Beat & { readonly outline?: number | undefined };
+
+/** `echoMs` is the receiver's time in `hears`. */
+export type Pulse = readonly [
+  from: string,
+  outline: number,
+  sentMs: number,
+  echoMs: number | undefined,
+  ageMs: number,
+  coordinatorMs: number,
+  lostAgeMs: number,
+];
+
+/** Its entities and neighbours are those of the whole report with this number. */
+export type ShortReport = Omit<Report, 'entities' | 'neighbours'> & { readonly sameAs: number };
+
+/** Without `leases`, each entity has a whole lease. */
+export type ShortReply = Omit<Reply, 'leases'> & { readonly leases: Reply['leases'] | undefined };
+
+interface Peer {
+  /** Our outline that it has confirmed. */
+  confirmed?: number;
+  /** Our last whole report that it has answered. */
+  answered?: { readonly number: number; readonly text: string };
+  /** Its last whole heartbeat and report. */
+  beat?: WholeBeat;
+  report?: Report;
+}
+
+export class Abridged {
+  readonly #self: string;
+  readonly #peers = new Map<string, Peer>();
+  #outline = { number: 0, text: '' };
+
+  constructor(self: string) {
+    this.#self = self;
+  }
+
+  /** Called when a connection is lost. */
+  forget(node: string): void {
+    this.#peers.delete(node);
+  }
+
+  #peer(node: string): Peer {
+    if (!this.#peers.has(node)) this.#peers.set(node, {});
+    return this.#peers.get(node)!;
+  }
+
+  // ---- Heartbeats ----
+
+  /** Returns what each of the nodes gets. */
+  beats(beat: Beat, to: readonly string[]): (WholeBeat | Pulse)[] {
+    const { from, port, coordinator, hears, sentMs, ageMs, coordinatorMs, lostAgeMs } = beat;
+    const echoes = new Map(hears);
+    const text = JSON.stringify([port, coordinator, ...echoes.keys()]);
+    if (text !== this.#outline.text) this.#outline = { number: this.#outline.number + 1, text };
+    const outline = this.#outline.number;
+    return to.map((node) =>
+      this.#peers.get(node)?.confirmed === outline
+        ? [from, outline, sentMs, echoes.get(node), ageMs, coordinatorMs, lostAgeMs]
+        : { ...beat, outline },
+    );
+  }
+
+  confirmed(node: string, outline: number): void {
+    this.#peer(node).confirmed = outline;
+  }
+
+  gotBeat(beat: WholeBeat): void {
+    this.#peer(beat.from).beat = beat;
+  }
+
+  /** Returns undefined if this node does not know the outline. */
+  beatOf([from, outline, sentMs, echoMs, ageMs, coordinatorMs, lostAgeMs]: Pulse): Beat | undefined {
+    const whole = this.#peers.get(from)?.beat;
+    if (whole?.outline !== outline) return undefined;
+    // A node uses only its own time in `hears`.
+    const hears = whole.hears.map((one) =>
+      one[0] === this.#self ? ([one[0], echoMs ?? one[1]] as const) : one,
+    );
+    return { ...whole, sentMs, hears, ageMs, coordinatorMs, lostAgeMs };
+  }
+
+  // ---- Reports ----
+
+  /** Sends our own report, in short if it can. */
+  async report(
+    to: string,
+    report: Report,
+    call: (method: 'report' | 'reportAgain', sent: Report | ShortReport) => Promise<unknown>,
+  ): Promise<Reply | undefined> {
+    const { entities, neighbours, ...rest } = report;
+    const peer = this.#peer(to);
+    const text = JSON.stringify([entities, neighbours]);
+    if (peer.confirmed !== undefined && peer.answered?.text === text) {
+      const reply = (await call('reportAgain', { ...rest, sameAs: peer.answered.number })) as
+        | ShortReply
+        | undefined
+        | false;
+      if (reply !== false) return reply && { ...reply, leases: reply.leases ?? wholeLeases(report) };
+    }
+    const reply = (await call('report', report)) as Reply | undefined;
+    peer.answered = { number: report.number, text };
+    return reply;
+  }
+
+  gotReport(report: Report): void {
+    this.#peer(report.host).report = report;
+  }
+
+  /** Returns undefined if this node does not know the whole report. */
+  reportOf({ sameAs, ...short }: ShortReport): Report | undefined {
+    const whole = this.#peers.get(short.host)?.report;
+    if (whole?.number !== sameAs || whole.creation !== short.creation) return undefined;
+    return { ...short, entities: whole.entities, neighbours: whole.neighbours };
+  }
+}
+
+export function shortReply(reply: Reply, { entities }: Report): ShortReply {
+  const isWhole = Object.keys(entities).every((entity) => reply.leases[entity] === LEASE_MS);
+  const take = Object.fromEntries(Object.entries(reply.take).filter(([, shards]) => shards.length > 0));
+  return { ...reply, take, leases: isWhole ? undefined : reply.leases };
+}
+
+const wholeLeases = ({ entities }: Report): Reply['leases'] =>
+  Object.fromEntries(Object.keys(entities).map((entity) => [entity, LEASE_MS]));
