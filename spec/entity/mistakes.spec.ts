@@ -228,8 +228,18 @@ describe('an entity', () => {
     expect(logged('clock/x has no handler for its alarm "alarm"')).toBe(true);
   });
 
-  it('cannot have the name of a process that belongs to the node itself', async () => {
-    await expect(cluster.start(A, { entities: [entity('logger', () => ({}))] })).rejects.toThrow(
+  it.each(['user', 'logger', 'pg'])(
+    'can be called %s, although each node has a process of this name',
+    async (name) => {
+      const Named = entity(name, (_self, key) => ({ hi: () => `hi ${key}` }));
+      await cluster.start(A, { entities: [Named] });
+      const caller = await cluster.start('caller@caller.sim');
+      expect(await cluster.run(caller.call(Named('ada'), 'hi'))).toBe('hi ada');
+    },
+  );
+
+  it('cannot have the name of another process that belongs to the node itself', async () => {
+    await expect(cluster.start(A, { entities: [entity('net_kernel', () => ({}))] })).rejects.toThrow(
       /entities: expected names that the node itself does not use/,
     );
   });

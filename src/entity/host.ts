@@ -8,7 +8,7 @@ import { messageOf } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import { atMost } from '../platform/wait.ts';
 import { asService } from '../process/as-service.ts';
-import { At } from '../process/destination.ts';
+import { At, entranceName } from '../process/destination.ts';
 import { STOP_MS } from '../process/shutdown.ts';
 import type { ProcessSystem } from '../process/system.ts';
 import type { AnyActor } from '../process/types.ts';
@@ -233,7 +233,7 @@ export class Entities {
 
   services(): { readonly name: string; readonly actor: AnyActor; readonly args: readonly [] }[] {
     const doors = [...this.#hosted.values()].map(({ name, definition }) => ({
-      name,
+      name: entranceName(name),
       actor: doorOf(definition, this.router),
       args: [] as const,
     }));

@@ -299,6 +299,8 @@ export class HostedEntity implements EntityOwner {
     this.#unsendable.checkStarted();
     void this.mail.askForLate(nowMs);
     this.#stopIdle(nowMs);
+    const warning = (this.definition.options.storage as Partial<RealStorage> | undefined)?.takeWarning?.();
+    if (warning !== undefined) this.#links.system.logger.warn('process', warning);
   }
 
   #startSingleton(): void {

@@ -121,7 +121,11 @@ export class SystemTree {
     // For each entity, one of these children has the entity's name.
     const taken = this.#names.find((name, index) => this.#names.indexOf(name) !== index);
     if (taken !== undefined)
-      throw wrongOption('entities', 'names that the node itself does not use', show(taken));
+      throw wrongOption(
+        'entities',
+        'names that the node itself does not use, because it registers a process with the name of each entity. Rename the entity',
+        show(taken),
+      );
     this.#root = supervisor(SYSTEM_SUPERVISOR, { intensity: INTENSITY, period: PERIOD_MS }, () => children);
   }
 

@@ -82,9 +82,16 @@ export function addressOf(text: string): RoutedAddress {
   return new EntityAddress(entity, key.join('/'));
 }
 
+/** Processes of Erlang's tradition that each node has. */
+const TAKEN_NAMES = new Set(['beamish', 'epmd', 'logger', 'pg', 'rex', 'user']);
+
+/** The name of the process that takes the messages for an entity. */
+export const entranceName = (entity: string): string =>
+  TAKEN_NAMES.has(entity) ? `${entity}_entity` : entity;
+
 /** The process through which `node` takes messages from other nodes for such an address. */
 export function entranceOf({ entity }: RoutedAddress, node: string): At {
-  return new At(node, atom(entity));
+  return new At(node, atom(entranceName(entity)));
 }
 
 /** Many addresses have the same entrance, so a request also contains the key. */

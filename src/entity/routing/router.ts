@@ -282,7 +282,7 @@ export class Router implements AddressRouter {
     this.#queues.delete(fullKey(to.entity, to.key));
     const { node, outside, sink } = this.#system;
     for (const one of refusedBy)
-      sink.sendName(outside.pid, one, atom(to.entity), tuple(SENDS_AGAIN, node, to.key));
+      sink.sendName(outside.pid, one, entranceOf(to, one).name, tuple(SENDS_AGAIN, node, to.key));
     // If the first message must wait again, the other messages wait behind it.
     for (const { order, send } of waiting)
       try {

@@ -62,6 +62,8 @@ export interface RealStorage extends Storage {
   readonly [REAL]: string;
   /** The number of the format in which it writes. @default 1 */
   readonly format?: number;
+  /** Returns a danger that it has noticed since the last call. The host logs it. */
+  takeWarning?(): string | undefined;
 }
 
 /**

@@ -9,6 +9,7 @@ import { checkText } from '../../checks.ts';
 import { FencedError, messageOf, OptionsError } from '../../errors.ts';
 import { shardsOf } from '../placement/shards.ts';
 import { REAL, type RealStorage, type Storage } from './index.ts';
+import { Sharing } from './sqlite-sharing.ts';
 import { StateCodec } from './state-codec.ts';
 
 /** The parts of `node:sqlite` that this file uses. The types of Node.js 20 do not have this module. */
@@ -45,9 +46,14 @@ const RETRY_MS = 20;
 const FORMAT = 1;
 const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
 
+/**
+ * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.
+ */
 const SCHEMA = `
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = FULL;
+  PRAGMA fullfsync = ON;
+  PRAGMA secure_delete = ON;
   CREATE TABLE IF NOT EXISTS entities (key TEXT PRIMARY KEY, token BLOB, state BLOB, shard INTEGER, alarm REAL);
   CREATE INDEX IF NOT EXISTS entities_alarms ON entities (shard, alarm) WHERE alarm IS NOT NULL;
 `;
@@ -62,6 +68,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 ];
 
 const STATEMENTS = {
+  dataVersion: 'PRAGMA data_version',
   open: `INSERT INTO entities (key, token) VALUES (?, randomblob(16))
     ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state, shard`,
   save: 'UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ? WHERE key = ? AND token IN (?, ?)',
@@ -120,6 +127,7 @@ export function sqlite(file: string): Storage {
   let database: Database | undefined;
   let place = '';
   let statements: Statements;
+  const sharing = new Sharing(file);
   const disconnect = (): void => {
     const closed = database;
     database = undefined;
@@ -145,6 +153,7 @@ export function sqlite(file: string): Storage {
       throw error;
     }
     place = placeOf(file);
+    sharing.connected(String(opened.prepare('SELECT sqlite_version() AS version').get()!.version));
     database = opened;
     return opened;
   };
@@ -163,6 +172,7 @@ export function sqlite(file: string): Storage {
       const opened = connect();
       opened.exec('BEGIN IMMEDIATE');
       try {
+        sharing.writes(place, () => statements.dataVersion.get()!.data_version);
         for (const step of steps) step.run(statements);
         opened.exec('COMMIT');
       } catch (error) {
@@ -227,6 +237,7 @@ export function sqlite(file: string): Storage {
   const storage: RealStorage = {
     [REAL]: 'sqlite()',
     place: resolve(file),
+    takeWarning: () => sharing.takeWarning(),
     open: async (key) => {
       const { row, opened } = await run((prepared) => ({
         row: prepared.open.get(toText(key))!,

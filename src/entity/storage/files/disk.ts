@@ -59,6 +59,21 @@ export async function readIfThere(file: string): Promise<Buffer | undefined> {
   }
 }
 
+/**
+ * An NFS client remembers for up to a minute that a name is missing in a folder. When the folder is opened,
+ * the client asks the server whether it has changed (nfs(5), "Close-to-open cache consistency").
+ */
+export async function refresh(folder: string): Promise<void> {
+  await isDone(
+    open(folder, 'r').then((handle) => handle.close()),
+    'ENOENT',
+    'ENOTDIR',
+    'EPERM',
+    'EACCES',
+    'EISDIR',
+  );
+}
+
 /** Resolves when the folder exists and, unless `isLasting` is false, is on the disk. */
 export async function makeFolder(folder: string, isLasting = true): Promise<void> {
   const first = await mkdir(folder, { recursive: true }).catch((cause: unknown) => {

@@ -77,8 +77,9 @@ function isNewer(name: string, than: string): boolean {
 
 async function clear(folder: string): Promise<void> {
   for (let tries = 1; ; tries += 1) {
-    for (const name of await list(folder)) await rm(join(folder, name), { recursive: true, force: true });
     try {
+      // On NFS, a file that another program has open is only renamed, and then cannot be removed (EBUSY).
+      for (const name of await list(folder)) await rm(join(folder, name), { recursive: true, force: true });
       await rmdir(folder);
       return;
     } catch (error) {

@@ -11,7 +11,7 @@ import { FencedError } from '../../../errors.ts';
 import type { Opened, SaveDetails } from '../index.ts';
 import type { StateCodec } from '../state-codec.ts';
 import type { AlarmFiles } from './alarm-files.ts';
-import { isCode, isDone, makeFolder, readIfThere, replaceFile, sync, write } from './disk.ts';
+import { isCode, isDone, makeFolder, readIfThere, refresh, replaceFile, sync, write } from './disk.ts';
 import { dropFence, otherProgram, takeFence } from './fence.ts';
 import { migrate } from './format-1.ts';
 import { pathOf } from './names.ts';
@@ -55,6 +55,12 @@ export class KeyFiles {
       const own = await takeFence(pathOf(join(this.#root, 'open'), key));
       try {
         let bytes = await readIfThere(file);
+        if (bytes === undefined) {
+          // Another machine may have made the file, or the folder of the entity.
+          await refresh(join(this.#root, 'keys'));
+          await refresh(dirname(file));
+          bytes = await readIfThere(file);
+        }
         while (
           bytes === undefined &&
           (await migrate(this.#root, key, own, (state) => this.#codec.decode(state)))
