@@ -33,6 +33,7 @@ import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
 import { discoveryRows } from './rows/discovery.ts';
 import { elixirRows } from './rows/elixir.ts';
 import { entityRows } from './rows/entities.ts';
+import { entityLoadRows } from './rows/entity-load.ts';
 import { foreignRows } from './rows/foreign.ts';
 import { globalRows } from './rows/global.ts';
 import { groupRows } from './rows/groups.ts';
@@ -83,6 +84,7 @@ const ROWS: readonly Row[] = [
   ...globalRows,
   ...groupRows,
   ...entityRows,
+  ...entityLoadRows,
   ...liveRows,
   ...meshRows,
   ...simulationRows,

@@ -178,6 +178,11 @@ export function storageCases(make: () => Storage | Promise<Storage>, runs = 20):
       expect(await due(7, atMs + 50)).toEqual([]);
       expect(await due(7, atMs + 101)).toEqual(['a']);
       expect(await due(8, atMs + 1)).toEqual(['d']);
+      await save('e', 1_023, atMs);
+      await save('f', 1_022, atMs + 2);
+      if (storage.dueShards === undefined) return;
+      expect(await storage.dueShards(atMs + 1)).toEqual(expect.arrayContaining([8, 1_023]));
+      expect(await storage.dueShards(atMs + 1)).not.toContain(1_022);
     });
 
     it('lists the keys of one entity that have a state', async () => {

@@ -72,7 +72,7 @@ it('what an idle connection carries grows neither with the entities nor with the
     const read = () => {
       const { readBytes, writtenBytes } = all[1]!
         .inspect()
-        .connections.find(({ node }) => node === names[0])!;
+        .connections.find(({ name }) => name === names[0])!;
       return readBytes + writtenBytes;
     };
     const before = read();

@@ -1,9 +1,18 @@
 /** What `sqlite()` does, also when its file is locked, damaged, replaced or of another program. */
-import { copyFileSync, existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { storageCases } from '../../examples/postgres/storage-cases.ts';
+import { losesCommits, Sharing } from '../../src/entity/storage/sqlite-sharing.ts';
 import { type EntitySelf, entity, FencedError, type Storage, sqlite, startNode } from '../../src/index.ts';
 import { needsSqlite } from '../support/needs.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
@@ -38,6 +47,36 @@ describe('sqlite()', needsSqlite, () => {
 
   it('loses no acknowledged save of several programs that are killed', () =>
     expectKillsLoseNothing('sqlite', newFile()));
+
+  it('leaves nothing of a removed key in the file', async () => {
+    const file = newFile();
+    const storage = sqlite(file);
+    await save(storage, 'person/lovelace', 'secret-illness');
+    await save(storage, 'person/ben', 'none');
+    await storage.remove('person/lovelace', (await storage.open('person/lovelace')).token);
+    await storage.close!();
+    expect(readFileSync(file, 'latin1')).not.toMatch(/lovelace|secret-illness/);
+  });
+
+  it('warns once if another process writes the file, and its SQLite can lose commits then', () => {
+    expect(['3.44.5', '3.47.2', '3.50.6', '3.51.2'].every(losesCommits)).toBe(true);
+    expect(['3.44.6', '3.50.7', '3.51.3', '3.52.0', '4.0.0'].some(losesCommits)).toBe(false);
+    const [one, other] = [new Sharing('a.db'), new Sharing('a.db')];
+    for (const sharing of [one, other]) sharing.connected('3.50.4');
+    const write = (sharing: Sharing, dataVersion: number) => {
+      sharing.writes('inode', () => dataVersion);
+      return sharing.takeWarning();
+    };
+    // Another connection of this thread is no danger.
+    expect([write(one, 1), write(one, 1), write(other, 1), write(one, 2)]).toEqual([
+      undefined,
+      undefined,
+      undefined,
+      undefined,
+    ]);
+    expect(write(one, 3)).toMatch(/another OS process writes a.db too, and SQLite 3.50.4/);
+    expect(write(one, 4)).toBeUndefined();
+  });
 
   it('waits for a lock of another program while the event loop goes on', async () => {
     const file = newFile();

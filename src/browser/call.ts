@@ -49,6 +49,7 @@ export class Call {
   /** How many items were asked for and have not arrived. */
   #wanted = 0;
   #failures = 0;
+  #wasSent = false;
   #limit: ReturnType<typeof setTimeout> | undefined;
   #pause: ReturnType<typeof setTimeout> | undefined;
 
@@ -90,6 +91,7 @@ export class Call {
       return;
     }
     this.#phase = 'sent';
+    this.#wasSent = true;
     this.#socket.send(text);
   }
 
@@ -190,6 +192,7 @@ export class Call {
         new LiveError({
           code: 'CallTimeoutError',
           message: `${this.#what} ${what} within ${limitMs} ms${why}`,
+          mayHaveRun: this.#wasSent,
         }),
       );
     }, limitMs);
@@ -200,7 +203,7 @@ export class Call {
   }
 
   #fail(failure: Failure): void {
-    const error = new LiveError(failure);
+    const error = new LiveError(this.#wasSent ? failure : { ...failure, mayHaveRun: false });
     this.#forget();
     this.#reject(error);
     this.#inbox?.failed(error);

@@ -6,12 +6,15 @@ export class LiveError extends Error {
   readonly code: LiveErrorCode;
   /** The `data` of a `ReplyError`. */
   readonly data: unknown;
+  /** False if the method has not run and never will, so that the call can be repeated safely. */
+  readonly mayHaveRun: boolean;
 
   /** @internal */
-  constructor({ code, message, data }: Failure) {
+  constructor({ code, message, data, mayHaveRun = true }: Failure) {
     super(message);
     this.name = 'LiveError';
     this.code = code;
     this.data = data;
+    this.mayHaveRun = mayHaveRun;
   }
 }

@@ -31,6 +31,8 @@ export interface Failure {
   readonly code: LiveErrorCode;
   readonly message: string;
   readonly data?: unknown;
+  /** @default true */
+  readonly mayHaveRun?: boolean;
 }
 
 export type FromPage =

@@ -269,9 +269,11 @@ export class Page {
 
   /** A page learns only what a method wants to tell it. Names of nodes and stacks go to the log. */
   #failureOf(what: string, error: unknown): Failure {
+    const hasNotRun = error instanceof Refusal || (error instanceof BeamishError && !error.mayHaveRun);
     const failed = (code: Failure['code'], why: string): Failure => ({
       code,
       message: `the call of ${what} failed: ${why}`,
+      ...(hasNotRun && { mayHaveRun: false }),
     });
     if (error instanceof Refusal) return failed(error.code, error.message);
     const { logger } = this.#o.system;
@@ -328,6 +330,7 @@ class Refusal extends Error {
 const tooMany = (what: string, count: string, limit: string): Failure => ({
   code: 'LimitError',
   message: `the call of ${what} was refused: this user has ${count} already (limits.${limit}). Retry when one has ended`,
+  mayHaveRun: false,
 });
 
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;

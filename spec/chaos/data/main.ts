@@ -1,5 +1,6 @@
 /**
  * `npm run test:chaos -- --plan data --minutes 60 --seed 1`: five programs host entities with each storage, and call them all the time.
+ * Other keys get alarms, and are removed (`alarms.ts`).
  * Meanwhile, programs are killed, suspended and restarted, the network is cut, and disks are full. Each round has its own keys. At its end,
  * the whole history of each key must agree with what `examples/entities/README.md` promises. The exit code is 1 if one does not.
  *
@@ -12,6 +13,7 @@ import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
 import { mountDisk } from '../../support/netns/ip.ts';
 import { bundle, removeBundles } from '../bundle.ts';
 import { Network } from '../network.ts';
+import { type Errand, problemOf, runErrand, silentAlarms } from './alarms.ts';
 import { startDatabase } from './database.ts';
 import { excuseFor, mayFail } from './excuses.ts';
 import { type FaultKind, Faults } from './faults.ts';
@@ -21,6 +23,7 @@ import { PROGRAMS, Programs } from './programs.ts';
 
 const KEYS = 4;
 const CALL_EVERY_MS = 40;
+const ERRAND_EVERY_MS = 400;
 const ROUND_MS = 60_000;
 /** After the last fault, the nodes connect again, and only one process of each key remains. */
 const RECOVERY_MS = 25_000;
@@ -78,22 +81,52 @@ if (process.getBuiltinModule('node:sqlite') !== undefined) storages.push('sqlite
 if (database !== '') storages.push('postgres');
 await Promise.all(Array.from({ length: PROGRAMS }, (_, index) => programs!.start(index)));
 
-const counts = { calls: 0, failed: 0, rounds: 0, problems: 0 };
+const counts = { calls: 0, failed: 0, rounds: 0, alarms: 0, removals: 0, problems: 0 };
 const errors = new Map<string, number>();
 /** The last numbers of keys of earlier rounds. */
 const finals = new Map<string, Call>();
 const numbers = (): string => {
   const caused = Object.entries(faults.counts).map(([kind, count]) => `${kind} ${count}`);
-  return `${counts.rounds} rounds, ${counts.calls} calls, ${counts.failed} failed; faults: ${caused.join(', ')}; ${counts.problems} problems`;
+  return `${counts.rounds} rounds, ${counts.calls} calls, ${counts.failed} failed, ${counts.alarms} alarms, ${counts.removals} removals; faults: ${caused.join(', ')}; ${counts.problems} problems`;
 };
 
 function keepCalling(keys: readonly string[]): () => void {
   const timer = setInterval(() => {
     const from = pick(programs!.running);
     if (from === undefined) return;
-    void programs!.call(from, pick(storages)!, pick(keys)!, random.between(0, 2) === 0).then(count);
+    void programs!
+      .call(from, pick(storages)!, pick(keys)!, random.between(0, 2) === 0 ? 'read' : 'add')
+      .then(count);
   }, CALL_EVERY_MS);
   return () => clearInterval(timer);
+}
+
+/** Returns a function that ends the errands, and resolves with them. */
+function keepReminding(round: number): () => Promise<Errand[]> {
+  const errands: Promise<Errand>[] = [];
+  const timer = setInterval(() => {
+    const from = pick(programs!.running);
+    const storage = pick(storages.filter((name) => name !== 'none'))!;
+    const { length } = errands;
+    if (from !== undefined)
+      errands.push(runErrand(programs!, from, storage, `${round}-alarm-${length}`, length % 2 === 0));
+  }, ERRAND_EVERY_MS);
+  return () => {
+    clearInterval(timer);
+    return Promise.all(errands);
+  };
+}
+
+async function checkErrands(all: readonly Errand[]): Promise<void> {
+  const errands = all.filter(({ storage }) => excuseFor(storage, faults.done).keeps === 'always');
+  for (const problem of await silentAlarms(programs!, errands)) report(problem, problem.calls[0]!.key);
+  const check = async (errand: Errand): Promise<void> => {
+    const final = await readFinally(errand.storage, errand.key);
+    const problem = final && problemOf(errand, final);
+    if (problem !== undefined) report(problem, errand.remind.key);
+    counts[errand.remove === undefined ? 'alarms' : 'removals'] += 1;
+  };
+  await Promise.all(errands.map(check));
 }
 
 function count({ error }: Call): void {
@@ -113,7 +146,7 @@ async function readFinally(storage: StorageName, key: string): Promise<Call | un
   const untilMs = performance.now() + READ_LIMIT_MS;
   const failed: Call[] = [];
   while (performance.now() < untilMs) {
-    const call = await programs!.call(pick(programs!.running)!, storage, key, true);
+    const call = await programs!.call(pick(programs!.running)!, storage, key, 'read');
     if (call.numbers !== undefined) return call;
     failed.push(call);
     await sleep(500);
@@ -176,10 +209,13 @@ async function run(number: number): Promise<void> {
   programs!.log = [];
   faults.done = [];
   const stopCalling = keepCalling(keys);
+  const stopReminding = keepReminding(number);
   await causeFaults(ROUNDS[number % ROUNDS.length]!);
+  const errands = stopReminding();
   await sleep(RECOVERY_MS);
   stopCalling();
   await programs!.answered();
+  await checkErrands(await errands);
   for (const key of keys)
     for (const final of await Promise.all(storages.map((storage) => readFinally(storage, key))))
       if (final !== undefined) finals.set(final.key, final);

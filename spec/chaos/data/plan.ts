@@ -11,3 +11,6 @@ export const isRefused = (number: number): boolean => number % 20 === 0;
 /** A program prints this word and the milliseconds if it has stood still for longer than `STALL_MS`. */
 export const STALLED = 'stalled ';
 export const STALL_MS = 1_000;
+
+/** A program prints this, and the whole key, when the handler of an alarm succeeds. */
+export const RANG = 'rang: ';

@@ -19,13 +19,13 @@ import {
 } from 'beamish';
 import { Pool } from 'pg';
 import { postgres } from '../../../examples/postgres/storage.ts';
-import { DISKS, isRefused, STALL_MS, STALLED, type StorageName } from './plan.ts';
+import { DISKS, isRefused, RANG, STALL_MS, STALLED, type StorageName } from './plan.ts';
 
 export interface Request {
   readonly id: number;
   readonly storage: StorageName;
   readonly key: string;
-  /** Undefined reads the numbers. */
+  readonly method: 'read' | 'add' | 'remind' | 'remove';
   readonly add: number | undefined;
 }
 
@@ -39,6 +39,7 @@ const IDLE_MS = 20_000;
 const CALL_LIMIT_MS = 10_000;
 const DRAIN_MS = 30_000;
 const TICK_MS = 250;
+const LATEST_ALARM_S = 30;
 
 const [name = '', database = '', ...others] = process.argv.slice(2);
 
@@ -46,11 +47,22 @@ const [name = '', database = '', ...others] = process.argv.slice(2);
 const numbers = (storageName: StorageName, options: EntityOptions<number[]>) =>
   entity(
     storageName,
-    (self: EntitySelf<number[]>, _key: string, saved: number[] = []) => {
+    (self: EntitySelf<number[]>, key: string, saved: number[] = []) => {
       let all = saved;
       self.onSave(() => all);
+      self.onAlarm((name, { attempt }) => {
+        all = [...all, -Number(name)];
+        if (attempt <= Number(name) % 3) throw new Error('the handler fails on purpose');
+        console.log(`${RANG}${storageName}/${key}`);
+      });
       return {
         read: () => all,
+        remind: async (number: number) => {
+          all = [...all, number];
+          await self.alarm({ in: 1_000 * (number % LATEST_ALARM_S) }, String(number));
+          return all;
+        },
+        remove: () => self.remove().then((): number[] => []),
         add: async (number: number) => {
           if (isRefused(number)) throw new ReplyError('refused');
           all = [...all, number];
@@ -91,10 +103,10 @@ const node = await startNode({
   stopOnSignals: { drain: DRAIN_MS },
 });
 
-async function answer({ id, storage, key, add }: Request): Promise<Answer> {
+async function answer({ id, storage, key, method, add }: Request): Promise<Answer> {
   try {
     const client = node.client(entityAt<Numbers>(storage, key), { timeout: CALL_LIMIT_MS });
-    return { id, numbers: await (add === undefined ? client.read() : client.add(add)) };
+    return { id, numbers: await client[method](add!) };
   } catch (error) {
     return { id, error: String(error) };
   }

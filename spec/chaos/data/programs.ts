@@ -105,9 +105,10 @@ export class Programs {
   }
 
   /** Resolves with the recorded call, also if it failed. */
-  call(from: number, storage: StorageName, key: string, isRead: boolean): Promise<Call> {
+  call(from: number, storage: StorageName, key: string, method: Request['method']): Promise<Call> {
     this.#lastId += 1;
-    const request: Request = { id: this.#lastId, storage, key, add: isRead ? undefined : this.#lastId };
+    const add = method === 'add' || method === 'remind' ? this.#lastId : undefined;
+    const request: Request = { id: this.#lastId, storage, key, method, add };
     return new Promise((done) => {
       const by = this.#programs[from]!;
       this.#open.set(request.id, { ...request, from, by, startMs: performance.now(), done });

@@ -134,7 +134,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a caller on another node gets no error when the called process ends',
     file: 'process/answers.ts',
-    find: 'this.#system.signals.monitorFrom(from, target, ref);',
+    find: 'this.#setDeadline(this.#system.signals.monitorFrom(from, target, ref), time);',
     replace: '',
     caughtBy: 'actorGuaranteesHold',
   },

@@ -265,7 +265,8 @@ export class DistDecoder {
         const ref = terms.readRef();
         const time = isTimed ? ([terms.readInteger(), terms.readInteger()] as const) : undefined;
         terms.receiver = target;
-        this.sink.call(from, target, ref, this.#payload(), time);
+        if (time === undefined) this.sink.call(from, target, ref, this.#payload());
+        else this.sink.call(from, target, ref, this.#payload(), time);
         return;
       }
       case op.REPLY: {
