@@ -113,6 +113,33 @@ describe('a failing alarm', () => {
     expect(rings.map(({ second }) => second)).toEqual([0, 1, 3, 8]);
   });
 
+  it('loses no cast, and keeps the order of those that waited', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { Order, node, order } = await world(cluster);
+    const notes = Array.from({ length: 100 }, (_, at) => `note ${at}`);
+    for (const note of notes) {
+      node.cast(Order('17'), 'note', note);
+      await cluster.advance(50);
+    }
+    expect(await cluster.run(order.read())).toEqual(notes);
+  });
+
+  it('is repeated by the next node without any call, and once after a long pause', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { Order, mail, rings } = await world(cluster);
+    await cluster.advance(2_000);
+    cluster.crash(A, { silently: false });
+    await cluster.start(B, { entities: [Order], log: 'silent' });
+    await cluster.until(() => rings.length === 3, { withinMs: 5_000 });
+    await cluster.advance(500);
+    cluster.pause(B);
+    await cluster.advance(7_200_000);
+    mail.isDown = false;
+    cluster.resume(B);
+    await cluster.advance(120_000);
+    expect(rings.map(({ attempt }) => attempt)).toEqual([1, 2, 1, 2]);
+  });
+
   it('shows in `inspect()` and in `locate()` of any node', async () => {
     await using cluster = new SimCluster({ seed: 1 });
     const { Order, node } = await world(cluster);

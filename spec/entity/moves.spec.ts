@@ -182,7 +182,7 @@ describe('a key whose node drains while a method runs', () => {
       await cluster.run(stopped);
       return count;
     };
-    return { a, b, kill, next, address: Count(key) };
+    return { a, b, kill, next, stopped, address: Count(key) };
   }
 
   it('goes on with its saved state if the old process crashes', async () => {
@@ -210,6 +210,13 @@ describe('a key whose node drains while a method runs', () => {
     await cluster.advance(1_000);
     expect(await next()).toBe(3);
     expect(cluster.timeline.toString()).not.toMatch(/is lost:|is dropped/);
+  });
+
+  it('does not hold up the drain if the new node is killed', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { stopped } = await moving(cluster, { storage: memory() });
+    cluster.crash(B, { silently: false });
+    await cluster.run(stopped, { withinMs: 7_000 });
   });
 
   it.each([

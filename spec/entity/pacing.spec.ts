@@ -68,6 +68,19 @@ describe('work that nobody waits for has few calls at the storage', () => {
     expect(load.most).toBeLessThan(MOST);
   });
 
+  it('when changed keys move during a burst of alarms, each of which rings once', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const { node, nodeOptions, all, load, rung } = await world(cluster, {});
+    const atMs = cluster.clock.wallMs() + 1_200;
+    await all((job) => Promise.all([job.plan(atMs), job.add()]));
+    const b = await cluster.start(B, nodeOptions);
+    await cluster.run(node.stop({ drain: 20_000 }));
+    await cluster.advance(3_000);
+    expect(rung.toSorted()).toEqual(KEYS.toSorted());
+    expect(load.most).toBeLessThan(2 * MOST);
+    expect(new Set(await all((job) => job.add(), b))).toEqual(new Set([2]));
+  });
+
   it('when many changed keys become idle', async () => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { node, all, load } = await world(cluster, { idleTimeout: 1_000 });

@@ -123,6 +123,16 @@ it('a call with a context carries its time to another node too', async () => {
   expect(results.filter(({ error }) => error === undefined).length).toBeGreaterThan(180);
 });
 
+it('a difference between the clocks of two nodes refuses no call, and does not prevent refusals', async () => {
+  for (const offsetMs of [-3_600_000, 3_600_000]) {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const { offer } = await world(cluster, 'an entity', 'another node');
+    cluster.clockSkew(B, { offsetMs });
+    expect((await offer(50)).filter(({ error }) => error !== undefined)).toEqual([]);
+    expect((await offer(300)).filter(({ error }) => error === undefined).length).toBeGreaterThan(180);
+  }
+});
+
 describe('a call has not run', () => {
   it('if it times out in the mailbox of the same node, or waits there when the process crashes', async () => {
     await using cluster = new SimCluster({ seed: 1, record: false });
