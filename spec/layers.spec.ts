@@ -214,6 +214,16 @@ describe('the layers of src', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('no more imports bypass the index of `process` than before', () => {
+    const bypassing = sources
+      .filter(({ folder }) => folder !== 'process')
+      .flatMap(({ imports }) =>
+        imports.filter((path) => folderOf(path) === 'process' && path !== 'process/index.ts'),
+      );
+    // Lower this number when an import goes. Never raise it: export the name from the index instead.
+    expect(bypassing).toHaveLength(94);
+  });
+
   it('importing the package does not load folders that only some options need', () => {
     const code = sources.find(({ path }) => path === 'node.ts')?.code ?? '';
     for (const folder of ON_DEMAND) {

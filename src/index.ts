@@ -124,17 +124,6 @@ export type { MapOptions, PoolMap } from './pool/map.ts';
 export type { PoolOptions } from './pool/options.ts';
 export { transfer } from './pool/transfer.ts';
 export type { AroundCall, IncomingCall } from './process/around-call.ts';
-export {
-  at,
-  type Destination,
-  type EntityAddress,
-  type GlobalName,
-  type GlobalNames,
-  global,
-  globalName,
-  type Mfa,
-  mfa,
-} from './process/destination.ts';
 export type {
   ChangeOptions,
   GlobalConflict,
@@ -146,22 +135,39 @@ export type {
   ResolverFunction,
 } from './process/global-registry.ts';
 export type { GroupEvent, GroupListener, GroupMonitor, Groups, Scope } from './process/groups.ts';
-export type { Io } from './process/io.ts';
 export type {
+  Actor,
   CallOptions,
+  Client,
+  Deferred,
   MailboxOptions,
   ReceiveOptions,
+  Reply,
+  Self,
   SpawnFromSelfOptions,
   SpawnMonitorOnOptions,
   SpawnMonitorOptions,
   SpawnOnFromSelfOptions,
   SpawnOnOptions,
   SpawnOptions,
-} from './process/options.ts';
-export type { Self } from './process/self.ts';
-export { Down, Exit, NodeDown, NodeUp } from './process/system-messages.ts';
+} from './process/index.ts';
+export {
+  at,
+  type Destination,
+  Down,
+  type EntityAddress,
+  Exit,
+  type GlobalName,
+  type GlobalNames,
+  global,
+  globalName,
+  type Mfa,
+  mfa,
+  NodeDown,
+  NodeUp,
+} from './process/index.ts';
+export type { Io } from './process/io.ts';
 export { type SubscribeOptions, type Subscription, type Topic, topic } from './process/topics.ts';
-export type { Actor, Client, Deferred, Reply } from './process/types.ts';
 export type { WatchOptions } from './process/watch.ts';
 export { DEFAULT_OPTIONS } from './resolve-options.ts';
 export type { DecodeOptions, EncodeOptions } from './term/index.ts';

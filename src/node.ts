@@ -22,27 +22,31 @@ import { pendingXState } from './platform/xstate.ts';
 import { Pool } from './pool/index.ts';
 import type { PoolOptions } from './pool/options.ts';
 import { makeClient } from './process/client.ts';
-import {
-  type AnyDestination,
-  type AnyPid,
-  at,
-  type Destination,
-  EntityAddress,
-  Mfa,
-} from './process/destination.ts';
 import type { GlobalRegistry } from './process/global-registry.ts';
 import type { Groups } from './process/groups.ts';
 import {
+  type AnyActor,
+  type AnyDestination,
+  type AnyPid,
+  at,
   type CallOptions,
+  type Client,
   checkEndless,
   checkSpawnOn,
   checkWaiting,
+  type Destination,
+  EntityAddress,
+  type MethodArgs,
+  type MethodName,
+  type MethodResult,
+  Mfa,
   nameIn,
+  type Reply,
   type SpawnOnOptions,
   type SpawnOptions,
-} from './process/options.ts';
+  toReason,
+} from './process/index.ts';
 import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './process/program.ts';
-import { toReason } from './process/reasons.ts';
 import {
   nameOfTopic,
   type SubscribeOptions,
@@ -50,7 +54,6 @@ import {
   type Subscription,
   type Topic,
 } from './process/topics.ts';
-import type { AnyActor, Client, MethodArgs, MethodName, MethodResult, Reply } from './process/types.ts';
 import { Watch, type WatchOptions } from './process/watch.ts';
 import {
   defaultHost,

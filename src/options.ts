@@ -7,7 +7,7 @@ import type { ExportOptions } from './erlang/exports.ts';
 import type { AppLogger, Env, LogLevel } from './platform/index.ts';
 import type { Limits } from './platform/limits.ts';
 import type { AroundCall } from './process/around-call.ts';
-import type { AnyActor } from './process/types.ts';
+import type { AnyActor } from './process/index.ts';
 import type { Authentication } from './wire/handshake/handshake.ts';
 
 /** Where a node listens for other nodes. */

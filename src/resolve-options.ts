@@ -31,7 +31,7 @@ import type { AppLogger, Env, LogLevel } from './platform/index.ts';
 import { checkLimits, DEFAULT_LIMITS } from './platform/limits.ts';
 import { LOG_LEVELS, logTo } from './platform/logger.ts';
 import type { AroundCall } from './process/around-call.ts';
-import type { AnyActor } from './process/types.ts';
+import type { AnyActor } from './process/index.ts';
 
 /** What a check can look at, besides the value of its own option. */
 interface Start {

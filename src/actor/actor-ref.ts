@@ -1,7 +1,11 @@
 import type { ActorRef, AnyEventObject, EventObject, Snapshot, Subscribable } from 'xstate';
 import { recognise } from '../copies.ts';
-import { type AnyDestination, type Destination, describeDestination } from '../process/destination.ts';
-import type { MethodArgs } from '../process/types.ts';
+import {
+  type AnyDestination,
+  type Destination,
+  describeDestination,
+  type MethodArgs,
+} from '../process/index.ts';
 
 /** An object that can send messages: a node, or the `self` of a process. */
 export interface EventSender {

@@ -1,7 +1,4 @@
-import type { Process } from '../process/process.ts';
-import { Self } from '../process/self.ts';
-import type { Down, Exit } from '../process/system-messages.ts';
-import type { Deferred } from '../process/types.ts';
+import { type Deferred, type Down, type Exit, type Process, Self } from '../process/index.ts';
 import type { ActorBehaviour } from './behaviour.ts';
 
 /**

@@ -1,9 +1,7 @@
 /** Defines processes that answer calls with the methods of an object. */
 import { checkOneOf, checkOptions } from '../checks.ts';
+import { type Actor, checkNamed, type Process } from '../process/index.ts';
 import { messageToJson } from '../process/json-messages.ts';
-import { checkNamed } from '../process/options.ts';
-import type { Process } from '../process/process.ts';
-import type { Actor } from '../process/types.ts';
 import type { ActorSelf } from './actor-self.ts';
 import { ActorBehaviour, type Setup } from './behaviour.ts';
 

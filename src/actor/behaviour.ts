@@ -17,24 +17,30 @@ import { applyIsolated, isolated } from '../platform/scope.ts';
 import { runWorker } from '../pool/worker.ts';
 import { runAround } from '../process/around-call.ts';
 import { isAbort } from '../process/cancel.ts';
-import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload.ts';
-import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
-import { type Behaviour, type Process, runningProcess } from '../process/process.ts';
 import {
-  CALLING_SELF,
+  type Behaviour,
+  Cast,
+  type Deferred,
+  Down,
   describePid,
   describeReason,
   describeThrown,
+  Exit,
+  GEN_CALL,
+  GEN_CAST,
   isUnsendable,
-  replyReason,
+  methodOf,
+  PendingCall,
+  type Process,
+  runningProcess,
   SHUTDOWN,
   toReason,
   UNDEF,
   unsendableReason,
-} from '../process/reasons.ts';
+} from '../process/index.ts';
+import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload.ts';
+import { CALLING_SELF, replyReason } from '../process/reasons.ts';
 import { isStream, Producer, runningStream } from '../process/streams/index.ts';
-import { Down, Exit } from '../process/system-messages.ts';
-import type { Deferred } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';

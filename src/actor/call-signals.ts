@@ -6,10 +6,8 @@
  * costs time, so it *tracks* only the calls of actors that use `callSignal`.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { abortError, whenCancelled } from '../process/cancel.ts';
-import { deadError } from '../process/exits.ts';
-import { PendingCall } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
+import { abortError } from '../process/cancel.ts';
+import { deadError, PendingCall, type Process, whenCancelled } from '../process/index.ts';
 import { type Asker, withinCall } from './askers.ts';
 import { methodsOf } from './methods.ts';
 

@@ -1,8 +1,7 @@
 import { checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { LOCAL_ONLY } from '../process/calls.ts';
-import { checkProgram } from '../process/options.ts';
+import { type AnyActor, type ArgsOf, checkProgram } from '../process/index.ts';
 import type { SpawnRest } from '../process/program.ts';
-import type { AnyActor, ArgsOf } from '../process/types.ts';
 
 /**
  * When a supervisor starts a child again after it has ended:

@@ -26,9 +26,7 @@ import type {
 } from 'xstate';
 import { FencedError } from '../errors.ts';
 import type { XState } from '../platform/xstate.ts';
-import type { AnyDestination } from '../process/destination.ts';
-import type { Process } from '../process/process.ts';
-import { NORMAL } from '../process/reasons.ts';
+import { type AnyDestination, NORMAL, type Process } from '../process/index.ts';
 import type { Keeper } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';

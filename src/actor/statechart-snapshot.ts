@@ -1,5 +1,5 @@
 import type { Snapshot } from 'xstate';
-import { reasonOf } from '../process/reasons.ts';
+import { reasonOf } from '../process/index.ts';
 import type { LogicSnapshot, StatechartLogic } from './statechart-logic.ts';
 
 /**

@@ -6,7 +6,7 @@
  */
 import type { Actor, AnyActorLogic, AnyActorRef, EventObject } from 'xstate';
 import { EncodeError } from '../errors.ts';
-import { type AnyDestination, At, EntityAddress, Global } from '../process/destination.ts';
+import { type AnyDestination, At, EntityAddress, Global } from '../process/index.ts';
 import type { Keeper } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { ProcessRef } from './actor-ref.ts';

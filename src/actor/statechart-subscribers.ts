@@ -1,4 +1,4 @@
-import { isUnsendable, unsendableReason } from '../process/reasons.ts';
+import { isUnsendable, unsendableReason } from '../process/index.ts';
 import { SNAPSHOT, SNAPSHOT_ERROR } from '../process/watch.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import { tuple } from '../term/tuple.ts';

@@ -2,9 +2,8 @@
 import type { AnyActorLogic, InspectionEvent } from 'xstate';
 import { checkOptions, show, wrongOption } from '../checks.ts';
 import { loadXState, withXState } from '../platform/xstate.ts';
-import { checkName } from '../process/options.ts';
-import type { Process } from '../process/process.ts';
-import type { Actor, Keeper } from '../process/types.ts';
+import { type Actor, checkName, type Process } from '../process/index.ts';
+import type { Keeper } from '../process/types.ts';
 import type { ActorSelf } from './actor-self.ts';
 import { ActorBehaviour } from './behaviour.ts';
 import type { LogicEvent, LogicInput, StatechartLogic } from './statechart-logic.ts';

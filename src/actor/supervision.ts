@@ -4,9 +4,8 @@
  * one of them runs.
  */
 import { backoffMs } from '../platform/wait.ts';
-import type { Process } from '../process/process.ts';
-import { describeReason, isCleanExit, KILLED, reasonOf, SHUTDOWN } from '../process/reasons.ts';
-import type { Exit } from '../process/system-messages.ts';
+import { describeReason, type Exit, KILLED, type Process, reasonOf, SHUTDOWN } from '../process/index.ts';
+import { isCleanExit } from '../process/reasons.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';

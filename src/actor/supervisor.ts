@@ -1,12 +1,18 @@
 /** Defines supervisors, and answers their calls. `supervision.ts` starts, stops and restarts the children. */
 import { checkMs, checkNumber, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { ExitError, messageOf, OptionsError } from '../errors.ts';
+import {
+  type Actor,
+  type AnyActor,
+  checkNamed,
+  type Deferred,
+  describePid,
+  describeReason,
+  Exit,
+  type Process,
+  SHUTDOWN,
+} from '../process/index.ts';
 import { argsToJson } from '../process/json-messages.ts';
-import { checkNamed } from '../process/options.ts';
-import type { Process } from '../process/process.ts';
-import { describePid, describeReason, SHUTDOWN } from '../process/reasons.ts';
-import { Exit } from '../process/system-messages.ts';
-import type { Actor, AnyActor, Deferred } from '../process/types.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { type AtomMap, atoms } from '../term/atom-map.ts';
 import { Pid } from '../term/identifiers.ts';

@@ -4,12 +4,21 @@
  * events are those of gen_server, Erlang's module for processes that answer calls: `{in, Message}` before a
  * message is handled, then `{out, Reply, From, State}` or `{noreply, State}`.
  */
-import { At } from '../process/destination.ts';
+import {
+  At,
+  type Caller,
+  Cast,
+  Down,
+  Exit,
+  GEN_CALL,
+  GEN_CAST,
+  NodeDown,
+  NodeUp,
+  PendingCall,
+  type Process,
+  reasonOf,
+} from '../process/index.ts';
 import { Io } from '../process/io.ts';
-import { type Caller, Cast, GEN_CALL, GEN_CAST, PendingCall } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
-import { reasonOf } from '../process/reasons.ts';
-import { Down, Exit, NodeDown, NodeUp } from '../process/system-messages.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { equalTerms } from '../term/order.ts';

@@ -8,13 +8,18 @@
  * @see OTP, sys.erl, suspend_loop/6
  */
 import { isPromise } from '../platform/listeners.ts';
-import { At } from '../process/destination.ts';
-import { PendingCall } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
-import { isUnsendable, reasonOf, UNDEF, unsendableReason } from '../process/reasons.ts';
-import type { Self } from '../process/self.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import { Down } from '../process/system-messages.ts';
+import {
+  At,
+  Down,
+  isUnsendable,
+  PendingCall,
+  type Process,
+  type ProcessSystem,
+  reasonOf,
+  type Self,
+  UNDEF,
+  unsendableReason,
+} from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { atoms } from '../term/atom-map.ts';
 import { Pid } from '../term/identifiers.ts';

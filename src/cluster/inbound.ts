@@ -10,7 +10,7 @@
 import type { BeamishError } from '../errors.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Logger } from '../platform/logger.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/index.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';

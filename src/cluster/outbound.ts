@@ -15,7 +15,7 @@
  */
 
 import { EncodeError } from '../errors.ts';
-import type { RemoteName, SignalSink } from '../process/services.ts';
+import type { RemoteName, SignalSink } from '../process/index.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { inspectStart } from '../term/print.ts';

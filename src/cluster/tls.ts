@@ -20,7 +20,7 @@ import type {
   TlsServerOptions,
   TlsVersion,
 } from '../platform/streams.ts';
-import { describeReason } from '../process/reasons.ts';
+import { describeReason } from '../process/index.ts';
 
 /** A certificate, and which certificates of the other side are accepted. */
 export interface TlsSideOptions {

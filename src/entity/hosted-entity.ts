@@ -3,10 +3,8 @@
  * processes, and carries out their actions: it starts and wakes processes, and sends their states.
  */
 import { backoffMs } from '../platform/wait.ts';
-import { EntityAddress } from '../process/destination.ts';
-import { isBusy } from '../process/drain.ts';
+import { EntityAddress, isBusy, type Process } from '../process/index.ts';
 import { messageToJson } from '../process/json-messages.ts';
-import type { Process } from '../process/process.ts';
 import type { Definition } from './interface/entity.ts';
 import { AlarmStarts } from './key/alarm-starts.ts';
 import { EntityBehaviour, type EntityOwner } from './key/behaviour.ts';

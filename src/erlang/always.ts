@@ -3,7 +3,7 @@
  * Elixir nodes call them first, to find out what a node can do. If a function is missing, some tools continue
  * as if it had returned true.
  */
-import type { ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { tuple } from '../term/tuple.ts';

@@ -1,11 +1,8 @@
 import { actor } from '../actor/actor.ts';
 import { show } from '../checks.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
-import { addressOf } from '../process/destination.ts';
-import { isOfProgram } from '../process/drain.ts';
+import { addressOf, isOfProgram, type ProcessSystem, Self } from '../process/index.ts';
 import { workOf } from '../process/late-calls.ts';
-import { Self } from '../process/self.ts';
-import type { ProcessSystem } from '../process/system.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';

@@ -5,12 +5,17 @@
  * The memory is an estimate.
  */
 import { dictionaryOf } from '../actor/sys.ts';
-import { At } from '../process/destination.ts';
+import {
+  At,
+  Cast,
+  GEN_CALL,
+  GEN_CAST,
+  PendingCall,
+  type Process,
+  type ProcessSystem,
+} from '../process/index.ts';
 import { processBytes } from '../process/long-mailboxes.ts';
-import { Cast, GEN_CALL, GEN_CAST, PendingCall } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
 import { BodyBehaviour } from '../process/program.ts';
-import type { ProcessSystem } from '../process/system.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { atoms } from '../term/atom-map.ts';
 import type { Pid } from '../term/identifiers.ts';

@@ -1,4 +1,4 @@
-import type { ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import { tuple } from '../term/tuple.ts';
 import { atomName, badarg } from './erlang-error.ts';

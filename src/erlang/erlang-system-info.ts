@@ -1,5 +1,5 @@
 import type { Host } from '../platform/index.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/index.ts';
 import { atom, atomCount } from '../term/atom.ts';
 import { charlist } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';

@@ -4,9 +4,7 @@
  * those of `rpc`. `rpc.ts` makes calls to other nodes.
  */
 import { ExitError } from '../errors.ts';
-import { describeReason, reasonOf, UNDEF } from '../process/reasons.ts';
-import type { Self } from '../process/self.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import { describeReason, type ProcessSystem, reasonOf, type Self, UNDEF } from '../process/index.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import { Ref } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';

@@ -1,7 +1,6 @@
 import type { Clock } from '../platform/clock.ts';
 import { delay } from '../platform/wait.ts';
-import { at } from '../process/destination.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import { at, type ProcessSystem } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import { tuple } from '../term/tuple.ts';
 

@@ -1,7 +1,7 @@
 import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
 import type { Logger } from '../platform/logger.ts';
-import { asService } from '../process/as-service.ts';
+import { asService } from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';

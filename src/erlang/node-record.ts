@@ -1,7 +1,6 @@
 import type { Clock } from '../platform/clock.ts';
 import type { Host } from '../platform/index.ts';
-import type { Process } from '../process/process.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import type { Process, ProcessSystem } from '../process/index.ts';
 
 const PERIOD_MS = 5_000;
 const POINTS = 120;

@@ -1,5 +1,4 @@
-import { UNDEF } from '../process/reasons.ts';
-import type { Self } from '../process/self.ts';
+import { type Self, UNDEF } from '../process/index.ts';
 import { ErlangError } from './erlang-error.ts';
 import type { ExportedModules } from './exports.ts';
 

@@ -4,12 +4,17 @@
  */
 import { termOf } from '../actor/sys-debug.ts';
 import { messageOf } from '../errors.ts';
-import { At, addressOf } from '../process/destination.ts';
-import { isOfProgram } from '../process/drain.ts';
+import {
+  At,
+  addressOf,
+  Cast,
+  isOfProgram,
+  PendingCall,
+  type Process,
+  type ProcessSystem,
+} from '../process/index.ts';
 import { processBytes } from '../process/long-mailboxes.ts';
-import { Cast, PendingCall, requestTerm } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import { requestTerm } from '../process/pending-calls.ts';
 import { AtomMap } from '../term/atom-map.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, inspectTerm } from '../term/print.ts';

@@ -1,10 +1,6 @@
 import { termOf } from '../actor/sys-debug.ts';
-import type { Process } from '../process/process.ts';
+import { Down, NORMAL, type Process, type ProcessSystem, type Self } from '../process/index.ts';
 import { BodyBehaviour } from '../process/program.ts';
-import { NORMAL } from '../process/reasons.ts';
-import type { Self } from '../process/self.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import { Down } from '../process/system-messages.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';

@@ -7,7 +7,7 @@
  *   and the shell ends.
  * - Elixir 1.14 and earlier: `iex` looks for the module `Elixir.IEx`, prints that it is missing, and ends.
  */
-import type { Self } from '../process/self.ts';
+import type { Self } from '../process/index.ts';
 import { type Atom, atom } from '../term/atom.ts';
 import type { ExportedModules } from './exports.ts';
 import { otpModule } from './otp-module.ts';

@@ -1,9 +1,12 @@
 import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
-import { asService } from '../process/as-service.ts';
-import { isUnsendable, unsendableReason } from '../process/reasons.ts';
-import type { Self } from '../process/self.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import {
+  asService,
+  isUnsendable,
+  type ProcessSystem,
+  type Self,
+  unsendableReason,
+} from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { encodeTerm } from '../term/index.ts';

@@ -1,13 +1,22 @@
 import { show, wrongOption } from '../checks.ts';
 import { CallTimeoutError, ExitError } from '../errors.ts';
 import { within } from '../platform/wait.ts';
-import { Mfa } from '../process/destination.ts';
-import { type CallOptions, checkArgs, checkWaiting, DEFAULT_CALL_TIMEOUT_MS } from '../process/options.ts';
-import type { Process } from '../process/process.ts';
-import { describeReason, exitError, NOCONNECTION, UNDEF, unreachableError } from '../process/reasons.ts';
-import type { RemoteSpawner } from '../process/services.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import { Down } from '../process/system-messages.ts';
+import {
+  type CallOptions,
+  checkArgs,
+  checkWaiting,
+  DEFAULT_CALL_TIMEOUT_MS,
+  Down,
+  describeReason,
+  exitError,
+  Mfa,
+  NOCONNECTION,
+  type Process,
+  type ProcessSystem,
+  type RemoteSpawner,
+  UNDEF,
+  unreachableError,
+} from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import { inspectTerm } from '../term/print.ts';
 import { Tuple } from '../term/tuple.ts';

@@ -19,15 +19,22 @@ import {
   OptionsError,
 } from '../errors.ts';
 import { waitFor } from '../platform/wait.ts';
-import { Mfa } from '../process/destination.ts';
-import { deadError } from '../process/exits.ts';
+import {
+  type AnyActor,
+  DRAINING,
+  deadError,
+  Mfa,
+  NOPROC,
+  type Process,
+  type ProcessSystem,
+  type RemoteSpawner,
+  type RemoteSpawnOptions,
+  type Self,
+  type SpawnTies,
+  UNDEF,
+  unreachableError,
+} from '../process/index.ts';
 import { argsToJson } from '../process/json-messages.ts';
-import type { Process } from '../process/process.ts';
-import { DRAINING, NOPROC, UNDEF, unreachableError } from '../process/reasons.ts';
-import type { Self } from '../process/self.ts';
-import type { RemoteSpawner, RemoteSpawnOptions, SpawnTies } from '../process/services.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { AnyActor } from '../process/types.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { OpaqueFun } from '../term/fun.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';

@@ -22,12 +22,15 @@ import { ExitError, messageOf } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { LogArea, Logger } from '../platform/logger.ts';
 import { delay } from '../platform/wait.ts';
-import { asService } from '../process/as-service.ts';
-import type { Process } from '../process/process.ts';
-import { describeReason, SHUTDOWN } from '../process/reasons.ts';
+import {
+  type AnyActor,
+  asService,
+  describeReason,
+  type Process,
+  type ProcessSystem,
+  SHUTDOWN,
+} from '../process/index.ts';
 import { STOP_MS } from '../process/shutdown.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { AnyActor } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
 import { beamishProcess, type NodeView } from './beamish.ts';
 import { USER_SUPERVISOR, userSupervisor } from './user-supervisor.ts';

@@ -1,7 +1,7 @@
 import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
 import { supervisor, TASK } from '../actor/supervisor.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import type { ProcessSystem } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';

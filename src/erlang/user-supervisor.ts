@@ -1,10 +1,7 @@
 import { actor } from '../actor/actor.ts';
 import { SUPERVISES } from '../actor/child.ts';
 import type { ChildInfo, SupervisorMethods } from '../actor/supervisor.ts';
-import type { Process } from '../process/process.ts';
-import { SHUTDOWN } from '../process/reasons.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { AnyActor } from '../process/types.ts';
+import { type AnyActor, type Process, type ProcessSystem, SHUTDOWN } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';

@@ -17,12 +17,19 @@ import type { Workers } from '../platform/index.ts';
 import { backoffMs, waitFor } from '../platform/wait.ts';
 import { around } from '../process/around-call.ts';
 import { makeClient } from '../process/client.ts';
+import {
+  type AnyActor,
+  type CallOptions,
+  type Client,
+  type MethodArgs,
+  type MethodName,
+  type MethodResult,
+  type ProcessSystem,
+  reasonOf,
+  SHUTDOWN,
+} from '../process/index.ts';
 import { Mailbox } from '../process/mailbox.ts';
-import type { CallOptions } from '../process/options.ts';
-import { reasonOf, SHUTDOWN } from '../process/reasons.ts';
 import { producerOf, readerOf } from '../process/streams/index.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { AnyActor, Client, MethodArgs, MethodName, MethodResult } from '../process/types.ts';
 import type { Pid } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
 import { type MapOptions, PoolMap } from './map.ts';

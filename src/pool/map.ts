@@ -1,6 +1,6 @@
 import { checkBoolean, checkInteger, checkOptions, show, wrongOption } from '../checks.ts';
+import { type CallOptions, checkWaiting } from '../process/index.ts';
 import { Mailbox } from '../process/mailbox.ts';
-import { type CallOptions, checkWaiting } from '../process/options.ts';
 
 /**
  * Options of `pool.map()`. `timeout` and `signal` apply to each task. The time of `timeout` starts when the

@@ -8,7 +8,7 @@ import { EncodeError, isError, messageOf } from '../errors.ts';
 import { activeContext, contextIn, inContext, toHeader } from '../platform/call-context.ts';
 import type { LogRecord } from '../platform/logger.ts';
 import type { Tracing } from '../platform/tracing.ts';
-import { type AnyDestination, At, EntityAddress, Global, type GlobalName } from '../process/destination.ts';
+import { type AnyDestination, At, EntityAddress, Global, type GlobalName } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { ByteWriter } from '../term/index.ts';

@@ -1,9 +1,11 @@
-import { mfa } from '../process/destination.ts';
-import type { Caller } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { NodeType } from '../process/system-messages.ts';
-import type { AnyActor } from '../process/types.ts';
+import {
+  type AnyActor,
+  type Caller,
+  mfa,
+  type NodeType,
+  type Process,
+  type ProcessSystem,
+} from '../process/index.ts';
 import type { Atom } from '../term/atom.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import { termToAddress } from './messages.ts';

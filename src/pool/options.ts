@@ -1,7 +1,6 @@
 import { checkInteger, checkMs, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
-import { checkArgs } from '../process/options.ts';
-import type { AnyActor, ArgsOf } from '../process/types.ts';
+import { type AnyActor, type ArgsOf, checkArgs } from '../process/index.ts';
 
 /** Options of `node.pool()`. `A` is the type of the actor. */
 export interface PoolOptions<A = AnyActor> {

@@ -5,12 +5,18 @@
 import { ExitError } from '../errors.ts';
 import type { Worker, Workers } from '../platform/index.ts';
 import { atMost } from '../platform/wait.ts';
-import type { Caller } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
-import { describeReason, exitError, KILLED, reasonOf, SHUTDOWN } from '../process/reasons.ts';
+import {
+  type AnyActor,
+  type Caller,
+  describeReason,
+  exitError,
+  KILLED,
+  type Process,
+  type ProcessSystem,
+  reasonOf,
+  SHUTDOWN,
+} from '../process/index.ts';
 import { STOP_MS } from '../process/shutdown.ts';
-import type { ProcessSystem } from '../process/system.ts';
-import type { AnyActor } from '../process/types.ts';
 import {
   type FromWorker,
   inTrace,

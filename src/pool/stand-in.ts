@@ -3,13 +3,24 @@ import { argsOf } from '../actor/behaviour.ts';
 import { messageOf, ReplyError } from '../errors.ts';
 import { type CallContext, inContext, toHeader } from '../platform/call-context.ts';
 import { runAround } from '../process/around-call.ts';
-import { whenCancelled } from '../process/cancel.ts';
+import {
+  type AnyActor,
+  type Behaviour,
+  Cast,
+  Down,
+  Exit,
+  GEN_CALL,
+  GEN_CAST,
+  isUnsendable,
+  methodOf,
+  NodeDown,
+  NodeUp,
+  PendingCall,
+  type Process,
+  unsendableReason,
+  whenCancelled,
+} from '../process/index.ts';
 import { messageToJson } from '../process/json-messages.ts';
-import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../process/pending-calls.ts';
-import type { Behaviour, Process } from '../process/process.ts';
-import { isUnsendable, unsendableReason } from '../process/reasons.ts';
-import { Down, Exit, NodeDown, NodeUp } from '../process/system-messages.ts';
-import type { AnyActor } from '../process/types.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type Packed, pack, packAnyway, type ToWorker } from './messages.ts';

@@ -4,18 +4,28 @@
  */
 import { OptionsError } from '../errors.ts';
 import { activeContext } from '../platform/call-context.ts';
-import { type AnyDestination, At, describeDestination, Mfa } from '../process/destination.ts';
 import type { GlobalRegistry } from '../process/global-registry.ts';
 import type { Groups } from '../process/groups.ts';
-import type { PlainCallOptions, SpawnOptions } from '../process/options.ts';
-import type { Caller } from '../process/pending-calls.ts';
-import { DEAD, type Process } from '../process/process.ts';
+import {
+  type AnyActor,
+  type AnyDestination,
+  At,
+  type Caller,
+  Down,
+  describeDestination,
+  Mfa,
+  NodeMonitors,
+  type NodeType,
+  type PlainCallOptions,
+  type Process,
+  ProcessSystem,
+  type SpawnOptions,
+} from '../process/index.ts';
+import { DEAD } from '../process/process.ts';
 import type { Body } from '../process/program.ts';
 import { Signals } from '../process/signals.ts';
 import { isHandle, readerOf } from '../process/streams/index.ts';
-import { ProcessSystem, type ProcessSystemOptions } from '../process/system.ts';
-import { Down, NodeMonitors, type NodeType } from '../process/system-messages.ts';
-import type { AnyActor } from '../process/types.ts';
+import type { ProcessSystemOptions } from '../process/system.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { addressToTerm } from './messages.ts';

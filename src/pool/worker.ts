@@ -11,13 +11,18 @@ import { Logger, type LogRecord } from '../platform/logger.ts';
 import { platformEnv } from '../platform/node/index.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { waitFor } from '../platform/wait.ts';
-import { type Caller, Cast, type PendingCall } from '../process/pending-calls.ts';
-import type { Process } from '../process/process.ts';
-import { KILLED } from '../process/reasons.ts';
+import {
+  type AnyActor,
+  type Caller,
+  Cast,
+  KILLED,
+  NodeDown,
+  NodeUp,
+  type PendingCall,
+  type Process,
+  type SignalSink,
+} from '../process/index.ts';
 import { RefSource } from '../process/refs.ts';
-import type { SignalSink } from '../process/services.ts';
-import { NodeDown, NodeUp } from '../process/system-messages.ts';
-import type { AnyActor } from '../process/types.ts';
 import { internPid, type Pid } from '../term/identifiers.ts';
 import {
   activeTrace,

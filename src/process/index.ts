@@ -42,5 +42,102 @@
  * When a process ends, `exits.ts` removes it from the table of processes, and fails its calls. Then
  * `signals.ts` tells the linked and the monitoring processes. When the node stops, `drain.ts` first lets the
  * processes finish their work, if the user wants that, and `shutdown.ts` ends them.
+ *
+ * # What other folders import
+ *
+ * The names below. Some folders still import other files of this one. `spec/layers.spec.ts` counts these
+ * imports, and lets their number only fall.
  */
+export { asService } from './as-service.ts';
+export { whenCancelled } from './cancel.ts';
+export {
+  type AnyDestination,
+  type AnyPid,
+  At,
+  addressOf,
+  at,
+  type Destination,
+  describeDestination,
+  EntityAddress,
+  entranceName,
+  entranceOf,
+  Global,
+  type GlobalName,
+  type GlobalNames,
+  global,
+  globalName,
+  isDestination,
+  Mfa,
+  mfa,
+} from './destination.ts';
+export { isBusy, isOfProgram } from './drain.ts';
+export { deadError, stoppedError } from './exits.ts';
+export {
+  type CallOptions,
+  checkArgs,
+  checkEndless,
+  checkName,
+  checkNamed,
+  checkProgram,
+  checkSpawnOn,
+  checkSpawnOptions,
+  checkWaiting,
+  DEFAULT_CALL_TIMEOUT_MS,
+  type MailboxOptions,
+  nameIn,
+  type PlainCallOptions,
+  RELAYS,
+  type ReceiveOptions,
+  type SpawnFromSelfOptions,
+  type SpawnMonitorOnOptions,
+  type SpawnMonitorOptions,
+  type SpawnOnFromSelfOptions,
+  type SpawnOnOptions,
+  type SpawnOptions,
+} from './options.ts';
+export { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from './pending-calls.ts';
+export { type Behaviour, Process, READY, runningProcess } from './process.ts';
+export {
+  DRAINING,
+  describePid,
+  describeReason,
+  describeThrown,
+  exitError,
+  isUnsendable,
+  KILLED,
+  NOCONNECTION,
+  NOPROC,
+  NORMAL,
+  reasonOf,
+  SHUTDOWN,
+  toReason,
+  UNDEF,
+  unreachableError,
+  unsendableReason,
+} from './reasons.ts';
+export { Self } from './self.ts';
+export type {
+  AddressRouter,
+  GlobalResolver,
+  Output,
+  Registry,
+  RemoteName,
+  RemoteSpawner,
+  RemoteSpawnOptions,
+  SignalSink,
+  SpawnTies,
+} from './services.ts';
 export { ProcessSystem } from './system.ts';
+export { Down, Exit, NodeDown, NodeMonitors, type NodeType, NodeUp } from './system-messages.ts';
+export type {
+  Actor,
+  AnyActor,
+  ArgsOf,
+  Client,
+  Deferred,
+  MethodArgs,
+  MethodName,
+  MethodResult,
+  MethodsOf,
+  Reply,
+} from './types.ts';

@@ -8,8 +8,7 @@ import { processDetails, shortPid } from '../erlang/process-list.ts';
 import { messageOf } from '../errors.ts';
 import type { EntitiesSnapshot } from '../index.ts';
 import { type Node, runtimeOf } from '../node.ts';
-import { isOfProgram } from '../process/drain.ts';
-import type { Process } from '../process/process.ts';
+import { isOfProgram, type Process } from '../process/index.ts';
 import { cut } from '../term/print.ts';
 import {
   type Facts,

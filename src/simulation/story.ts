@@ -3,11 +3,16 @@
  * answers, casts, and saves of entities. `functions/requests.ts` finds the HTTP requests.
  */
 import { isError, messageOf, nameOf } from '../errors.ts';
-import { At, describeDestination } from '../process/destination.ts';
-import { isOfProgram } from '../process/drain.ts';
-import type { Caller, CallListener, PendingCall } from '../process/pending-calls.ts';
-import { Process } from '../process/process.ts';
-import type { ProcessSystem } from '../process/system.ts';
+import {
+  At,
+  type Caller,
+  describeDestination,
+  isOfProgram,
+  type PendingCall,
+  Process,
+  type ProcessSystem,
+} from '../process/index.ts';
+import type { CallListener } from '../process/pending-calls.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
 import { shortName } from './machine.ts';

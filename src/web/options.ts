@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { checkFunction, checkInteger, checkOptions, checkPlain, show, wrongOption } from '../checks.ts';
 import { type AnyEntity, definitionOf } from '../entity/interface/entity.ts';
-import { type AnyDestination, EntityAddress, isDestination } from '../process/destination.ts';
+import { type AnyDestination, EntityAddress, isDestination } from '../process/index.ts';
 
 /**
  * What `authorize` gets: the HTTP request that opens the WebSocket. It is an `IncomingMessage` of Node.js.

@@ -18,11 +18,9 @@ import {
 import { MAX_WINDOW } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isMissingMethod } from '../process/call-errors.ts';
-import { describeDestination } from '../process/destination.ts';
-import type { Caller } from '../process/pending-calls.ts';
-import { describeThrown, isHookError, isUnsendableReason } from '../process/reasons.ts';
+import { type Caller, describeDestination, describeThrown, type ProcessSystem } from '../process/index.ts';
+import { isHookError, isUnsendableReason } from '../process/reasons.ts';
 import { Floor, isHandle, Link, type LinkedCall } from '../process/streams/index.ts';
-import type { ProcessSystem } from '../process/system.ts';
 import type { Tuple } from '../term/tuple.ts';
 import type { Settings } from './options.ts';
 import type { Tickets } from './tickets.ts';

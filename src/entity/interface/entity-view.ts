@@ -1,8 +1,7 @@
 /** Answers questions about entities, for `node.ts`, the page `/metrics` and the command line. */
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { CallTimeoutError, messageOf } from '../../errors.ts';
-import type { EntityAddress } from '../../process/destination.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import type { EntityAddress, ProcessSystem } from '../../process/index.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import type { FailingAlarm } from '../key/failing-alarms.ts';
 import type { EntityMove, Moves } from '../placement/moves.ts';

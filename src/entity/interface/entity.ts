@@ -12,9 +12,15 @@ import {
   wrongOption,
 } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
-import { EntityAddress } from '../../process/destination.ts';
-import { checkNamed, checkSpawnOptions, type MailboxOptions } from '../../process/options.ts';
-import type { Actor, AnyActor, MethodsOf } from '../../process/types.ts';
+import {
+  type Actor,
+  type AnyActor,
+  checkNamed,
+  checkSpawnOptions,
+  EntityAddress,
+  type MailboxOptions,
+  type MethodsOf,
+} from '../../process/index.ts';
 import { REAL, type RealStorage, type Storage } from '../storage/index.ts';
 import type { EntitySelf } from './self.ts';
 

@@ -8,9 +8,8 @@
 import { checkInteger, checkOptions, show, wrongOption } from '../../checks.ts';
 import { ReplyError } from '../../errors.ts';
 import type { FeedPosition, FeedProgress } from '../../inbox.ts';
+import { checkEndless, runningProcess } from '../../process/index.ts';
 import { Mailbox } from '../../process/mailbox.ts';
-import { checkEndless } from '../../process/options.ts';
-import { runningProcess } from '../../process/process.ts';
 import { Follower, POSITION, RESUME, RESUMES, type Resumable } from '../../process/streams/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 

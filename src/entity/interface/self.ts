@@ -1,7 +1,7 @@
 import { ActorSelf } from '../../actor/actor-self.ts';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkMs, checkOptions, show, wrongOption } from '../../checks.ts';
-import type { Process } from '../../process/process.ts';
+import type { Process } from '../../process/index.ts';
 import type { Feed, FeedOptions, FeedState } from './feed.ts';
 import { type Presence, Visitors } from './presence.ts';
 

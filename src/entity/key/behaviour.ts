@@ -8,9 +8,18 @@ import { ActorBehaviour, type Setup } from '../../actor/behaviour.ts';
 import { EncodeError, FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { atMost } from '../../platform/wait.ts';
-import { deadError } from '../../process/exits.ts';
-import { type Behaviour, type Process, READY, runningProcess } from '../../process/process.ts';
-import { describeReason, describeThrown, isUnsendable, reasonOf, SHUTDOWN } from '../../process/reasons.ts';
+import {
+  type Behaviour,
+  deadError,
+  describeReason,
+  describeThrown,
+  isUnsendable,
+  type Process,
+  READY,
+  reasonOf,
+  runningProcess,
+  SHUTDOWN,
+} from '../../process/index.ts';
 import type { Keeper, Kept } from '../../process/types.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
 import type { Definition } from '../interface/entity.ts';

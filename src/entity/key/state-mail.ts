@@ -5,8 +5,7 @@
  */
 import { ExitError, messageOf } from '../../errors.ts';
 import { isMissingMethod } from '../../process/call-errors.ts';
-import { isUnsendable } from '../../process/reasons.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import { isUnsendable, type ProcessSystem } from '../../process/index.ts';
 import type { Definition } from '../interface/entity.ts';
 import { LEASE_MS } from '../placement/hearing.ts';
 import { fullKey } from '../placement/shards.ts';

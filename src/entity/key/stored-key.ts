@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { FencedError } from '../../errors.ts';
 import { currentScope, type Scope } from '../../platform/scope.ts';
-import { isUnsendable } from '../../process/reasons.ts';
+import { isUnsendable } from '../../process/index.ts';
 import type { Storage } from '../storage/index.ts';
 import { StateCodec } from '../storage/state-codec.ts';
 import { firstAlarm } from './alarms.ts';

@@ -2,8 +2,7 @@
  * Finds processes whose state cannot be sent to another node, for example because it contains an instance of
  * a class. Such a process can run, but must not move, because its state would be lost.
  */
-import { isBusy } from '../../process/drain.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import { isBusy, type ProcessSystem } from '../../process/index.ts';
 import type { StateCodec } from '../storage/state-codec.ts';
 import type { EntityBehaviour } from './behaviour.ts';
 

@@ -1,4 +1,4 @@
-import type { ProcessSystem } from '../../process/system.ts';
+import type { ProcessSystem } from '../../process/index.ts';
 
 const KEPT_MOVES = 50;
 const NAMED_KEYS = 10;

@@ -1,5 +1,5 @@
 /** Moves shards between this host and others: it asks the other host, and tells the driver the answer. */
-import type { ProcessSystem } from '../../process/system.ts';
+import type { ProcessSystem } from '../../process/index.ts';
 import { type Action, type Driver, NOT_TAKEN, type Taken, type Transfer } from '../driver.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import type { Moment } from '../key/keys.ts';

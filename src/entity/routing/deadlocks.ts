@@ -1,8 +1,5 @@
-import { EntityAddress } from '../../process/destination.ts';
-import type { PendingCall } from '../../process/pending-calls.ts';
-import { Process } from '../../process/process.ts';
+import { EntityAddress, type PendingCall, Process, type ProcessSystem } from '../../process/index.ts';
 import { deadlockReason } from '../../process/reasons.ts';
-import type { ProcessSystem } from '../../process/system.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import { EntityBehaviour } from '../key/behaviour.ts';
 import { fullKey } from '../placement/shards.ts';

@@ -1,17 +1,26 @@
 import { argsOf } from '../../actor/behaviour.ts';
 import { BeamishError, CallTimeoutError, ExitError, messageOf, ofCall, ReplyError } from '../../errors.ts';
 import type { CallContext } from '../../platform/call-context.ts';
-import { asService } from '../../process/as-service.ts';
-import { whenCancelled } from '../../process/cancel.ts';
-import { EntityAddress } from '../../process/destination.ts';
+import {
+  type AnyActor,
+  asService,
+  type Behaviour,
+  type Caller,
+  Cast,
+  EntityAddress,
+  GEN_CALL,
+  GEN_CAST,
+  isUnsendable,
+  methodOf,
+  PendingCall,
+  type Process,
+  RELAYS,
+  unsendableReason,
+  whenCancelled,
+} from '../../process/index.ts';
 import { messageToJson, requestToJson } from '../../process/json-messages.ts';
-import { RELAYS } from '../../process/options.ts';
 import { OVERLOADED } from '../../process/overload.ts';
-import { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from '../../process/pending-calls.ts';
-import type { Behaviour, Process } from '../../process/process.ts';
-import { isUnsendable, unsendableReason } from '../../process/reasons.ts';
 import { isOfCall } from '../../process/refs.ts';
-import type { AnyActor } from '../../process/types.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';

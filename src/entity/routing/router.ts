@@ -9,20 +9,24 @@
  * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
  * calls that are still on their way to it, even if it becomes the owner again meanwhile.
  */
-import { At, type EntityAddress, entranceOf } from '../../process/destination.ts';
-import { type Caller, type CallFailure, Cast, GEN_CAST, PendingCall } from '../../process/pending-calls.ts';
-import type { Process } from '../../process/process.ts';
 import {
+  type AddressRouter,
+  At,
+  type Caller,
+  Cast,
   DRAINING,
-  isMoved,
+  type EntityAddress,
+  entranceOf,
+  GEN_CAST,
   isUnsendable,
-  MAILBOX_FULL,
-  movedReason,
   NOPROC,
+  PendingCall,
+  type Process,
+  type ProcessSystem,
   SHUTDOWN,
-} from '../../process/reasons.ts';
-import type { AddressRouter } from '../../process/services.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+} from '../../process/index.ts';
+import type { CallFailure } from '../../process/pending-calls.ts';
+import { isMoved, MAILBOX_FULL, movedReason } from '../../process/reasons.ts';
 import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';

@@ -3,7 +3,7 @@
  * and when the host gets shards.
  */
 import { messageOf } from '../../errors.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import type { ProcessSystem } from '../../process/index.ts';
 import type { Storage } from './index.ts';
 
 /** A process with an alarm may start this long before the alarm. It sets its own timer. */

@@ -7,7 +7,7 @@
  */
 import { FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { isUnsendable } from '../../process/reasons.ts';
+import { isUnsendable } from '../../process/index.ts';
 import { shardsOf } from '../placement/shards.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';

@@ -4,7 +4,7 @@
  * and the other host looks for it.
  */
 import { delay } from '../../platform/wait.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import type { ProcessSystem } from '../../process/index.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 
 interface Found {

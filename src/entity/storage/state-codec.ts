@@ -1,5 +1,5 @@
 import { EncodeError } from '../../errors.ts';
-import { isUnsendable } from '../../process/reasons.ts';
+import { isUnsendable } from '../../process/index.ts';
 import { ByteWriter } from '../../term/bytes/writer.ts';
 import { MsgpackPayload } from '../../wire/payload/msgpack.ts';
 

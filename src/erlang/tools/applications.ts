@@ -1,4 +1,4 @@
-import type { ProcessSystem } from '../../process/system.ts';
+import type { ProcessSystem } from '../../process/index.ts';
 import { type Atom, atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { charlist } from '../../term/list.ts';

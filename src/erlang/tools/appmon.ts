@@ -1,8 +1,4 @@
-import { GEN_CAST } from '../../process/pending-calls.ts';
-import type { Process } from '../../process/process.ts';
-import type { Self } from '../../process/self.ts';
-import type { ProcessSystem } from '../../process/system.ts';
-import { Exit } from '../../process/system-messages.ts';
+import { Exit, GEN_CAST, type Process, type ProcessSystem, type Self } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { charlist } from '../../term/list.ts';

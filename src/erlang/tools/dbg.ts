@@ -1,6 +1,4 @@
-import { isOfProgram } from '../../process/drain.ts';
-import type { Process } from '../../process/process.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import { isOfProgram, type Process, type ProcessSystem } from '../../process/index.ts';
 import { Atom, atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';

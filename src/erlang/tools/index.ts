@@ -4,9 +4,7 @@
  * or load it there. We cannot load compiled Erlang code, so this folder has one file for each such module.
  * This file has the functions of Erlang's standard modules that several tools use.
  */
-import { UNDEF } from '../../process/reasons.ts';
-import type { Self } from '../../process/self.ts';
-import { Down } from '../../process/system-messages.ts';
+import { Down, type Self, UNDEF } from '../../process/index.ts';
 import { Atom, atom } from '../../term/atom.ts';
 import { ExternalFun } from '../../term/fun.ts';
 import { Pid, Ref } from '../../term/identifiers.ts';

@@ -5,8 +5,9 @@
  *
  * Answers have the forms that version 0.6 and later expect. Texts are binaries and maps have atoms as keys.
  */
+
+import type { Process } from '../../process/index.ts';
 import { processBytes } from '../../process/long-mailboxes.ts';
-import type { Process } from '../../process/process.ts';
 import { Atom, atom } from '../../term/atom.ts';
 import { type AtomMap, atoms } from '../../term/atom-map.ts';
 import { text } from '../../term/binary.ts';

@@ -3,10 +3,9 @@
  * show. Its answers have the same form as those of an Erlang node. A Beamish node has no ports, tables or
  * sockets of Erlang, so these lists are empty.
  */
+
+import type { Process, ProcessSystem, Self } from '../../process/index.ts';
 import { processBytes } from '../../process/long-mailboxes.ts';
-import type { Process } from '../../process/process.ts';
-import type { Self } from '../../process/self.ts';
-import type { ProcessSystem } from '../../process/system.ts';
 import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { charlist } from '../../term/list.ts';

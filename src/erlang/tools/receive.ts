@@ -1,5 +1,5 @@
 import { CallTimeoutError } from '../../errors.ts';
-import type { Self } from '../../process/self.ts';
+import type { Self } from '../../process/index.ts';
 
 export async function receiveWithin(self: Self, timeoutMs: number): Promise<unknown> {
   try {

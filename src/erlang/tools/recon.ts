@@ -3,7 +3,7 @@
  * same form as in recon, but the lists of ports (files and sockets) are empty.
  */
 
-import type { Self } from '../../process/self.ts';
+import type { Self } from '../../process/index.ts';
 import { Atom, atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';

@@ -1,5 +1,4 @@
-import type { Process } from '../../process/process.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import type { Process, ProcessSystem } from '../../process/index.ts';
 import type { Pid } from '../../term/identifiers.ts';
 
 /** The children are in the order of their start. */

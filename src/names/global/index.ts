@@ -21,8 +21,6 @@ import { CallTimeoutError, ExitError, NameTakenError, OptionsError } from '../..
 import { tellEach } from '../../platform/listeners.ts';
 import type { Logger } from '../../platform/logger.ts';
 import { waitFor } from '../../platform/wait.ts';
-import { type AnyPid, At, type GlobalName, type GlobalNames } from '../../process/destination.ts';
-import { stoppedError } from '../../process/exits.ts';
 import type * as api from '../../process/global-registry.ts';
 import type {
   ChangeOptions,
@@ -32,10 +30,18 @@ import type {
   Resolve,
   WaitOptions,
 } from '../../process/global-registry.ts';
-import { describePid, NOPROC } from '../../process/reasons.ts';
-import type { GlobalResolver } from '../../process/services.ts';
-import type { ProcessSystem } from '../../process/system.ts';
-import type { AnyActor } from '../../process/types.ts';
+import {
+  type AnyActor,
+  type AnyPid,
+  At,
+  describePid,
+  type GlobalName,
+  type GlobalNames,
+  type GlobalResolver,
+  NOPROC,
+  type ProcessSystem,
+  stoppedError,
+} from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { copyTerm } from '../../term/index.ts';

@@ -7,7 +7,7 @@
 
 import type { Random } from '../../platform/index.ts';
 import { backoffMs } from '../../platform/wait.ts';
-import type { Self } from '../../process/self.ts';
+import type { Self } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { ByPid } from '../../term/by-pid.ts';
 import type { Pid } from '../../term/identifiers.ts';

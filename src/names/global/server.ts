@@ -13,15 +13,22 @@ import { actor } from '../../actor/actor.ts';
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { CallTimeoutError, messageOf } from '../../errors.ts';
 import type { Logger } from '../../platform/logger.ts';
-import { At, mfa } from '../../process/destination.ts';
 import type { GlobalConflict } from '../../process/global-registry.ts';
-import { GEN_CAST } from '../../process/pending-calls.ts';
-import type { Process } from '../../process/process.ts';
-import { NOCONNECTION, NORMAL } from '../../process/reasons.ts';
-import type { Self } from '../../process/self.ts';
-import type { ProcessSystem } from '../../process/system.ts';
-import { Down, NodeDown, NodeUp } from '../../process/system-messages.ts';
-import type { AnyActor, Deferred } from '../../process/types.ts';
+import {
+  type AnyActor,
+  At,
+  type Deferred,
+  Down,
+  GEN_CAST,
+  mfa,
+  NOCONNECTION,
+  NORMAL,
+  NodeDown,
+  NodeUp,
+  type Process,
+  type ProcessSystem,
+  type Self,
+} from '../../process/index.ts';
 import { type Atom, atom } from '../../term/atom.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
 import { inspectTerm } from '../../term/print.ts';

@@ -8,12 +8,8 @@
 import { checkNumber, checkOptions, show, wrongOption } from '../../checks.ts';
 import { NameTakenError } from '../../errors.ts';
 import { waitFor } from '../../platform/wait.ts';
-import { At } from '../../process/destination.ts';
-import { deadError } from '../../process/exits.ts';
 import type { LockOptions } from '../../process/global-registry.ts';
-import type { Process } from '../../process/process.ts';
-import { describePid, NORMAL } from '../../process/reasons.ts';
-import type { ProcessSystem } from '../../process/system.ts';
+import { At, deadError, describePid, NORMAL, type Process, type ProcessSystem } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { copyTerm } from '../../term/index.ts';

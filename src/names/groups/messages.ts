@@ -1,4 +1,4 @@
-import { GEN_CAST } from '../../process/pending-calls.ts';
+import { GEN_CAST } from '../../process/index.ts';
 import { Atom, atom } from '../../term/atom.ts';
 import { AtomMap } from '../../term/atom-map.ts';
 import { Pid } from '../../term/identifiers.ts';

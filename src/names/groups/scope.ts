@@ -10,15 +10,19 @@ import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import type { Telemetry } from '../../platform/events.ts';
 import { tellEach } from '../../platform/listeners.ts';
 import type { Logger } from '../../platform/logger.ts';
-import { asService } from '../../process/as-service.ts';
-import { type AnyPid, At } from '../../process/destination.ts';
 import type * as api from '../../process/groups.ts';
 import type { GroupEvent, GroupListener, GroupMonitor } from '../../process/groups.ts';
-import type { Process } from '../../process/process.ts';
-import { READY } from '../../process/process.ts';
-import type { ProcessSystem } from '../../process/system.ts';
-import { NodeDown, NodeUp } from '../../process/system-messages.ts';
-import type { AnyActor } from '../../process/types.ts';
+import {
+  type AnyActor,
+  type AnyPid,
+  At,
+  asService,
+  NodeDown,
+  NodeUp,
+  type Process,
+  type ProcessSystem,
+  READY,
+} from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
 import { copyTerm } from '../../term/index.ts';

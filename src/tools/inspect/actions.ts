@@ -1,9 +1,7 @@
 /** What the command line and the dashboard can change in a running cluster. */
 import type { EntityPlace } from '../../index.ts';
 import type { Node } from '../../node.ts';
-import { addressOf } from '../../process/destination.ts';
-import type { Self } from '../../process/self.ts';
-import { Down, NodeDown } from '../../process/system-messages.ts';
+import { addressOf, Down, NodeDown, type Self } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { tuple } from '../../term/tuple.ts';
 import type { Inspector } from './index.ts';

@@ -1,4 +1,4 @@
-import { Down } from '../../process/system-messages.ts';
+import { Down } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { inspectTerm } from '../../term/print.ts';
 import { Tuple } from '../../term/tuple.ts';
