@@ -20,6 +20,7 @@ async function world(cluster: SimCluster, options: EntityOptions = { storage: me
         await self.receive(() => false, { timeout: 200 }).catch(() => {});
         if (!mail.isDown) return;
         if (mail.how === 'is killed') node.exit(self.pid, 'kill');
+        if (mail.how === 'removes') await self.remove();
         throw new Error('mail service: 503');
       });
       return {
@@ -111,6 +112,15 @@ describe('a failing alarm', () => {
     mail.how = 'is killed';
     await cluster.advance(10_000);
     expect(rings.map(({ second }) => second)).toEqual([0, 1, 3, 8]);
+  });
+
+  it('is over if its handler has removed the key', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { node, mail, rings } = await world(cluster);
+    mail.how = 'removes';
+    await cluster.advance(10_000);
+    expect(rings).toHaveLength(1);
+    expect(node.inspect().entities.hosted.order).not.toHaveProperty('keysWithFailingAlarms');
   });
 
   it('loses no cast, and keeps the order of those that waited', async () => {

@@ -20,18 +20,11 @@ import type { Sending } from './key/key-machine.ts';
 import type { Moment } from './key/keys.ts';
 import { Outbox } from './key/outbox.ts';
 import { listed } from './key/unsendable.ts';
-import {
-  Abridged,
-  type Pulse,
-  type ShortReply,
-  type ShortReport,
-  shortReply,
-  type WholeBeat,
-} from './placement/abridged.ts';
-import type { Reply, Report, TableData } from './placement/coordinator.ts';
+import type { Report, TableData } from './placement/coordinator.ts';
 import { BEAT_MS, type MissingHost } from './placement/hearing.ts';
-import type { Around, HostAction, HostEvent } from './placement/host-events.ts';
+import type { Around, HostEvent } from './placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from './placement/host-machine.ts';
+import { Messenger } from './placement/messenger.ts';
 import { Moves } from './placement/moves.ts';
 import { Transfers } from './placement/transfers.ts';
 import { checkAnswer, checkingArguments, type HostMethod } from './protocol.ts';
@@ -87,7 +80,7 @@ export class Entities {
   readonly #hosted: ReadonlyMap<string, HostedEntity>;
   readonly #copies: CopyKeeper;
   readonly #outbox: Outbox;
-  readonly #abridged: Abridged;
+  readonly #messenger: Messenger;
   readonly #routes = new Routes();
   readonly #moves: Moves;
   readonly router: Router;
@@ -97,9 +90,6 @@ export class Entities {
   readonly view: EntityView;
   /** Nodes that have not answered yet whether they host entities. */
   readonly #asked = new Set<string>();
-  /** The reports of other hosts that are not answered yet, by their numbers. */
-  readonly #answers = new Map<number, (reply: Reply | undefined) => void>();
-  #reports = 0;
   #left: (() => void) | undefined;
   #isDrained = false;
   #isStopped = false;
@@ -114,7 +104,15 @@ export class Entities {
     this.#options = options;
     this.#system = system;
     this.#moves = new Moves(system);
-    this.#abridged = new Abridged(node);
+    this.#messenger = new Messenger({
+      node,
+      step: (event) => {
+        if (event.type === 'reported' && this.#machine.isCoordinator) this.#checkKinds(event.report);
+        this.#step(event);
+      },
+      cast: (to, method, args) => void this.#cast(to, method, args),
+      call: (to, method, args) => this.#call(to, method, args),
+    });
     const answering = (): string[] => options.peers().filter((peer) => !this.#isSilent(peer));
     this.#copies = new CopyKeeper({
       codec,
@@ -241,30 +239,7 @@ export class Entities {
     return actor(ENTITIES, (self) =>
       checkingArguments({
         ...this.view.methods(self),
-        beat: (beat: WholeBeat) => {
-          this.#abridged.gotBeat(beat);
-          if (beat.outline !== undefined) this.#hasOutline(beat.from, beat.outline);
-          this.#step({ type: 'beat', beat });
-        },
-        pulse: (...pulse: Pulse) => {
-          const beat = this.#abridged.beatOf(pulse);
-          if (beat === undefined) this.#hasOutline(pulse[0], 0);
-          else this.#step({ type: 'beat', beat });
-        },
-        hasOutline: (node: string, outline: number) => this.#abridged.confirmed(node, outline),
-        report: (report: Report, hops: number) => {
-          if (hops === 1) this.#abridged.gotReport(report);
-          const reply = self.deferReply<Reply | undefined>();
-          this.#reported(report, hops, reply.reply);
-          return reply;
-        },
-        reportAgain: (short: ShortReport) => {
-          const report = this.#abridged.reportOf(short);
-          if (report === undefined) return false;
-          const reply = self.deferReply<ShortReply | undefined>();
-          this.#reported(report, 1, (answer) => reply.reply(answer && shortReply(answer, report)));
-          return reply;
-        },
+        ...this.#messenger.methods(self),
         reportNow: () => this.#step({ type: 'report' }),
         take: (transfer: Transfer) => this.#transfers.take(transfer),
         state: (
@@ -329,9 +304,7 @@ export class Entities {
         this.#hosted.get(action.entity)!.mail.reportLost(action.from, action.keys);
         break;
       case 'beat':
-        for (const [at, beat] of this.#abridged.beats(action.beat, action.to).entries())
-          if ('from' in beat) this.#cast(action.to[at]!, 'beat', [beat]);
-          else this.#cast(action.to[at]!, 'pulse', beat);
+        this.#messenger.beat(action.beat, action.to);
         break;
       case 'report now':
         for (const node of action.to) this.#cast(node, 'reportNow', []);
@@ -350,10 +323,10 @@ export class Entities {
         this.#options.renewConnection(action.node);
         break;
       case 'send report':
-        void this.#sendReport(action);
+        void this.#messenger.report(action);
         break;
       case 'answer':
-        this.#answer(action.id, action.reply);
+        this.#messenger.answer(action.id, action.reply);
         break;
       case 'settle':
         clock.clearTimeout(this.#settling);
@@ -407,30 +380,6 @@ export class Entities {
       default:
         action satisfies never;
     }
-  }
-
-  #hasOutline(node: string, outline: number): void {
-    if (!this.#isStopped) this.#cast(node, 'hasOutline', [this.#system.node, outline]);
-  }
-
-  #reported(report: Report, hops: number, answer: (reply: Reply | undefined) => void): void {
-    this.#reports += 1;
-    this.#answers.set(this.#reports, answer);
-    if (this.#machine.isCoordinator) this.#checkKinds(report);
-    this.#step({ type: 'reported', report, hops, id: this.#reports });
-  }
-
-  #answer(id: number, reply: Reply | undefined): void {
-    this.#answers.get(id)?.(reply);
-    this.#answers.delete(id);
-  }
-
-  async #sendReport({ to, report, hops, id }: Extract<HostAction, { type: 'send report' }>): Promise<void> {
-    const call = (method: HostMethod, sent: unknown) => this.#call(to, method, [sent, hops]);
-    const answer = id === undefined ? this.#abridged.report(to, report, call) : call('report', report);
-    const reply = (await answer.catch(() => undefined)) as Reply | undefined;
-    if (id === undefined) this.#step({ type: 'replied', reply });
-    else this.#answer(id, reply);
   }
 
   /** Asks a node whether it hosts entities, because a node without entities sends no heartbeats. */
@@ -512,7 +461,7 @@ export class Entities {
 
   nodeDown(node: string): void {
     this.router.nodeDown(node);
-    this.#abridged.forget(node);
+    this.#messenger.forget(node);
     this.#routes.forgetLeaving(node);
     this.#step({ type: 'nodedown', node });
   }

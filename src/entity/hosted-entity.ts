@@ -188,7 +188,7 @@ export class HostedEntity implements EntityOwner {
 
   /** Returns whole keys, such as `room/42`. */
   keysWithState(): string[] {
-    return [...this.behaviours()].flatMap((one) => (one.keepsState ? [one.fullKey] : []));
+    return [...this.behaviours()].flatMap((one) => (one.state.keepsState ? [one.fullKey] : []));
   }
 
   // ---- The machines ----
@@ -273,7 +273,7 @@ export class HostedEntity implements EntityOwner {
     this.holdings.owned.clear();
     this.alarms.times.clear();
     const ending = [...this.behaviours()].filter(
-      ({ keepsState }) => isDrained || (this.storage !== undefined && keepsState),
+      ({ state }) => isDrained || (this.storage !== undefined && state.keepsState),
     );
     for (const { key } of ending) this.step(key, { type: 'order', why: 'shutdown' });
     for (const { begin } of this.#turns.values()) begin();
@@ -327,7 +327,7 @@ export class HostedEntity implements EntityOwner {
     }
   }
 
-  #mayStop({ process, isWorking, hasAlarms, nextAlarmMs }: EntityBehaviour): boolean {
+  #mayStop({ process, state: { isWorking, hasAlarms, nextAlarmMs } }: EntityBehaviour): boolean {
     if (isBusy(process) || isWorking) return false;
     if (this.storage === undefined) return !hasAlarms;
     // The next tick would start it too late for such an alarm.
@@ -346,7 +346,7 @@ export class HostedEntity implements EntityOwner {
     if (Math.abs(clocksMs - this.#clocksMs) <= JUMP_MS) return;
     const isFirst = Number.isNaN(this.#clocksMs);
     this.#clocksMs = clocksMs;
-    if (!isFirst) for (const behaviour of this.behaviours()) behaviour.restartTimers();
+    if (!isFirst) for (const { state } of this.behaviours()) state.restartTimers();
   }
 
   usesTimer(): void {

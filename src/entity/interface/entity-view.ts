@@ -270,13 +270,13 @@ function firstKeys(keys: Iterable<string>, limit: number, search: string): reado
 function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
   const { failing } = hosted.alarms;
   let [runningKeys, keysWithAlarms] = [0, 0];
-  for (const { hasBegun, hasAlarms } of hosted.behaviours()) {
+  for (const { hasBegun, state } of hosted.behaviours()) {
     if (hasBegun) runningKeys += 1;
-    if (hasAlarms) keysWithAlarms += 1;
+    if (state.hasAlarms) keysWithAlarms += 1;
   }
   // `times` still contains alarms of keys that have moved to other nodes.
   for (const key of hosted.alarms.times.keys())
-    if (hosted.owns(key) && !hosted.behaviourOf(key)?.hasAlarms) keysWithAlarms += 1;
+    if (hosted.owns(key) && !hosted.behaviourOf(key)?.state.hasAlarms) keysWithAlarms += 1;
   return {
     isSingleton: hosted.definition.isSingleton,
     shards: hosted.holdings.owned.size,

@@ -60,11 +60,11 @@ export class Unsendable {
     let why = '';
     for (const key of keys) {
       const behaviour = this.#behaviourOf(key);
-      const problem = behaviour?.whyUnsendable(this.#links.codec);
+      const problem = behaviour?.state.whyUnsendable(this.#links.codec);
       if (behaviour === undefined || problem === undefined) continue;
       const isSaved =
         isStored &&
-        (await behaviour.save().then(
+        (await behaviour.state.save().then(
           () => true,
           () => false,
         ));

@@ -1,0 +1,21 @@
+/** The messages that the process of a key gets from its host or from itself. No caller waits for them. */
+
+/**
+ * The host sends this message to a process that must end, because a process without messages would not notice
+ * it.
+ */
+export const WAKE = Symbol('wake');
+
+/**
+ * A message that a process sends to itself when a timer ends. It does not move to the next process of the
+ * key, which sets its own timers.
+ */
+export class Due {
+  readonly run: () => unknown;
+
+  constructor(run: () => unknown) {
+    this.run = run;
+  }
+}
+
+export const isOwn = (message: unknown): boolean => message === WAKE || message instanceof Due;
