@@ -81,5 +81,7 @@ function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: 
   if (deadlock !== undefined) return deadlock;
   if (isMissingMethod(reason))
     return `${target} has no such method. If its node runs an older version of your program, update it first`;
+  // Another node reports the exit of a key as a refusal of the process that has passed the call on.
+  if (call.routed !== undefined && call.target instanceof At && call.mayHaveRun) return `${target} exited`;
   return how === 'refused' ? `${target} refused it` : `${target} exited`;
 }

@@ -1,6 +1,8 @@
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { VERSION } from '../../../src/erlang/tools/applications.ts';
@@ -31,6 +33,7 @@ import type {
 } from '../../../src/tools/admin/dashboard/messages.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 import { draw, launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
+import { compiled } from '../../support/compiled.ts';
 import {
   apiUrl,
   ask,
@@ -576,6 +579,34 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await page.getByText('No keys have moved lately.').waitFor();
     await page.getByText(`Keys are assigned to nodes by ${node.name}.`).waitFor();
     expect(errors).toEqual([]);
+  });
+
+  it('shows a failing alarm as text, as the metrics and the command line do', async () => {
+    const Order = entity(
+      'order',
+      (self: EntitySelf) => {
+        self.onAlarm(() => Promise.reject(new Error('<b>mail</b>\u001b[2J is down')));
+        return { remind: () => self.alarm({ in: 0 }, 'charge') };
+      },
+      { storage: memory() },
+    );
+    const node = await nodes.start({ name: 'shop@127.0.0.1', admin: {}, entities: [Order] });
+    await node.call(Order('17'), 'remind');
+    const { page, errors } = await open(node.adminUrl!);
+    await page.getByRole('link', { name: 'Entities' }).click();
+    const table = page.getByRole('table', { name: 'Failing alarms' });
+    await table.getByRole('row', { name: /17 charge \d+ Error: <b>mail<\/b>/ }).waitFor();
+    expect(errors).toEqual([]);
+
+    const metrics = await (await fetch(new URL('/metrics', node.adminUrl))).text();
+    expect(metrics).toMatch(/^beamish_entity_failing_alarms\{.*entity="order".*\} 1$/m);
+    expect(metrics).toMatch(/^beamish_entity_alarm_failures_total\{.*entity="order".*\} [1-9]/m);
+
+    const env = { ...process.env, ERL_EPMD_PORT: String(nodes.epmdPort), BEAMISH_COOKIE: nodes.cookie };
+    const command = [compiled('src/tools/cli/main'), 'entities', node.name, 'order'];
+    const { stdout } = await promisify(execFile)(process.execPath, command, { env });
+    expect(stdout).toMatch(/order\/17 +charge +\d+ +Error: <b>mail<\/b>.* is down[^$]*an alarm fails/);
+    expect(stdout).not.toContain('\u001b');
   });
 
   it('finds keys, groups, names and processes with one search, which a reload keeps', async () => {

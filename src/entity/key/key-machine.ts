@@ -14,18 +14,20 @@
  *
  * # A move
  *
- * The old host orders its process to leave, and names the new host as the *heir*. The heir starts a process
- * that awaits the state. Each heir gets exactly one answer from the old host, also if there is no state to
- * send. With a storage, the answer usually only says that the last save is done.
+ * The old host gives its process an *order*, a reason to leave, and names the new host as the *heir*. The
+ * heir starts a process that awaits the state. Each heir gets exactly one answer from the old host, also if
+ * there is no state to send. With a storage, the answer usually only says that the last save is done.
  *
  * If both hosts have run the key, the heir's process leaves too, and its successor gets both states. If the
  * key moves on before its state has arrived, the host passes that state on.
  *
  * # A crash during a move
  *
+ * A process crashes alone, and its host goes on. A host ends with all its processes.
+ *
  * - *The old process crashes while it leaves.* Its running and waiting calls fail, and its unsaved changes
- *   are lost, as in each crash. The heir gets `ONLY_IF_STORED`: it goes on with the saved state, and without
- *   one it starts the key only for a message.
+ *   are lost, as in each crash. The heir learns that no state comes (`ONLY_IF_STORED`). It goes on with the
+ *   saved state, and without one it starts the key only for a message.
  * - *The new process crashes while it awaits the state.* Its waiting calls fail. The state is not lost:
  *   another process takes its place and awaits it.
  * - *The connection is lost.* The heir goes on waiting. The old host sends the state again until the heir
@@ -33,7 +35,10 @@
  * - *The old host ends.* The heir goes on with the saved state: at once if it knows of the end, and otherwise
  *   when it has had no answer for as long as a lease lasts.
  * - *The old host has missed the heir's acceptance*, and keeps the key. The heir asks for a late state. When
- *   it hears twice that none will come, it stops waiting.
+ *   it hears twice that none will come, it stops waiting. (Once is not enough: the answer can overtake a long
+ *   state.)
+ * - *The heir ends.* The old host gives up after the time of a lease. Another host takes the key over from
+ *   the heir, with the saved state.
  */
 import { LEASE_MS } from '../placement/hearing.ts';
 import { type Envelope, ONLY_IF_STORED } from './envelope.ts';

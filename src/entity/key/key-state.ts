@@ -493,7 +493,7 @@ export class KeyState {
       await this.#onAlarm?.(name, { attempt: starts.failing.attempts(this.key, name) + 1 });
     } catch (error) {
       if (storage !== undefined || this.process.exit !== undefined) throw error;
-      logError(`the alarm "${name}" of ${this.fullKey} failed, and is repeated: ${describeThrown(error)}`);
+      logError(`an alarm of ${this.fullKey} failed: ${describeThrown(error)}`);
       this.#alarmFailed(name, reasonOf(error));
       alarms.attempted = undefined;
       alarms.failed();
@@ -510,8 +510,12 @@ export class KeyState {
   }
 
   #alarmFailed(name: string, reason: unknown): void {
-    this.#owner.alarms.failing.add(this.key, name, describeReason(reason));
-    this.process.system.telemetry.count(`entity.alarm_failed.${this.#owner.definition.name}`);
+    const { alarms, definition } = this.#owner;
+    const { telemetry, logger } = this.process.system;
+    alarms.failing.add(this.key, name, describeReason(reason));
+    telemetry.count(`entity.alarm_failed.${definition.name}`);
+    const line = `the alarm "${name}" of ${this.fullKey} has failed in attempt ${alarms.failing.attempts(this.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
+    logger.oncePerMinute('process', `failing alarms of ${definition.name}`, line);
   }
 
   /** Forgets the failures of the alarms that are no longer due. */

@@ -388,7 +388,7 @@ function FailingAlarms({ entity, open }: { readonly entity: EntityRow; readonly 
       <table aria-label="Failing alarms">
         <thead>
           <tr>
-            <th class="warn">{plural(count, 'key')} with a failing alarm</th>
+            <th>{plural(count, 'key')} with a failing alarm</th>
             <th>Alarm</th>
             <th class="number">Attempts</th>
             <th>Last error</th>
@@ -407,8 +407,8 @@ function FailingAlarms({ entity, open }: { readonly entity: EntityRow; readonly 
                   />
                 </td>
                 <td>{name}</td>
-                <td class="number">{countText(attempts)}</td>
-                <td>{error}</td>
+                <td class="number warn">{countText(attempts)}</td>
+                <td class="wrap">{error}</td>
               </tr>
             ))}
         </tbody>
