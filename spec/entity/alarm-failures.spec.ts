@@ -20,6 +20,7 @@ async function world(cluster: SimCluster, options: EntityOptions = { storage: me
         await self.receive(() => false, { timeout: 200 }).catch(() => {});
         if (!mail.isDown) return;
         if (mail.how === 'is killed') node.exit(self.pid, 'kill');
+        if (mail.how === 'exits') self.exit('normal');
         if (mail.how === 'removes') await self.remove();
         throw new Error('mail service: 503');
       });
@@ -112,6 +113,35 @@ describe('a failing alarm', () => {
     mail.how = 'is killed';
     await cluster.advance(10_000);
     expect(rings.map(({ second }) => second)).toEqual([0, 1, 3, 8]);
+  });
+
+  it('is over if its handler ends a key that has no storage', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { order, mail, rings } = await world(cluster, {});
+    mail.how = 'exits';
+    await cluster.advance(10_000);
+    expect([rings.length, await cluster.run(order.read())]).toEqual([1, []]);
+  });
+
+  it('runs although only its handler makes the state fit for a save', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const Job = entity(
+      'job',
+      (self: EntitySelf<{ count: number; done?: () => void }>, _key, state = { count: 0 }) => {
+        self.onSave(() => state);
+        self.onAlarm(() => void delete state.done);
+        return {
+          begin: () =>
+            self.alarm({ in: 100 }).then(() => void Object.assign(state, { count: 7, done: () => {} })),
+          count: () => state.count,
+        };
+      },
+      { storage: memory() },
+    );
+    const job = (await cluster.start(A, { entities: [Job] })).client(Job('k'));
+    await cluster.run(job.begin());
+    await cluster.advance(5_000);
+    expect(await cluster.run(job.count())).toBe(7);
   });
 
   it('is over if its handler has removed the key', async () => {

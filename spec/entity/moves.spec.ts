@@ -144,6 +144,25 @@ it('many long states move when their node stops', async () => {
   for (const key of keys) expect(await b.call(Text(key), 'length'), key).toBe(long.length);
 });
 
+it.each([45, 125, 225])(
+  'copies() loses no save if a connection is reset %i ms into a drain',
+  async (afterMs) => {
+    await using cluster = new SimCluster({ seed: 5, latencyMs: 20, record: false });
+    const Count = counter({ storage: copies(2) });
+    const names = [A, B, 'c@c.sim'];
+    for (const name of names) await cluster.start(name, { entities: [Count], discovery: hosts(names) });
+    await cluster.advance(14_000);
+    const keys = Array.from({ length: 100 }, (_, at) => cluster.node(A).client(Count(`k${at}`)));
+    await cluster.run(Promise.all(keys.flatMap((key) => [key.add(), key.save()])));
+    const stopped = cluster.node(names[2]!).stop({ drain: 20_000 });
+    await cluster.advance(afterMs);
+    cluster.reset(names[2]!, A);
+    await cluster.run(stopped);
+    await cluster.advance(1_000);
+    expect(await cluster.run(Promise.all(keys.map((key) => key.add())))).toEqual(keys.map(() => 2));
+  },
+);
+
 it('a singleton without a storage keeps its state when its node stops', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const Queue = singleton('queue', (self: EntitySelf<number>, saved = 0) => {

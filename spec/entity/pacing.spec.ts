@@ -117,6 +117,28 @@ it('alarms go on while calls fill the storage', async () => {
   await cluster.run(Promise.all(callers));
 });
 
+it('keys whose saves hang delay the alarms of others only for seconds', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const inner = memory();
+  let hangs = false;
+  const save: Storage['save'] = (key, ...rest) =>
+    hangs && key !== 'job/well' ? new Promise(() => {}) : inner.save(key, ...rest);
+  const rung: string[] = [];
+  const Job = entity(
+    'job',
+    (self: EntitySelf, key) => {
+      self.onAlarm(() => void rung.push(key));
+      return { plan: (ms: number) => self.alarm({ in: ms }) };
+    },
+    { storage: { ...inner, save } },
+  );
+  const node = await cluster.start(A, { entities: [Job], log: 'silent' });
+  await cluster.run(Promise.all(KEYS.slice(0, 200).map((key) => node.call(Job(key), 'plan', 1_000))));
+  await cluster.run(node.call(Job('well'), 'plan', 2_000));
+  hangs = true;
+  await cluster.until(() => rung.includes('well'), { withinMs: 15_000 });
+});
+
 describe('an idle node with many entities', () => {
   const entitiesWith = (storage: () => Storage) =>
     Array.from({ length: 5 }, (_, at) => entity(`type${at}`, () => ({}), { storage: storage() }));

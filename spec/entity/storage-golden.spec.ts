@@ -27,7 +27,7 @@ it('copies() answers each message of format 1 as the first release did', () => {
       isHost: true,
       connected: none,
       hosts: none,
-      heardByOthers: none,
+      heardLately: none,
       isAnyUnknown: () => false,
       hasLease: () => true,
       call: async () => undefined,

@@ -61,7 +61,7 @@ describe('copies()', () => {
           isHost: true,
           connected: () => others(node),
           hosts: () => others(node).map((other) => holderOf(other, 1)),
-          heardByOthers: () => others(node),
+          heardLately: () => others(node),
           isAnyUnknown: () => false,
           hasLease: () => true,
           call: async (to, method, args) => {

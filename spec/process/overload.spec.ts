@@ -123,6 +123,19 @@ it('a call with a context carries its time to another node too', async () => {
   expect(results.filter(({ error }) => error === undefined).length).toBeGreaterThan(180);
 });
 
+it('one slow call that has timed out does not make an idle process refuse quick calls for ever', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const { call } = await world(cluster, 'an entity', 'the same node');
+  await cluster.run(Promise.all([1, 2, 3].map(() => call(2_000, 5_000))));
+  const failed: number[] = [];
+  for (let round = 0; round < 20; round += 1) {
+    const results = await cluster.run(Promise.all(Array.from({ length: 8 }, () => call(5))));
+    failed.push(results.filter(({ error }) => error !== undefined).length);
+    await cluster.advance(500);
+  }
+  expect(failed.slice(-5)).toEqual([0, 0, 0, 0, 0]);
+});
+
 it('a difference between the clocks of two nodes refuses no call, and does not prevent refusals', async () => {
   for (const offsetMs of [-3_600_000, 3_600_000]) {
     await using cluster = new SimCluster({ seed: 1, record: false });

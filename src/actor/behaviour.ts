@@ -655,7 +655,7 @@ export function argsOf(request: unknown): readonly unknown[] {
 }
 
 /** Whether this process has called `self.exit`, which threw this error. */
-function isOwnExit({ pid }: Process, error: unknown): boolean {
+export function isOwnExit({ pid }: Process, error: unknown): boolean {
   return (
     error instanceof ExitError && error.destination === describePid(pid) && error.reason !== CALLING_SELF
   );

@@ -126,7 +126,7 @@ export class Entities {
         const hosts = answering().filter((peer) => mutual.includes(peer));
         return hosts.map((peer) => holderOf(peer, this.#hearing.lastBeat(peer)!.creation));
       },
-      heardByOthers: () => this.#hearing.heardByOthers(),
+      heardLately: () => this.#hearing.heardLately(),
       isAnyUnknown: () => this.#hearing.unanswered(clock.nowMs()).length > 0,
       hasLease: () => clock.nowMs() < this.#machine.leaseMs,
       call: (to, method, args) => this.#call(to, 'copies', [method, args]),

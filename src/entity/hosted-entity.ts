@@ -291,6 +291,7 @@ export class HostedEntity implements EntityOwner {
   /** Called once a second. */
   tick(nowMs: number): void {
     this.#startSingleton();
+    this.pacer.tick(nowMs);
     this.alarms.tick();
     this.#search.tick(nowMs);
     this.#followClock(nowMs);

@@ -49,7 +49,14 @@ export class Overload {
   /** Until then, calls can be refused. */
   untilMs = Number.NEGATIVE_INFINITY;
   /** The duration of the last call that ran and timed out. */
+  #missedMs = 0;
+  /**
+   * At first that duration. After one timeout it follows the longest recent call, if that is shorter.
+   * Otherwise one slow call would make an idle process refuse quick ones for ever, because each refusal
+   * renews `untilMs`.
+   */
   #neededMs = 0;
+  #neededUntilMs = 0;
 
   refuses({ deadlineMs, timeoutMs }: Deadline, nowMs: number): boolean {
     const leftMs = deadlineMs - nowMs;
@@ -61,8 +68,13 @@ export class Overload {
   }
 
   ran({ deadlineMs, timeoutMs }: Deadline, startMs: number, endMs: number): void {
-    if (endMs < deadlineMs || endMs - startMs >= timeoutMs / 2) return;
-    this.untilMs = endMs + timeoutMs;
-    this.#neededMs = endMs - startMs;
+    const tookMs = endMs - startMs;
+    const isMiss = endMs >= deadlineMs && tookMs < timeoutMs / 2;
+    if (isMiss) {
+      this.untilMs = endMs + timeoutMs;
+      this.#missedMs = tookMs;
+    } else if (tookMs < this.#neededMs && endMs < this.#neededUntilMs) return;
+    this.#neededMs = Math.min(tookMs, this.#missedMs);
+    this.#neededUntilMs = endMs + timeoutMs;
   }
 }

@@ -605,7 +605,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     const env = { ...process.env, ERL_EPMD_PORT: String(nodes.epmdPort), BEAMISH_COOKIE: nodes.cookie };
     const command = [compiled('src/tools/cli/main'), 'entities', node.name, 'order'];
     const { stdout } = await promisify(execFile)(process.execPath, command, { env });
-    expect(stdout).toMatch(/order\/17 +charge +\d+ +Error: <b>mail<\/b>.* is down[^$]*an alarm fails/);
+    expect(stdout).toMatch(/order\/17 +charge +\d+ +"Error: <b>mail<\/b>.* is down[^$]*an alarm fails/);
     expect(stdout).not.toContain('\u001b');
   });
 

@@ -49,7 +49,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * set.
    *
    * A move or stop writes the state only if it has changed since the last save, or since the setup. So a
-   * value that the setup generates, such as a random id, needs `self.save()`.
+   * value that the setup generates or changes, such as a random id, needs `self.save()`.
    */
   onSave(read: () => State): void {
     if (typeof read !== 'function')

@@ -1,3 +1,4 @@
+import { isOwnExit } from '../../actor/behaviour.ts';
 import { FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import {
@@ -168,6 +169,7 @@ export class KeyState {
     }
   }
 
+  /** For a statechart, which saves by itself. @internal */
   keeper(saved: unknown): Keeper {
     return {
       saved,
@@ -488,11 +490,16 @@ export class KeyState {
     if (this.#onAlarm === undefined)
       logError(`${this.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
     // A failure must not undo the unsaved changes of earlier calls.
-    if (this.#stored?.has(this.#readEnvelope()) === false) await this.#save();
+    if (this.#isChanged())
+      await this.#save().catch((error) => {
+        // The handler may repair a state that cannot be saved.
+        if (error instanceof FencedError) throw error;
+      });
     try {
       await this.#onAlarm?.(name, { attempt: starts.failing.attempts(this.key, name) + 1 });
     } catch (error) {
-      if (storage !== undefined || this.process.exit !== undefined) throw error;
+      if (storage !== undefined || this.process.exit !== undefined || isOwnExit(this.process, error))
+        throw error;
       logError(`an alarm of ${this.fullKey} failed: ${describeThrown(error)}`);
       this.#alarmFailed(name, reasonOf(error));
       alarms.attempted = undefined;
@@ -507,6 +514,15 @@ export class KeyState {
     });
     alarms.attempted = undefined;
     this.#forgetFailures();
+  }
+
+  #isChanged(): boolean {
+    try {
+      return this.#stored?.has(this.#readEnvelope()) === false;
+    } catch {
+      // The function of `onSave` may work only after the handler.
+      return false;
+    }
   }
 
   #alarmFailed(name: string, reason: unknown): void {

@@ -264,9 +264,12 @@ export class Hearing {
     return this.heard.get(name)?.isMutual === false && this.answers.get(name)?.answer === 'hears us';
   }
 
-  heardByOthers(): string[] {
+  /** The hosts whose heartbeats this node or a neighbour has got in the last seconds. */
+  heardLately(): string[] {
     const names = new Set([...this.heard.values()].flatMap(({ beat }) => beat.hears.map(([name]) => name)));
-    return [...names].filter((name) => name !== this.self && !this.gone.has(name));
+    return [...new Set([...this.heard.keys(), ...names])].filter(
+      (name) => name !== this.self && !this.gone.has(name),
+    );
   }
 
   lastBeat(name: string): Beat | undefined {

@@ -27,10 +27,10 @@ export interface CopyLinks {
   /** The connected nodes that host entities and answer. The function `holderOf` makes these names. */
   hosts(): readonly string[];
   /**
-   * The hosts from which other nodes get heartbeats. If this node is not connected to such a host yet, it
-   * will be soon.
+   * The hosts from which this or another node has had heartbeats in the last seconds. If this node is not
+   * connected to such a host, it probably will be soon.
    */
-  heardByOthers(): readonly string[];
+  heardLately(): readonly string[];
   /** Whether a connected node may be a host, but has not answered since it connected or since a pause. */
   isAnyUnknown(): boolean;
   /**
@@ -92,7 +92,7 @@ interface Answers {
 }
 
 const RETRY_MS = 50;
-/** How long `open` waits for a host that sends heartbeats to other nodes but not yet to this node. */
+/** How long `open` waits for a host that was heard lately, and is not connected to this node. */
 const ABSENT_MS = 3_000;
 /** How long a removed state is remembered, so that a node that was away does not bring it back. */
 const REMEMBERED_MS = 3_600_000;
@@ -354,7 +354,7 @@ export class CopyKeeper {
    * alone.
    */
   async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
-    const { node: self, isHost, connected, hosts, hasLease, call } = this.#links;
+    const { node: self, isHost, connected, hosts, heardLately, hasLease, call } = this.#links;
     const answers = new Map([[self, this.answer(method, args) as Answer]]);
     const skipped = new Set<string>();
     for (;;) {
@@ -368,7 +368,7 @@ export class CopyKeeper {
             answers.set(node, (await call(node, method, args)) as Answer);
           } catch {
             // Only hosts have copies, so the answers of other nodes are not needed.
-            if (hosts().map(nodeOf).includes(node)) mustWait = true;
+            if (heardLately().includes(node)) mustWait = true;
             else skipped.add(node);
           }
         }),
@@ -378,13 +378,13 @@ export class CopyKeeper {
   }
 
   /**
-   * Whether a host is connected with other nodes but not yet with this node. After `ABSENT_MS`, we no longer
+   * Whether a host is missing that may connect in a moment. After `ABSENT_MS`, we no longer
    * wait for such a host.
    */
   #isAnyAbsent(): boolean {
     const nowMs = this.#links.clock.nowMs();
     const connected = new Set(this.#links.connected());
-    const heard = this.#links.heardByOthers().filter((node) => !connected.has(node));
+    const heard = this.#links.heardLately().filter((node) => !connected.has(node));
     for (const node of this.#absent.keys()) if (!heard.includes(node)) this.#absent.delete(node);
     for (const node of heard) if (!this.#absent.has(node)) this.#absent.set(node, nowMs);
     return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < ABSENT_MS);
@@ -396,6 +396,7 @@ export class CopyKeeper {
     const { clock } = this.#links;
     const connected = this.#links.hosts();
     for (const host of this.#leaving) if (!connected.includes(host)) this.#leaving.delete(host);
+    if (this.#absent.size > 0) this.#isAnyAbsent();
     if (this.#known.size === 0) return;
     if (clock.nowMs() - this.#sweptMs > SWEEP_MS) this.#sweep();
     const hosts = this.#takers().join();
@@ -408,7 +409,7 @@ export class CopyKeeper {
 
   async leave(): Promise<void> {
     this.#isLeaving = true;
-    while (this.#isRestoring || !(await this.#restore())) await this.#pause();
+    while (this.#isRestoring || this.#isAnyAbsent() || !(await this.#restore())) await this.#pause();
   }
 
   /**

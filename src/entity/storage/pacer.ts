@@ -13,6 +13,9 @@ const AT_STORAGE = 64;
 /** If calls alone fill the storage, one piece of work begins for this many of them. */
 const CALLS_PER_WORK = 8;
 
+/** If no call ends for this time, the open ones hang, and no longer count. The other keys must go on. */
+const HANGS_MS = 2_000;
+
 /** Work that has begun comes first, so that little of it is in memory at a time. */
 const RANKS = ['storage call', 'message', 'start'] as const;
 export type Rank = (typeof RANKS)[number];
@@ -21,7 +24,11 @@ export class Pacer {
   readonly #clock: Clock;
   readonly #queues = new Map(RANKS.map((rank) => [rank, new Mailbox<() => void>()]));
   #waiting = 0;
-  #atStorage = 0;
+  /** The open calls of the storage. Calls that hang keep the object that has counted them. */
+  #open = { count: 0 };
+  /** The last tick before which a call has ended, or at which there was room. */
+  #aliveMs = 0;
+  #hasProgress = false;
   /** The calls of the storage that have ended since the last work began. */
   #ended = 0;
   #isScheduled = false;
@@ -33,8 +40,13 @@ export class Pacer {
   /** Returns a storage whose calls are counted. */
   watch(storage: Storage): Storage {
     const count = <T>(call: Promise<T>): Promise<T> => {
-      this.#atStorage += 1;
-      call.then(this.#callEnded, this.#callEnded);
+      const open = this.#open;
+      const ended = (): void => {
+        open.count -= 1;
+        this.#callEnded();
+      };
+      open.count += 1;
+      call.then(ended, ended);
       return call;
     };
     return {
@@ -47,7 +59,7 @@ export class Pacer {
 
   /** Whether a call of the storage may begin at once. */
   get hasRoom(): boolean {
-    return this.#atStorage < AT_STORAGE && this.#queues.get('storage call')!.length === 0;
+    return this.#open.count < AT_STORAGE && this.#queues.get('storage call')!.length === 0;
   }
 
   add(rank: Rank, work: () => void): void {
@@ -56,16 +68,26 @@ export class Pacer {
     this.#schedule();
   }
 
-  readonly #callEnded = (): void => {
-    this.#atStorage -= 1;
+  /** Called at least once a second. */
+  tick(nowMs: number): void {
+    if (this.#hasProgress || this.#open.count < AT_STORAGE) this.#aliveMs = nowMs;
+    this.#hasProgress = false;
+    if (nowMs - this.#aliveMs < HANGS_MS) return;
+    this.#open = { count: 0 };
+    this.#aliveMs = nowMs;
+    this.#schedule();
+  }
+
+  #callEnded(): void {
+    this.#hasProgress = true;
     if (this.#waiting === 0) return;
     this.#ended += 1;
     this.#schedule();
-  };
+  }
 
   get #room(): number {
     const share = Math.min(Math.floor(this.#ended / CALLS_PER_WORK), AT_STORAGE);
-    return Math.min(Math.max(AT_STORAGE - this.#atStorage, share), this.#waiting);
+    return Math.min(Math.max(AT_STORAGE - this.#open.count, share), this.#waiting);
   }
 
   #schedule(): void {
