@@ -163,6 +163,24 @@ it.each([45, 125, 225])(
   },
 );
 
+it('no key runs on two nodes if the answer to a move is lost with the connection', async () => {
+  await using cluster = new SimCluster({ seed: 1, latencyMs: 20, record: false });
+  const Count = counter({});
+  const options = { entities: [Count], discovery: hosts([A, B]) };
+  const a = await cluster.start(A, options);
+  await cluster.advance(3_000);
+  const b = await cluster.start(B, options);
+  await cluster.until(() => runtimeOf(b).entities.view.snapshot().hosted.count!.shards > 0, {
+    withinMs: 5_000,
+  });
+  cluster.reset(A, B);
+  const keys = Array.from({ length: 200 }, (_, at) => Count(`k${at}`));
+  await cluster.advance(10);
+  await cluster.run(Promise.all([a, b].flatMap((node) => keys.map((key) => node.call(key, 'add')))));
+  await cluster.advance(5_000);
+  expect(await cluster.run(Promise.all(keys.map((key) => a.call(key, 'add'))))).toEqual(keys.map(() => 3));
+});
+
 it('a singleton without a storage keeps its state when its node stops', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const Queue = singleton('queue', (self: EntitySelf<number>, saved = 0) => {

@@ -1,5 +1,6 @@
 /** Moves shards between this host and others: it asks the other host, and tells the driver the answer. */
-import type { ProcessSystem } from '../../process/index.ts';
+import { ExitError } from '../../errors.ts';
+import { NOCONNECTION, type ProcessSystem } from '../../process/index.ts';
 import { type Action, type Driver, NOT_TAKEN, type Taken, type Transfer } from '../driver.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import type { Moment } from '../key/keys.ts';
@@ -8,6 +9,10 @@ import type { Give } from './coordinator.ts';
 import type { Around, Group } from './host-events.ts';
 import type { Moves } from './moves.ts';
 import { fullKey } from './shards.ts';
+
+/** Short, because the keys of the shards wait meanwhile, also if the other host was killed. */
+const OFFER_MS = 1_000;
+const OFFER_PAUSE_MS = 100;
 
 export interface TransfersOptions {
   readonly system: ProcessSystem;
@@ -69,20 +74,37 @@ export class Transfers {
   /** Returns whether the other host has taken any shard. */
   async #transfer(group: Group): Promise<boolean> {
     const { entity, shards, to, isConflict } = group;
-    const { system, driver, hosted, routes, around, perform, call, compareStorages, changed } = this.#options;
+    const { system, driver, hosted, routes, around, perform, compareStorages, changed } = this.#options;
     await compareStorages(entity, to);
     const offered = hosted.get(entity)!.keys.live(new Set(shards));
     // Another key cannot be sent. Its state reaches the other host only through the storage.
     const keys = offered.filter((key) => key.isWellFormed());
     const heardMs = driver.host.hearing.lastBeat(to)?.sentMs ?? 0;
     const transfer = { entity, from: system.node, shards, keys, isConflict, heardMs };
-    const taken = (await call(to, transfer).catch(() => NOT_TAKEN)) as Taken;
+    const taken = await this.#offer(to, transfer);
     const { moved, actions } = driver.gave(group, offered, taken, around());
     routes.set(entity, taken.shards, to);
     if (moved > 0) system.telemetry.count(`entity.moved.${entity}`, moved);
     perform(actions);
     changed();
     return taken.shards.length > 0;
+  }
+
+  /**
+   * If the connection is lost, the other host may have taken the shards. So this asks again for a moment.
+   * Otherwise both hosts would start keys until the coordinator notices it.
+   */
+  async #offer(to: string, transfer: Transfer): Promise<Taken> {
+    const { system, call } = this.#options;
+    const endMs = system.clock.nowMs() + OFFER_MS;
+    for (let isFirst = true; ; isFirst = false)
+      try {
+        return (await call(to, transfer)) as Taken;
+      } catch (error) {
+        const isLost = error instanceof ExitError && error.reason === NOCONNECTION;
+        if (!isLost || (isFirst && !error.mayHaveRun) || system.clock.nowMs() >= endMs) return NOT_TAKEN;
+        await new Promise<void>((resolve) => void system.clock.setTimeout(resolve, OFFER_PAUSE_MS));
+      }
   }
 
   take(transfer: Transfer): Taken {
