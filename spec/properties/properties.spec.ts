@@ -33,7 +33,7 @@ const SEEDS: Readonly<Record<string, number>> = {
  */
 const FOUND: Readonly<Record<string, readonly number[]>> = {
   namesAndGroupsAgree: [24],
-  entitiesKeepTheirPromises: [5_102, 17_022, 10_126_652, 106_282_668],
+  entitiesKeepTheirPromises: [5_102, 17_022, 60_111, 106_282_668],
   splitEntitiesMerge: [106_282_651],
   restartsKeepStates: [14, 23],
 };

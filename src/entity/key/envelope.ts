@@ -90,7 +90,17 @@ export function survivor(
   rules: Rules,
   stored?: { readonly state: Envelope | undefined; readonly isCopy: boolean },
 ): Envelope | undefined {
-  const arrived = states.reduce((mine, theirs) => merged(mine, theirs, rules), undefined);
+  // The storage has a state that it has accepted, or a newer one. So its state takes the place of that one.
+  const isReplaced = stored?.state !== undefined && states.some((one) => one?.isStored);
+  const candidates = isReplaced
+    ? states.flatMap((one) =>
+        one === undefined || one === ONLY_IF_STORED || one.isStored ? [] : { ...one, isFenced: true },
+      )
+    : states;
+  const arrived = candidates.reduce<Envelope | undefined>(
+    (mine, theirs) => merged(mine, theirs, rules),
+    undefined,
+  );
   if (stored === undefined) return arrived;
   const { state, isCopy } = stored;
   if (arrived === undefined) return state;
@@ -141,7 +151,8 @@ function merged(
     version: ours.version,
     alarms,
     ...(moreAlarms && { moreAlarms }),
-    isFenced: ours.isFenced === true && others.isFenced === true,
+    // Since one of the two was stored, a third process may have saved a newer state.
+    isFenced: (ours.isFenced === true && others.isFenced === true) || !ours.isStored !== !others.isStored,
     isStored: ours.isStored === true && others.isStored === true,
   };
 }

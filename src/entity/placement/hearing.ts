@@ -158,11 +158,15 @@ export class Hearing {
     );
   }
 
-  /** The connected nodes whose heartbeats have stopped, or have not begun since a pause of this program. */
+  /**
+   * The connected nodes whose heartbeats have stopped, or have not begun since they connected or this program
+   * paused.
+   */
   quiet(nowMs: number): string[] {
     return [...this.answers].flatMap(([name, { answer, sinceMs }]) => {
       const waitedMs = answer === 'none' && !this.heard.has(name) ? nowMs - sinceMs : 0;
-      const isLate = waitedMs > SILENT_MS && waitedMs < LOST_MS;
+      // A node that never answers may have no entities. If a neighbour hears it, it has some.
+      const isLate = waitedMs > SILENT_MS && (waitedMs < LOST_MS || this.heardLately().includes(name));
       return isLate || (answer === 'hears us' && this.isSilent(name, nowMs)) ? [name] : [];
     });
   }
