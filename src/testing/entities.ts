@@ -100,7 +100,7 @@ function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: numb
 /**
  * Returns a predicate for `cluster.always`, for an entity with `onPartition: 'stop'`: a node runs processes
  * of this entity only while it and the nodes connected to it, also through others, are more than half of
- * `members`, and for at most 10 s afterwards. Make a new predicate for each cluster.
+ * `members`, where a node counts for 10 s after it has left. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -117,19 +117,31 @@ function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: numb
 export function onlyInMajority(entity: AnyEntity): Predicate {
   const { name, options } = definitionOf(entity)!;
   const { members = 1 } = options;
-  /** When each node and the nodes connected to it were last more than half of `members`. */
-  const last = new Map<string, number>();
+  let parts: Parts = new Map();
+  /** For each node: when each node that has left its part was last in it. */
+  const left = new Map<string, Map<string, number>>();
+  /** When each node was last paused, or first seen. */
+  const pausedMs = new Map<string, number>();
+  const update = (cluster: SimCluster): void => {
+    for (const [node, part] of parts)
+      for (const other of part) left.set(node, (left.get(node) ?? new Map()).set(other, cluster.nowMs));
+    parts = partsOf(cluster);
+  };
   const holds: Predicate = (cluster) => {
-    const alone = cluster.whileUnchanged(holds, () => minority(cluster, members));
+    cluster.whileUnchanged(holds, () => update(cluster));
+    const isRecent = (ms = NEVER): boolean => cluster.nowMs - ms <= AGREED_MS;
     for (const { name: node } of cluster.nodes()) {
       // A paused node runs nothing. After the pause it gets 10 s again, because it must first notice how long
       // it was paused.
-      if (!alone.has(node) || cluster.isPaused(node)) last.set(node, cluster.nowMs);
-      const ms = cluster.nowMs - (last.get(node) ?? cluster.nowMs);
-      if (ms <= AGREED_MS) continue;
+      if (cluster.isPaused(node) || !pausedMs.has(node)) pausedMs.set(node, cluster.nowMs);
+      const part = parts.get(node);
+      if (part === undefined || 2 * part.size > members || isRecent(pausedMs.get(node))) continue;
+      const before = [...part].flatMap((one) => [...(left.get(one) ?? [])]);
+      const counted = new Set([...part, ...before.flatMap(([other, ms]) => (isRecent(ms) ? [other] : []))]);
+      if (2 * counted.size > members) continue;
       const [key] = runtimeOf(cluster.node(node)).entities.running(name);
       if (key !== undefined)
-        return `${name}('${key}') runs on ${node}, whose part of the cluster has had at most half of the ${members} nodes for ${Math.round(ms)} ms`;
+        return `${name}('${key}') runs on ${node}, whose part of the cluster has had at most half of the ${members} nodes for more than ${AGREED_MS} ms`;
     }
     return true;
   };
@@ -137,17 +149,19 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
   return holds;
 }
 
-function minority(cluster: SimCluster, members: number): ReadonlySet<string> {
+/** For each node that is not paused: itself, and the nodes to which it is connected, also through others. */
+type Parts = ReadonlyMap<string, ReadonlySet<string>>;
+
+function partsOf(cluster: SimCluster): Parts {
   const nodes = cluster.nodes().filter(({ name }) => !cluster.isPaused(name));
   const isConnected = (one: Node, other: Node): boolean =>
     cluster.canReach(one.name, other.name) && one.nodes('connected').includes(other.name);
-  const partOf = (node: Node): ReadonlySet<Node> => {
+  const partOf = (node: Node): ReadonlySet<string> => {
     const part = new Set([node]);
     for (const one of part) for (const other of nodes) if (isConnected(one, other)) part.add(other);
-    return part;
+    return new Set(Array.from(part, ({ name }) => name));
   };
-  const small = nodes.filter((node) => 2 * partOf(node).size <= members);
-  return new Set(small.map(({ name }) => name));
+  return new Map(nodes.map((node) => [node.name, partOf(node)]));
 }
 
 /** Options of `SimStorage`. */
