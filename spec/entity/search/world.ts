@@ -619,7 +619,11 @@ export class World {
     if (this.cut !== undefined) this.do('heal');
     for (const { name, isPaused } of this.hosts) if (isPaused) this.do(`resume ${name}`);
     for (const host of this.hosts) if (runOf(host)?.isBlocked) this.do(`unblock ${host.name}`);
-    for (const host of this.hosts) if (host.machine.isLeaving) this.drain(host);
+    for (const host of this.hosts.filter(({ machine }) => machine.isLeaving)) {
+      // Lost connections are made again.
+      this.advance(3_000);
+      this.drain(host);
+    }
     if (this.hosts.length === 0) return;
     this.advance(30_000);
     this.findOldStates();
