@@ -712,7 +712,8 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     const { page, errors } = await open(node.adminUrl!);
     const problems = page.getByRole('region', { name: 'Problems' }).getByRole('listitem');
     await problems.getByText('3 more like this').waitFor();
-    expect(await problems.count()).toBe(4);
+    // On a busy machine, the delay of the event loop is a problem too.
+    expect(await problems.filter({ hasText: /printer|more like this/ }).count()).toBe(4);
     await problems.getByRole('button', { name: 'Show them' }).click();
     await expect.poll(() => problems.getByRole('button', { name: 'Open the process' }).count()).toBe(6);
     await page.getByRole('button', { name: 'Show fewer problems' }).click();
