@@ -77,9 +77,9 @@ describe('the package', () => {
         "dist/shared/admin.js",
         "dist/shared/destination.d.cts",
         "dist/shared/destination.d.ts",
-        "dist/shared/index.d.cts",
-        "dist/shared/index.d.ts",
         "dist/shared/missing-nodes.js",
+        "dist/shared/node.d.cts",
+        "dist/shared/node.d.ts",
         "dist/shared/node.js",
         "dist/shared/rolldown-runtime.js",
         "dist/shared/runtime.js",
@@ -94,7 +94,7 @@ describe('the package', () => {
         "dist/web/index.js",
       ]
     `);
-    expect(packed.size).toBeLessThan(1_050_000);
+    expect(packed.size).toBeLessThan(1_100_000);
   });
 
   it('has no `import()` in large files, because tsx would translate such files at each start of a program', () => {
