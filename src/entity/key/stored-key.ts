@@ -4,7 +4,7 @@
  *
  * It remembers a hash of the last state, so that a process that ends writes nothing if nothing has changed.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { FencedError } from '../../errors.ts';
 import { currentScope, type Scope } from '../../platform/scope.ts';
 import { isUnsendable } from '../../process/index.ts';
@@ -29,7 +29,7 @@ const codec = new StateCodec();
 function hashOf({ state, version, alarms, moreAlarms }: Envelope): number | undefined {
   try {
     const bytes = codec.encode([state, version, Object.entries(alarms).sort(), moreAlarms]);
-    return createHash('sha256').update(bytes).digest().readUIntBE(0, 6);
+    return Number.parseInt(hash('sha256', bytes).slice(0, 12), 16);
   } catch {
     return undefined;
   }
@@ -82,14 +82,14 @@ export class StoredKey {
       const alarm = firstAlarm(envelope);
       this.#hash = undefined;
       if (!this.#isOpen) await this.#openAgain();
-      const hash = hashOf(envelope);
+      const written = hashOf(envelope);
       try {
         await scope.run(() => storage.save(fullKey, pack(envelope), this.#token, { shard, alarm }));
       } catch (error) {
         if (isUnsendable(error)) error.message = `the state of ${fullKey} cannot be saved: ${error.message}`;
         throw error;
       }
-      this.#hash = hash;
+      this.#hash = written;
       saved(alarm);
     });
   }

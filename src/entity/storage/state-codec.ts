@@ -5,10 +5,14 @@ import { MsgpackPayload } from '../../wire/payload/msgpack.ts';
 
 /** A message with a state also contains its key, its alarms and the names of nodes. */
 const HEAD_BYTES = 4_096;
+/** A writer is used again unless it has grown beyond this. A new one costs more than a small state. */
+const KEPT_BYTES = 65_536;
 
 /** The format is that of messages between Beamish nodes, so the same values can be saved. */
 export class StateCodec {
   readonly #payload = new MsgpackPayload();
+  /** Undefined while it is in use: a getter of one state may encode another. */
+  #writer: ByteWriter | undefined;
   /** The longest state. */
   readonly maxBytes: number;
 
@@ -19,8 +23,11 @@ export class StateCodec {
 
   /** @throws EncodeError if the state contains something that cannot be sent, or is too long */
   encode(state: unknown): Buffer {
-    const writer = new ByteWriter(256);
+    const writer = this.#writer ?? new ByteWriter(256);
+    this.#writer = undefined;
+    writer.position = 0;
     this.#payload.write(writer, state);
+    if (writer.buffer.length <= KEPT_BYTES) this.#writer = writer;
     if (writer.position > this.maxBytes)
       throw new EncodeError(
         `the state takes ${writer.position} bytes, but a message to another node has at most ${this.maxBytes + HEAD_BYTES} (limits.frameBytes)`,
