@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { AlarmSearch } from '../../src/entity/storage/alarm-search.ts';
+import { Pacer } from '../../src/entity/storage/pacer.ts';
 import {
   copies,
   type EntityOptions,
@@ -171,5 +173,42 @@ describe('an idle node with many entities', () => {
     await cluster.advance(60_000);
     // A heartbeat and a report each second.
     expect(received() - before).toBeLessThan(130);
+  });
+});
+
+describe('100,000 keys do not stop the event loop', () => {
+  /** Returns the most that `count` has grown between two turns. */
+  async function mostPerTurn(cluster: SimCluster, count: () => number) {
+    let [last, most] = [0, 0];
+    while (last < 100_000) {
+      await cluster.run(new Promise<void>((resolve) => cluster.clock.setImmediate(resolve)));
+      most = Math.max(most, count() - last);
+      last = count();
+    }
+    return most;
+  }
+
+  it('when the pacer walks through them', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    let visited = 0;
+    function* steps() {
+      for (; visited < 100_000; visited += 1) yield;
+    }
+    new Pacer(cluster.clock).walk('start', steps());
+    expect(await mostPerTurn(cluster, () => visited)).toBeLessThanOrEqual(64);
+  });
+
+  it('when a storage that never waits has their alarms', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    let found = 0;
+    const due = async () => Array.from({ length: 100_000 }, (_, at) => `job/${at}`);
+    const search = new AlarmSearch({ clock: cluster.clock } as never);
+    search.add('job', {
+      storage: { ...memory(), due, dueShards: undefined },
+      owned: new Set([0]),
+      found: () => void found++,
+    });
+    search.tick(0);
+    expect(await mostPerTurn(cluster, () => found)).toBeLessThan(10_000);
   });
 });

@@ -54,8 +54,7 @@ export class HostedEntity implements EntityOwner {
   endsStreams = false;
   /** Whether a key has stayed here because of an open stream. */
   waitsForStreams = false;
-  /** How many idle processes wait in the pacer for their end. */
-  #idle = 0;
+  #isStoppingIdle = false;
   /** The keys that wait in the pacer for their turn at the storage. */
   readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
   readonly #search: AlarmSearch;
@@ -297,7 +296,7 @@ export class HostedEntity implements EntityOwner {
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
     void this.mail.askForLate(nowMs);
-    this.#stopIdle(nowMs);
+    this.pacer.walk('message', this.#stopIdle(nowMs));
     const warning = (this.definition.options.storage as Partial<RealStorage> | undefined)?.takeWarning?.();
     if (warning !== undefined) this.#links.system.logger.warn('process', warning);
   }
@@ -312,20 +311,22 @@ export class HostedEntity implements EntityOwner {
       this.start('');
   }
 
-  #stopIdle(nowMs: number): void {
+  *#stopIdle(nowMs: number): Generator<void> {
     const { idleTimeout = Number.POSITIVE_INFINITY } = this.definition.options;
-    if (idleTimeout === Number.POSITIVE_INFINITY || this.#idle > 0) return;
+    if (idleTimeout === Number.POSITIVE_INFINITY || this.#isStoppingIdle) return;
+    const isIdle = (behaviour: EntityBehaviour): boolean => {
+      if (behaviour.process.extras?.streams?.size) behaviour.usedMs = this.#links.system.clock.nowMs();
+      else if (nowMs - behaviour.usedMs >= idleTimeout) return this.#mayStop(behaviour);
+      return false;
+    };
+    this.#isStoppingIdle = true;
     for (const behaviour of this.behaviours()) {
-      if (behaviour.process.extras?.streams?.size) behaviour.usedMs = nowMs;
-      const isIdle = (): boolean => nowMs - behaviour.usedMs >= idleTimeout && this.#mayStop(behaviour);
-      if (behaviour.process.extras?.streams?.size || !isIdle()) continue;
-      this.#idle += 1;
-      this.pacer.add('message', () => {
-        this.#idle -= 1;
-        if (this.behaviourOf(behaviour.key) === behaviour && isIdle())
-          this.step(behaviour.key, { type: 'order', why: 'idle' });
-      });
+      if (!isIdle(behaviour)) continue;
+      yield;
+      if (this.behaviourOf(behaviour.key) === behaviour && isIdle(behaviour))
+        this.step(behaviour.key, { type: 'order', why: 'idle' });
     }
+    this.#isStoppingIdle = false;
   }
 
   #mayStop({ process, state: { isWorking, hasAlarms, nextAlarmMs } }: EntityBehaviour): boolean {

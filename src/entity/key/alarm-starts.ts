@@ -19,6 +19,7 @@ export class AlarmStarts {
   readonly #host: Host;
   /** The keys whose start waits in the pacer. */
   readonly #starting = new Set<string>();
+  #isWalking = false;
 
   constructor(host: Host) {
     this.#host = host;
@@ -30,22 +31,35 @@ export class AlarmStarts {
     else this.times.set(key, atMs);
   }
 
-  /** Called once a second. The process sets its own timer, so it starts a tick early. */
+  /** Called once a second. */
   tick(): void {
-    const { clock, owns } = this.#host;
-    const soonMs = clock.wallMs() + BEAT_MS;
-    for (const [key, atMs] of this.times) if (atMs <= soonMs) this.start(key);
+    const { pacer, owns } = this.#host;
+    if (!this.#isWalking) pacer.walk('start', this.#startDue());
     for (const key of this.failing.keys()) if (!owns(key)) this.failing.forget(key, () => true);
   }
 
+  /** The process sets its own timer, so it starts a tick early. */
+  *#startDue(): Generator<void> {
+    const soonMs = this.#host.clock.wallMs() + BEAT_MS;
+    this.#isWalking = true;
+    for (const [key, atMs] of this.times) {
+      if (atMs > soonMs || !this.#isNeeded(key)) continue;
+      yield;
+      if (this.#isNeeded(key)) this.#host.start(key);
+    }
+    this.#isWalking = false;
+  }
+
   start(key: string): void {
-    const { pacer, owns, hasProcess, start } = this.#host;
-    const isNeeded = (): boolean => !hasProcess(key) && owns(key);
-    if (this.#starting.has(key) || !isNeeded()) return;
+    if (this.#starting.has(key) || !this.#isNeeded(key)) return;
     this.#starting.add(key);
-    pacer.add('start', () => {
+    this.#host.pacer.add('start', () => {
       this.#starting.delete(key);
-      if (isNeeded()) start(key);
+      if (this.#isNeeded(key)) this.#host.start(key);
     });
+  }
+
+  #isNeeded(key: string): boolean {
+    return !this.#host.hasProcess(key) && this.#host.owns(key);
   }
 }

@@ -10,6 +10,10 @@ import type { Storage } from './index.ts';
 const ASK_MS = 60_000;
 /** How long it waits until it asks again if the storage has failed. */
 const ASK_AGAIN_MS = 5_000;
+/**
+ * A storage may answer without a turn of the event loop. After this many keys, the calls of users get one.
+ */
+const KEYS_PER_TURN = 4_096;
 
 export interface Searcher {
   readonly storage: Storage;
@@ -67,7 +71,9 @@ export class AlarmSearch {
 
   async #searchIn(shards: ReadonlySet<number>): Promise<void> {
     const { storage } = this.#entities.values().next().value!;
-    const until = (): number => this.#system.clock.wallMs() + ASK_MS;
+    const { clock } = this.#system;
+    const until = (): number => clock.wallMs() + ASK_MS;
+    let found = 0;
     // A call after the end of the node would open the storage again.
     if (this.#system.stopping) return;
     for (const shard of (await storage.dueShards?.(until())) ?? shards) {
@@ -75,6 +81,7 @@ export class AlarmSearch {
       for (const key of shards.has(shard) ? await storage.due(shard, until()) : []) {
         const [entity = ''] = key.split('/', 1);
         this.#entities.get(entity)?.found(key.slice(entity.length + 1));
+        if (++found % KEYS_PER_TURN === 0) await new Promise<void>((resolve) => clock.setImmediate(resolve));
       }
     }
   }

@@ -68,6 +68,14 @@ export class Pacer {
     this.#schedule();
   }
 
+  /**
+   * For work on many keys, whose list would stop the event loop. `steps` runs at once up to its first
+   * `yield`. Each part after a `yield` is one piece of work.
+   */
+  walk(rank: Rank, steps: Iterator<void>): void {
+    if (!steps.next().done) this.add(rank, () => this.walk(rank, steps));
+  }
+
   /** Called at least once a second. */
   tick(nowMs: number): void {
     if (this.#hasProgress || this.#open.count < AT_STORAGE) this.#aliveMs = nowMs;
@@ -87,7 +95,7 @@ export class Pacer {
 
   get #room(): number {
     const share = Math.min(Math.floor(this.#ended / CALLS_PER_WORK), AT_STORAGE);
-    return Math.min(Math.max(AT_STORAGE - this.#open.count, share), this.#waiting);
+    return this.#waiting === 0 ? 0 : Math.max(AT_STORAGE - this.#open.count, share);
   }
 
   #schedule(): void {
