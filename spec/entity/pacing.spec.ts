@@ -107,7 +107,9 @@ it('a call does not wait behind the alarms, also if its key has one', async () =
 it('alarms go on while calls fill the storage', async () => {
   await using cluster = new SimCluster({ seed: 1, record: false });
   const { Job, node, rung } = await world(cluster, {});
+  await cluster.run(node.call(Job('late'), 'add'));
   await cluster.run(node.call(Job('late'), 'plan', cluster.clock.wallMs() + 200));
+  expect(rung).toEqual([]);
   let isOver = false;
   const callers = KEYS.slice(0, 200).map(async (key, at) => {
     await new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, at / 10));

@@ -80,6 +80,15 @@ describe.each(PLACES)('%s, called from %s,', (kind, from) => {
     expect(results.filter(({ error }) => error !== undefined)).toEqual([]);
   });
 
+  it('refuses no call that waits behind one that needed over half of its timeout, and missed it', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const { call } = await world(cluster, kind, from);
+    void call(600);
+    void call(600);
+    await cluster.advance(280);
+    expect((await cluster.run(call(10))).error).toBeUndefined();
+  });
+
   it('refuses no call without a timeout, and no call once a timeout has passed without a refusal', async () => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { call, offer } = await world(cluster, kind, from);
