@@ -580,6 +580,25 @@ describe('a cluster after any sequence of events', () => {
         { do: 'disconnect', node: 0, on: 4 },
       ],
     ],
+    // A node dies when it has told only one member about a join, and two others join again.
+    [
+      262824008,
+      [
+        { do: 'register', node: 2, name: 0, on: 4 },
+        { do: 'suspend', node: 1, before: 14, after: 56 },
+        { do: 'restart', node: 0 },
+      ],
+    ],
+    // Only one side has finished a join, and it registers a name with a member of the other side.
+    [
+      1315877682,
+      [
+        { do: 'split', parts: [false, true, false, false, false] },
+        { do: 'run', steps: 29 },
+        { do: 're_register', node: 4, name: 0, on: 2 },
+        { do: 'suspend', node: 4, before: 2, after: 0 },
+      ],
+    ],
   ];
 
   it('has equal tables of names, live processes for them, and no lock', () => {

@@ -416,7 +416,9 @@ export class Joins {
     const { members, writer, locker, table, actions } = this.#o;
     const added = members.add(nodes);
     for (const node of added) this.#greet(node);
-    this.#repairNamesOn(added);
+    // The first node is the peer of the join. If it is a member already, the sender has joined with it again,
+    // and has forgotten the names of its processes.
+    this.#repairNamesOn([...added, ...nodes.slice(0, 1).map(([peer]) => peer)]);
     // If a change gives one of our names to another process, or deletes it, both partitions had this name.
     const conflicts = ops.flatMap(({ name, insert }) => {
       const held = table.get(name);

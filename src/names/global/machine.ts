@@ -406,6 +406,8 @@ export class GlobalMachine {
 
   #remember(registrar: Pid, name: unknown): void {
     if (registrar.node === this.#self) return;
+    // The sender counts this node as a member, but is none of ours. It may not reach our members.
+    if (!this.#members.known.has(registrar.node)) this.#registrar.repair(name, this.#table.get(name));
     const names = this.#changes.get(registrar);
     if (names === undefined) this.#changes.set(registrar, [name]);
     else names.push(name);
