@@ -599,6 +599,18 @@ describe('a cluster after any sequence of events', () => {
         { do: 'suspend', node: 4, before: 2, after: 0 },
       ],
     ],
+    // A member hears that a node is lost before it hears that the node has joined.
+    [
+      1928368315,
+      [
+        { do: 'run', steps: 27 },
+        { do: 're_register', node: 4, name: 0, on: 3 },
+        { do: 'register', node: 2, name: 0, on: 1 },
+        { do: 'kill', nth: 1 },
+        { do: 'run', steps: 22 },
+        { do: 'disconnect', node: 0, on: 1 },
+      ],
+    ],
   ];
 
   it('has equal tables of names, live processes for them, and no lock', () => {

@@ -91,7 +91,7 @@ export class Partitions {
    * before a restart may still be on their way. If this node compared them with the reports of the next run,
    * the members would forward both to each other without end.
    */
-  readonly #reports = new Map<string, number | bigint>();
+  readonly #reports = new Map<string, { readonly counter: number | bigint; isApplied: boolean }>();
   #counter = 0;
 
   constructor(options: PartitionsOptions) {
@@ -109,15 +109,20 @@ export class Partitions {
     const { members, actions, enabled } = this.#o;
     if (!enabled) return;
     const key = `${node} ${incarnation} ${lost}`;
-    const seen = this.#reports.get(key);
-    if (seen !== undefined && counter <= seen) return;
-    this.#reports.delete(key);
-    this.#reports.set(key, counter);
-    if (this.#reports.size > MAX_REPORTS) this.#reports.delete(this.#reports.keys().next().value!);
-    this.#broadcast(message, node);
+    let report = this.#reports.get(key);
+    if (report === undefined || counter > report.counter) {
+      report = { counter, isApplied: false };
+      this.#reports.delete(key);
+      this.#reports.set(key, report);
+      if (this.#reports.size > MAX_REPORTS) this.#reports.delete(this.#reports.keys().next().value!);
+      this.#broadcast(message, node);
+    }
+    if (counter < report.counter || report.isApplied) return;
     // If the report says that this node is lost, this node disconnects from the reporting node.
     const other = lost === members.self ? node : lost;
+    // A forwarded report can overtake the news that the lost node has joined. Then a later copy applies.
     if (!members.known.has(other) && !members.pending.has(other)) return;
+    report.isApplied = true;
     actions.add({ type: 'info', text: `disconnecting ${other}: ${node} lost its connection to ${lost}` });
     if (members.vsn(other) < PARTITIONS_VSN) actions.add({ type: 'disconnect', node: other });
     else actions.add({ type: 'send', node: other, message: removeConnection(members.self) });
