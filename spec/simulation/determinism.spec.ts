@@ -20,6 +20,9 @@ const Counter = actor('counter', (self, start: number) => {
   };
 });
 
+/** With so much packet loss, a call can time out or lose its connection. That must repeat, too. */
+const outcome = (cluster: SimCluster, call: Promise<unknown>) => cluster.run(call.catch(String));
+
 async function longRun(seed: number): Promise<string> {
   const names = ['a@a.sim', 'b@b.sim', 'c@b.sim', 'd@d.sim'];
   await using cluster = new SimCluster({
@@ -34,7 +37,7 @@ async function longRun(seed: number): Promise<string> {
   const [a, b, c, d] = names as [string, string, string, string];
   const pid = await cluster.run(cluster.node(a).spawnOn(d, Counter, [1]));
   const answers: unknown[] = [];
-  for (const by of [1, 2, 3]) answers.push(await cluster.run(cluster.node(b).call(pid, 'add', by)));
+  for (const by of [1, 2, 3]) answers.push(await outcome(cluster, cluster.node(b).call(pid, 'add', by)));
   cluster.partition([a], [b, c]);
   await cluster.advance(12_000);
   cluster.crash(d);
@@ -62,7 +65,7 @@ async function shortRun(seed: number): Promise<string> {
   await Promise.all(names.map((name) => cluster.start(name, { netTickTime: 2_000 })));
   const pid = cluster.node(names[0]).spawn(Counter, [seed]);
   await cluster.until(converged, { withinMs: 60_000 });
-  const answer = await cluster.run(cluster.node(names[1]).call(pid, 'add', 3));
+  const answer = await outcome(cluster, cluster.node(names[1]).call(pid, 'add', 3));
   cluster.pause(names[2]);
   cluster.partitionOneWay(names[0], names[1]);
   await cluster.advance(3_000);
