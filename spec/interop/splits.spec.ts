@@ -218,9 +218,14 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
      *   names with the other node.
      *
      * If only two Erlang nodes disagree, this function disconnects them and tries again.
+     *
+     * The second fault also occurs without BEAMISH_SPLITS, if one Erlang node fails to connect to the other just after the network has
+     * recovered. The other one then keeps the lock on names, so that no node can join it. This gets one more try.
      */
     async function settled(plan: string): Promise<Names['holders']> {
-      for (;;) {
+      const hasFailedToConnect = (beam: Beam): boolean =>
+        otherBeams(beam).some((other) => beam.output.includes(`failed to connect to '${other}'`));
+      for (let tries = 1; ; tries += 1) {
         try {
           await joined();
           return await agreed();
@@ -231,9 +236,12 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
           report.push(...beams.map(({ name, output }, i) => `${name} ${traces[i]}\n${output}`));
           const late = traces.map((one) => (/^{<<"([^"]*)/.exec(one)?.[1] ?? '').split(','));
           const text = report.join('\n');
-          if (!AT_ANY_MOMENT || !isBetweenBeams(all, late)) throw new Error(text, { cause: error });
+          const isOtpFault = AT_ANY_MOMENT
+            ? isBetweenBeams(all, late)
+            : tries === 1 && beams.some(hasFailedToConnect);
+          if (!isOtpFault) throw new Error(text, { cause: error });
           console.warn(`disconnecting two Erlang nodes that do not agree: ${text}`);
-          excused.push(plan);
+          if (AT_ANY_MOMENT) excused.push(plan);
           for (const { name } of beams.slice(1)) await beams[0]!.eval(`erlang:disconnect_node('${name}')`);
         }
       }
@@ -283,7 +291,7 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
         expect(excused.length, excused.join('\n')).toBeLessThanOrEqual(SPLITS / 10);
         await isClean();
       },
-      SPLITS * 60_000 + 60_000,
+      SPLITS * 60_000 + 120_000,
     );
 
     it.runIf(!IS_CONTROL)(
