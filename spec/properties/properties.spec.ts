@@ -32,6 +32,7 @@ const SEEDS: Readonly<Record<string, number>> = {
  * names. So the lock stayed set there, and no node could join it.
  */
 const FOUND: Readonly<Record<string, readonly number[]>> = {
+  membershipConverges: [586_206_614],
   namesAndGroupsAgree: [24],
   entitiesKeepTheirPromises: [5_102, 17_022, 60_111, 106_282_668],
   splitEntitiesMerge: [106_282_651],

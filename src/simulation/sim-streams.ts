@@ -105,8 +105,11 @@ function connect(
   const { clock, timeline } = network;
   if (!process.isAlive) return () => {};
   let isOver = false;
+  /** The end of the caller, while the answer of the listener is on its way. */
+  let unanswered: Stream | undefined;
   const end = (): void => {
     isOver = true;
+    unanswered?.destroy();
     process.clock.clearTimeout(timer);
   };
   const refuse = (code: string, what: string = code): void => {
@@ -175,9 +178,10 @@ function connect(
     if (port !== EPMD_PORT) network.dialled(process.name, listener.process.name, 'the stream was made');
     far.runHere(() => listener.onStream(far));
     // The caller gets its stream only when the answer of the listener has had time to arrive.
+    unanswered = near;
     far.runThere(() => {
-      if (isOver) near.destroy();
-      else resolve(near);
+      unanswered = undefined;
+      if (!isOver) resolve(near);
     });
   };
 
