@@ -68,7 +68,8 @@ describeBeam('a peer that stops reading', () => {
       expect(sent).toBeGreaterThan(3);
       expect(mostBytes).toBeGreaterThan(MIB);
       expect(mostBytes).toBeLessThan(2 * MIB + bytes);
-      expect(turns).toBeLessThan(300);
+      // A loop that never sleeps makes tens of thousands. If the buffers were not full yet, each write makes one.
+      expect(turns).toBeLessThan(3_000);
       expect(node.nodes('connected')).toContain(beam.name);
     },
     60_000,

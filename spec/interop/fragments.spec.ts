@@ -236,12 +236,12 @@ describeBeam('large messages', () => {
     const downs: string[] = [];
     receiver.on('nodedown', (_, reason) => downs.push(reason));
     const got: string[] = [];
-    let steady = (): void => {};
+    let steady = 0;
     receiver.spawn(
       async (self: Self) => {
         for await (const message of self) {
           const [from, data] = (message as Tuple<[Atom, Uint8Array]>).elements;
-          if (from === atom('steady')) steady();
+          if (from === atom('steady')) steady++;
           else got.push(md5(data));
         }
       },
@@ -270,16 +270,15 @@ describeBeam('large messages', () => {
       expect(behind).toMatch(/^\d$/);
       unfinished += COUNT - Number(behind);
       // Later messages must arrive although the messages of the killed senders may be incomplete.
-      const passed = new Promise<void>((resolve) => {
-        let left = 7;
-        steady = () => --left === 0 && resolve();
-      });
+      steady = 0;
       await beam.eval(`spawn(fun() -> Bin = binary:copy(<<255>>, ${size}),
         [{sink, '${receiver.name}'} ! {steady, Bin} || _ <- lists:seq(1, 7)] end), ok`);
-      await passed;
+      // The rest of a killed sender's message may come last. In the next round, it would exceed the limit.
+      const isOver = () => steady === 7 && (!isComplete || got.length === (round + 1) * COUNT);
+      await expect.poll(() => isOver() || downs.length > 0).toBe(true);
+      expect(downs, lab.log.join('\n')).toEqual([]);
     }
     expect(unfinished).toBeGreaterThan(0);
-    if (isComplete) expect(got).toHaveLength(3 * COUNT);
     expect(new Set(got).size === 0 || (new Set(got).size === 1 && got[0] === rest)).toBe(true);
     expect(await receiver.ping(beam.name)).toBe('pong');
     expect(downs).toEqual([]);
