@@ -521,3 +521,13 @@ describe('entities that call each other', () => {
     expect(await cluster.run(note!)).toBe('noted');
   });
 });
+
+it('a call that waits while a handler receives a message keeps its method and arguments', async () => {
+  const Waiter = entity('waiter', (self) => ({
+    wait: () => self.receive(() => false, { timeout: 100 }).catch(() => 'waited'),
+    echo: (text: string) => text,
+  }));
+  const [node] = await start([A], { entities: [Waiter] });
+  const waiter = node!.client(Waiter('k'));
+  expect(await cluster.run(Promise.all([waiter.wait(), waiter.echo('hi')]))).toEqual(['waited', 'hi']);
+});

@@ -109,7 +109,7 @@ export class Answers {
         extra.unanswered.add(message);
       }
     }
-    return tuple(GEN_CALL, tuple(message.caller.pid, refs.callRef(message.number)), message.toTerm());
+    return tuple(GEN_CALL, tuple(message.caller.pid, refs.callRef(message.number)), message.toRequest());
   }
 
   /** Undoes `toMessage` for a call that no `receive` has taken, so that another process can handle it. */

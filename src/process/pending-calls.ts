@@ -109,8 +109,14 @@ export class PendingCall {
     return this.timeoutMs > 0 && canCancel(this) ? this : this.relayed;
   }
 
+  /** What the process gets. */
+  toRequest(): unknown {
+    return this.method === undefined ? this.request : requestTerm(this.method, this.args);
+  }
+
+  /** What another node gets. */
   toTerm(): unknown {
-    const request = this.method === undefined ? this.request : requestTerm(this.method, this.args);
+    const request = this.toRequest();
     return this.routed === undefined ? request : withKey(this.routed, request);
   }
 }
