@@ -68,7 +68,7 @@ describeBeam('a peer that stops reading', () => {
       expect(sent).toBeGreaterThan(3);
       expect(mostBytes).toBeGreaterThan(MIB);
       expect(mostBytes).toBeLessThan(2 * MIB + bytes);
-      // A loop that never sleeps makes tens of thousands. If the buffers were not full yet, each write makes one.
+      // A loop that never sleeps makes tens of thousands of turns.
       expect(turns).toBeLessThan(3_000);
       expect(node.nodes('connected')).toContain(beam.name);
     },

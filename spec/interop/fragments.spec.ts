@@ -279,6 +279,7 @@ describeBeam('large messages', () => {
       expect(downs, lab.log.join('\n')).toEqual([]);
     }
     expect(unfinished).toBeGreaterThan(0);
+    if (isComplete) expect(got).toHaveLength(3 * COUNT);
     expect(new Set(got).size === 0 || (new Set(got).size === 1 && got[0] === rest)).toBe(true);
     expect(await receiver.ping(beam.name)).toBe('pong');
     expect(downs).toEqual([]);
