@@ -161,7 +161,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'membershipConverges',
     seeds: 30,
-    likelySeed: 17,
+    likelySeed: 31,
   },
   {
     bug: 'heartbeats are sent ten times as often',
