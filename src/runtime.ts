@@ -465,16 +465,27 @@ export class Runtime {
       hasDiscovery: Object.keys(discovery).length > 0,
       isSettled: () => this.discovery?.isSettled === true,
       missing: () => {
-        const found = (this.discovery?.missing() ?? []).map(({ name, error, origin }) => {
+        const found = (this.discovery?.missing() ?? []).map(({ name, error, origin, phase }) => {
           // `from` is the sender of a datagram.
           const hasSent = origin.whereabouts?.from !== undefined && error === undefined;
-          return { name, isAlive: hasSent || this.connections.isAnswering(name) };
+          const isAnswering = this.connections.isAnswering(name);
+          return {
+            name,
+            isAlive: hasSent || isAnswering,
+            isConnecting: (hasSent && phase === 'trying') || isAnswering,
+          };
         });
-        return this.connections.hasVisitors ? [...found, { name: '', isAlive: true }] : found;
+        return this.connections.hasVisitors
+          ? [...found, { name: '', isAlive: true, isConnecting: true }]
+          : found;
       },
       port: () => this.port,
       drained: (nodeName) => this.drained(nodeName),
       renewConnection: (nodeName) => this.connections.renew(nodeName),
+      closeConnection: (nodeName, creation) => {
+        const connection = this.connections.up(nodeName);
+        if (connection?.peer.creation === creation) connection.close(undefined, 'connection_closed');
+      },
       isGone: async (nodeName, port) =>
         !(await isListening(this.env.streams, this.env.clock, this.addresses.hostOf(nodeName), port)),
     });

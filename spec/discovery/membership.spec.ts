@@ -72,6 +72,8 @@ describe('nodes with gossip', () => {
         await cluster.start(name, after);
         await cluster.until(converged, { withinMs: 10_000 });
       }
+      // The report of a lost connection may still be under way, and close the new connection once.
+      await cluster.advance(20_000);
       // After each restart, the first heartbeat is enough to connect to the node's new port.
       for (let i = 0; i < 4; i++) {
         cluster.crash(names(3, true)[0]!, { silently: false });

@@ -87,6 +87,51 @@ it('a node that stops gives its keys to a host that has only just connected', as
   }
 });
 
+it('a node that stops gives its keys to a host to which it is still connecting', async () => {
+  for (const afterMs of variants([450, 700, 1_100, 1_500, 1_900], 2))
+    for (const [stops, joins] of [names, names.slice(0, 2).reverse()] as [string, string][]) {
+      await using cluster = new SimCluster({ seed: 1, latencyMs: 300 });
+      const stopping = await cluster.start(stops, { entities: [Count] });
+      await cluster.advance(15_000);
+      await cluster.run(stopping.call(Count('k'), 'add', 10));
+      const joining = await cluster.start(joins, { entities: [Count] });
+      await cluster.advance(afterMs);
+      await cluster.run(stopping.stop({ drain: 60_000 }));
+      const client = joining.client(Count('k'), { timeout: 30_000 });
+      expect(await cluster.run(client.add(1)), `${stops} stops after ${afterMs} ms`).toBe(11);
+    }
+});
+
+it('a node that is busy when its time for discovery ends first reads the answers that have arrived', async () => {
+  await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
+  const node = await cluster.start(names[1], { entities: [Count] });
+  await cluster.advance(10_000);
+  await cluster.run(node.call(Count('k'), 'add', 10));
+  const joining = await cluster.start(names[0], { entities: [Count] });
+  const answer = joining.client(Count('k'), { timeout: 30_000 }).add(1);
+  await cluster.advance(10);
+  cluster.pause(joining.name);
+  await cluster.advance(2_500);
+  cluster.resume(joining.name);
+  expect(await cluster.run(answer)).toBe(11);
+});
+
+it('a node whose program is known to have ended counts as down, and finds the cluster when it starts again', async () => {
+  for (const seed of seedsFor(20)) {
+    // On one machine, so that the port of the crashed node refuses connections.
+    await using cluster = new SimCluster({ seed });
+    const node = await cluster.start('b@one.sim', { entities: [Count] });
+    await cluster.start('a@one.sim', { entities: [Count] });
+    await cluster.advance(15_000);
+    cluster.crash('a@one.sim');
+    await cluster.advance(20_000);
+    expect(node.nodes()).toEqual([]);
+    await cluster.run(node.call(Count('k'), 'add', 10));
+    const restarted = await cluster.restart('a@one.sim');
+    expect(await cluster.run(restarted.call(Count('k'), 'add', 1))).toBe(11);
+  }
+});
+
 /** Starts two hosts, saves 1 for each key, and splits the cluster. */
 async function splitWithSaves(cluster: SimCluster) {
   const Saved = savedCount();

@@ -57,6 +57,7 @@ type Source = { readonly from: string; held: number; trying: number };
 export interface MissingNode {
   readonly name: string;
   readonly origin: Origin;
+  readonly phase: Entry['phase'];
   readonly error: unknown;
   readonly foundAtMs: number;
 }

@@ -63,6 +63,8 @@ export interface EntitiesOptions {
   port(): number | undefined;
   /** Replaces a connection through which nothing arrives. */
   renewConnection(node: string): void;
+  /** Closes the connection to this start of the node, if there is one. */
+  closeConnection(node: string, creation: number): void;
   drained(node: string): Promise<void>;
   /** Whether nothing listens on the port any more, so that the node's program has certainly ended. */
   isGone(node: string, port: number): Promise<boolean>;
@@ -314,9 +316,11 @@ export class Entities {
         break;
       case 'probe': {
         const { node, creation, port } = action;
-        void this.#options
-          .isGone(node, port)
-          .then((hasEnded) => this.#step({ type: 'probed', node, creation, hasEnded }));
+        void this.#options.isGone(node, port).then((hasEnded) => {
+          this.#step({ type: 'probed', node, creation, hasEnded });
+          // Discovery ignores connected nodes, so it would not answer the next start of this one.
+          if (hasEnded) this.#options.closeConnection(node, creation);
+        });
         break;
       }
       case 'renew connection':
@@ -420,10 +424,15 @@ export class Entities {
   /** Waits until discovery has had time to find other nodes. */
   #open(): void {
     if (this.#isStopped) return;
+    const { clock } = this.#system;
     if (!this.#options.hasDiscovery || this.#options.isSettled()) {
       this.#step({ type: 'open' });
       this.#tick();
-    } else this.#timer = this.#system.clock.setTimeout(() => this.#open(), DISCOVERY_CHECK_MS);
+      return;
+    }
+    // After the program was busy, timers come first. The answers that have arrived meanwhile are read before
+    // an immediate.
+    this.#timer = clock.setTimeout(() => clock.setImmediate(() => this.#open()), DISCOVERY_CHECK_MS);
   }
 
   #askSoon(): void {

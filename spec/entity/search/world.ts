@@ -348,7 +348,7 @@ export class World {
     return this.hosts.flatMap(({ name }) =>
       name === host.name || host.connected.includes(name) || !this.canReach(host.name, name)
         ? []
-        : [{ name, isAlive: true }],
+        : [{ name, isAlive: true, isConnecting: true }],
     );
   }
 

@@ -189,8 +189,12 @@ describe('the server of the dashboard', () => {
       env: { ...env, log: { write: nodes.write }, host: { ...env.host, watchLoop } },
     };
     const node = await nodes.start(started);
-    node.spawn(Printer, [], { name: 'printer' });
-    for (let i = 0; i < 5; i++) node.cast('printer', 'print', i);
+    // The first message must have left the mailbox.
+    await new Promise((printing) => {
+      const print = () => new Promise(() => printing(undefined));
+      const printer = node.spawn(actor('printer', () => ({ print })));
+      for (let i = 0; i < 5; i++) node.cast(printer, 'print');
+    });
     await node.call('beamish', 'nodes');
     for (const measured of measure) measured(400);
     const { past, sample, nodes: found } = await follow(node, (snapshot) => snapshot.sample !== undefined);

@@ -68,6 +68,8 @@ export interface MissingHost {
    * since.
    */
   readonly isAlive: boolean;
+  /** Whether it is alive, and an attempt to connect is under way. */
+  readonly isConnecting: boolean;
 }
 
 /**

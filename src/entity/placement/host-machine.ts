@@ -7,7 +7,7 @@
  * (`spec/entity/search.deep.spec.ts`).
  */
 import { Coordinator, type Give, type Reply, type Report, SETTLE_MS } from './coordinator.ts';
-import { BEAT_MS, type Beat, HEARD_MS, Hearing, LEASE_MS, mayJoin, type View } from './hearing.ts';
+import { BEAT_MS, type Beat, HEARD_MS, Hearing, LEASE_MS, LOST_MS, mayJoin, type View } from './hearing.ts';
 import type { Holdings } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
 
@@ -63,6 +63,8 @@ export class HostMachine {
   private awakeMs: number;
   /** When this host last heard another one for the first time, or again after a silence. */
   private metMs = Number.NEGATIVE_INFINITY;
+  /** When this host has begun to leave. */
+  private leavesMs = Number.NEGATIVE_INFINITY;
   private probedMs = Number.NEGATIVE_INFINITY;
   /** When this host last checked the states after a split. */
   private checkedMs = Number.NEGATIVE_INFINITY;
@@ -177,6 +179,7 @@ export class HostMachine {
         break;
       case 'leave':
         this.phase = 'leaving';
+        this.leavesMs = nowMs;
         this.report(around);
         break;
       case 'stop':
@@ -363,12 +366,14 @@ export class HostMachine {
     return reply;
   }
 
-  /** Whether a node may run keys of which this host does not know yet. */
+  /** Whether there may be a host that this one does not know yet. */
   private mayGrow({ nowMs, missing, hasDiscovery }: Around): boolean {
     const { atMs, isAfterPause } = this.listensSince;
     return (
       this.hearing.unanswered(nowMs).length > 0 ||
       missing().some(({ name, isAlive }) => !this.hearing.knows(name) && mayJoin(isAlive, nowMs - atMs)) ||
+      // In a rolling restart, the only host that can take the keys may have just started.
+      (nowMs - this.leavesMs < LOST_MS && missing().some(({ isConnecting }) => isConnecting)) ||
       // Discovery has found nothing during the pause, so it gets as much time as at the start.
       (isAfterPause && hasDiscovery && mayJoin(false, nowMs - atMs))
     );
