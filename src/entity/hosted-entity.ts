@@ -182,7 +182,9 @@ export class HostedEntity implements EntityOwner {
   }
 
   running(): string[] {
-    return [...this.behaviours()].flatMap(({ key, hasBegun }) => (hasBegun ? [key] : []));
+    const keys: string[] = [];
+    for (const { key, hasBegun } of this.behaviours()) if (hasBegun) keys.push(key);
+    return keys;
   }
 
   /** Returns whole keys, such as `room/42`. */

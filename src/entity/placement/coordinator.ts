@@ -230,22 +230,25 @@ export class Coordinator {
       this.own(shards, shard, to);
       shards.expected.set(shard, nowMs + 3 * BEAT_MS);
     }
-    const claimed = new Set(owned);
+    const claimed = new Uint8Array(count);
+    for (const shard of owned) claimed[shard] = 1;
     // If the owner still lists a shard that should move, the move was refused, or the order was lost.
-    for (const shard of owned) if (shards.owners[shard] === host) shards.moving.delete(shard);
+    for (const shard of shards.moving.keys())
+      if (claimed[shard] === 1 && shards.owners[shard] === host) shards.moving.delete(shard);
     for (const [shard, to] of giving) {
-      claimed.add(shard);
+      claimed[shard] = 1;
       if (shards.owners[shard] !== to) shards.moving.set(shard, to);
     }
+    for (const shard of shards.disputed.keys())
+      if (claimed[shard] === 0 || shards.owners[shard] === host) settle(shards, shard, host);
+    for (const shard of shards.expected.keys())
+      if (claimed[shard] === 1 && shards.owners[shard] === host) shards.expected.delete(shard);
     for (let shard = 0; shard < count; shard += 1) {
       const owner = shards.owners[shard];
-      if (!claimed.has(shard) || owner === host) settle(shards, shard, host);
-      if (!claimed.has(shard)) {
-        if (owner === host && (shards.expected.get(shard) ?? 0) <= nowMs) this.own(shards, shard, undefined);
-        continue;
-      }
-      if (owner === host) shards.expected.delete(shard);
-      else if (owner === undefined || shards.moving.get(shard) === host) this.own(shards, shard, host);
+      if ((claimed[shard] === 1) === (owner === host)) continue;
+      if (owner === host) {
+        if ((shards.expected.get(shard) ?? 0) <= nowMs) this.own(shards, shard, undefined);
+      } else if (owner === undefined || shards.moving.get(shard) === host) this.own(shards, shard, host);
       else if (!giving.some(([moved]) => moved === shard)) {
         const isKept = this.keeps(host, owner);
         dispute(shards, shard, isKept ? owner : host);
@@ -400,7 +403,8 @@ export class Coordinator {
   /** Includes shards that are on their way to the host. */
   private count(host: string, { owners, moving }: Shards): number {
     let count = 0;
-    for (const [shard, owner] of owners.entries()) if ((moving.get(shard) ?? owner) === host) count += 1;
+    for (const owner of owners) if (owner === host) count += 1;
+    for (const [shard, to] of moving) count += Number(to === host) - Number(owners[shard] === host);
     return count;
   }
 
