@@ -522,6 +522,17 @@ describe('entities that call each other', () => {
   });
 });
 
+it("Erlang's process_info shows a waiting call without its key", async () => {
+  const [node] = await start([A], { entities: [Room], exports: { erlang: true } });
+  const room = node!.client(Room('k'));
+  const calls = [room.slow(1_000, 'first'), room.join('ada')];
+  await cluster.advance(500);
+  const { pid } = await cluster.run(node!.locate(Room('k')));
+  const info = await cluster.run(node!.rpc(node!.name, 'erlang', 'process_info', [pid, atom('messages')]));
+  expect(info.at(1).map((message) => message.at(2))).toEqual([tuple(atom('join'), 'ada')]);
+  await cluster.run(Promise.all(calls));
+});
+
 it('a call that waits while a handler receives a message keeps its method and arguments', async () => {
   const Waiter = entity('waiter', (self) => ({
     wait: () => self.receive(() => false, { timeout: 100 }).catch(() => 'waited'),

@@ -279,7 +279,7 @@ function sizeOf(value: unknown): number | undefined {
 /** Converts a message of Beamish to the term that an Erlang process would receive. */
 export function termOf(message: unknown): unknown {
   if (message instanceof PendingCall) {
-    return tuple(GEN_CALL, tuple((message.caller as Caller).pid, []), message.toTerm());
+    return tuple(GEN_CALL, tuple((message.caller as Caller).pid, []), message.toRequest());
   }
   if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
   if (message instanceof Down) {

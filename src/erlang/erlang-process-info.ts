@@ -186,7 +186,7 @@ export class ProcessInfo {
       const message = mailbox!.at(index);
       if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
       if (!(message instanceof PendingCall)) return message;
-      return tuple(GEN_CALL, tuple(message.caller.pid, []), message.toTerm());
+      return tuple(GEN_CALL, tuple(message.caller.pid, []), message.toRequest());
     });
   }
 }
