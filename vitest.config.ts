@@ -15,16 +15,19 @@ function seedOf(suite: Suite): string {
   throw new Error(`BEAMISH_SEED: expected "random" or a whole number from 1 to 999999999, got "${wanted}"`);
 }
 
-function project(name: Suite, groupOrder: number): TestProjectInlineConfiguration {
-  const belongs = (file: string) => suiteOf(file) === name || (name === 'deep' && isRandomized(file));
+/** @param isAlone - makes the project `alone`, for the files of `system` that need a process of their own */
+function project(name: Suite, groupOrder: number, isAlone = false): TestProjectInlineConfiguration {
+  const belongs = (file: string) =>
+    file.includes('.alone.') === isAlone &&
+    (suiteOf(file) === name || (name === 'deep' && isRandomized(file)));
   return {
     extends: true,
     test: {
-      name,
+      name: isAlone ? 'alone' : name,
       include: specFiles().filter(belongs),
       env: { BEAMISH_SUITE: name, BEAMISH_SEED: seedOf(name) },
-      // A process for each file costs a second to load the source. So the files of `quick` share their processes.
-      isolate: name !== 'quick',
+      // A process for each file costs a second to load the source. So the many files of `quick` and `system` share their processes.
+      isolate: isAlone || name === 'package' || name === 'deep',
       // Many tests mostly wait, above all those of `system`. More workers than cores keep all cores busy.
       maxWorkers: name === 'system' ? 2 * availableParallelism() : availableParallelism() + 1,
       sequence: { groupOrder },
@@ -44,7 +47,13 @@ export default defineConfig({
     ],
   },
   test: {
-    projects: (['quick', 'system', 'package', 'deep'] as const).map(project),
+    projects: [
+      project('quick', 0),
+      project('system', 1),
+      project('system', 1, true),
+      project('package', 2),
+      project('deep', 3),
+    ],
     globalSetup: ['spec/support/compiled.ts'],
     setupFiles: ['spec/support/setup.ts'],
     env: {
@@ -52,6 +61,8 @@ export default defineConfig({
       PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
       // Port mappers of tests are not open to other machines, also beside Erlang nodes. `within()` removes this variable.
       ERL_EPMD_ADDRESS: '127.0.0.1',
+      // Erlang's schedulers would spin while they wait, and take the cores from the other tests.
+      ERL_ZFLAGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
     },
     sequence: { sequencer: LongFirst },
     reporters: ['default', new Summary()],

@@ -1,4 +1,4 @@
-/** The spec files of `quick` share their processes. What one of them leaves there must not slow down or break the next one. */
+/** The spec files of `quick` and `system` share their processes. What one of them leaves there must not slow down or break the next one. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { context, propagation, trace } from '@opentelemetry/api';
 

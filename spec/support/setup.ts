@@ -6,7 +6,8 @@ import { SEED } from './seeds.ts';
 
 fc.configureGlobal({ seed: SEED });
 watchOutput();
-if (process.env.BEAMISH_SUITE === 'quick') (await import('./clean-process.ts')).cleanProcess();
+if (['quick', 'system'].includes(process.env.BEAMISH_SUITE!))
+  (await import('./clean-process.ts')).cleanProcess();
 
 /** What was written outside of the tests, for hooks that fail. */
 let outside = '';
