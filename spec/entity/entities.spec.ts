@@ -16,6 +16,7 @@ import {
   singleton,
   tuple,
 } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
 import { onlyInMajority, SimCluster, type SimNodeOptions } from '../../src/testing/index.ts';
 
 interface RoomState {
@@ -524,10 +525,12 @@ describe('entities that call each other', () => {
 
 it("Erlang's process_info shows a waiting call without its key", async () => {
   const [node] = await start([A], { entities: [Room], exports: { erlang: true } });
-  const room = node!.client(Room('k'));
+  const [caller] = await start([B], { entities: [] });
+  await cluster.advance(3_000);
+  const room = caller!.client(Room('k'));
   const calls = [room.slow(1_000, 'first'), room.join('ada')];
   await cluster.advance(500);
-  const { pid } = await cluster.run(node!.locate(Room('k')));
+  const { pid } = runtimeOf(node!).entities.router.find(Room('k'));
   const info = await cluster.run(node!.rpc(node!.name, 'erlang', 'process_info', [pid, atom('messages')]));
   expect(info.at(1).map((message) => message.at(2))).toEqual([tuple(atom('join'), 'ada')]);
   await cluster.run(Promise.all(calls));

@@ -102,6 +102,21 @@ it('a node that stops gives its keys to a host to which it is still connecting',
     }
 });
 
+it('a node that loses its first connection after one heartbeat runs no key alone', async () => {
+  for (const afterMs of variants([50, 0, 110], 3)) {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
+    const node = await cluster.start(names[1], { entities: [Count], discovery: {} });
+    await cluster.advance(10_000);
+    await cluster.run(node.call(Count('k'), 'add', 10));
+    const joining = await cluster.start(names[0], { entities: [Count], discovery: hosts([node.name]) });
+    const answer = joining.client(Count('k'), { timeout: 30_000 }).add(1);
+    await cluster.until(() => joining.nodes().length === 1, { withinMs: 5_000 });
+    await cluster.advance(afterMs);
+    joining.disconnect(node.name);
+    expect(await cluster.run(answer), `lost after ${afterMs} ms`).toBe(11);
+  }
+});
+
 it('a node that is busy when its time for discovery ends first reads the answers that have arrived', async () => {
   await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
   const node = await cluster.start(names[1], { entities: [Count] });

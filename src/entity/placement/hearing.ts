@@ -153,11 +153,19 @@ export class Hearing {
     return known.answer !== answer;
   }
 
-  /** The connected nodes that may run any key, because they have not answered since they connected. */
+  /**
+   * The connected nodes that may run any key, because they have not answered since they connected. If a node
+   * seemed to hear this one and then does not, it had heard an earlier start of it.
+   */
   unanswered(nowMs: number): string[] {
     return [...this.answers].flatMap(([name, { answer, sinceMs }]) =>
-      answer === 'none' && nowMs - sinceMs < LOST_MS ? [name] : [],
+      (answer === 'none' || this.isDeaf(name)) && nowMs - sinceMs < LOST_MS ? [name] : [],
     );
+  }
+
+  /** Whether the connection to a host was lost after its first heartbeat, before it has heard this node. */
+  get hasLostUnanswered(): boolean {
+    return [...this.silent.keys()].some((name) => this.heard.get(name)?.isMutual === false);
   }
 
   /**

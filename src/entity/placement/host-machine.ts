@@ -371,6 +371,7 @@ export class HostMachine {
     const { atMs, isAfterPause } = this.listensSince;
     return (
       this.hearing.unanswered(nowMs).length > 0 ||
+      this.hearing.hasLostUnanswered ||
       missing().some(({ name, isAlive }) => !this.hearing.knows(name) && mayJoin(isAlive, nowMs - atMs)) ||
       // In a rolling restart, the only host that can take the keys may have just started.
       (nowMs - this.leavesMs < LOST_MS && missing().some(({ isConnecting }) => isConnecting)) ||
