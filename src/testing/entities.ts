@@ -1,5 +1,6 @@
 /** Checks for tests. They find out whether entities behave as Beamish promises. */
 import { type AnyEntity, definitionOf } from '../entity/interface/entity.ts';
+import { LOST_MS } from '../entity/placement/hearing.ts';
 import { memory, type Opened, type SaveDetails, type Storage } from '../entity/storage/index.ts';
 import { type Node, runtimeOf } from '../node.ts';
 import type { SimCluster } from '../simulation/cluster.ts';
@@ -100,7 +101,8 @@ function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: numb
 /**
  * Returns a predicate for `cluster.always`, for an entity with `onPartition: 'stop'`: a node runs processes
  * of this entity only while it and the nodes connected to it, also through others, are more than half of
- * `members`, where a node counts for 10 s after it has left. Make a new predicate for each cluster.
+ * `members`, where a node counts for 11 s after it has left: that is a lease on a slow clock. Make a new
+ * predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -129,10 +131,10 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
   };
   const holds: Predicate = (cluster) => {
     cluster.whileUnchanged(holds, () => update(cluster));
-    const isRecent = (ms = NEVER): boolean => cluster.nowMs - ms <= AGREED_MS;
+    const isRecent = (ms = NEVER): boolean => cluster.nowMs - ms <= LOST_MS;
     for (const { name: node } of cluster.nodes()) {
-      // A paused node runs nothing. After the pause it gets 10 s again, because it must first notice how long
-      // it was paused.
+      // A paused node runs nothing. After the pause it gets this time again, because it must first notice how
+      // long it was paused.
       if (cluster.isPaused(node) || !pausedMs.has(node)) pausedMs.set(node, cluster.nowMs);
       const part = parts.get(node);
       if (part === undefined || 2 * part.size > members || isRecent(pausedMs.get(node))) continue;
@@ -141,7 +143,7 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
       if (2 * counted.size > members) continue;
       const [key] = runtimeOf(cluster.node(node)).entities.running(name);
       if (key !== undefined)
-        return `${name}('${key}') runs on ${node}, whose part of the cluster has had at most half of the ${members} nodes for more than ${AGREED_MS} ms`;
+        return `${name}('${key}') runs on ${node}, whose part of the cluster has had at most half of the ${members} nodes for more than ${LOST_MS} ms`;
     }
     return true;
   };
