@@ -31,7 +31,7 @@ const savedCount = () =>
   );
 
 describe('a node that joins', () => {
-  for (const latencyMs of variants([20, 50, 150, 500], 3))
+  for (const latencyMs of variants([500, 20, 50, 150], 4))
     it(`calls the processes that run, with a latency of ${latencyMs} ms`, async () => {
       for (const joins of names) {
         await using cluster = new SimCluster({ seed: 1, latencyMs });
@@ -55,7 +55,7 @@ it.each([
   ['a list of hosts', () => hosts(names)],
   ['gossip', () => gossip()],
 ])('a node that is frozen just after its start runs no key alone, with %s', async (_, discovery) => {
-  for (const afterMs of variants([0, 150, 350, 550, 750, 950, 1_150, 1_350], 3)) {
+  for (const afterMs of variants([0, 150, 350, 550, 750, 950, 1_150, 1_350], 5)) {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
     const options = () => ({ entities: [Count], discovery: discovery() });
     const node = await cluster.start(names[1], options());
@@ -88,7 +88,7 @@ it('a node that stops gives its keys to a host that has only just connected', as
 });
 
 it('a node that stops gives its keys to a host to which it is still connecting', async () => {
-  for (const afterMs of variants([450, 700, 1_100, 1_500, 1_900], 2))
+  for (const afterMs of variants([450, 700, 1_100, 1_500, 1_900], 5))
     for (const [stops, joins] of [names, names.slice(0, 2).reverse()] as [string, string][]) {
       await using cluster = new SimCluster({ seed: 1, latencyMs: 300 });
       const stopping = await cluster.start(stops, { entities: [Count] });
