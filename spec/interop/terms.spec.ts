@@ -16,6 +16,7 @@ import {
   Tuple,
   tuple,
 } from '../../src/index.ts';
+import { anyCharacter } from '../../src/testing/arbitrary/library.ts';
 import { type Beam, describeBeam, otpRelease } from '../support/beam.ts';
 import { Lab } from './lab.ts';
 
@@ -134,7 +135,7 @@ describeBeam('terms', () => {
       fc.bigInt(),
       // Before OTP 27, 0.0 and -0.0 are the same key of a map, so this uses only 0.0.
       fc.double({ noNaN: true, noDefaultInfinity: true }).map((x) => float(x === 0 ? 0 : x)),
-      fc.string({ unit: 'binary' }),
+      fc.string({ unit: anyCharacter(fc) }),
       fc.uint8Array(),
       fc.boolean(),
       fc.constantFrom(null, undefined),

@@ -1,5 +1,7 @@
 /** The spec files of `quick` and `system` share their processes. What one of them leaves there must not slow down or break the next one. */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { context, propagation, trace } from '@opentelemetry/api';
 
 /** Up to Node.js 22, each storage that was used once makes every later promise slower, until it is disabled. */
@@ -9,6 +11,16 @@ AsyncLocalStorage.prototype.run = function (this: AsyncLocalStorage<unknown>, ..
   used.add(this);
   return Reflect.apply(run, this, args);
 };
+
+/** A key takes a tenth of a second to derive, and many tests have the same secrets. */
+const keys = new Map<string, Buffer>();
+const { scryptSync } = crypto;
+crypto.scryptSync = (...args) => {
+  const id = JSON.stringify(args.map((arg) => (arg instanceof Uint8Array ? [...arg] : arg)));
+  if (!keys.has(id)) keys.set(id, scryptSync(...args));
+  return Buffer.from(keys.get(id)!);
+};
+syncBuiltinESMExports();
 
 export function cleanProcess(): void {
   for (const storage of used) storage.disable();

@@ -3,11 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../../src/errors.ts';
 import { ByteReader } from '../../../src/term/bytes/reader.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';
+import { anyCharacter } from '../../../src/testing/arbitrary/library.ts';
 
 describe('ByteReader and ByteWriter', () => {
   test('read the written values, whatever the initial size of the writer is', () => {
     const u = (bits: number) => fc.integer({ min: 0, max: 2 ** bits - 1 });
-    const any = fc.string({ unit: 'binary' }).filter((value) => value.isWellFormed());
+    const any = fc.string({ unit: anyCharacter(fc) }).filter((value) => value.isWellFormed());
     fc.assert(
       fc.property(
         u(8),

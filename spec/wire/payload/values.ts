@@ -14,6 +14,7 @@ import {
   Tuple,
   tuple,
 } from '../../../src/term/index.ts';
+import { anyCharacter } from '../../../src/testing/arbitrary/library.ts';
 
 const odd = JSON.parse('{"__proto__": {"x": 1}, "a": 2}') as object;
 const withCause = new RangeError('outer', { cause: new Error('inner', { cause: { code: 5n } }) });
@@ -152,7 +153,7 @@ export function plain(value: unknown): unknown {
   return prototype === null ? ['bare', record] : record;
 }
 
-const text = fc.string({ unit: 'binary', maxLength: 12 });
+const text = fc.string({ unit: anyCharacter(fc), maxLength: 12 });
 const word = fc.nat(0xffff_ffff);
 
 const leaf = fc.oneof(
@@ -165,7 +166,7 @@ const leaf = fc.oneof(
   fc.bigInt(),
   fc.date({ noInvalidDate: false }),
   fc.constantFrom(undefined, null, -0, Number.NaN),
-  fc.string({ unit: 'binary', maxLength: 20 }).map(atom),
+  fc.string({ unit: anyCharacter(fc), maxLength: 20 }).map(atom),
   fc.tuple(word, word, word).map(([id, serial, creation]) => internPid('peer@host', id, serial, creation)),
   fc
     .tuple(word, fc.array(word, { maxLength: 5 }))

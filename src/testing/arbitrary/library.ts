@@ -23,6 +23,24 @@ export function fastCheck(): Library {
   }
 }
 
+const FIRST_SURROGATE = 0xd800;
+const SURROGATES = 0x800;
+
+/**
+ * Any code point but a surrogate. The unit `binary` of fast-check does the same, but first spends a second on
+ * a table of them.
+ */
+export function anyCharacter(fc: Pick<Library, 'nat'>): Arbitrary<string> {
+  return fc.nat(0x10ffff - SURROGATES).map(
+    (index) => String.fromCodePoint(index < FIRST_SURROGATE ? index : index + SURROGATES),
+    (text) => {
+      if (typeof text !== 'string' || !/^\P{Surrogate}$/u.test(text)) throw new Error('no character');
+      const code = text.codePointAt(0)!;
+      return code < FIRST_SURROGATE ? code : code - SURROGATES;
+    },
+  );
+}
+
 export function checkNames(nodes: unknown): asserts nodes is readonly string[] {
   if (!Array.isArray(nodes) || nodes.length === 0 || nodes.some((name) => typeof name !== 'string'))
     throw wrongOption('nodes', 'at least one name', JSON.stringify(nodes));

@@ -6,7 +6,7 @@ import { ExternalFun } from '../../term/fun.ts';
 import { internPid, Port, Ref } from '../../term/identifiers.ts';
 import { ImproperList } from '../../term/list.ts';
 import { Tuple } from '../../term/tuple.ts';
-import { type Arbitrary, fastCheck } from './library.ts';
+import { type Arbitrary, anyCharacter, fastCheck } from './library.ts';
 
 /**
  * Generates values of every type that a message may contain, also nested: numbers, texts, atoms, pids,
@@ -19,7 +19,7 @@ export function anyTerm(): Arbitrary<unknown> {
 
   const u32 = fc.integer({ min: 0, max: 0xffff_ffff });
   const nodeName = fc.constantFrom('a@127.0.0.1', 'b@host.example', 'zürich@h');
-  const text = fc.string({ unit: 'binary', maxLength: 60 }).filter((value) => value.isWellFormed());
+  const text = fc.string({ unit: anyCharacter(fc), maxLength: 60 });
   const atomName = fc.oneof(
     fc.constantFrom('ok', 'error', '$gen_call', 'true', 'nil', '', '__proto__'),
     fc.string({ unit: 'grapheme', maxLength: 20 }).filter((value) => [...value].length <= 255),
