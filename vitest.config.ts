@@ -8,6 +8,15 @@ import Summary from './spec/support/summary.ts';
 
 const NEW_SEED = String(randomInt(1_000, 900_000_000));
 
+const CORES = availableParallelism();
+/** Where tests mostly wait, more workers than cores keep all cores busy. But each worker loads and optimizes the source again. */
+const WORKERS: Readonly<Record<Suite, number>> = {
+  quick: CORES,
+  system: 2 * CORES,
+  package: CORES + 1,
+  deep: CORES + 1,
+};
+
 function seedOf(suite: Suite): string {
   const wanted = process.env.BEAMISH_SEED ?? (suite === 'deep' ? 'random' : '1');
   if (wanted === 'random') return NEW_SEED;
@@ -28,8 +37,7 @@ function project(name: Suite, groupOrder: number, isAlone = false): TestProjectI
       env: { BEAMISH_SUITE: name, BEAMISH_SEED: seedOf(name) },
       // A process for each file costs a second to load the source. So the many files of `quick` and `system` share their processes.
       isolate: isAlone || name === 'package' || name === 'deep',
-      // Many tests mostly wait, above all those of `system`. More workers than cores keep all cores busy.
-      maxWorkers: name === 'system' ? 2 * availableParallelism() : availableParallelism() + 1,
+      maxWorkers: WORKERS[name],
       sequence: { groupOrder },
       // Simulations make much short-lived garbage. With more room for it, they take a tenth less time.
       execArgv:

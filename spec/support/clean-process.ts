@@ -6,11 +6,13 @@ import { context, propagation, trace } from '@opentelemetry/api';
 
 /** Up to Node.js 22, each storage that was used once makes every later promise slower, until it is disabled. */
 const used = new Set<AsyncLocalStorage<unknown>>();
-const { run } = AsyncLocalStorage.prototype;
-AsyncLocalStorage.prototype.run = function (this: AsyncLocalStorage<unknown>, ...args: unknown[]) {
-  used.add(this);
-  return Reflect.apply(run, this, args);
-};
+for (const name of ['run', 'enterWith'] as const) {
+  const original = AsyncLocalStorage.prototype[name];
+  AsyncLocalStorage.prototype[name] = function (this: AsyncLocalStorage<unknown>, ...args: unknown[]) {
+    used.add(this);
+    return Reflect.apply(original, this, args);
+  };
+}
 
 /** A key takes a tenth of a second to derive, and many tests have the same secrets. */
 const keys = new Map<string, Buffer>();
