@@ -70,8 +70,8 @@
  *
  * - `interface/`: what users see: `entity()`, `self`, feeds, and the answers for tools.
  * - `placement/`: which host owns which shard. `host-machine.ts` decides it.
- * - `key/`: one key on one host. `key-machine.ts` decides, `behaviour.ts` is the process, and `key-state.ts`
- *   saves.
+ * - `key/`: one key on one host. `key-machine.ts` decides, `behaviour.ts` is the process, and
+ *   `saved-state.ts` saves.
  * - `routing/`: how a call finds the process.
  * - `storage/`: where states are kept.
  *

@@ -273,10 +273,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'an entity answers before its state is saved',
-    file: 'entity/key/key-state.ts',
+    file: 'entity/key/saved-state.ts',
     find: '      await this.#write(envelope);\n      if (this.#leaving',
     replace:
-      "      void this.#write(envelope).catch(() => this.#life.leave('fenced'));\n      if (this.#leaving",
+      "      void this.#write(envelope).catch(() => this.life.leave('fenced'));\n      if (this.#leaving",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
     seeds: 12,
   },

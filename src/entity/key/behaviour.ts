@@ -1,7 +1,7 @@
 /**
  * The process of one key. It does what the machine of its key says (`key-machine.ts`): it loads the state
- * (`key-state.ts`) and runs the user's actor. When it gets an order to leave, it finishes the running handler
- * and saves the state. Then it gives the host the messages that it has not handled.
+ * (`saved-state.ts`) and runs the user's actor. When it gets an order to leave, it finishes the running
+ * handler and saves the state. Then it gives the host the messages that it has not handled.
  */
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { ActorBehaviour, type Setup } from '../../actor/behaviour.ts';
@@ -14,9 +14,10 @@ import { EntitySelf } from '../interface/self.ts';
 import { fullKey } from '../placement/shards.ts';
 import type { Envelope } from './envelope.ts';
 import type { KeyEvent, KeyMachine, Leave } from './key-machine.ts';
-import { KeyState, type Life, type StateOwner } from './key-state.ts';
+import type { Life, StateOwner } from './key-state.ts';
 import { Due, isOwn, WAKE } from './own-messages.ts';
 import { mark } from './removal.ts';
+import { SavedState } from './saved-state.ts';
 
 export interface EntityOwner extends StateOwner {
   /** When the lease ends, on the clock of this node. No handler may start later. */
@@ -43,9 +44,9 @@ export interface EntityOwner extends StateOwner {
 const FINALLY_MS = 1_000;
 
 class EntityActor extends ActorBehaviour {
-  readonly #entity: KeyState;
+  readonly #entity: SavedState;
 
-  constructor(process: Process, setup: Setup, args: readonly unknown[], entity: KeyState) {
+  constructor(process: Process, setup: Setup, args: readonly unknown[], entity: SavedState) {
     super(process, setup, args, 'exit');
     this.#entity = entity;
   }
@@ -58,7 +59,7 @@ class EntityActor extends ActorBehaviour {
 export class EntityBehaviour implements Behaviour, Life {
   readonly key: string;
   readonly process: Process;
-  readonly state: KeyState;
+  readonly state: SavedState;
   readonly #owner: EntityOwner;
   readonly #machine: KeyMachine;
   /** From the action `open` until the process has used them: the states of earlier processes. */
@@ -74,7 +75,7 @@ export class EntityBehaviour implements Behaviour, Life {
     this.#owner = owner;
     this.key = key;
     this.#machine = machine;
-    this.state = new KeyState(this, owner);
+    this.state = new SavedState(this, owner);
     this.usedMs = process.system.clock.nowMs();
     this.startedAtMs = process.system.clock.wallMs();
   }

@@ -1,0 +1,406 @@
+/** The state of an entity that saves with `self.onSave()` and `self.save()`, or is a statechart. */
+import { isOwnExit } from '../../actor/behaviour.ts';
+import { FencedError, messageOf } from '../../errors.ts';
+import { isPromise } from '../../platform/listeners.ts';
+import { deadError, isUnsendable, READY, runningProcess } from '../../process/index.ts';
+import type { Keeper, Kept } from '../../process/types.ts';
+import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from '../interface/feed.ts';
+import type { Storage } from '../storage/index.ts';
+import { type StateCodec, whyUnsendable } from '../storage/state-codec.ts';
+import { Delays, firstAlarm } from './alarms.ts';
+import { type Envelope, ONLY_IF_STORED, survivor, upgraded } from './envelope.ts';
+import type { Leave } from './key-machine.ts';
+import { KeyState } from './key-state.ts';
+import { Due, WAKE } from './own-messages.ts';
+import { mark, mayRemove, Removal } from './removal.ts';
+import { StoredKey } from './stored-key.ts';
+
+/** The number of the setup among the handlers of a process. */
+const SETUP = 1;
+
+/** The name of the alarm for the time when a statechart must run again. */
+const KEPT = 'wake';
+
+export class SavedState extends KeyState {
+  /**
+   * The state that the last process has left. Until the program calls `onSave`, it is also the state of this
+   * process.
+   */
+  #saved: Envelope | undefined;
+  #read: (() => unknown) | undefined;
+  #kept: Kept | undefined;
+  #stored: StoredKey | undefined;
+  /** The state for the next process, while `onStop` runs. Undefined if that process reads the storage. */
+  #leaving: Envelope | undefined;
+  #removal: Removal | undefined;
+  /** Counts the runs of the user's handlers. */
+  #handlers = 0;
+  /** Of the last handler that began: see `removal.ts`. */
+  #mark: object | undefined;
+  /** Whether the process has turned to its own work since the last handler began. */
+  #isBetweenHandlers = false;
+  #delays: Delays | undefined;
+  #feeds: Feeds | undefined;
+  #lastProblem = '';
+
+  // ---- The start ----
+
+  async load(states: readonly Envelope[]): Promise<boolean> {
+    const { storage, copiesStates, definition, logError } = this.owner;
+    const stored = storage && { state: await this.#openStorage(storage), isCopy: copiesStates };
+    this.#saved = survivor(
+      states,
+      { key: this.fullKey, options: definition.options, report: logError },
+      stored,
+    );
+    if (this.#saved === ONLY_IF_STORED) {
+      this.forgetFailures();
+      return false;
+    }
+    if (stored !== undefined && this.#saved !== stored.state)
+      await this.#write(this.#saved!).catch((error) => {
+        if (!isUnsendable(error)) throw error;
+      });
+    return true;
+  }
+
+  #openStorage(storage: Storage): Promise<Envelope | undefined> {
+    this.#stored = new StoredKey({
+      storage,
+      fullKey: this.fullKey,
+      shard: this.owner.shardOf(this.key),
+      saved: (alarmMs) => this.owner.alarms.set(this.key, alarmMs),
+      turn: () => this.life.turn(),
+    });
+    return this.#stored.open();
+  }
+
+  /** Runs the setup with the upgraded state. What the setup leaves behind counts as unchanged. */
+  begin(setup: (saved: unknown) => unknown): unknown {
+    const { program, options } = this.owner.definition;
+    const loaded = this.#saved;
+    this.#saved = upgraded(loaded, options, this.fullKey);
+    // A statechart makes its timers from its state.
+    if (typeof program === 'function' && loaded !== undefined && firstAlarm(loaded) !== undefined)
+      this.makeAlarms().load(loaded);
+    this.forgetFailures();
+    this.beginHandler();
+    const result = setup(this.#saved?.state);
+    const stored = this.#stored;
+    if (stored === undefined) return result;
+    const begins = (): void => stored.begins(() => this.#asLoaded(loaded));
+    return isPromise(result) ? result.then(begins) : begins();
+  }
+
+  /** Returns the current state, unless `upgrade` or a deploy has changed what the storage must know. */
+  #asLoaded(loaded: Envelope | undefined): Envelope | undefined {
+    try {
+      const envelope = this.#readEnvelope();
+      const isUpgraded = loaded !== undefined && loaded.version !== envelope.version;
+      return isUpgraded || firstAlarm(envelope) !== (loaded && firstAlarm(loaded)) ? undefined : envelope;
+    } catch {
+      // The function of `onSave` may work only after the first call.
+      return undefined;
+    }
+  }
+
+  /** For a statechart, which saves by itself. @internal */
+  keeper(saved: unknown): Keeper {
+    return {
+      saved,
+      onSave: (kept) => {
+        this.#kept = kept;
+        this.onSave(() => kept.read());
+      },
+      save: () => this.save(),
+      after: (delayMs, run) => {
+        let isCancelled = false;
+        const due = new Due(() => (isCancelled ? undefined : run()));
+        this.#delays ??= new Delays(this.process.system.clock);
+        const cancel = this.#delays.start(delayMs, () => this.process.post(due));
+        return () => {
+          isCancelled = true;
+          cancel();
+        };
+      },
+    };
+  }
+
+  beginHandler(): void {
+    this.#handlers += 1;
+    this.#mark = mayRemove(this.owner.definition.program) ? mark() : undefined;
+    this.#isBetweenHandlers = false;
+  }
+
+  endHandler(): void {
+    this.#isBetweenHandlers = true;
+    this.#removal?.handlerEnded();
+  }
+
+  get #isInHandler(): boolean {
+    return !this.#isBetweenHandlers && this.process.state !== READY;
+  }
+
+  // ---- The end ----
+
+  get hasStorage(): boolean {
+    return this.#stored !== undefined;
+  }
+
+  get removal(): Removal | undefined {
+    return this.#removal;
+  }
+
+  /** Whether a statechart has work that the end of the process would cancel. */
+  get isWorking(): boolean {
+    return this.#kept?.isBusy() === true;
+  }
+
+  async check(): Promise<void> {
+    if (this.owner.storage === undefined || !this.keepsState || this.life.order !== undefined) return;
+    if (this.#removal?.isActive) return;
+    try {
+      await this.#write(this.#envelope());
+    } catch (error) {
+      // Any other error fails the next save, too.
+      if (error instanceof FencedError && this.life.order === undefined) this.life.leave('merge');
+    }
+  }
+
+  /**
+   * Saves the state. Returns the state for the next process, or no `envelope` if the next process reads it
+   * from the storage.
+   * @returns undefined if the state of an idle process could not be saved. Then the process does not end.
+   */
+  async finalState(why: Leave): Promise<{ readonly envelope: Envelope | undefined } | undefined> {
+    const { storage } = this.owner;
+    if (this.#removal?.isActive) await this.#removal.settled();
+    if (this.#removal?.isRemoved) return { envelope: ONLY_IF_STORED };
+    if (why === 'fenced') return { envelope: undefined };
+    // If the user's code has not started, the received state is still the current state.
+    const envelope = !this.life.hasBegun ? this.#saved : this.#envelope();
+    if (storage === undefined || !this.life.hasBegun) return { envelope };
+    // If two nodes have run this key, their two states are merged. The storage keeps only one of these
+    // states, so this state is returned too.
+    const isMerge = why === 'conflict' || why === 'merge';
+    const movesToStranger = (): boolean => this.owner.strangers.has(this.life.heir ?? '');
+    try {
+      await this.#stored!.settled();
+      // Only a write shows whether another process has replaced this one.
+      const mustWrite = isMerge || movesToStranger() || !this.#stored!.has(envelope!);
+      if (this.keepsState && mustWrite) await this.#write(envelope!);
+      this.owner.alarms.set(this.key, this.nextAlarmMs ?? firstAlarm(envelope!));
+      if (movesToStranger()) return { envelope };
+      return { envelope: isMerge ? { ...envelope!, isStored: true } : undefined };
+    } catch (error) {
+      if (error instanceof FencedError)
+        return { envelope: isMerge ? { ...envelope!, isFenced: true } : undefined };
+      const problem = messageOf(error);
+      // An idle process tries it again and again. If the node has stopped meanwhile, the log already names
+      // this key.
+      if (problem !== this.#lastProblem && this.process.alive)
+        this.process.system.logger.warn('process', `the state of ${this.fullKey} was not saved: ${problem}`);
+      this.#lastProblem = problem;
+      if (why === 'idle') return undefined;
+      // Only the next process on this node can use a state that cannot be encoded.
+      return { envelope: isUnsendable(error) && why !== 'merge' ? undefined : envelope };
+    }
+  }
+
+  /** Returns why the state cannot be sent to another node. Undefined if it can. */
+  whyUnsendable(codec: StateCodec): string | undefined {
+    if (!this.key.isWellFormed()) return 'the key contains half of a surrogate pair';
+    if (this.#read === undefined) return undefined;
+    return whyUnsendable(codec, this.#read);
+  }
+
+  /** Runs `onStop`, which may still save or remove. Returns the state for the next process. */
+  async stop(envelope: Envelope | undefined, onStop: () => Promise<void>): Promise<Envelope | undefined> {
+    this.#leaving = envelope;
+    await onStop();
+    this.endHandler();
+    if (this.#removal?.isActive) await this.#removal.settled();
+    return this.#removal?.isRemoved ? ONLY_IF_STORED : this.#leaving;
+  }
+
+  // ---- For `EntitySelf` ----
+
+  onSave(read: () => unknown): void {
+    this.#read = read;
+    this.#saved = undefined;
+  }
+
+  feed<T>(saved: FeedState<T> | undefined, options: FeedOptions | undefined): Feed<T> {
+    const { random } = this.process.system;
+    const makeId = (): string => random.u32().toString(36) + random.u32().toString(36);
+    const owner = { address: this.fullKey, hasStorage: this.owner.storage !== undefined, makeId };
+    const feed = new EventFeed(owner, saved, options);
+    this.#feeds ??= new Feeds();
+    this.#feeds.all.push(feed);
+    return feed;
+  }
+
+  save(): Promise<void> {
+    return this.#change('create', () => this.#saveAndWarn());
+  }
+
+  /** Runs `write` at once, unless `self.remove()` was called. */
+  async #change(kind: 'create' | 'update', write: () => Promise<void>): Promise<void> {
+    if (!this.process.alive) throw deadError(this.process);
+    await (this.#removal?.isActive ? this.#removal[kind](write) : write());
+  }
+
+  async #saveAndWarn(): Promise<void> {
+    const saved = await this.#save();
+    if (saved === undefined || (this.#read !== undefined && saved.state !== undefined)) return;
+    const { name } = this.owner.definition;
+    const mistake =
+      this.#read === undefined
+        ? 'called self.save() without self.onSave(), so no change was saved. Call self.onSave() first'
+        : 'saved undefined, so the next process starts without a state. Check that the function of self.onSave() returns the state';
+    this.process.system.logger.oncePerHour('process', `nothing of ${name}`, `${name} has ${mistake}`, 'warn');
+  }
+
+  /** Returns what was saved. Undefined without a storage. */
+  async #save(): Promise<Envelope | undefined> {
+    if (!this.process.alive) throw deadError(this.process);
+    if (this.owner.storage === undefined) {
+      if (this.#leaving !== undefined) this.#leaving = this.#envelope();
+      return undefined;
+    }
+    try {
+      const envelope = this.#envelope();
+      await this.#write(envelope);
+      if (this.#leaving !== undefined) this.#leaving = { ...envelope, isStored: !!this.#leaving.isStored };
+      return envelope;
+    } catch (error) {
+      if (error instanceof FencedError) this.life.leave('fenced');
+      throw error;
+    }
+  }
+
+  async remove(): Promise<void> {
+    if (!this.process.alive) throw deadError(this.process);
+    this.#removal ??= new Removal({
+      clock: this.process.system.clock,
+      program: this.owner.definition.program,
+      runningHandler: () => (this.#isInHandler ? (this.#mark ?? this.#handlers) : undefined),
+      isBeginning: () => runningProcess === this.process,
+      owesAnswer: () => {
+        const { deferredReplies, unanswered, streams } = this.process.extra;
+        return deferredReplies + (unanswered?.size ?? 0) + (streams?.size ?? 0) > 0;
+      },
+    });
+    // The process ends at its next message.
+    this.process.post(WAKE);
+    await this.#removal.remove(async () => {
+      try {
+        await this.#stored?.remove();
+      } catch (error) {
+        if (error instanceof FencedError) this.life.leave('fenced');
+        throw error;
+      }
+      this.alarms?.clear();
+      this.forgetFailures();
+      this.owner.alarms.set(this.key, undefined);
+      this.#saved = undefined;
+    });
+  }
+
+  #envelope(): Envelope {
+    return this.#feeds?.capture(() => this.#readEnvelope()) ?? this.#readEnvelope();
+  }
+
+  #readEnvelope(): Envelope {
+    const { version = 1 } = this.owner.definition.options;
+    const wakeMs = this.#kept?.wakeMs();
+    const alarms = this.alarms?.saved() ?? { alarms: wakeMs === undefined ? {} : { [KEPT]: wakeMs } };
+    const state = this.#read === undefined ? this.#saved?.state : this.#read();
+    return { state, version, ...alarms };
+  }
+
+  async #write(envelope: Envelope): Promise<void> {
+    try {
+      await this.#stored!.save(envelope, this.#feeds !== undefined);
+      if (this.#feeds?.release(envelope) === false) {
+        const { name } = this.owner.definition;
+        const line = `${name} has saved a state without its feed, so readers get no events. Let self.onSave() return feed.state() too`;
+        this.process.system.logger.oncePerHour('process', `feed of ${name}`, line, 'warn');
+      }
+      this.process.system.calls.pending.listener?.saved(this.process, envelope.state);
+    } catch (error) {
+      if (error instanceof FencedError && error.file !== undefined) {
+        const files = `files of ${this.owner.definition.name}`;
+        this.process.system.logger.oncePerHour('process', files, error.message, 'warn');
+      }
+      throw error;
+    }
+  }
+
+  alarm(name: string, atMs: number | undefined): Promise<void> {
+    const isSetup = this.#isInHandler && this.#handlers === SETUP;
+    return this.#change(atMs === undefined ? 'update' : 'create', async () => {
+      this.setAlarm(name, atMs, isSetup);
+      await this.#save();
+    });
+  }
+
+  get keepsState(): boolean {
+    return this.#read !== undefined || this.#saved !== undefined || this.hasAlarms;
+  }
+
+  override get hasAlarms(): boolean {
+    return super.hasAlarms || this.#kept?.wakeMs() !== undefined;
+  }
+
+  override restartTimers(): void {
+    super.restartTimers();
+    this.#delays?.restart();
+  }
+
+  override stopTimers(): void {
+    this.endHandler();
+    super.stopTimers();
+    this.#delays?.stop();
+  }
+
+  /**
+   * With a storage, a failure ends the process, which undoes what the handler has changed. Without one, the
+   * process goes on, because its whole state would be lost.
+   */
+  protected async ring(name: string): Promise<void> {
+    const { storage } = this.owner;
+    const alarms = this.alarms!;
+    if (!alarms.begin(name)) return;
+    // A failure must not undo the unsaved changes of earlier calls.
+    if (this.#isChanged())
+      await this.#save().catch((error) => {
+        // The handler may repair a state that cannot be saved.
+        if (error instanceof FencedError) throw error;
+      });
+    try {
+      await this.callAlarmHandler(name);
+    } catch (error) {
+      if (storage !== undefined || this.process.exit !== undefined || isOwnExit(this.process, error))
+        throw error;
+      this.repeatAlarm(name, error);
+      return;
+    }
+    this.endHandler();
+    await this.#change('update', async () => {
+      alarms.done(name);
+      await this.#save();
+    });
+    alarms.attempted = undefined;
+    this.forgetFailures();
+  }
+
+  #isChanged(): boolean {
+    try {
+      return this.#stored?.has(this.#readEnvelope()) === false;
+    } catch {
+      // The function of `onSave` may work only after the handler.
+      return false;
+    }
+  }
+}
