@@ -43,12 +43,14 @@ export {
   entity,
   entityAt,
   type Singleton,
+  type StateOptions,
   singleton,
 } from './entity/interface/entity.ts';
 export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/interface/entity-view.ts';
 export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/interface/feed.ts';
 export type { Presence } from './entity/interface/presence.ts';
 export type { EntitySelf } from './entity/interface/self.ts';
+export type { StateSelf } from './entity/interface/state-self.ts';
 export type { EntityMove } from './entity/placement/moves.ts';
 export { copies } from './entity/storage/copies.ts';
 export { files } from './entity/storage/files/index.ts';
@@ -139,6 +141,7 @@ export type {
   Actor,
   CallOptions,
   Client,
+  ClientOptions,
   Deferred,
   MailboxOptions,
   ReceiveOptions,

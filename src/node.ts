@@ -31,6 +31,7 @@ import {
   at,
   type CallOptions,
   type Client,
+  type ClientOptions,
   checkEndless,
   checkSpawnOn,
   checkWaiting,
@@ -396,8 +397,8 @@ export class Node {
    * await node.stop();
    * ```
    */
-  client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: CallOptions): Client<A>;
-  client<T>(to: Destination<T>, options?: CallOptions): Client<T>;
+  client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: ClientOptions): Client<A>;
+  client<T>(to: Destination<T>, options?: ClientOptions): Client<T>;
   client(...args: unknown[]): unknown {
     return makeClient(args, (to, method, callArgs, options) =>
       this.#runtime.processes.ask(this.#runtime.processes.outside, to, method, callArgs, options),
@@ -729,7 +730,8 @@ export class Node {
     const refuse = (why: string): OptionsError => new OptionsError('entity', `entityKeys: ${name} ${why}`);
     if (isSingleton) throw refuse('is a singleton, so it has no keys');
     // This node may run the entity with another storage: `Room.with({ storage })`.
-    const storage = this.#runtime.entities.storageOf(name) ?? options.storage;
+    const storage =
+      this.#runtime.entities.storageOf(name) ?? options.storage ?? this.#runtime.options.storage;
     if (storage === undefined)
       throw refuse('has no storage, so nothing lists its keys. Give it the option storage');
     return await storage.keys(name);

@@ -3,6 +3,7 @@
 import type { TlsOptions } from './cluster/tls.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
 import type { AnyEntity } from './entity/interface/entity.ts';
+import type { Storage } from './entity/storage/index.ts';
 import type { ExportOptions } from './erlang/exports.ts';
 import type { AppLogger, Env, LogLevel } from './platform/index.ts';
 import type { Limits } from './platform/limits.ts';
@@ -181,6 +182,8 @@ export interface NodeOptions {
   readonly actors?: readonly AnyActor[];
   /** The entities whose processes this node may run. Any node can call them. @default none */
   readonly entities?: readonly AnyEntity[];
+  /** The storage of each entity that has none of its own, such as `files('data')`. @default none */
+  readonly storage?: Storage;
   /**
    * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node
    * with 1. @default 1

@@ -20,7 +20,7 @@ import {
 import { checkTls } from './cluster/tls.ts';
 import { ownHost } from './discovery/own-host.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
-import { checkEntities } from './entity/interface/entity.ts';
+import { checkEntities, checkStorage } from './entity/interface/entity.ts';
 import { checkExports } from './erlang/exports.ts';
 import { OptionsError } from './errors.ts';
 import { aliveOf, hostOf, isLongName, isNodeName, MAX_NODE_NAME_CHARACTERS } from './node-name.ts';
@@ -96,6 +96,7 @@ const OPTIONS = {
   discovery: { check: checkDiscovery },
   actors: { check: checkActors },
   entities: { check: checkHostedEntities },
+  storage: { check: optional(checkStorage) },
   entityWeight: { check: (option, weight = 1) => checkNumber(option, weight, 0.01, 100) },
   exports: { check: (_, exports) => checkExports(exports) },
   registry: { default: true, check: checkBoolean },
@@ -404,7 +405,7 @@ function checkActors(option: string, given: NodeOptions['actors'] = []): readonl
 
 function checkHostedEntities(_: string, given: NodeOptions['entities'], { options, env }: Start) {
   const self = { hidden: isHidden(options), listen: listens(options) };
-  return checkEntities(given, self, env.isSimulated === true);
+  return checkEntities(given, self, env.isSimulated === true, options.storage);
 }
 
 function checkWatchdog(option: string, given: number, { env }: Start): number {

@@ -40,7 +40,7 @@ import {
 } from '../process/index.ts';
 import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload.ts';
 import { CALLING_SELF, replyReason } from '../process/reasons.ts';
-import { isStream, Producer, runningStream } from '../process/streams/index.ts';
+import { isStream, Producer, type ProducerOptions, runningStream } from '../process/streams/index.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
@@ -57,7 +57,7 @@ import type { SysDebug } from './sys-debug.ts';
  */
 shared('worker', () => ({ run: runWorker }));
 
-type Handler = (...args: readonly unknown[]) => unknown;
+export type Method = (...args: readonly unknown[]) => unknown;
 
 /** The object that `setup` returned. */
 type Handlers = Readonly<Record<string, unknown>>;
@@ -113,6 +113,10 @@ export class ActorBehaviour implements Behaviour {
   get hooks(): Hooks {
     this.#hooks ??= new Hooks();
     return this.#hooks;
+  }
+
+  protected get caller(): Asker | undefined {
+    return this.#caller;
   }
 
   onMessage(
@@ -301,7 +305,7 @@ export class ActorBehaviour implements Behaviour {
     this.#caller = caller;
     let result: unknown;
     try {
-      result = this.#invoke(handler as Handler, method, args, caller.context);
+      result = this.invoke(handler as Method, method, args, caller.context);
     } catch (error) {
       return this.#thrown(caller, error);
     }
@@ -315,7 +319,12 @@ export class ActorBehaviour implements Behaviour {
     return undefined;
   }
 
-  #invoke(handler: Handler, method: string, args: readonly unknown[], context?: CallContext): unknown {
+  protected invoke(
+    handler: Method,
+    method: string,
+    args: readonly unknown[],
+    context?: CallContext,
+  ): unknown {
     const { meter, aroundCall } = this.#process.system;
     const caller = this.#caller;
     return (meter ?? aroundCall ?? context ?? caller?.trace) === undefined && !this.#isTracked
@@ -323,7 +332,7 @@ export class ActorBehaviour implements Behaviour {
       : this.#invokeWrapped(handler, method, args, context);
   }
 
-  #apply(handler: Handler, args: readonly unknown[], caller: Asker | undefined): unknown {
+  #apply(handler: Method, args: readonly unknown[], caller: Asker | undefined): unknown {
     if (caller === undefined) return handler.apply(this.#handlers, args as unknown[]);
     beginning = caller;
     try {
@@ -337,8 +346,8 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
-  /** Not a part of `#invoke`, because a function that contains another one is slower. */
-  #invokeWrapped(handler: Handler, method: string, args: readonly unknown[], context?: CallContext): unknown {
+  /** Not a part of `invoke`, because a function that contains another one is slower. */
+  #invokeWrapped(handler: Method, method: string, args: readonly unknown[], context?: CallContext): unknown {
     const process = this.#process;
     const { meter, tracing, node } = process.system;
     const caller = this.#caller;
@@ -366,7 +375,7 @@ export class ActorBehaviour implements Behaviour {
     const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
     if (typeof handler !== 'function') return this.#dropCast();
     try {
-      return this.#survive(this.#invoke(handler as Handler, method, args, context));
+      return this.#survive(this.invoke(handler as Method, method, args, context));
     } catch (error) {
       return this.#thrown(undefined, error);
     }
@@ -384,8 +393,8 @@ export class ActorBehaviour implements Behaviour {
     }
     const hooks = this.#hooks;
     if (hooks !== undefined) {
-      if (message instanceof Down && hooks.onDown !== undefined) return this.#run(hooks.onDown, message);
-      if (message instanceof Exit && hooks.onExit !== undefined) return this.#run(hooks.onExit, message);
+      if (message instanceof Down && hooks.onDown !== undefined) return this.run(hooks.onDown, message);
+      if (message instanceof Exit && hooks.onExit !== undefined) return this.run(hooks.onExit, message);
     }
     return this.#handleMessage(message);
   }
@@ -409,14 +418,14 @@ export class ActorBehaviour implements Behaviour {
       // An iterator would cost as much as the rest of this method.
       for (let i = 0; i < onMessage.length; i += 1) {
         const { guard, handler } = onMessage[i]!;
-        if (guard === undefined || guard(message)) return this.#run(handler, message);
+        if (guard === undefined || guard(message)) return this.run(handler, message);
       }
     }
     this.#process.system.telemetry.count('actor.unhandled_message');
     return undefined;
   }
 
-  #run<M>(handler: (message: M) => unknown, message: M): unknown {
+  protected run<M>(handler: (message: M) => unknown, message: M): unknown {
     try {
       return this.#survive(handler(message));
     } catch (error) {
@@ -526,10 +535,16 @@ export class ActorBehaviour implements Behaviour {
       return undefined;
     };
     const isLate = caller.settled;
-    const producer = new Producer({ owner, source, controller, within: withinCall(owner, caller), thrown });
+    const producer = new Producer(
+      this.producerOptions({ owner, source, controller, within: withinCall(owner, caller), thrown }),
+    );
     this.#answer(caller, producer.handle);
     producer.start();
     if (isLate) void producer.stop(SHUTDOWN);
+  }
+
+  protected producerOptions(options: ProducerOptions): ProducerOptions {
+    return options;
   }
 
   #answerError(caller: Asker, answer: ReplyError): void {

@@ -13,6 +13,13 @@ export interface LiveCallOptions {
   readonly timeout?: number;
   /** Cancels the call or its stream when it is aborted: it throws the signal's reason. */
   readonly signal?: AbortSignal;
+  /**
+   * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
+   * its `timeout`. Each user has keys of their own. At most 1,000 characters.
+   */
+  readonly idempotencyKey?: string | undefined;
+  /** Gives each call a new idempotency key. @default false */
+  readonly retry?: boolean | undefined;
 }
 
 export type Request = readonly [actor: string, key: string, method: string, args: readonly unknown[]];
@@ -28,7 +35,13 @@ const PASSING: readonly string[] = [
   'moved',
 ];
 
+/** A server remembers a call of `retry` at most this long. */
+const LONGEST_REPEAT_MS = 86_400_000;
+
 let lastId = 0;
+
+/** `randomUUID` is missing on pages without HTTPS. */
+const newKey = (): string => crypto.getRandomValues(new Uint32Array(4)).join();
 
 export class Call {
   readonly answer: Promise<unknown>;
@@ -37,6 +50,8 @@ export class Call {
   readonly #calls: Map<number, Call>;
   readonly #request: Request;
   readonly #options: LiveCallOptions;
+  readonly #key: string | undefined;
+  readonly #sinceMs = Date.now();
   /** `unsent`: it waits for a connection. `sent`: it waits for the answer. `open`: items arrive. */
   #phase: 'unsent' | 'sent' | 'open' = 'unsent';
   #resolve!: (value: unknown) => void;
@@ -50,6 +65,8 @@ export class Call {
   #wanted = 0;
   #failures = 0;
   #wasSent = false;
+  /** Whether an earlier attempt with the same key may have run. */
+  #mayHaveRun = false;
   #limit: ReturnType<typeof setTimeout> | undefined;
   #pause: ReturnType<typeof setTimeout> | undefined;
 
@@ -58,6 +75,7 @@ export class Call {
     this.#socket = socket;
     this.#calls = calls;
     this.#options = options;
+    this.#key = options.idempotencyKey ?? (options.retry ? newKey() : undefined);
     this.answer = iterable(
       new Promise((resolve, reject) => {
         this.#resolve = resolve;
@@ -77,9 +95,27 @@ export class Call {
   /** Sends the call, if it waits and there is a connection. */
   send(): void {
     if (this.#phase !== 'unsent' || this.#socket.status !== 'open') return;
+    const key = this.#key;
+    const { idempotencyKey, timeout = TIMEOUT_MS } = this.#options;
+    const problem =
+      key === undefined
+        ? undefined
+        : !this.#socket.knowsOnce
+          ? 'the server does not know idempotencyKey and retry. Update it'
+          : typeof key !== 'string' || key === '' || key.length > 1_000
+            ? 'idempotencyKey must be a string of 1 to 1,000 characters'
+            : undefined;
+    if (problem !== undefined) {
+      this.#fail({ code: 'OptionsError', message: `${this.#what} failed: ${problem}` });
+      return;
+    }
+    const once =
+      key === undefined
+        ? key
+        : ([key, idempotencyKey !== undefined, Math.min(timeout, LONGEST_REPEAT_MS)] as const);
     let text: string;
     try {
-      text = encode(['call', this.#id, ...this.#request, this.#progress?.position, this.#ticket]);
+      text = encode(['call', this.#id, ...this.#request, this.#progress?.position, this.#ticket, once]);
     } catch (error) {
       this.#fail({ code: 'EncodeError', message: `${this.#what}: ${(error as Error).message}` });
       return;
@@ -91,6 +127,7 @@ export class Call {
       return;
     }
     this.#phase = 'sent';
+    this.#mayHaveRun = this.#wasSent && key !== undefined;
     this.#wasSent = true;
     this.#socket.send(text);
   }
@@ -118,7 +155,8 @@ export class Call {
         break;
       case 'error':
         if (this.#progress !== undefined && PASSING.includes(message[2].code)) this.#repeatSoon();
-        else this.#fail(message[2]);
+        else if (message[2].isPassing && this.#mayRepeat) this.#repeatSoon();
+        else this.#fail(this.#mayHaveRun ? { ...message[2], mayHaveRun: true } : message[2]);
     }
   }
 
@@ -128,7 +166,14 @@ export class Call {
     if (refusal !== undefined && !(resumes && PASSING.includes(refusal.code))) this.#fail(refusal);
     else if (resumes || this.#phase === 'unsent' || (isClean && this.#phase === 'sent'))
       this.#phase = 'unsent';
+    else if (this.#mayRepeat) this.#phase = 'unsent';
     else this.#fail({ code: 'ConnectionError', message: `the connection was lost during ${this.#what}` });
+  }
+
+  get #mayRepeat(): boolean {
+    return (
+      this.#key !== undefined && this.#phase === 'sent' && Date.now() - this.#sinceMs < LONGEST_REPEAT_MS
+    );
   }
 
   /** Ends the call or its stream with an error, and tells the server. */

@@ -3,7 +3,8 @@
  * folder uses nothing of Node.js, and no package.
  *
  * `socket.ts` keeps a connection. `call.ts` is one call: it waits while there is no connection, and fails if
- * the connection is lost before its answer. The call of a feed is repeated instead, with its position.
+ * the connection is lost before its answer. The call of a feed is repeated instead, with its position, and
+ * so is a call with an idempotency key.
  */
 import type { EntityAddress } from '../process/destination.ts';
 import type { Client } from '../process/types.ts';
@@ -20,6 +21,8 @@ export type { LiveStatus, WebSocketLike } from './socket.ts';
 export interface LiveOptions {
   /** The default of `timeout` for all calls. */
   readonly timeout?: number;
+  /** The default of `retry` for all calls. */
+  readonly retry?: boolean;
   /** Called when the connection opens or is lost. */
   readonly onStatus?: (status: LiveStatus) => void;
   /** The class of WebSockets, for Node.js 20. @default that of the platform */

@@ -25,7 +25,11 @@ export type LiveErrorCode =
   /** `allow` has refused the call. */
   | 'forbidden'
   /** The server lists no such actor, or the actor has no such method. */
-  | 'unknown';
+  | 'unknown'
+  /**
+   * The actor or the server does not take `idempotencyKey` and `retry`, or the key belongs to another call.
+   */
+  | 'OptionsError';
 
 export interface Failure {
   readonly code: LiveErrorCode;
@@ -33,10 +37,14 @@ export interface Failure {
   readonly data?: unknown;
   /** @default true */
   readonly mayHaveRun?: boolean;
+  /** Whether the server is stopping, so that a call with an idempotency key should be repeated. */
+  readonly isPassing?: boolean;
 }
 
 export type FromPage =
-  /** `from` and `ticket` are given when the browser repeats the call of a feed. */
+  /**
+   * `from` and `ticket` are given when the browser repeats the call of a feed. `once` is its idempotency key.
+   */
   | readonly [
       'call',
       id: number,
@@ -46,6 +54,7 @@ export type FromPage =
       args: readonly unknown[],
       from?: FeedPosition | undefined,
       ticket?: string | undefined,
+      once?: readonly [key: string, isExplicit: boolean, timeoutMs: number] | undefined,
     ]
   | readonly ['more', id: number, count: number]
   | readonly ['cancel', id: number]
@@ -53,8 +62,11 @@ export type FromPage =
   | readonly ['tick'];
 
 export type ToPage =
-  /** The page is authorized. If nothing arrives for `silentMs`, the connection is lost. */
-  | readonly ['hello', silentMs: number, messageBytes: number]
+  /**
+   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. An older server would
+   * ignore an idempotency key, and lacks `knowsOnce`.
+   */
+  | readonly ['hello', silentMs: number, messageBytes: number, knowsOnce?: boolean]
   | readonly ['tick']
   | readonly ['result', id: number, value: unknown]
   /**

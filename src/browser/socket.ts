@@ -50,6 +50,7 @@ export class Socket {
   status: LiveStatus = 'closed';
   /** The longest message that the server takes. */
   messageBytes = 0;
+  knowsOnce: boolean | undefined;
   readonly #urls: readonly string[];
   readonly #WebSocket: typeof page.WebSocket;
   readonly #owner: SocketOwner;
@@ -103,7 +104,7 @@ export class Socket {
     socket.addEventListener('message', ({ data }) => {
       if (this.#socket !== socket) return;
       const message = decode(data) as ToPage;
-      if (message[0] === 'hello') [, silentMs, this.messageBytes] = message;
+      if (message[0] === 'hello') [, silentMs, this.messageBytes, this.knowsOnce] = message;
       this.#after(silentMs, () => this.#lost());
       if (message[0] === 'hello') this.#opened();
       else if (message[0] === 'tick') this.send(encode(message));

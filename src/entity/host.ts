@@ -523,6 +523,7 @@ export class Entities {
   stop(): void {
     this.#isStopped = true;
     this.#step({ type: 'stop' });
+    this.router.stop();
     for (const timer of [this.#timer, this.#asking, this.#settling]) this.#system.clock.clearTimeout(timer);
   }
 

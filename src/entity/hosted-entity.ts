@@ -17,9 +17,10 @@ import { BEAT_MS } from './placement/hearing.ts';
 import { Holdings } from './placement/holdings.ts';
 import { fullKey, shardsOf } from './placement/shards.ts';
 import type { AlarmSearch } from './storage/alarm-search.ts';
+import { APPENDED_FORMAT, type AppendingStorage, canAppend } from './storage/appended.ts';
 import { storageOn } from './storage/copies.ts';
 import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
-import type { RealStorage, Storage } from './storage/index.ts';
+import type { RealStorage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
 import type { Pacer } from './storage/pacer.ts';
 
@@ -42,7 +43,9 @@ export interface EntityLinks extends MailLinks {
 
 export class HostedEntity implements EntityOwner {
   readonly definition: Definition;
-  readonly storage: Storage | undefined;
+  readonly storage: AppendingStorage | undefined;
+  readonly hasState: boolean;
+  readonly appends: boolean;
   /** Hosts that keep their states elsewhere. They need the state of each process that moves to them. */
   readonly strangers = new Set<string>();
   readonly holdings: Holdings;
@@ -73,7 +76,11 @@ export class HostedEntity implements EntityOwner {
     this.#unsendable = new Unsendable((key) => this.behaviourOf(key), links);
     const { options } = definition;
     const { version = 1, members, onPartition } = options;
-    const { format = 1 } = (options.storage ?? {}) as Partial<RealStorage>;
+    this.hasState = options.state !== undefined;
+    this.appends = canAppend(options.storage);
+    const format = this.hasState
+      ? APPENDED_FORMAT
+      : ((options.storage as Partial<RealStorage> | undefined)?.format ?? 1);
     this.holdings = new Holdings({
       shards: shardsOf(definition.isSingleton),
       // Earlier releases cannot read a newer format. The coordinator moves keys only to hosts with the same

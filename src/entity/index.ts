@@ -72,6 +72,7 @@
  * - `placement/`: which host owns which shard. `host-machine.ts` decides it.
  * - `key/`: one key on one host. `key-machine.ts` decides, `behaviour.ts` is the process, and
  *   `saved-state.ts` saves.
+ * - `commit/`: commit points, undo and the output gate, for entities with the option `state`.
  * - `routing/`: how a call finds the process.
  * - `storage/`: where states are kept.
  *

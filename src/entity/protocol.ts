@@ -109,6 +109,14 @@ const envelope = fields({
   version: number,
   alarms: recordOf(alarmMs),
   moreAlarms: optional(listOf(positions(string, alarmMs))),
+  lists: optional(
+    fields({
+      feeds: listOf(fields({ name: string, first: number })),
+      events: listOf(positions(number, number)),
+      receipts: listOf(fields({ id: string, untilMs: number })),
+      receiptsUntilMs: number,
+    }),
+  ),
 });
 
 const failingAlarms = optional(
@@ -151,7 +159,7 @@ const METHODS = {
   storagesDiffer: method([string]),
   whereis: method([string, string], optional(shape('a pid', (value) => value instanceof Pid))),
   left: method([string, table]),
-  copies: method([oneOf('open', 'put', 'keep', 'drop', 'due', 'keys'), listOf(anything)]),
+  copies: method([oneOf('open', 'put', 'append', 'keep', 'drop', 'due', 'keys'), listOf(anything)]),
   snapshot: method([], fields({ hosted: recordOf(fields({ failingAlarms })), moves: listOf(fields({})) })),
   keyHere: method(
     [string, string],
@@ -177,6 +185,7 @@ const METHODS = {
 const COPIES: Readonly<Record<string, Method>> = {
   open: method([string, opening], fields({ opening, copies: listOf(copy) })),
   put: method([string, copy], stored),
+  append: method([string, copy], oneOf('stored', 'fenced', 'leaving', 'missing')),
   keep: method([listOf(positions(string, copy))], stored),
   drop: method([string, recordOf(number)]),
   due: method([shard, number], (answer) => (Array.isArray(answer) ? strings : fields({ shards }))(answer)),

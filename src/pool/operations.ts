@@ -38,8 +38,20 @@ const waiting = ({ signal }: Operation, timeout: number | undefined) => ({
 const OPERATIONS = {
   send: ({ system, caller }: Operation, to: unknown, message: unknown) =>
     system.send(termToAddress(to), message, caller),
-  call: (o: Operation, to: unknown, method: string, args: readonly unknown[], timeout?: number) =>
-    o.system.ask(o.caller, termToAddress(to), method, args, waiting(o, timeout)),
+  call: (
+    o: Operation,
+    to: unknown,
+    method: string,
+    args: readonly unknown[],
+    timeout?: number,
+    idempotencyKey?: string,
+    retry?: boolean,
+  ) =>
+    o.system.ask(o.caller, termToAddress(to), method, args, {
+      ...waiting(o, timeout),
+      idempotencyKey,
+      retry,
+    }),
   request: (o: Operation, to: unknown, request: unknown, timeout?: number) =>
     o.system.askTerm(termToAddress(to), request, waiting(o, timeout), o.caller),
   cast: ({ system, caller }: Operation, to: unknown, method: string, args: readonly unknown[]) =>

@@ -154,8 +154,18 @@ export class WorkerSystem extends ProcessSystem {
     options: PlainCallOptions = {},
   ): Promise<unknown> {
     if (this.isHere(to)) return super.ask(caller, to, method, args, options);
-    const { signal, timeout } = options;
-    const answer = this.#parent.ask(caller, signal, 'call', addressToTerm(to), method, args, timeout);
+    const { signal, timeout, idempotencyKey, retry } = options;
+    const answer = this.#parent.ask(
+      caller,
+      signal,
+      'call',
+      addressToTerm(to),
+      method,
+      args,
+      timeout,
+      idempotencyKey,
+      retry,
+    );
     return this.#reading(answer, caller, to, method, args, options);
   }
 

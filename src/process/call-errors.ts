@@ -6,6 +6,7 @@ import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
 import { describeTarget } from './late-calls.ts';
+import { IDEMPOTENCY_BEGUN, IDEMPOTENCY_CONFLICT, IDEMPOTENCY_UNSUPPORTED, ONCE } from './once.ts';
 import { OVERLOADED } from './overload.ts';
 import type { CallFailure, PendingCall } from './pending-calls.ts';
 import {
@@ -15,7 +16,9 @@ import {
   exitError,
   NOPROC,
   replyErrorOf,
+  STORAGE_FAILED,
   UNDEF,
+  UNDONE,
   unreachableError,
 } from './reasons.ts';
 
@@ -41,7 +44,7 @@ export function callError(
   advice: string,
 ): BeamishError {
   const answered = replyErrorOf(reason);
-  return answered ?? ofCall(failureOf(call, how, reason, cause, advice), call.mayHaveRun);
+  return answered ?? ofCall(failureOf(call, how, reason, cause, advice), call.hasMaybeRun);
 }
 
 function failureOf(
@@ -53,13 +56,15 @@ function failureOf(
 ): BeamishError {
   const target = describeTarget(call);
   const what = call.method === undefined ? 'request' : `call of ${call.method}`;
-  if (reason === OVERLOADED && !call.mayHaveRun) {
+  if (reason === OVERLOADED && !call.hasMaybeRun) {
     const { timeoutMs } = call.deadline ?? call;
     const why = `${target} is overloaded, and could not answer within ${timeoutMs} ms, so the method has not run`;
     return new CallTimeoutError(`${what} failed: ${why}. Retry later, or make fewer calls`, timeoutMs);
   }
   if (how === 'unreachable')
     return unreachableError(`${what} failed: there is no connection to the node of ${target}`, target, cause);
+  const refusal = call.once && whyNotOnce(target, reason);
+  if (refusal !== undefined) return exitError(reason, target, `${what} failed: ${refusal}`);
   const message = `${what} failed: ${whyFailed(call, target, how, reason)} (${describeReason(reason)})`;
   return exitError(reason, target, isMissingMethod(reason) ? message + advice : message, cause);
 }
@@ -71,12 +76,28 @@ function failureOf(
 export const isMissingMethod = (reason: unknown): boolean =>
   reason instanceof Tuple && reason.elements[0] === UNDEF && !Array.isArray(reason.elements[1]);
 
+function whyNotOnce(target: string, reason: unknown): string | undefined {
+  if (reason === IDEMPOTENCY_BEGUN)
+    return `an earlier call with this idempotency key has committed changes in ${target}, but left no answer. Read the state to find out how far it got`;
+  if (reason === IDEMPOTENCY_CONFLICT)
+    return `${target} knows this idempotency key from a call with another method or other arguments. Use a new key for each operation`;
+  if (reason === IDEMPOTENCY_UNSUPPORTED)
+    return `${target} has no option state, so it cannot take a call with idempotencyKey or retry. Give the entity a state, or leave the option out`;
+  if (isMissingMethod(reason) && (reason as Tuple).elements[1] === ONCE)
+    return `the node of ${target} runs a release of Beamish that does not know idempotencyKey and retry. Update that node first`;
+  return undefined;
+}
+
 function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: unknown): string {
   // A target on this node was found, so it existed. It can still exit with `noproc`, when a call that it made
   // has failed.
   if (reason === NOPROC && (call.target instanceof Pid || call.target instanceof At))
     return `${target} does not exist`;
   if (reason === DRAINING) return drainingText(target);
+  const [kind] = reason instanceof Tuple ? reason.elements : [];
+  if (kind === UNDONE)
+    return `${target} threw an error, and has undone its changes since the last commit point`;
+  if (kind === STORAGE_FAILED) return `the storage of ${target} failed, so the changes may be stored or not`;
   const deadlock = describeDeadlock(reason);
   if (deadlock !== undefined) return deadlock;
   if (isMissingMethod(reason))

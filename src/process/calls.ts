@@ -20,6 +20,7 @@ import { BeamishError, ExitError, ofCall } from '../errors.ts';
 import { activeContext, type CallContext, toHeader } from '../platform/call-context.ts';
 import type { Telemetry } from '../platform/events.ts';
 import { Atom } from '../term/atom.ts';
+import { copyArgs, copyOf } from '../term/copy.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
 import { ImproperList } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
@@ -27,6 +28,7 @@ import { callError, drainingText, noTargetText } from './call-errors.ts';
 import { type AnyDestination, At, describeDestination, isRouted, type RoutedAddress } from './destination.ts';
 import { isOfProgram } from './drain.ts';
 import { describeTarget, LateCalls } from './late-calls.ts';
+import { Once } from './once.ts';
 import { DEFAULT_CALL_TIMEOUT_MS, type PlainCallOptions } from './options.ts';
 import { remaining, toLine } from './overload.ts';
 import {
@@ -52,6 +54,9 @@ export class Calls {
   readonly #system: ProcessSystem;
   readonly #refs: RefSource;
   readonly #telemetry: Telemetry;
+  /** The keys of `retry` are this random string and a number. */
+  #retryOrigin: string | undefined;
+  #retries = 0;
 
   constructor(system: ProcessSystem) {
     this.#system = system;
@@ -81,7 +86,18 @@ export class Calls {
     let call: PendingCall;
     try {
       target = this.#targetFor(caller, to);
-      call = this.#make(caller, target, method, args, request);
+      const once = options && this.#onceOf(options);
+      // Only the router can repeat a call.
+      if (once !== undefined) target = to as RoutedAddress;
+      const copies = once !== undefined || (isRouted(to) && system.router!.wantsCopies(to));
+      call = this.#make(
+        caller,
+        target,
+        method,
+        copies ? copyArgs(args) : args,
+        copies ? copyOf(request) : request,
+      );
+      call.once = once;
     } catch (error) {
       return Promise.reject(ofCall(error, false));
     }
@@ -97,6 +113,20 @@ export class Calls {
     } else if (isRouted(target)) system.router!.dispatch(call, target);
     else this.transmit(call, target);
     return call.promise;
+  }
+
+  #onceOf({
+    once,
+    idempotencyKey,
+    retry,
+    timeout = DEFAULT_CALL_TIMEOUT_MS,
+  }: PlainCallOptions): Once | undefined {
+    if (idempotencyKey === undefined && retry !== true) return once;
+    const { clock, random } = this.#system;
+    if (idempotencyKey !== undefined) return Once.of('key', idempotencyKey, true, timeout, clock.nowMs());
+    this.#retryOrigin ??= [0, 1, 2].map(() => random.u32().toString(36)).join('');
+    this.#retries += 1;
+    return Once.of(this.#retryOrigin, this.#retries.toString(36), false, timeout, clock.nowMs());
   }
 
   /** @throws ExitError if the call cannot begin; OptionsError if `to` is not a destination */
@@ -200,7 +230,8 @@ export class Calls {
     this.pending.listener?.cast(from, target, method, args);
     const isHere = target instanceof Process;
     if (isHere || isRouted(target)) {
-      const copy = system.encodeLocal;
+      const copy =
+        system.encodeLocal ?? (isRouted(to) && system.router!.wantsCopies(to) ? copyOf : undefined);
       const cast = new Cast(
         method,
         copy === undefined ? args : (copy(args) as readonly unknown[]),
@@ -308,7 +339,8 @@ export class Calls {
       // The target's node has removed our monitor already, so we send no DEMONITOR_P.
       if (byNode === undefined || byNode === target.node) signals.findPeer(target.node)?.calls.delete(call);
       if (call.routed !== undefined && router!.takesBack(call, how, reason)) return;
-    } else if (copy !== undefined) {
+    } else if (call.once !== undefined && router!.takesBack(call, how, reason)) return;
+    else if (copy !== undefined) {
       reason = copiedReason(reason, copy);
       cause = undefined;
     }
@@ -334,8 +366,9 @@ export class Calls {
 
   /** Lets the router send a call again: the call no longer belongs to the connection to its target's node. */
   withdraw(call: PendingCall): void {
-    this.#system.signals.findPeer((call.target as Pid | At).node)?.calls.delete(call);
+    if (isRemote(call.target)) this.#system.signals.findPeer(call.target.node)?.calls.delete(call);
     this.pending.forgetNumber(call);
+    if (call.once !== undefined) call.once.mayHaveRun ||= call.mayHaveRun;
     call.mayHaveRun = false;
   }
 

@@ -1,12 +1,12 @@
 import { iterable } from '../inbox.ts';
 import { type Destination, describeDestination, isDestination } from './destination.ts';
-import { type CallOptions, checkWaiting } from './options.ts';
+import { type ClientOptions, checkClientOptions } from './options.ts';
 
 type CallMethod = (
   to: Destination,
   method: string,
   args: readonly unknown[],
-  options: CallOptions | undefined,
+  options: ClientOptions | undefined,
 ) => Promise<unknown>;
 
 /**
@@ -32,9 +32,9 @@ const TARGET: object = Object.create(null, {
 export function makeClient(args: readonly unknown[], call: CallMethod): object {
   const [to, options] = (isDestination(args[0]) ? args : args.slice(1)) as [
     Destination,
-    CallOptions | undefined,
+    ClientOptions | undefined,
   ];
-  if (options !== undefined) checkWaiting(options);
+  if (options !== undefined) checkClientOptions(to, options);
   const methods = new Map<string, (...callArgs: unknown[]) => PromiseLike<unknown>>();
   // A pool has no address.
   const describe = (): string => `client of ${to === '' ? 'a pool' : describeDestination(to)}`;

@@ -49,7 +49,8 @@
  * imports, and lets their number only fall.
  */
 export { asService } from './as-service.ts';
-export { whenCancelled } from './cancel.ts';
+export { isAbort, whenCancelled } from './cancel.ts';
+export { makeClient } from './client.ts';
 export {
   type AnyDestination,
   type AnyPid,
@@ -72,8 +73,17 @@ export {
 } from './destination.ts';
 export { isBusy, isOfProgram } from './drain.ts';
 export { deadError, stoppedError } from './exits.ts';
+export { Mailbox } from './mailbox.ts';
+export {
+  IDEMPOTENCY_BEGUN,
+  IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_UNSUPPORTED,
+  LONGEST_REPEAT_MS,
+  Once,
+} from './once.ts';
 export {
   type CallOptions,
+  type ClientOptions,
   checkArgs,
   checkEndless,
   checkName,
@@ -109,9 +119,12 @@ export {
   NOPROC,
   NORMAL,
   reasonOf,
+  replyReason,
   SHUTDOWN,
+  storageFailedReason,
   toReason,
   UNDEF,
+  undoneReason,
   unreachableError,
   unsendableReason,
 } from './reasons.ts';
@@ -127,8 +140,10 @@ export type {
   SignalSink,
   SpawnTies,
 } from './services.ts';
+export { isStream, type ProducerOptions } from './streams/index.ts';
 export { ProcessSystem } from './system.ts';
 export { Down, Exit, NodeDown, NodeMonitors, type NodeType, NodeUp } from './system-messages.ts';
+export { nameOfTopic } from './topics.ts';
 export type {
   Actor,
   AnyActor,

@@ -7,6 +7,7 @@
  */
 import { messageOf } from '../errors.ts';
 import { type Atom, atom } from '../term/atom.ts';
+import { copyOf } from '../term/copy.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
 import { cut, inspectStart } from '../term/print.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
@@ -69,7 +70,8 @@ export class Messages {
       return true;
     }
     if (isRouted(to)) {
-      system.router?.send(to, system.encodeLocal === undefined ? message : system.encodeLocal(message));
+      const copy = system.encodeLocal ?? (system.router?.wantsCopies(to) ? copyOf : undefined);
+      system.router?.send(to, copy === undefined ? message : copy(message));
       return true;
     }
     const { name } = checkGlobal(to);

@@ -14,7 +14,8 @@ import {
 } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { atom } from '../term/atom.ts';
-import { Mfa } from './destination.ts';
+import { describeDestination, isRouted, Mfa } from './destination.ts';
+import type { Once } from './once.ts';
 
 export const DEFAULT_CALL_TIMEOUT_MS = 5_000;
 
@@ -33,7 +34,24 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface PlainCallOptions extends CallOptions {
+/** Options of `client()`. Only an entity with the option `state` takes `idempotencyKey` and `retry`. */
+export interface ClientOptions extends CallOptions {
+  /**
+   * Makes a call commit at most once: a repetition with the same key gets the first answer, and the same key
+   * with another method or other arguments fails. After a lost node or a failed write, the call is repeated
+   * until its `timeout`. The entity remembers the key for a day: see its option `idempotencyTtl`.
+   */
+  readonly idempotencyKey?: string | undefined;
+  /**
+   * Gives each call a new idempotency key. With a `timeout` above 15 s, the crash of a host then fails no
+   * call, and commits none twice. The method's own I/O and its outgoing calls may repeat. @default false
+   */
+  readonly retry?: boolean | undefined;
+}
+
+export interface PlainCallOptions extends ClientOptions {
+  /** The idempotency key of a browser. */
+  readonly once?: Once | undefined;
   /**
    * Whether the call fails at once when its target ends. False saves two of the four control messages of a
    * call to an Erlang node (MONITOR_P and DEMONITOR_P). A lost connection and the timeout still end the call.
@@ -192,6 +210,31 @@ export function checkNamed(kind: string, name: unknown, setup: unknown): void {
 export function checkName(kind: string, name: unknown): void {
   if (typeof name !== 'string' || name === '')
     throw wrongOption('name', `text as first argument of ${kind}()`, show(name));
+}
+
+export function checkClientOptions(to: unknown, options: ClientOptions): void {
+  const {
+    idempotencyKey: key,
+    retry,
+    ...waiting
+  } = checkOptions('', options, ['timeout', 'signal', 'idempotencyKey', 'retry']);
+  checkWaiting(waiting);
+  if (retry !== undefined) checkBoolean('retry', retry);
+  if (key !== undefined && (typeof key !== 'string' || key === '' || !key.isWellFormed()))
+    throw wrongOption('idempotencyKey', 'a well-formed string that is not empty', show(key));
+  if (key !== undefined && retry === false)
+    throw wrongOption(
+      'retry',
+      'true or no value, because a call with idempotencyKey is always repeated',
+      'false',
+    );
+  if ((key === undefined && retry !== true) || isRouted(to)) return;
+  const option = key === undefined ? 'retry' : 'idempotencyKey';
+  const got = to === '' ? 'a pool' : describeDestination(to);
+  throw new OptionsError(
+    option,
+    `${option}: only an entity with the option state takes it, and ${got} is no address of an entity`,
+  );
 }
 
 export function checkWaiting(options: CallOptions): void {

@@ -12,6 +12,7 @@ import { Atom, atom, MAX_ATOM_CHARACTERS } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type At, type RoutedAddress, withKey } from './destination.ts';
+import type { Once } from './once.ts';
 import type { PlainCallOptions } from './options.ts';
 import type { Deadline } from './overload.ts';
 import type { Process } from './process.ts';
@@ -68,6 +69,7 @@ export class PendingCall {
   onCancel: (() => void) | undefined = undefined;
   /** Set when a handler takes the call, and while it is sent to another node that has not refused it. */
   mayHaveRun = false;
+  once: Once | undefined = undefined;
   /** If this call passes on another one: the deadline of that one. */
   relayed: Deadline | undefined = undefined;
   /** Whether we monitor the target. Only used for targets on other nodes. */
@@ -109,9 +111,15 @@ export class PendingCall {
     return this.timeoutMs > 0 && canCancel(this) ? this : this.relayed;
   }
 
+  /** Whether this attempt may have run, or an earlier one. */
+  get hasMaybeRun(): boolean {
+    return this.mayHaveRun || this.once?.mayHaveRun === true;
+  }
+
   /** What the process gets. */
   toRequest(): unknown {
-    return this.method === undefined ? this.request : requestTerm(this.method, this.args);
+    const request = this.method === undefined ? this.request : requestTerm(this.method, this.args);
+    return this.once === undefined ? request : this.once.wrap(request);
   }
 
   /** What another node gets. */
@@ -169,6 +177,8 @@ export interface CallListener {
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void;
   cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void;
   saved(process: Process, state: unknown): void;
+  /** Code that is no handler has changed an entity with `state`. */
+  strayed(text: string): void;
 }
 
 /** Explains why a call has no answer. */
@@ -380,7 +390,7 @@ export class PendingCalls {
     for (let call = queue.first; call !== undefined && call.deadlineMs <= nowMs; call = queue.first) {
       call.isCancelled = canCancel(call);
       const error = new CallTimeoutError(this.#late.describe(call), call.timeoutMs);
-      this.fail(call, ofCall(error, call.mayHaveRun || !call.isCancelled));
+      this.fail(call, ofCall(error, call.hasMaybeRun || !call.isCancelled));
     }
     if (queue.first !== undefined) {
       this.#startTimer(queue, this.#askLate(queue, queue.first, nowMs));

@@ -77,6 +77,14 @@ export function isNotRun(reason: unknown): reason is Tuple {
   return reason instanceof Tuple && reason.length === 2 && reason.elements[0] === NOT_RUN;
 }
 
+/** `{undone, Reason}`: the handler of an entity with `state` has thrown an error. Its process goes on. */
+export const UNDONE = atom('undone');
+/** `{storage_failed, Reason}`: the write of a commit point has failed, so its outcome is unknown. */
+export const STORAGE_FAILED = atom('storage_failed');
+
+export const undoneReason = (thrown: unknown): Tuple => tuple(UNDONE, reasonOf(thrown));
+export const storageFailedReason = (thrown: unknown): Tuple => tuple(STORAGE_FAILED, reasonOf(thrown));
+
 export function movedReason(to: string | undefined): Tuple {
   return tuple(MOVED, to ?? '');
 }
@@ -163,6 +171,7 @@ function thrownOf(reason: unknown): unknown {
   if (!(reason instanceof Tuple) || reason.length !== 2) return undefined;
   const [what, value] = reason.elements;
   if (what instanceof ErrorReason) return what.error;
+  if (what === UNDONE || what === STORAGE_FAILED) return thrownOf(value);
   return what === NOCATCH ? value : undefined;
 }
 

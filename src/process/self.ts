@@ -26,6 +26,7 @@ import type { Groups } from './groups.ts';
 import { Io } from './io.ts';
 import {
   type CallOptions,
+  type ClientOptions,
   checkEndless,
   checkSpawnOn,
   nameIn,
@@ -210,8 +211,8 @@ export class Self {
   }
 
   /** Returns an object with the methods of a process as functions. `actor` only sets the type. */
-  client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: CallOptions): Client<A>;
-  client<T>(to: Destination<T>, options?: CallOptions): Client<T>;
+  client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: ClientOptions): Client<A>;
+  client<T>(to: Destination<T>, options?: ClientOptions): Client<T>;
   client(...args: unknown[]): unknown {
     const process = this.#process;
     return makeClient(args, (to, method, callArgs, options) => {

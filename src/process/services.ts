@@ -105,13 +105,15 @@ export interface AddressRouter {
    * them.
    */
   receiver(to: RoutedAddress): Process | undefined;
+  /** Whether the process must share no object with its callers, also on this node. */
+  wantsCopies(to: RoutedAddress): boolean;
   /** Sends a call to the process, on any node. The call may wait until its node is known. */
   dispatch(call: PendingCall, to: RoutedAddress): void;
   /** Sends a `Cast`, or a message that is no call. */
   send(to: RoutedAddress, message: unknown): void;
   /**
-   * Called when a call to another node fails. Returns true if the router sends it again, because its method
-   * has not begun.
+   * Called when a call to another node, or one with an idempotency key, fails. Returns true if the router
+   * sends it again, because its method has not begun, or because its key makes that safe.
    */
   takesBack(call: PendingCall, how: CallFailure, reason: unknown): boolean;
   /** A call to another node has an answer or has failed. */

@@ -85,6 +85,10 @@ export class Story implements CallListener {
     this.#record(process.pid, 'save', `${process.label}: ${valueText(state)}`);
   }
 
+  strayed(text: string): void {
+    this.#clock.fail(new Error(text));
+  }
+
   #record({ node }: Pid, event: string, detail: string): void {
     this.#timeline.record(this.#nodes.get(node)?.member ?? node, event, detail);
   }

@@ -230,6 +230,6 @@ class PageServer implements Serving, Pages {
       changed,
     });
     this.#pages.add(page);
-    page.send(['hello', SILENT_TICKS * this.#tickMs, messageBytes]);
+    page.send(['hello', SILENT_TICKS * this.#tickMs, messageBytes, true]);
   }
 }

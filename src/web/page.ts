@@ -18,7 +18,17 @@ import {
 import { MAX_WINDOW } from '../inbox.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import { isMissingMethod } from '../process/call-errors.ts';
-import { type Caller, describeDestination, describeThrown, type ProcessSystem } from '../process/index.ts';
+import {
+  type Caller,
+  describeDestination,
+  describeThrown,
+  EntityAddress,
+  IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_UNSUPPORTED,
+  LONGEST_REPEAT_MS,
+  Once,
+  type ProcessSystem,
+} from '../process/index.ts';
 import { isHookError, isUnsendableReason } from '../process/reasons.ts';
 import { Floor, isHandle, Link, type LinkedCall } from '../process/streams/index.ts';
 import type { Tuple } from '../term/tuple.ts';
@@ -28,6 +38,7 @@ import type { Tickets } from './tickets.ts';
 const AHEAD = 8;
 const METHOD = /^[\p{ID_Continue}$]{1,100}$/u;
 const MAX_KEY = 1_000;
+const NO_STATE = 'only an entity with state takes idempotencyKey and retry';
 /** The calls of a page that has left still run, so that its last click is not lost. */
 const LEFT_MS = 5_000;
 
@@ -162,8 +173,8 @@ export class Page {
   }
 
   async #run(message: CallMessage, text: string, signal: AbortSignal): Promise<void> {
-    const [, id, actor, key, method, args] = message;
-    const { system, settings, user, context } = this.#o;
+    const [, id, actor, key, method, args, , , given] = message;
+    const { system, settings, user, userId, context } = this.#o;
     const addressOf = settings.actors.get(actor);
     const to = addressOf?.(key);
     if (to === undefined) {
@@ -175,7 +186,10 @@ export class Page {
             : 'it has no keys';
       throw new Refusal('unknown', why);
     }
-    const options = { signal, timeout: Number.POSITIVE_INFINITY, relays: true };
+    if (given !== undefined && !(to instanceof EntityAddress)) throw new Refusal('OptionsError', NO_STATE);
+    // With keys of its own, a user can neither read the answers of others, nor use up their keys.
+    const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
+    const options = { signal, timeout: Number.POSITIVE_INFINITY, relays: true, once };
     const begun = this.#turn.then(async () => {
       const isAllowed =
         settings.allow === undefined || (await settings.allow(user, actor, key, method)) === true;
@@ -286,11 +300,16 @@ export class Page {
       return failed('moved', 'its key has moved to another server. Call it again');
     if (error instanceof ExitError && isMissingMethod(error.reason))
       return failed('unknown', 'there is no such method');
+    const { reason } = error instanceof ExitError ? error : { reason: undefined };
+    if (reason === IDEMPOTENCY_UNSUPPORTED) return failed('OptionsError', NO_STATE);
+    if (reason === IDEMPOTENCY_CONFLICT)
+      return failed('OptionsError', 'its idempotencyKey belongs to another call');
     const text = error instanceof BeamishError ? error.message : stackOf(error);
     logger.oncePerMinute('node', 'call of a page', `a page's call of ${what} failed: ${text}`);
     const isUnsendable =
       error instanceof ExitError ? isUnsendableReason(error.reason) : error instanceof EncodeError;
-    return failed(isUnsendable ? 'EncodeError' : 'ExitError', 'the log of the server says why');
+    const failure = failed(isUnsendable ? 'EncodeError' : 'ExitError', 'the log of the server says why');
+    return this.#o.system.stopping ? { ...failure, isPassing: true } : failure;
   }
 
   #end(id: number): void {
@@ -334,6 +353,15 @@ const tooMany = (what: string, count: string, limit: string): Failure => ({
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
 const isShort = (value: unknown): boolean => typeof value === 'string' && value.length <= MAX_KEY;
 
+const isOnce = (once: unknown): boolean =>
+  Array.isArray(once) &&
+  once.length === 3 &&
+  isShort(once[0]) &&
+  typeof once[1] === 'boolean' &&
+  typeof once[2] === 'number' &&
+  once[2] >= 0 &&
+  once[2] <= LONGEST_REPEAT_MS;
+
 /** Returns undefined for a malformed message. */
 function read(text: string): FromPage | undefined {
   let message: unknown;
@@ -344,7 +372,7 @@ function read(text: string): FromPage | undefined {
   }
   if (!Array.isArray(message)) return undefined;
   const [what, id, ...rest] = message as unknown[];
-  const [actor, key, method, args, from, ticket] = rest;
+  const [actor, key, method, args, from, ticket, once] = rest;
   const isCall = () =>
     isShort(actor) &&
     isShort(key) &&
@@ -352,7 +380,8 @@ function read(text: string): FromPage | undefined {
     METHOD.test(method) &&
     Array.isArray(args) &&
     args.length <= 255 &&
-    [from, ticket].every((part) => part === undefined || isShort(part));
+    [from, ticket].every((part) => part === undefined || isShort(part)) &&
+    (once === undefined || isOnce(once));
   const isRight =
     what === 'tick' ||
     (isCount(id) &&

@@ -8,10 +8,11 @@ import {
   checkMs,
   checkOneOf,
   checkOptions,
+  isPlain,
   show,
   wrongOption,
 } from '../../checks.ts';
-import { OptionsError } from '../../errors.ts';
+import { messageOf, OptionsError } from '../../errors.ts';
 import {
   type Actor,
   type AnyActor,
@@ -21,20 +22,24 @@ import {
   type MailboxOptions,
   type MethodsOf,
 } from '../../process/index.ts';
+import { copyOf } from '../../term/copy.ts';
+import { capture } from '../commit/shadow.ts';
 import { REAL, type RealStorage, type Storage } from '../storage/index.ts';
 import type { EntitySelf } from './self.ts';
+import type { StateSelf } from './state-self.ts';
 
 /** Options of `entity()` and `singleton()`. */
 // biome-ignore lint/suspicious/noExplicitAny: the state of any entity
 export interface EntityOptions<State = any> {
   /**
-   * Where the state is saved. Without it, the state is kept only when the process moves because a node joins
-   * or stops.
+   * Where the state is stored. Without any storage, the state of `onSave` is kept only when the process moves
+   * because a node joins or stops. @default the option `storage` of the node
    */
   readonly storage?: Storage;
   /**
    * The process stops after this many milliseconds without a message. The next message starts it again.
-   * Without `storage`, its state is lost when it stops. @default Infinity
+   * Without `storage`, its state is lost when it stops.
+   * @default 300_000 for an entity with `state`, otherwise Infinity
    */
   readonly idleTimeout?: number;
   /** The limit of the mailbox of each key, as for `spawn()`. @default no limit */
@@ -70,11 +75,22 @@ export interface EntityOptions<State = any> {
   readonly values?: 'terms' | 'json';
 }
 
+/** Options of an entity with `state`. They stand before its function. */
+export interface StateOptions<State extends object> extends EntityOptions<NoInfer<State>> {
+  /**
+   * The state of a new key: an object of plain data. It also fills in the top-level fields that a stored
+   * state lacks. For `[]` and `null`, give it a type: `const empty: Cart = { items: [] }`.
+   */
+  readonly state: State;
+  /** For how many milliseconds each key remembers the `idempotencyKey` of a call. @default 86_400_000 */
+  readonly idempotencyTtl?: number;
+}
+
 export interface Definition {
   readonly name: string;
   readonly isSingleton: boolean;
   readonly program: ((self: EntitySelf, ...rest: readonly unknown[]) => unknown) | AnyActor;
-  readonly options: EntityOptions;
+  readonly options: EntityOptions & Partial<StateOptions<object>>;
   readonly usesJson: boolean;
 }
 
@@ -88,7 +104,7 @@ export interface Entity<Name extends string, Handlers> {
    * `startNode({ entities: [Stock.with({ storage: memory() })] })`. Options that are not given stay.
    * `Stock('tea')` reaches it too, because both have the same name.
    */
-  with(options: EntityOptions): Entity<Name, Handlers>;
+  with(options: Omit<Definition['options'], 'state'>): Entity<Name, Handlers>;
   readonly [DEFINITION]: Definition;
 }
 
@@ -96,7 +112,7 @@ export interface Entity<Name extends string, Handlers> {
 export interface Singleton<Name extends string, Handlers> {
   (): EntityAddress<Actor<Name, readonly [], Handlers>>;
   /** Returns the same singleton with other options, for tests. Options that are not given stay. */
-  with(options: EntityOptions): Singleton<Name, Handlers>;
+  with(options: Omit<Definition['options'], 'state'>): Singleton<Name, Handlers>;
   readonly [DEFINITION]: Definition;
 }
 
@@ -120,29 +136,49 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * in their option `entities` share the keys. The first message to a key starts its process.
  *
  * ```ts
- * import { entity, type EntitySelf, startNode } from 'beamish';
+ * import { entity, memory, startNode } from 'beamish';
  *
- * const Account = entity('account', (self: EntitySelf<number>, id: string, saved = 0) => {
- *   let balance = saved;
- *   self.onSave(() => balance);
- *   return { deposit: (amount: number) => `${id} has ${(balance += amount)}` };
- * });
+ * const Account = entity('account', { state: { balance: 0 } }, (self, id) => ({
+ *   deposit: (amount: number) => `${id} has ${(self.state.balance += amount)}`,
+ * }));
  *
- * const node = await startNode({ entities: [Account] });
+ * const node = await startNode({ entities: [Account], storage: memory() });
  * console.log(await node.call(Account('ada'), 'deposit', 20)); // ada has 20
  * await node.stop();
  * ```
+ *
+ * The end of each handler stores the changes of `self.state`, and its caller gets the answer only then. A
+ * handler that throws changes nothing.
  *
  * When a node joins or stops, processes move with their state. A move ends the process and starts a new one
  * elsewhere: its pid, links, monitors and groups do not move.
  *
  * @param name - the same on all nodes. Each node that hosts the entity also registers a process of this name,
  *   so that Erlang and Elixir nodes can call `GenServer.call({:account, node}, {"ada", {:deposit, 20}})`
- * @param setup - gets `self`, the key, and the state that the last process of this key has left. It returns
- *   the methods, as the `setup` of `actor()` does. Instead of this function you can give an actor, such as a
- *   `statechart()`
+ * @param setup - gets `self` and the key. It returns the methods, as the `setup` of `actor()` does
  * @throws OptionsError if the name is empty, or an option is wrong
  */
+export function entity<const Name extends string, State extends object, Made>(
+  name: Name,
+  options: StateOptions<State>,
+  setup: (self: StateSelf<State>, key: string) => Made,
+): Entity<Name, HandlersOf<Made>>;
+/**
+ * Defines an entity without `state`. It keeps what is no plain data with `self.onSave()` and `self.save()`.
+ *
+ * @param setup - also gets the state that the last process of this key has left. Instead of this function you
+ *   can give an actor, such as a `statechart()`
+ */
+export function entity<const Name extends string, State, Made>(
+  name: Name,
+  options: EntityOptions<NoInfer<State>> & { readonly state?: never },
+  setup: (self: EntitySelf<State>, key: string, saved?: State) => Made,
+): Entity<Name, HandlersOf<Made>>;
+export function entity<const Name extends string, A extends AnyActor>(
+  name: Name,
+  options: EntityOptions,
+  actor: A,
+): Entity<Name, MethodsOf<A>>;
 export function entity<const Name extends string, State, Made>(
   name: Name,
   setup: (self: EntitySelf<State>, key: string, saved?: State) => Made,
@@ -153,8 +189,8 @@ export function entity<const Name extends string, A extends AnyActor>(
   actor: A,
   options?: EntityOptions,
 ): Entity<Name, MethodsOf<A>>;
-export function entity(name: string, program: unknown, options?: EntityOptions): never {
-  return addressing(define(name, program as Definition['program'], options, false)) as never;
+export function entity(name: string, second: unknown, third?: unknown): never {
+  return addressing(define(name, ...inOrder(second, third), false)) as never;
 }
 
 /**
@@ -162,21 +198,35 @@ export function entity(name: string, program: unknown, options?: EntityOptions):
  * their option `entities`. When that node is gone, it starts on another node.
  *
  * ```ts
- * import { singleton, startNode } from 'beamish';
+ * import { memory, singleton, startNode } from 'beamish';
  *
- * const Queue = singleton('queue', () => {
- *   const jobs: string[] = [];
- *   return { submit: (job: string) => jobs.push(job) };
- * });
+ * const Queue = singleton('queue', { state: { jobs: [] as string[] } }, (self) => ({
+ *   submit: (job: string) => self.state.jobs.push(job),
+ * }));
  *
- * const node = await startNode({ entities: [Queue] });
+ * const node = await startNode({ entities: [Queue], storage: memory() });
  * console.log(await node.call(Queue(), 'submit', 'resize')); // 1
  * await node.stop();
  * ```
  *
- * @param setup - gets `self`, and the state that the last process has left
  * @throws OptionsError if the name is empty, or an option is wrong
  */
+export function singleton<const Name extends string, State extends object, Made>(
+  name: Name,
+  options: StateOptions<State>,
+  setup: (self: StateSelf<State>) => Made,
+): Singleton<Name, HandlersOf<Made>>;
+/** Defines a singleton without `state`. @param setup - also gets the state that the last process has left */
+export function singleton<const Name extends string, State, Made>(
+  name: Name,
+  options: EntityOptions<NoInfer<State>> & { readonly state?: never },
+  setup: (self: EntitySelf<State>, saved?: State) => Made,
+): Singleton<Name, HandlersOf<Made>>;
+export function singleton<const Name extends string, A extends AnyActor>(
+  name: Name,
+  options: EntityOptions,
+  actor: A,
+): Singleton<Name, MethodsOf<A>>;
 export function singleton<const Name extends string, State, Made>(
   name: Name,
   setup: (self: EntitySelf<State>, saved?: State) => Made,
@@ -187,8 +237,41 @@ export function singleton<const Name extends string, A extends AnyActor>(
   actor: A,
   options?: EntityOptions,
 ): Singleton<Name, MethodsOf<A>>;
-export function singleton(name: string, program: unknown, options?: EntityOptions): never {
-  return addressing(define(name, program as Definition['program'], options, true)) as never;
+export function singleton(name: string, second: unknown, third?: unknown): never {
+  return addressing(define(name, ...inOrder(second, third), true)) as never;
+}
+
+const isActor = (value: unknown): boolean =>
+  typeof (value as Partial<AnyActor> | undefined)?.behave === 'function';
+
+function inOrder(
+  second: unknown,
+  third: unknown,
+): [Definition['program'], Definition['options'] | undefined] {
+  if (isPlain(second) && !isActor(second)) {
+    if (Object.hasOwn(second, 'state')) checkState((second as Definition['options']).state, third);
+    return [third as Definition['program'], second];
+  }
+  if (isPlain(third) && Object.hasOwn(third, 'state'))
+    throw new OptionsError(
+      'state',
+      "state: the options must stand before the function, as in entity('cart', { state }, (self) => …)",
+    );
+  return [second as Definition['program'], third as Definition['options']];
+}
+
+function checkState(state: unknown, program: unknown): void {
+  if (!isPlain(state)) throw wrongOption('state', 'a plain object, as in { count: 0 }', show(state));
+  if (isActor(program))
+    throw new OptionsError(
+      'state',
+      'state: it needs a setup function. A statechart stores its own state, so leave the option out',
+    );
+  try {
+    capture(state, undefined, 'state');
+  } catch (cause) {
+    throw new OptionsError('state', `state: ${messageOf(cause)}`, { cause });
+  }
 }
 
 /**
@@ -229,17 +312,18 @@ const KNOWN = [
   'version',
   'upgrade',
   'values',
+  'idempotencyTtl',
 ];
+const IDLE_MS = 300_000;
 const STORAGE = ['open', 'save', 'remove', 'due', 'keys'] as const;
 
 function define(
   name: string,
   program: Definition['program'],
-  options: EntityOptions = {},
+  options: Definition['options'] = {},
   isSingleton: boolean,
 ): Definition {
-  const isActor = typeof (program as Partial<AnyActor> | undefined)?.behave === 'function';
-  checkNamed(isSingleton ? 'singleton' : 'entity', name, isActor ? () => {} : program);
+  checkNamed(isSingleton ? 'singleton' : 'entity', name, isActor(program) ? () => {} : program);
   if (name.includes('/')) throw wrongOption('name', 'a name without "/"', show(name));
   if (name in {})
     throw wrongOption(
@@ -248,11 +332,16 @@ function define(
       show(name),
     );
   const { storage, idleTimeout, mailbox, merge, onPartition, members, version, upgrade, values } =
-    checkOptions('', options, KNOWN);
-  if (storage !== undefined)
-    for (const method of STORAGE)
-      if (typeof storage?.[method] !== 'function')
-        throw wrongOption('storage', `an object with the methods ${STORAGE.join(', ')}`, show(storage));
+    checkOptions('', options, ['state', ...KNOWN]);
+  const { state, idempotencyTtl } = options;
+  if (storage !== undefined) checkStorage('storage', storage);
+  if (idempotencyTtl !== undefined && state === undefined)
+    throw wrongOption(
+      'idempotencyTtl',
+      'no value, because it is only for an entity with state',
+      show(idempotencyTtl),
+    );
+  if (idempotencyTtl !== undefined) checkInteger('idempotencyTtl', idempotencyTtl, 1, 100 * 365 * 86_400_000);
   if (idleTimeout !== undefined) checkMs('idleTimeout', idleTimeout, Number.POSITIVE_INFINITY);
   if (mailbox !== undefined) checkSpawnOptions({ mailbox }, false);
   for (const [option, value] of Object.entries({ merge, upgrade }))
@@ -270,13 +359,28 @@ function define(
   const usesJson =
     checkOneOf('values', values ?? 'terms', ['terms', 'json']) === 'json' ||
     (program as Partial<AnyActor>).fromBeam !== undefined;
-  return { name, isSingleton, program, options, usesJson };
+  if (state === undefined) return { name, isSingleton, program, options, usesJson };
+  // A singleton would start again at once.
+  const idle = idleTimeout ?? (isSingleton ? Number.POSITIVE_INFINITY : IDLE_MS);
+  return {
+    name,
+    isSingleton,
+    program,
+    options: { ...options, state: copyOf(state), idleTimeout: idle },
+    usesJson,
+  };
+}
+
+export function checkStorage(option: string, storage: Storage): Storage {
+  if (STORAGE.every((method) => typeof storage?.[method] === 'function')) return storage;
+  throw wrongOption(option, `an object with the methods ${STORAGE.join(', ')}`, show(storage));
 }
 
 export function checkEntities(
   given: readonly AnyEntity[] = [],
   { hidden, listen }: { readonly hidden: boolean; readonly listen: unknown },
   isSimulated: boolean,
+  defaultStorage: Storage | undefined,
 ): readonly Definition[] {
   if (!Array.isArray(given)) throw wrongOption('entities', 'an array of entities', show(given));
   if (hidden && given.length > 0) {
@@ -291,14 +395,25 @@ export function checkEntities(
       throw wrongOption(`entities[${index}]`, 'the result of entity() or singleton()', show(value));
     if (definitions.has(definition.name))
       throw wrongOption(`entities[${index}]`, 'a name that no other entity has', show(definition.name));
-    const real = (definition.options.storage as Partial<RealStorage> | undefined)?.[REAL];
+    const { storage = defaultStorage, state } = definition.options;
+    if (state !== undefined && storage === undefined)
+      throw new OptionsError(
+        'storage',
+        `storage: ${definition.name} has the option state, and no storage for it. Give startNode() or the entity one of: files('data') or sqlite('data.db') for the disk, copies() for the memory of several nodes, memory() for tests, or your own`,
+      );
+    const real = (storage as Partial<RealStorage> | undefined)?.[REAL];
     if (isSimulated && real !== undefined)
       throw new OptionsError(
         `entities[${index}]`,
         `entities: ${definition.name} has the storage ${real}, which uses the real disk. Use memory() in simulations: ` +
-          `add .with({ storage: memory() }) to the entity`,
+          (storage === defaultStorage
+            ? 'give it to the node as its option storage'
+            : 'add .with({ storage: memory() }) to the entity'),
       );
-    definitions.set(definition.name, definition);
+    definitions.set(
+      definition.name,
+      storage === undefined ? definition : { ...definition, options: { ...definition.options, storage } },
+    );
   }
   return [...definitions.values()];
 }

@@ -25,7 +25,7 @@ export interface FeedState<T> {
 
 /** Options of `self.feed()`. */
 export interface FeedOptions {
-  /** How many events are kept. Each save writes all of them. @default 1_000 */
+  /** How many events are kept. With `onSave`, each save writes all of them. @default 1_000 */
   readonly keep?: number;
 }
 
@@ -35,11 +35,11 @@ export interface FeedReader<T> extends AsyncIterableIterator<T>, FeedProgress {}
 /** A numbered list of events in the saved state of an entity. Made by `self.feed()`. */
 export interface Feed<T> {
   /**
-   * Adds an event. Readers get it after the next `self.save()`, or at once if the entity has no storage. Do
-   * not change the event afterwards.
+   * Adds an event. Readers get it when it is stored, or at once if the entity has no storage. With `onSave`,
+   * that needs `self.save()`, and the event must not be changed afterwards.
    */
   push(event: T): void;
-  /** Returns what the function of `self.onSave()` must include. */
+  /** Returns the kept events. The function of `self.onSave()` must include the result. */
   state(): FeedState<T>;
   /**
    * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
@@ -61,6 +61,11 @@ export interface FeedOwner {
   makeId(): string;
 }
 
+export function keepIn(options: FeedOptions): number {
+  const { keep = 1_000 } = checkOptions('', options, ['keep']);
+  return checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
+}
+
 /** Differs for handlers that run in one microtask, because the scheduler counts each message. */
 const currentTurn = (): number => runningProcess?.system.scheduler.work ?? -1;
 
@@ -73,24 +78,23 @@ export class EventFeed<T> implements Feed<T> {
   saved: number;
   /** The number of the last event in the latest result of `state()`. */
   read: number | undefined;
-  readonly #keep: number;
-  readonly #writers: (readonly [id: string, from: number])[];
+  protected keep: number;
+  protected readonly writers: (readonly [id: string, from: number])[];
   #hasPushed = false;
   /** The turn in which `position` was read, until the code that read it has returned or awaits. */
   #positionReadIn: number | undefined;
 
   constructor(owner: FeedOwner, saved: FeedState<T> | undefined, options: FeedOptions = {}) {
-    const { keep = 1_000 } = checkOptions('', options, ['keep']);
+    this.keep = keepIn(options);
     const { first, events, writers } = saved ?? { first: 1, events: [], writers: [] };
     if (!Number.isInteger(first) || !Array.isArray(events) || !Array.isArray(writers))
       throw wrongOption('saved', 'what feed.state() has returned, or undefined', show(saved));
     this.owner = owner;
-    this.#keep = checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
     this.first = first;
-    this.#writers = [...writers];
+    this.writers = [...writers];
     for (const event of events) this.events.push(event);
     this.saved = this.last;
-    this.#trim();
+    this.trim(this.last);
   }
 
   get last(): number {
@@ -107,23 +111,41 @@ export class EventFeed<T> implements Feed<T> {
   }
 
   push(event: T): void {
-    if (!this.#hasPushed) this.#writers.push([this.owner.makeId(), this.last + 1]);
-    this.#hasPushed = true;
-    this.events.push(event);
-    this.#trim();
+    this.add(event);
+    this.trim(this.last);
     if (!this.owner.hasStorage) this.release(this.last);
   }
 
-  #trim(): void {
-    for (; this.events.length > this.#keep; this.first += 1) this.events.shift();
+  protected add(event: T): void {
+    if (!this.#hasPushed) this.writers.push([this.owner.makeId(), this.last + 1]);
+    this.#hasPushed = true;
+    this.events.push(event);
+  }
+
+  /** Takes back events that no reader has got. */
+  dropAfter(number: number): void {
+    if (this.last <= number) return;
+    while (this.last > number) this.events.takeAt(this.events.length - 1);
+    if (this.writers.at(-1)![1] <= number) return;
+    this.writers.pop();
+    this.#hasPushed = false;
+  }
+
+  eventAt(number: number): T {
+    return this.events.at(number - this.first);
+  }
+
+  /** Keeps `keep` events up to this number, and all later ones. */
+  protected trim(number: number): void {
+    for (; number - this.first >= this.keep; this.first += 1) this.events.shift();
     // A reader may stand at the event before the first one, so its writer stays.
-    while (this.#writers.length > 1 && this.#writers[1]![1] < this.first) this.#writers.shift();
+    while (this.writers.length > 1 && this.writers[1]![1] < this.first) this.writers.shift();
   }
 
   state(): FeedState<T> {
     this.read = this.last;
     const events = Array.from({ length: this.events.length }, (_, at) => this.events.at(at));
-    return { first: this.first, events, writers: [...this.#writers] };
+    return { first: this.first, events, writers: [...this.writers] };
   }
 
   /** The events up to this number are saved. */
@@ -141,7 +163,7 @@ export class EventFeed<T> implements Feed<T> {
   }
 
   positionOf(number: number): string {
-    return `${number}@${this.#writers.findLast(([, from]) => from <= number)?.[0] ?? ''}`;
+    return `${number}@${this.writers.findLast(([, from]) => from <= number)?.[0] ?? ''}`;
   }
 
   /**
@@ -149,8 +171,8 @@ export class EventFeed<T> implements Feed<T> {
    * less than `number`, the reader has seen events that the feed has lost.
    */
   shared(number: number, id: string): number {
-    const at = this.#writers.findIndex(([writer]) => writer === id);
-    if (at >= 0) return Math.min(number, (this.#writers[at + 1]?.[1] ?? this.last + 1) - 1);
+    const at = this.writers.findIndex(([writer]) => writer === id);
+    if (at >= 0) return Math.min(number, (this.writers[at + 1]?.[1] ?? this.last + 1) - 1);
     const isTrusted = id === '' ? number <= this.last : number < this.first - 1;
     return isTrusted ? number : this.first - 1;
   }
@@ -204,7 +226,7 @@ class Reader<T> extends Follower<T> implements FeedReader<T>, Resumable {
     this.missed += next - this.#number - 1;
     this.#number = next;
     this.position = feed.positionOf(next);
-    return { value: feed.events.at(next - feed.first) };
+    return { value: feed.eventAt(next) };
   }
 
   protected closed(): void {

@@ -10,14 +10,14 @@ export type AlarmHandler = Parameters<EntitySelf['onAlarm']>[0];
 interface EntityProcess {
   readonly key: string;
   readonly fullKey: string;
-  feed<T>(saved: FeedState<T> | undefined, options: FeedOptions | undefined): Feed<T>;
-  onSave(read: () => unknown): void;
+  feed<T>(savedOrName: never, options: FeedOptions | undefined): Feed<T>;
+  onSave?(read: () => unknown): void;
   save(): Promise<void>;
   remove(): Promise<void>;
   alarm(name: string, atMs: number | undefined): Promise<void>;
   usesTimer(): void;
   onAlarm(handler: AlarmHandler): void;
-  beginHandler(): void;
+  beginHandler?(): void;
 }
 
 /**
@@ -54,7 +54,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   onSave(read: () => State): void {
     if (typeof read !== 'function')
       throw wrongOption('onSave', 'a function that returns the state', show(read));
-    this.#entity.onSave(read);
+    this.#entity.onSave!(read);
     this.#behaviour.hooks.onSave = read;
   }
 
@@ -62,32 +62,30 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * Writes the state to the `storage`. Resolves when the state is written. Without `storage`, it does
    * nothing.
    *
-   * @throws FencedError if another process of this key has replaced this one. This process then ends.
+   * An entity with `state` needs it only for a commit point in the middle of a handler: before a call that
+   * tells of a change, or to keep a change although the handler throws afterwards.
+   *
+   * @throws FencedError if another process of this key has replaced this one. This process then ends. With
+   *   `state`, each failed write throws an `ExitError` and ends the process
    */
   save(): Promise<void> {
     return this.#entity.save();
   }
 
   /**
-   * Makes a numbered list of events that is part of the saved state. A reader gets each kept event once and
-   * in order, also across lost connections, moves and crashes.
+   * Returns the feed with this name: a numbered list of events that is stored with the state. A reader gets
+   * each kept event once and in order, also across lost connections, moves and crashes. The entity needs the
+   * option `state`.
    *
    * ```ts
-   * import { entity, type FeedState, memory, startNode } from 'beamish';
+   * import { entity, memory, startNode } from 'beamish';
    *
-   * const Room = entity('room', (self, _key, saved?: FeedState<string>) => {
-   *   const messages = self.feed(saved, { keep: 100 });
-   *   self.onSave(() => messages.state());
-   *   return {
-   *     say: async (text: string) => {
-   *       messages.push(text);
-   *       await self.save();
-   *     },
-   *     messages: () => messages.since(),
-   *   };
-   * }, { storage: memory() });
+   * const Room = entity('room', { state: {} }, (self) => {
+   *   const messages = self.feed<string>('messages', { keep: 100 });
+   *   return { say: (text: string) => messages.push(text), messages: () => messages.since() };
+   * });
    *
-   * const node = await startNode({ entities: [Room] });
+   * const node = await startNode({ entities: [Room], storage: memory() });
    * const room = node.client(Room('tea'));
    * await room.say('hello');
    * for await (const text of room.messages()) {
@@ -97,11 +95,21 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * await node.stop();
    * ```
    *
+   * In the setup, it takes over what an `onSave` version has stored of the feed: the field of this name, or
+   * the whole state if that was only `feed.state()`.
+   *
+   * @throws OptionsError if an option is wrong
+   */
+  feed<T>(name: string, options?: FeedOptions): Feed<T>;
+  /**
+   * Makes a feed for an entity with `onSave`, whose function must return `feed.state()` too.
+   *
    * @param saved - what `state()` of this feed has returned for the last save
    * @throws OptionsError if `saved` or an option is wrong
    */
-  feed<T>(saved?: FeedState<T>, options?: FeedOptions): Feed<T> {
-    return this.#entity.feed(saved, options);
+  feed<T>(saved?: FeedState<T>, options?: FeedOptions): Feed<T>;
+  feed<T>(savedOrName?: FeedState<T> | string, options?: FeedOptions): Feed<T> {
+    return this.#entity.feed(savedOrName as never, options);
   }
 
   /**
@@ -117,8 +125,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * then saves or sets an alarm, the key exists again, and the process goes on. The saves and alarms of other
    * code do nothing, such as those of `onStop` and of earlier timers.
    *
-   * An entity that calls it uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the
-   * program slower.
+   * With `state`, it takes effect when the handler commits. Without, an entity that calls it uses
+   * `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the program slower.
    */
   remove(): Promise<void> {
     return this.#entity.remove();
@@ -126,7 +134,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
 
   /**
    * Calls the `onAlarm` handler at the given time. If the process does not run then, it is started. An alarm
-   * that was missed is handled as soon as a node can run the key. Resolves when the alarm is saved.
+   * that was missed is handled as soon as a node can run the key. Resolves when the alarm is saved. With
+   * `state`, a handler need not await it: the alarm is a part of its commit point.
    *
    * The new time replaces the old one of this name, even if that is overdue. Only the setup and the alarm's
    * own handler set the next alarm without cancelling the one that is due.
@@ -169,8 +178,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
 
   /**
    * Sets the handler of alarms. A handler that fails is repeated with exponential backoff, from 1 second to 1
-   * minute, and fails no waiting call. With a `storage`, the key first restarts, which undoes the handler's
-   * unsaved changes.
+   * minute, and fails no waiting call. With `state`, its changes are undone. With `onSave` and a `storage`,
+   * the key restarts from its last save.
    *
    * @param handler - `attempt` counts from 1, and again from 1 on another node
    */
@@ -179,12 +188,12 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   }
 
   /**
-   * Adds a handler that runs before the process ends, as for an actor. The state is saved before it runs, so
-   * a change needs its own `await self.save()`.
+   * Adds a handler that runs before the process ends, as for an actor. With `onSave`, the state is saved
+   * before it runs, so a change needs its own `await self.save()`.
    */
   override onStop(handler: (reason: unknown) => unknown): void {
     super.onStop((reason) => {
-      this.#entity.beginHandler();
+      this.#entity.beginHandler?.();
       return handler(reason);
     });
   }

@@ -1,25 +1,35 @@
 /**
  * The process of one key. It does what the machine of its key says (`key-machine.ts`): it loads the state
- * (`saved-state.ts`) and runs the user's actor. When it gets an order to leave, it finishes the running
- * handler and saves the state. Then it gives the host the messages that it has not handled.
+ * (`saved-state.ts`, or `../commit/`) and runs the user's actor. When it gets an order to leave, it finishes
+ * the running handler and saves the state. Then it gives the host the messages that it has not handled.
  */
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { ActorBehaviour, type Setup } from '../../actor/behaviour.ts';
 import { EncodeError, FencedError } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { atMost } from '../../platform/wait.ts';
-import { type Behaviour, describeThrown, type Process, reasonOf, SHUTDOWN } from '../../process/index.ts';
-import { type Tuple, tuple } from '../../term/tuple.ts';
+import {
+  type Behaviour,
+  describeThrown,
+  PendingCall,
+  type Process,
+  reasonOf,
+  SHUTDOWN,
+} from '../../process/index.ts';
+import { Tuple, tuple } from '../../term/tuple.ts';
+import { CommittedState, StateActor } from '../commit/index.ts';
 import { EntitySelf } from '../interface/self.ts';
 import { fullKey } from '../placement/shards.ts';
 import type { Envelope } from './envelope.ts';
-import type { KeyEvent, KeyMachine, Leave } from './key-machine.ts';
+import { type KeyEvent, type KeyMachine, LEAVES, type Leave } from './key-machine.ts';
 import type { Life, StateOwner } from './key-state.ts';
 import { Due, isOwn, WAKE } from './own-messages.ts';
-import { mark } from './removal.ts';
+import { mark, type Removal } from './removal.ts';
 import { SavedState } from './saved-state.ts';
 
 export interface EntityOwner extends StateOwner {
+  /** Whether the entity has the option `state`. */
+  readonly hasState: boolean;
   /** When the lease ends, on the clock of this node. No handler may start later. */
   readonly leaseMs: number;
   /** Gives an event to the machine of a key. */
@@ -43,6 +53,22 @@ export interface EntityOwner extends StateOwner {
 /** How long a process that leaves waits for the `finally` of its generators. */
 const FINALLY_MS = 1_000;
 
+/** Whether a process has ended with this reason because its host has ordered it. */
+export const isLeaveReason = (reason: unknown): boolean =>
+  reason instanceof Tuple && reason.at(0) === SHUTDOWN && LEAVES.includes(reason.at(1) as Leave);
+
+function takeRepeatable({ mailbox, system }: Process): unknown[] {
+  const nowMs = system.clock.nowMs();
+  const calls: unknown[] = [];
+  for (let left = mailbox?.length ?? 0; left > 0; left -= 1) {
+    const message = mailbox!.shift();
+    if (message instanceof PendingCall && message.once !== undefined && nowMs < message.once.untilMs)
+      calls.push(message);
+    else mailbox!.push(message);
+  }
+  return calls;
+}
+
 class EntityActor extends ActorBehaviour {
   readonly #entity: SavedState;
 
@@ -59,7 +85,7 @@ class EntityActor extends ActorBehaviour {
 export class EntityBehaviour implements Behaviour, Life {
   readonly key: string;
   readonly process: Process;
-  readonly state: SavedState;
+  readonly state: SavedState | CommittedState;
   readonly #owner: EntityOwner;
   readonly #machine: KeyMachine;
   /** From the action `open` until the process has used them: the states of earlier processes. */
@@ -75,7 +101,7 @@ export class EntityBehaviour implements Behaviour, Life {
     this.#owner = owner;
     this.key = key;
     this.#machine = machine;
-    this.state = new SavedState(this, owner);
+    this.state = owner.hasState ? new CommittedState(this, owner) : new SavedState(this, owner);
     this.usedMs = process.system.clock.nowMs();
     this.startedAtMs = process.system.clock.wallMs();
   }
@@ -155,6 +181,11 @@ export class EntityBehaviour implements Behaviour, Life {
   #begin(): unknown {
     const { program, isSingleton } = this.#owner.definition;
     const { process, key, state } = this;
+    if (state instanceof CommittedState)
+      return state.begin(() => {
+        this.#inner = new StateActor(process, program as unknown as Setup, isSingleton ? [] : [key], state);
+        return this.#inner.init();
+      });
     return state.begin((saved) => {
       this.#inner =
         typeof program === 'function'
@@ -167,17 +198,27 @@ export class EntityBehaviour implements Behaviour, Life {
   handle(message: unknown): unknown {
     const nowMs = this.process.system.clock.nowMs();
     this.usedMs = nowMs;
-    this.state.endHandler();
-    if (this.state.removal?.isActive && this.order === undefined) return this.#handleAfterRemoval(message);
+    const { state } = this;
+    const saved = state instanceof SavedState ? state : undefined;
+    saved?.endHandler();
+    if (this.order === undefined) {
+      if (saved?.removal?.isActive) return this.#handleAfterRemoval(message, saved.removal);
+      if (saved === undefined && (state as CommittedState).isRemoved) this.leave('removed');
+    }
     if (this.order !== undefined) return this.#leave(message, this.order);
     if (message === WAKE) return undefined;
     if (nowMs >= this.#owner.leaseMs) return this.#handleAfterPause(message);
-    this.state.beginHandler();
+    saved?.beginHandler();
     if (message instanceof Due) return message.run();
     const result = this.#inner!.handle(message);
-    return this.state.hasStorage && isPromise(result)
+    return this.#owner.storage !== undefined && isPromise(result)
       ? result.then(undefined, (error) => this.#fenced(error))
       : result;
+  }
+
+  beginsHandler(): boolean {
+    this.usedMs = this.process.system.clock.nowMs();
+    return this.usedMs < this.#owner.leaseMs;
   }
 
   async #handleAfterPause(message: unknown): Promise<unknown> {
@@ -187,11 +228,11 @@ export class EntityBehaviour implements Behaviour, Life {
     return this.process.alive ? this.handle(message) : undefined;
   }
 
-  async #handleAfterRemoval(message: unknown): Promise<unknown> {
+  async #handleAfterRemoval(message: unknown, removal: Removal): Promise<unknown> {
     // What follows may have inherited the mark of the removal.
     mark();
-    await this.state.removal!.settled();
-    if (this.state.removal!.isRemoved && this.order === undefined) this.leave('removed');
+    await removal.settled();
+    if (removal.isRemoved && this.order === undefined) this.leave('removed');
     return this.process.alive ? this.handle(message) : undefined;
   }
 
@@ -264,6 +305,8 @@ export class EntityBehaviour implements Behaviour, Life {
   async #leave(message: unknown, why: Leave): Promise<void> {
     const { process } = this;
     const { logger } = process.system;
+    // A move empties the output gate first.
+    if (this.state instanceof CommittedState) await this.state.gate.emptied();
     const streams = [...(process.extras?.streams ?? [])].filter(({ resumes }) => !resumes);
     if (streams.length > 0 && why !== 'idle') {
       const stopped = Promise.all(streams.map((stream) => stream.stop(tuple(SHUTDOWN, why))));
@@ -277,13 +320,17 @@ export class EntityBehaviour implements Behaviour, Life {
       this.#step({ type: 'stays' });
       return;
     }
-    const envelope = await this.state.stop(left?.envelope, async () => {
-      try {
-        await this.#inner?.terminate(why);
-      } catch (error) {
-        logger.error('process', `${process.describe()} failed while it stopped: ${describeThrown(error)}`);
-      }
-    });
+    const envelope = await this.state.stop(
+      left?.envelope,
+      async () => {
+        try {
+          await this.#inner?.terminate(why);
+        } catch (error) {
+          logger.error('process', `${process.describe()} failed while it stopped: ${describeThrown(error)}`);
+        }
+      },
+      why,
+    );
     if (!process.alive) return;
     this.state.stopTimers();
     const rest = [...(isOwn(message) ? [] : [message]), ...this.#takeMessages()];
@@ -297,12 +344,18 @@ export class EntityBehaviour implements Behaviour, Life {
     return messages.filter((message) => !isOwn(message));
   }
 
-  /** If an alarm has ended the process, the waiting calls are not to blame. They go to the next process. */
+  /**
+   * If an alarm has ended the process, the waiting calls are not to blame. They go to the next process. So do
+   * the calls with idempotency keys if the storage could not be read.
+   */
   ended(): void {
-    this.state.stopTimers();
-    if (this.#machine.process !== this.process) return;
-    const wasRinging = this.state.crashed(this.process.exit!.reason);
-    this.#owner.crashed(this.key, wasRinging ? this.#takeMessages() : []);
+    const { state, process } = this;
+    state.stopTimers();
+    if (state instanceof CommittedState) state.ended();
+    if (this.#machine.process !== process) return;
+    let rest = state.crashed(process.exit!.reason) ? this.#takeMessages() : [];
+    if (state instanceof CommittedState && state.hasFailedToLoad) rest = takeRepeatable(process);
+    this.#owner.crashed(this.key, rest);
   }
 
   /** The host calls this when the next process of the key can start. */

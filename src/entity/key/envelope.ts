@@ -1,6 +1,10 @@
+import { isPlain } from '../../checks.ts';
 import { messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
-import type { EntityOptions } from '../interface/entity.ts';
+import { setOwn } from '../../term/atom-map.ts';
+import { copyOf } from '../../term/copy.ts';
+import type { Definition, EntityOptions } from '../interface/entity.ts';
+import { APPENDED_FORMAT, type Appended, isAbsent, isAppended, MARK } from '../storage/appended.ts';
 import { mergeAlarms, type SavedAlarms } from './alarms.ts';
 
 export interface Envelope extends SavedAlarms {
@@ -16,6 +20,15 @@ export interface Envelope extends SavedAlarms {
    * process made from it.
    */
   readonly isStored?: boolean;
+  /** Only in format 3. */
+  readonly lists?: Lists;
+}
+
+/** The feeds and receipts of an entity with `state`. */
+export interface Lists
+  extends Pick<Appended, 'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs'> {
+  /** Whether the key does not exist, and has only receipts. */
+  readonly isAbsent?: boolean;
 }
 
 /**
@@ -24,22 +37,42 @@ export interface Envelope extends SavedAlarms {
  */
 export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, version: 1, alarms: {} });
 
-/**
- * Marks a stored value that contains a version and alarms besides the state. A value without this mark is the
- * state itself.
- */
-const MARK = 'beamish.envelope';
-
 /** `null` gets a mark too, because storages may return `null` for a key without a state. */
-export function pack({ state, version, alarms, moreAlarms }: Envelope): unknown {
-  const isPlain = state !== null && version === 1 && Object.keys(alarms).length === 0 && !moreAlarms;
-  return isPlain ? state : { [MARK]: 1, state, version, alarms, ...(moreAlarms && { moreAlarms }) };
+export function pack({ state, version, alarms, moreAlarms, lists }: Envelope): unknown {
+  const more = moreAlarms && { moreAlarms };
+  if (lists !== undefined) {
+    const { isAbsent, ...rest } = lists;
+    const head = {
+      [MARK]: isAbsent ? 'absent' : APPENDED_FORMAT,
+      version: Number.MAX_SAFE_INTEGER,
+      stateVersion: version,
+    } as const;
+    return { ...head, state, alarms, ...more, ...rest } satisfies Appended & SavedAlarms;
+  }
+  const isBare =
+    state !== null && !hasMark(state) && version === 1 && Object.keys(alarms).length === 0 && !more;
+  return isBare ? state : { [MARK]: 1, state, version, alarms, ...more };
 }
+
+const hasMark = (value: unknown): boolean => typeof value === 'object' && Object.hasOwn(value!, MARK);
 
 export function open(stored: unknown): Envelope | undefined {
   if (stored === undefined || stored === null) return undefined;
-  if (typeof stored === 'object' && Object.hasOwn(stored, MARK)) return stored as Envelope & object;
-  return { state: stored, version: 1, alarms: {} };
+  if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
+  if (!isAppended(stored)) return stored as Envelope;
+  const { state, stateVersion, alarms, moreAlarms, feeds, events, receipts, receiptsUntilMs, savedMs } =
+    stored as Appended & SavedAlarms;
+  const lists = { feeds, events, receipts, receiptsUntilMs, savedMs, isAbsent: isAbsent(stored) };
+  return { state, version: stateVersion, alarms, ...(moreAlarms && { moreAlarms }), lists };
+}
+
+/** Adds the top-level fields of the option `state` that a stored state lacks. It may change the state. */
+export function withDefaults<T>(stored: T | undefined, { state }: Definition['options']): T & object {
+  if (stored === undefined) return copyOf(state) as T & object;
+  if (state !== undefined && isPlain(stored))
+    for (const [name, value] of Object.entries(state))
+      if (!Object.hasOwn(stored, name)) setOwn(stored, name, copyOf(value));
+  return stored as T & object;
 }
 
 export function upgraded(
@@ -72,7 +105,7 @@ function noState(result: unknown): string | undefined {
 export interface Rules {
   /** The whole key, for errors. */
   readonly key: string;
-  readonly options: EntityOptions;
+  readonly options: Definition['options'];
   /** Logs an error of the user's code. */
   readonly report: (text: string) => void;
 }
@@ -116,11 +149,15 @@ export function survivor(
 }
 
 /** Calls the option `merge`. If it fails, only one state is lost. */
-function mergeStates(mine: unknown, theirs: unknown, { key, options: { merge }, report }: Rules): unknown {
+function mergeStates(mine: unknown, theirs: unknown, { key, options, report }: Rules): unknown {
+  const { merge } = options;
   if (merge === undefined) return mine;
   let why: string | undefined;
   try {
-    const state: unknown = merge(mine, theirs);
+    const state: unknown =
+      options.state === undefined
+        ? merge(mine, theirs)
+        : merge(withDefaults(mine, options), withDefaults(theirs, options));
     why = noState(state);
     if (why === undefined) return state;
   } catch (error) {
@@ -128,6 +165,16 @@ function mergeStates(mine: unknown, theirs: unknown, { key, options: { merge }, 
   }
   report(`the option merge ${why} for ${key}, so one of its two states is lost`);
   return mine;
+}
+
+/**
+ * A merged state contains the calls of both parts. Events cannot be merged, so the feeds of one part stay.
+ */
+function withReceiptsOf(kept: Envelope, { lists: other }: Envelope): Envelope {
+  if (other === undefined) return kept;
+  const own = kept.lists ?? { ...other, receipts: [], isAbsent: false };
+  const receiptsUntilMs = Math.max(own.receiptsUntilMs, other.receiptsUntilMs);
+  return { ...kept, lists: { ...own, receipts: [...other.receipts, ...own.receipts], receiptsUntilMs } };
 }
 
 /** Unites the states of two processes that have run the same key in two parts of a cluster. */
@@ -142,11 +189,15 @@ function merged(
   if (theirs === ONLY_IF_STORED) return mine;
   // Only the process that was not replaced could save its last state.
   if (options.merge === undefined) return mine.isFenced === true ? theirs : mine;
+  if (mine.lists?.isAbsent) return withReceiptsOf(theirs, mine);
+  if (theirs.lists?.isAbsent) return withReceiptsOf(mine, theirs);
   const [ours, others] = [upgraded(mine, options, key)!, upgraded(theirs, options, key)!];
   // A process that was replaced has not seen the latest changes of the alarms.
   const current = ours.isFenced ? others : ours;
   const { alarms, moreAlarms } = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : current;
+  const { lists } = withReceiptsOf(current, current === ours ? others : ours);
   return {
+    ...(lists && { lists }),
     state: mergeStates(ours.state, others.state, rules),
     version: ours.version,
     alarms,

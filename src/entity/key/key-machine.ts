@@ -53,7 +53,17 @@ export type Phase =
   | 'sending';
 
 /** `onStop` gets this word as its reason. */
-export type Leave = 'idle' | 'moved' | 'conflict' | 'partition' | 'merge' | 'removed' | 'shutdown' | 'fenced';
+export type Leave = (typeof LEAVES)[number];
+export const LEAVES = [
+  'idle',
+  'moved',
+  'conflict',
+  'partition',
+  'merge',
+  'removed',
+  'shutdown',
+  'fenced',
+] as const;
 
 /** Whether a host will send the state of a key. `runs`: it runs the key, but not for the host that asks. */
 export type Sending = 'sends' | 'runs' | 'none';

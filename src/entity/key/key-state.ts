@@ -3,8 +3,9 @@
  */
 import { describeReason, describeThrown, type Process, reasonOf } from '../../process/index.ts';
 import type { Definition } from '../interface/entity.ts';
+import type { FeedOwner } from '../interface/feed.ts';
 import type { AlarmHandler } from '../interface/self.ts';
-import type { Storage } from '../storage/index.ts';
+import type { AppendingStorage } from '../storage/appended.ts';
 import type { Pacer } from '../storage/pacer.ts';
 import type { AlarmStarts } from './alarm-starts.ts';
 import { Alarms } from './alarms.ts';
@@ -15,7 +16,9 @@ import { Due } from './own-messages.ts';
 export interface StateOwner {
   readonly definition: Definition;
   /** The storage of this node. With the option `storage: copies()`, each node has its own. */
-  readonly storage: Storage | undefined;
+  readonly storage: AppendingStorage | undefined;
+  /** Whether the storage can append events and receipts. */
+  readonly appends: boolean;
   /** Whether the storage sends keys and states to other nodes. */
   readonly copiesStates: boolean;
   /** Hosts that cannot read the states that this host has saved. */
@@ -42,6 +45,8 @@ export interface Life {
   leave(why: Leave): void;
   /** Returns a promise if a call of the storage must wait for its turn. */
   turn(): Promise<void> | undefined;
+  /** For a handler that has no message. Returns false if it must not begin, because the lease is over. */
+  beginsHandler(): boolean;
 }
 
 export abstract class KeyState {
@@ -79,8 +84,34 @@ export abstract class KeyState {
   /** Whether the process has something that a storage can keep. */
   abstract get keepsState(): boolean;
 
+  /** Runs the setup, which gets the state of the last process. */
+  abstract begin(setup: (saved: unknown) => unknown): unknown;
+
+  /**
+   * Stores what is not stored yet. Returns the state for the next process, or no `envelope` if that process
+   * reads the storage.
+   * @returns undefined if the state of an idle process could not be saved. Then the process does not end.
+   */
+  abstract finalState(why: Leave): Promise<{ readonly envelope: Envelope | undefined } | undefined>;
+
+  /** Runs `onStop`, which may still change the key. Returns the state for the next process. */
+  abstract stop(
+    envelope: Envelope | undefined,
+    onStop: () => Promise<void>,
+    why: Leave,
+  ): Promise<Envelope | undefined>;
+
+  /** Whether the end of the process would cancel work. */
+  abstract get isWorking(): boolean;
+
   /** Runs the handler of an alarm that is due. */
   protected abstract ring(name: string): unknown;
+
+  protected feedOwner(): FeedOwner {
+    const { random } = this.process.system;
+    const makeId = (): string => random.u32().toString(36) + random.u32().toString(36);
+    return { address: this.fullKey, hasStorage: this.owner.storage !== undefined, makeId };
+  }
 
   usesTimer(): void {
     this.owner.usesTimer();

@@ -1,5 +1,6 @@
 /** The state of an entity that saves with `self.onSave()` and `self.save()`, or is a statechart. */
 import { isOwnExit } from '../../actor/behaviour.ts';
+import { show, wrongOption } from '../../checks.ts';
 import { FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { deadError, isUnsendable, READY, runningProcess } from '../../process/index.ts';
@@ -53,6 +54,10 @@ export class SavedState extends KeyState {
       { key: this.fullKey, options: definition.options, report: logError },
       stored,
     );
+    if (this.#saved?.lists?.feeds.length)
+      throw new Error(
+        `${this.fullKey} was stored with feeds by an entity with the option state, and the code here has none: update this node`,
+      );
     if (this.#saved === ONLY_IF_STORED) {
       this.forgetFailures();
       return false;
@@ -64,7 +69,7 @@ export class SavedState extends KeyState {
     return true;
   }
 
-  #openStorage(storage: Storage): Promise<Envelope | undefined> {
+  async #openStorage(storage: Storage): Promise<Envelope | undefined> {
     this.#stored = new StoredKey({
       storage,
       fullKey: this.fullKey,
@@ -72,7 +77,8 @@ export class SavedState extends KeyState {
       saved: (alarmMs) => this.owner.alarms.set(this.key, alarmMs),
       turn: () => this.life.turn(),
     });
-    return this.#stored.open();
+    const stored = await this.#stored.open();
+    return stored?.lists?.isAbsent ? undefined : stored;
   }
 
   /** Runs the setup with the upgraded state. What the setup leaves behind counts as unchanged. */
@@ -143,10 +149,6 @@ export class SavedState extends KeyState {
 
   // ---- The end ----
 
-  get hasStorage(): boolean {
-    return this.#stored !== undefined;
-  }
-
   get removal(): Removal | undefined {
     return this.#removal;
   }
@@ -167,11 +169,6 @@ export class SavedState extends KeyState {
     }
   }
 
-  /**
-   * Saves the state. Returns the state for the next process, or no `envelope` if the next process reads it
-   * from the storage.
-   * @returns undefined if the state of an idle process could not be saved. Then the process does not end.
-   */
   async finalState(why: Leave): Promise<{ readonly envelope: Envelope | undefined } | undefined> {
     const { storage } = this.owner;
     if (this.#removal?.isActive) await this.#removal.settled();
@@ -214,7 +211,6 @@ export class SavedState extends KeyState {
     return whyUnsendable(codec, this.#read);
   }
 
-  /** Runs `onStop`, which may still save or remove. Returns the state for the next process. */
   async stop(envelope: Envelope | undefined, onStop: () => Promise<void>): Promise<Envelope | undefined> {
     this.#leaving = envelope;
     await onStop();
@@ -230,11 +226,14 @@ export class SavedState extends KeyState {
     this.#saved = undefined;
   }
 
-  feed<T>(saved: FeedState<T> | undefined, options: FeedOptions | undefined): Feed<T> {
-    const { random } = this.process.system;
-    const makeId = (): string => random.u32().toString(36) + random.u32().toString(36);
-    const owner = { address: this.fullKey, hasStorage: this.owner.storage !== undefined, makeId };
-    const feed = new EventFeed(owner, saved, options);
+  feed<T>(saved: FeedState<T> | string | undefined, options: FeedOptions | undefined): Feed<T> {
+    if (typeof saved === 'string')
+      throw wrongOption(
+        'saved',
+        'what feed.state() has returned. A feed with a name needs the option state',
+        show(saved),
+      );
+    const feed = new EventFeed(this.feedOwner(), saved, options);
     this.#feeds ??= new Feeds();
     this.#feeds.all.push(feed);
     return feed;

@@ -5,6 +5,7 @@
 import { isBusy, type ProcessSystem } from '../../process/index.ts';
 import type { StateCodec } from '../storage/state-codec.ts';
 import type { EntityBehaviour } from './behaviour.ts';
+import { SavedState } from './saved-state.ts';
 
 /** How many keys one log line names. */
 const MAX_NAMED = 20;
@@ -60,8 +61,10 @@ export class Unsendable {
     let why = '';
     for (const key of keys) {
       const behaviour = this.#behaviourOf(key);
-      const problem = behaviour?.state.whyUnsendable(this.#links.codec);
-      if (behaviour === undefined || problem === undefined) continue;
+      // The option `state` allows only what can be sent.
+      if (!(behaviour?.state instanceof SavedState)) continue;
+      const problem = behaviour.state.whyUnsendable(this.#links.codec);
+      if (problem === undefined) continue;
       const isSaved =
         isStored &&
         (await behaviour.state.save().then(

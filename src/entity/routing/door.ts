@@ -12,6 +12,7 @@ import {
   GEN_CAST,
   isUnsendable,
   methodOf,
+  Once,
   PendingCall,
   type Process,
   RELAYS,
@@ -127,7 +128,9 @@ class Door implements Behaviour {
       return Promise.reject(
         ofCall(new ExitError(tuple(BADARG, content), this.#definition.name, BAD_REQUEST), false),
       );
-    const call = new PendingCall(caller, wanted.to, undefined, [], wanted.request, undefined);
+    const [once, request] = Once.unwrap(wanted.request, this.#process.system.clock.nowMs());
+    const call = new PendingCall(caller, wanted.to, undefined, [], request, undefined);
+    call.once = once;
     call.trace = trace;
     call.context = context;
     call.options = RELAYS;

@@ -8,7 +8,12 @@
  * The calls of one node to one key must arrive in order. So after a refusal, the calling node keeps later
  * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
  * calls that are still on their way to it, even if it becomes the owner again meanwhile.
+ *
+ * A call with an idempotency key is also sent again if it may have run: when its host is lost, silent or
+ * stopping, and when its process has left without an answer, as after a failed write.
  */
+
+import type { TimerHandle } from '../../platform/clock.ts';
 import {
   type AddressRouter,
   At,
@@ -18,6 +23,7 @@ import {
   type EntityAddress,
   entranceOf,
   GEN_CAST,
+  IDEMPOTENCY_UNSUPPORTED,
   isUnsendable,
   NOPROC,
   PendingCall,
@@ -32,6 +38,8 @@ import type { Pid } from '../../term/identifiers.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import { noHost } from '../interface/entity-view.ts';
+import { isLeaveReason } from '../key/behaviour.ts';
+import { BEAT_MS } from '../placement/hearing.ts';
 import { fullKey } from '../placement/shards.ts';
 import type { Routes } from './routes.ts';
 
@@ -101,6 +109,7 @@ export class Router implements AddressRouter {
   readonly #system: ProcessSystem;
   readonly #queues = new Map<string, Queue>();
   #made = 0;
+  #watch: TimerHandle | undefined;
   readonly #relays = new Map<string, Relay>();
   /**
    * Two programs with the same cookie and discovery are one cluster, so each of them runs some keys of an
@@ -123,6 +132,10 @@ export class Router implements AddressRouter {
     return this.#queues.size > 0 && this.#queues.has(fullKey(to.entity, to.key))
       ? undefined
       : this.#options.hosted.get(to.entity)?.receiver(to.key);
+  }
+
+  wantsCopies({ entity }: EntityAddress): boolean {
+    return this.#options.hosted.get(entity)?.hasState === true;
   }
 
   dispatch(call: PendingCall, to: EntityAddress): void {
@@ -165,7 +178,9 @@ export class Router implements AddressRouter {
     if (process === 'failed') return;
     if (process !== undefined) {
       call.target = process;
-      if (!this.#system.messages.post(process, call, call.caller.pid))
+      if (call.once !== undefined && !this.wantsCopies(to))
+        calls.fail(call, 'refused', IDEMPOTENCY_UNSUPPORTED);
+      else if (!this.#system.messages.post(process, call, call.caller.pid))
         calls.fail(call, 'refused', MAILBOX_FULL);
       return;
     }
@@ -176,7 +191,10 @@ export class Router implements AddressRouter {
     if (relay !== undefined && (!isAway || this.#options.isLeaving())) this.#refuse(call, relay, to);
     else if (isAway && this.#system.stopping) calls.fail(call, 'refused', SHUTDOWN);
     else if (isAway) this.#hold(to, call.order, () => this.#route(call, to));
-    else calls.transmit(call, entranceOf(to, owner));
+    else {
+      calls.transmit(call, entranceOf(to, owner));
+      if (call.once !== undefined) this.#watchSilence();
+    }
   }
 
   #refuse(call: PendingCall, relay: Relay, to: EntityAddress): void {
@@ -319,6 +337,8 @@ export class Router implements AddressRouter {
   // ---- Calls that come back ----
 
   takesBack(call: PendingCall, how: CallFailure, reason: unknown): boolean {
+    if (this.#mayRepeat(call) && this.#repeats(call, how, reason)) return true;
+    if (!(call.target instanceof At)) return false;
     // When a node stops, its `Door` ends before the connections close. A call that arrives in between has not
     // begun.
     const hasStopped = how === 'exited' && (reason === DRAINING || reason === NOPROC);
@@ -327,6 +347,39 @@ export class Router implements AddressRouter {
     const to = isMoved(reason) ? reason.elements[1] : undefined;
     this.#moved(call, typeof to === 'string' && to !== '' ? to : undefined);
     return true;
+  }
+
+  #mayRepeat({ once }: PendingCall): boolean {
+    return once !== undefined && this.#system.clock.nowMs() < once.untilMs;
+  }
+
+  #repeats(call: PendingCall, how: CallFailure, reason: unknown): boolean {
+    const { target } = call;
+    const hasLeft = how === 'exited' && isLeaveReason(reason);
+    if (!hasLeft && !(target instanceof At && (how === 'unreachable' || reason === SHUTDOWN))) return false;
+    this.#system.calls.withdraw(call);
+    if (!(target instanceof At)) this.dispatch(call, call.routed!);
+    else if (how === 'unreachable') this.unreachable(target.node, [call]);
+    else this.#moved(call, undefined);
+    return true;
+  }
+
+  /** The connection to a host whose machine has died closes only after `netTickTime`. */
+  #watchSilence(): void {
+    const { calls, clock, signals } = this.#system;
+    if (this.#watch !== undefined || this.#system.stopping) return;
+    this.#watch = clock.setTimeout(() => {
+      this.#watch = undefined;
+      const open = signals.callsToOthers().filter((call) => this.#mayRepeat(call));
+      const stuck = open.filter((call) => this.#isStuck(call));
+      for (const call of stuck) calls.withdraw(call);
+      this.#sendAgain(stuck);
+      if (open.length > stuck.length) this.#watchSilence();
+    }, BEAT_MS);
+  }
+
+  stop(): void {
+    this.#system.clock.clearTimeout(this.#watch);
   }
 
   /** @param to - the new owner of the key, if the node that has refused the call knows it */
@@ -347,6 +400,10 @@ export class Router implements AddressRouter {
    */
   unreachable(node: string, calls: readonly PendingCall[]): void {
     this.#options.routes.drop(node);
+    this.#sendAgain(calls);
+  }
+
+  #sendAgain(calls: readonly PendingCall[]): void {
     for (const call of calls) {
       this.#system.telemetry.count(`entity.resent.${call.routed!.entity}`);
       this.dispatch(call, call.routed!);

@@ -1,12 +1,13 @@
 import { checkInteger } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
+import { type AppendingStorage, appending } from './appended.ts';
 import type { CopyKeeper, Merge } from './copy-keeper.ts';
 import type { Storage } from './index.ts';
 
 const ON_NODE: unique symbol = Symbol.for('beamish.storage.onNode') as never;
 
 /** A storage that needs the node on which it is used. */
-interface NodeStorage extends Storage {
+interface NodeStorage extends AppendingStorage {
   [ON_NODE](keeper: CopyKeeper, merge: Merge | undefined): Storage;
 }
 
@@ -50,16 +51,16 @@ interface NodeStorage extends Storage {
  */
 export function copies(count = 2): Storage {
   checkInteger('count', count, 1, 100);
-  let last: Storage | undefined;
-  const bound = async (): Promise<Storage> => {
+  let last: AppendingStorage | undefined;
+  const bound = async (): Promise<AppendingStorage> => {
     if (last !== undefined) return last;
     throw new OptionsError(
       'storage',
       'copies() keeps states on nodes: first start a node that hosts the entity',
     );
   };
-  const storage: NodeStorage = {
-    open: async (key) => (await bound()).open(key),
+  return appending<NodeStorage>({
+    open: async (...args) => (await bound()).open(...args),
     save: async (...args) => (await bound()).save(...args),
     remove: async (...args) => (await bound()).remove(...args),
     due: async (...args) => (await bound()).due(...args),
@@ -68,8 +69,7 @@ export function copies(count = 2): Storage {
       last = keeper.storage(count, merge);
       return last;
     },
-  };
-  return storage;
+  });
 }
 
 /** Returns the storage that an entity uses on one node. @param merge - unites two stored values */

@@ -5,13 +5,15 @@
  * copies, and promises to refuse saves of earlier processes. So the process finds every state whose `save`
  * has resolved.
  */
-import { FencedError } from '../../errors.ts';
+import { ExitError, FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { isUnsendable } from '../../process/index.ts';
+import { isUnsendable, NOCONNECTION } from '../../process/index.ts';
 import { shardsOf } from '../placement/shards.ts';
 import { AlarmIndex } from './alarm-index.ts';
+import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToAppend } from './appended.ts';
 import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';
-import type { SaveDetails, Storage } from './index.ts';
+import type { SaveDetails } from './index.ts';
+import { entriesOf, extended, isJournal, isOfAbsentKey, Journal } from './journal.ts';
 import type { StateCodec } from './state-codec.ts';
 
 export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
@@ -70,6 +72,8 @@ interface Token {
   /** Nodes that may have older states. */
   outdated: readonly string[];
   isRemoved: boolean;
+  /** Undefined unless the state has format 3. */
+  journal: Journal | undefined;
 }
 
 type Stored = 'stored' | 'fenced' | 'leaving';
@@ -78,6 +82,8 @@ type Entry = readonly [key: string, copy: Copy];
 interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
   put(key: string, copy: Copy): Stored;
+  /** Like `put`, but the bytes follow those of the previous save. `missing`: this node lacks that save. */
+  append(key: string, copy: Copy): Stored | 'missing';
   /** Stores copies of states that were saved before, because too few nodes have them. */
   keep(entries: readonly Entry[]): Stored;
   /** Deletes copies from which a newer state was made. */
@@ -100,6 +106,11 @@ const SWEEP_MS = 600_000;
 const PART_BYTES = 1024 * 1024;
 const COPY_BYTES = 200;
 
+const exists = (bytes: Uint8Array | undefined): boolean => bytes !== undefined && !isOfAbsentKey(bytes);
+
+const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
+  copy.count === count && compareOpenings(copy.opening, opening) === 0;
+
 export class CopyKeeper {
   readonly #links: CopyLinks;
   readonly #self: string;
@@ -110,6 +121,8 @@ export class CopyKeeper {
    * Hosts that are connected with other nodes but not with this node, each with the time when we noticed it.
    */
   readonly #absent = new Map<string, number>();
+  /** Hosts whose release does not know `append`. */
+  readonly #oldHosts = new Set<string>();
   #isLeaving = false;
   #isRestoring = false;
   #restoredFor: string | undefined;
@@ -140,6 +153,13 @@ export class CopyKeeper {
       this.#set(key, known, withCopy(known.copies, sendable(copy)));
       return 'stored';
     },
+    append: (key, copy) => {
+      const before = this.#known
+        .get(key)
+        ?.copies.find((one) => isSave(one, copy.opening, copy.count - 1))?.bytes;
+      if (before === undefined || copy.bytes === undefined) return 'missing';
+      return this.#answers.put(key, { ...copy, bytes: extended(before, copy.bytes) });
+    },
     keep: (entries) => {
       if (this.#isLeaving) return 'leaving';
       for (const [key, copy] of entries) {
@@ -159,7 +179,7 @@ export class CopyKeeper {
       ofAll === true ? { shards: this.#alarms.dueShards(until) } : this.#alarms.due(shard, until),
     keys: (prefix) =>
       [...this.#known]
-        .filter(([key, { copies }]) => copies[0]?.bytes !== undefined && key.startsWith(prefix))
+        .filter(([key, { copies }]) => exists(copies[0]?.bytes) && key.startsWith(prefix))
         .map(([key]) => key.slice(prefix.length)),
   };
 
@@ -179,15 +199,17 @@ export class CopyKeeper {
     known.indexed = copies[0];
   }
 
-  storage(count: number, merge: Merge | undefined): Storage {
+  storage(count: number, merge: Merge | undefined): AppendingStorage {
     const union = async (method: 'due' | 'keys', args: readonly unknown[]): Promise<string[]> => {
       const answers = await this.#askAll<readonly string[]>(method, args);
       return [...new Set([...answers.values()].flat())];
     };
     return {
-      open: (key) => this.#open(key, merge),
-      save: (key, state, token, details) =>
-        this.#save(key, this.#links.codec.encode(state), token as Token, details, count),
+      open: (key, toAppend = false) => this.#open(key, merge, toAppend),
+      save: (key, state, token, details) => {
+        const { bytes, added } = this.#encode(state, token as Token, details);
+        return this.#save(key, bytes, token as Token, details, count, added);
+      },
       remove: async (key, token) => {
         // Every node must know that the state is removed. Otherwise an old copy could come back.
         const all = Number.POSITIVE_INFINITY;
@@ -206,7 +228,7 @@ export class CopyKeeper {
     };
   }
 
-  async #open(key: string, merge: Merge | undefined): Promise<{ state: unknown; token: Token }> {
+  async #open(key: string, merge: Merge | undefined, toAppend: boolean): Promise<OpenedToAppend> {
     let [number] = this.#known.get(key)?.opening ?? [0];
     for (let isRepeated = false; ; isRepeated = true) {
       const opening: Opening = [number + 1, this.#self];
@@ -230,17 +252,47 @@ export class CopyKeeper {
         holders: found[0]?.holders ?? [],
         outdated: [...answers].flatMap(([node, { copies }]) => (copies.length > 0 ? [node] : [])),
         isRemoved: false,
+        journal: undefined,
       };
-      return { state: this.#stateOf(key, found, merge), token };
+      return this.#opened(key, token, merge === undefined ? found.slice(0, 1) : found, merge, toAppend);
     }
   }
 
-  #stateOf(key: string, copies: readonly Copy[], merge: Merge | undefined): unknown {
-    const used = merge === undefined ? copies.slice(0, 1) : copies;
-    const states = used.flatMap(({ bytes }) =>
-      bytes === undefined ? [] : [this.#links.codec.decode(bytes)],
-    );
-    return states.length === 0 ? undefined : states.reduce((mine, theirs) => merge!(mine, theirs, key));
+  #opened(
+    key: string,
+    token: Token,
+    copies: readonly Copy[],
+    merge: Merge | undefined,
+    toAppend: boolean,
+  ): OpenedToAppend {
+    const { codec } = this.#links;
+    const all = copies.flatMap(({ bytes }) => (bytes === undefined ? [] : [bytes]));
+    // No journal has the merged state, so its process writes whole values.
+    const appends = toAppend && all.length <= 1;
+    const states = all.map((bytes) => {
+      if (!isJournal(bytes)) return codec.decode(bytes);
+      token.journal = new Journal(codec, bytes, false);
+      return token.journal.value(!appends);
+    });
+    const state =
+      states.length === 0 ? undefined : states.reduce((mine, theirs) => merge!(mine, theirs, key));
+    return { state, token, ...(appends && { findReceipt: (id) => token.journal?.findReceipt(id) }) };
+  }
+
+  /** `added` is the end of `bytes`, if the rest is that of the last save. */
+  #encode(state: unknown, token: Token, details: AppendDetails): { bytes: Buffer; added?: Buffer } {
+    const { codec } = this.#links;
+    if (!isAppended(state)) {
+      token.journal = undefined;
+      return { bytes: codec.encode(state) };
+    }
+    const entries = entriesOf(codec, state, details);
+    const journal = details.appends ? token.journal : undefined;
+    const isAdded = journal?.append(entries) === true;
+    token.journal = journal ?? new Journal(codec, entries, true);
+    const { bytes } = token.journal;
+    codec.checkLength(bytes.length);
+    return isAdded ? { bytes, added: entries } : { bytes };
   }
 
   async #save(
@@ -249,6 +301,7 @@ export class CopyKeeper {
     token: Token,
     { shard, alarm }: SaveDetails,
     wanted: number,
+    added?: Uint8Array,
   ): Promise<void> {
     const { opening } = token;
     if (token.isRemoved || compareOpenings(this.#of(key).opening, opening) > 0) throw new FencedError(key);
@@ -274,7 +327,9 @@ export class CopyKeeper {
         late.has(host) ? 3 : host === this.#self ? 0 : token.holders.includes(host) ? 1 : 2;
       const chosen = rest.sort((one, other) => rank(one) - rank(other)).slice(0, missing);
       const sent = { ...copy, holders: [...holders, ...chosen] };
-      const answers = await Promise.all(chosen.map((host) => this.#ask(host, 'put', [key, sent])));
+      const answers = await Promise.all(
+        chosen.map((host) => this.#put(host, key, sent, token.holders.includes(host) ? added : undefined)),
+      );
       if (answers.includes('fenced')) throw new FencedError(key);
       holders = [...holders, ...chosen.filter((_, i) => answers[i] === 'stored')];
       copy = { ...copy, holders };
@@ -296,6 +351,21 @@ export class CopyKeeper {
     token.holders = copy.holders;
   }
 
+  /** @param added - the end of the bytes, if the host should have the rest */
+  async #put(host: string, key: string, copy: Copy, added: Uint8Array | undefined): Promise<unknown> {
+    if (added !== undefined && host !== this.#self && !this.#oldHosts.has(host)) {
+      const answer = await this.#links
+        .call(nodeOf(host), 'append', [key, { ...copy, bytes: added }])
+        .catch((error) => {
+          if (!(error instanceof ExitError) || error.reason === NOCONNECTION) return undefined;
+          this.#oldHosts.add(host);
+          return 'missing';
+        });
+      if (answer !== 'missing' && answer !== 'leaving') return answer;
+    }
+    return await this.#ask(host, 'put', [key, copy]);
+  }
+
   /** @throws FencedError if another process has opened the key while this program was paused */
   async #checkOpening(key: string, opening: Opening): Promise<void> {
     const answers = await this.#askAll<ReturnType<Answers['open']>>('open', [key, opening]);
@@ -312,13 +382,11 @@ export class CopyKeeper {
   /** Records which nodes have a copy now, if this node has that copy too. */
   #replace(key: string, copy: Copy): void {
     const known = this.#known.get(key);
-    const isSame = (one: Copy): boolean =>
-      one.count === copy.count && compareOpenings(one.opening, copy.opening) === 0;
     if (known !== undefined)
       this.#set(
         key,
         known,
-        known.copies.map((one) => (isSame(one) ? copy : one)),
+        known.copies.map((one) => (isSave(one, copy.opening, copy.count) ? copy : one)),
       );
   }
 
@@ -396,6 +464,7 @@ export class CopyKeeper {
     const { clock } = this.#links;
     const connected = this.#links.hosts();
     for (const host of this.#leaving) if (!connected.includes(host)) this.#leaving.delete(host);
+    for (const host of this.#oldHosts) if (!connected.includes(host)) this.#oldHosts.delete(host);
     if (this.#absent.size > 0) this.#isAnyAbsent();
     if (this.#known.size === 0) return;
     if (clock.nowMs() - this.#sweptMs > SWEEP_MS) this.#sweep();

@@ -1,6 +1,8 @@
 /** Where entities keep their state. Users can write their own storage, for any database. */
 import { FencedError } from '../../errors.ts';
 import { AlarmIndex } from './alarm-index.ts';
+import { type AppendingStorage, appending, isAppended } from './appended.ts';
+import { entriesOf, isOfAbsentKey, Journal } from './journal.ts';
 import { StateCodec } from './state-codec.ts';
 
 /** A saved state, and the token with which it can be changed. */
@@ -57,7 +59,7 @@ export interface Storage {
 export const REAL: unique symbol = Symbol.for('beamish.storage.real') as never;
 
 /** A storage on the real disk, so simulations refuse it. */
-export interface RealStorage extends Storage {
+export interface RealStorage extends AppendingStorage {
   /** How errors name the storage. */
   readonly [REAL]: string;
   /** The number of the format in which it writes. @default 1 */
@@ -72,8 +74,8 @@ export interface RealStorage extends Storage {
  */
 class Entry implements SaveDetails {
   token = 0;
-  /** The encoded state, with one character per byte. Undefined if nothing is saved. */
-  text: string | undefined = undefined;
+  /** A string is the encoded state, with one character per byte. Undefined if nothing is saved. */
+  saved: string | Journal | undefined = undefined;
   shard = 0;
   alarm: number | undefined = undefined;
 }
@@ -98,18 +100,28 @@ export function memory(): Storage {
     if (entry === undefined || entry.token !== token) throw new FencedError(key);
     return entry;
   };
-  return {
+  return appending<AppendingStorage>({
     place: 'memory() of one program',
-    open: async (key) => {
+    open: async (key, toAppend) => {
       const entry = entries.get(key) ?? new Entry();
       entries.set(key, entry);
       tokens += 1;
       entry.token = tokens;
-      return { state: entry.text && codec.decode(Buffer.from(entry.text, 'latin1')), token: tokens };
+      const { saved } = entry;
+      const state =
+        typeof saved === 'string' ? codec.decode(Buffer.from(saved, 'latin1')) : saved?.value(!toAppend);
+      if (!toAppend) return { state, token: tokens };
+      const findReceipt = (id: string) =>
+        entry.saved instanceof Journal ? entry.saved.findReceipt(id) : undefined;
+      return { state, token: tokens, findReceipt };
     },
-    save: async (key, state, token, { shard, alarm }) => {
+    save: async (key, state, token, { shard, alarm, appends }) => {
       const entry = entryOf(key, token);
-      entry.text = codec.encode(state).toString('latin1');
+      if (isAppended(state)) {
+        const entries = entriesOf(codec, state, { shard, alarm });
+        if (appends && entry.saved instanceof Journal) entry.saved.append(entries);
+        else entry.saved = new Journal(codec, entries, true);
+      } else entry.saved = codec.encode(state).toString('latin1');
       alarms.replace(key, entry, { shard, alarm });
       entry.shard = shard;
       entry.alarm = alarm;
@@ -123,9 +135,11 @@ export function memory(): Storage {
     keys: async (name) => {
       const prefix = `${name}/`;
       const keys: string[] = [];
-      for (const [key, { text }] of entries)
-        if (text !== undefined && key.startsWith(prefix)) keys.push(key.slice(prefix.length));
+      for (const [key, { saved }] of entries) {
+        const exists = saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
+        if (exists && key.startsWith(prefix)) keys.push(key.slice(prefix.length));
+      }
       return keys;
     },
-  };
+  });
 }

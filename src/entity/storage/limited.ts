@@ -1,7 +1,7 @@
 import { CallTimeoutError, FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { waitFor } from '../../platform/wait.ts';
-import type { Storage } from './index.ts';
+import type { AppendingStorage, FindReceipt } from './appended.ts';
 
 const STORAGE_MS = 30_000;
 
@@ -19,7 +19,7 @@ interface Write {
  * for it. If it does not end, the process ends, because the next process calls `open`, which makes the token
  * invalid.
  */
-export function limited(storage: Storage, clock: Clock): Storage {
+export function limited(storage: AppendingStorage, clock: Clock): AppendingStorage {
   const call = <T>(
     method: string,
     key: string,
@@ -69,7 +69,15 @@ export function limited(storage: Storage, clock: Clock): Storage {
   };
 
   return {
-    open: (key) => call('open', key, () => storage.open(key)),
+    open: async (...args) => {
+      const opened = await call('open', args[0], () => storage.open(...args));
+      if (!args[1] || opened.findReceipt === undefined) return opened;
+      const findReceipt: FindReceipt = (id) => {
+        const found = opened.findReceipt!(id);
+        return found instanceof Promise ? call('a read', args[0], () => found) : found;
+      };
+      return { ...opened, findReceipt };
+    },
     save: (key, state, token, details) =>
       write('save', key, token, () => storage.save(key, state, token, details)),
     remove: (key, token) => write('remove', key, token, () => storage.remove(key, token)),

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import { Mailbox } from '../../process/mailbox.ts';
-import type { Storage } from './index.ts';
+import type { AppendingStorage } from './appended.ts';
 
 /**
  * Enough to fill a pool of connections or a transaction, and few enough that a call behind them hardly waits.
@@ -38,7 +38,7 @@ export class Pacer {
   }
 
   /** Returns a storage whose calls are counted. */
-  watch(storage: Storage): Storage {
+  watch(storage: AppendingStorage): AppendingStorage {
     const count = <T>(call: Promise<T>): Promise<T> => {
       const open = this.#open;
       const ended = (): void => {
@@ -51,7 +51,7 @@ export class Pacer {
     };
     return {
       ...storage,
-      open: (key) => count(storage.open(key)),
+      open: (...args) => count(storage.open(...args)),
       save: (key, state, token, details) => count(storage.save(key, state, token, details)),
       remove: (key, token) => count(storage.remove(key, token)),
     };

@@ -8,24 +8,20 @@ import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
 import { FencedError, messageOf, OptionsError } from '../../errors.ts';
 import { shardsOf } from '../placement/shards.ts';
+import { appending, headOf, isAppended } from './appended.ts';
 import { REAL, type RealStorage, type Storage } from './index.ts';
+import {
+  APPEND_TABLES,
+  AppendedRows,
+  type Database,
+  IS_NOT_ABSENT,
+  type Prepared,
+  prepareAll,
+  type RowChange,
+  rowsOf,
+} from './sqlite-appends.ts';
 import { Sharing } from './sqlite-sharing.ts';
 import { StateCodec } from './state-codec.ts';
-
-/** The parts of `node:sqlite` that this file uses. The types of Node.js 20 do not have this module. */
-interface Database {
-  exec(sql: string): void;
-  prepare(sql: string): Statement;
-  close(): void;
-  /** Since Node.js 22.16. */
-  readonly isTransaction?: boolean;
-}
-
-interface Statement {
-  get(...values: readonly unknown[]): Record<string, unknown> | undefined;
-  all(...values: readonly unknown[]): readonly Record<string, unknown>[];
-  run(...values: readonly unknown[]): { readonly changes: number | bigint };
-}
 
 interface Sqlite {
   readonly DatabaseSync: new (file: string) => Database;
@@ -79,10 +75,10 @@ const STATEMENTS = {
     SELECT number FROM shards WHERE EXISTS (SELECT 1 FROM entities WHERE shard = number AND alarm < ?)`,
   // In the order of characters, "0" comes directly after "/". So this finds all keys that begin with the name
   // and "/".
-  keys: "SELECT key FROM entities WHERE key >= ? || '/' AND key < ? || '0' AND state IS NOT NULL",
+  keys: `SELECT key FROM entities WHERE key >= ? || '/' AND key < ? || '0' AND state IS NOT NULL AND ${IS_NOT_ABSENT}`,
 } as const;
 
-type Statements = Readonly<Record<keyof typeof STATEMENTS, Statement>>;
+type Statements = Prepared<typeof STATEMENTS>;
 
 interface Step {
   readonly sinceMs: number;
@@ -99,6 +95,8 @@ interface Token {
   latest: unknown;
   /** The file in which the key was opened. If another file has replaced it, the token is invalid. */
   readonly place: string;
+  /** Whether its value has format 3, and so may have events or receipts. */
+  hasRows: boolean;
 }
 
 /**
@@ -127,6 +125,7 @@ export function sqlite(file: string): Storage {
   let database: Database | undefined;
   let place = '';
   let statements: Statements;
+  let rows: AppendedRows;
   const sharing = new Sharing(file);
   const disconnect = (): void => {
     const closed = database;
@@ -146,8 +145,8 @@ export function sqlite(file: string): Storage {
     const opened = new DatabaseSync(file);
     try {
       prepareTables(opened, file);
-      const prepare = ([name, sql]: readonly [string, string]) => [name, opened.prepare(sql)] as const;
-      statements = Object.fromEntries(Object.entries(STATEMENTS).map(prepare)) as unknown as Statements;
+      statements = prepareAll(opened, STATEMENTS);
+      rows = new AppendedRows(opened, codec);
     } catch (error) {
       opened.close();
       throw error;
@@ -178,6 +177,8 @@ export function sqlite(file: string): Storage {
       } catch (error) {
         // After some errors, SQLite has already ended the transaction.
         if (opened.isTransaction !== false) opened.exec('ROLLBACK');
+        // This may have undone the creation of its tables.
+        rows = new AppendedRows(opened, codec);
         throw error;
       }
       for (const step of steps) step.done();
@@ -211,14 +212,29 @@ export function sqlite(file: string): Storage {
       });
       schedule(0);
     });
-  /** @param saved - the new state, shard and alarm. Undefined removes the key */
-  const change = async (key: string, token: Token, saved?: readonly unknown[]): Promise<void> => {
+  /**
+   * @param saved - the new state, shard and alarm. Undefined removes the key
+   * @param appends - whether the events and receipts of the key stay
+   */
+  const change = async (
+    key: string,
+    token: Token,
+    saved?: readonly unknown[],
+    addRows?: RowChange,
+    appends = false,
+  ): Promise<void> => {
     const next = randomBytes(16);
     const changes = await run(({ save, remove }) => {
       if (place !== token.place) return undefined;
-      const row = [toText(key), token.bytes, token.latest];
+      const text = toText(key);
+      const row = [text, token.bytes, token.latest];
       token.latest = next;
-      return Number((saved === undefined ? remove.run(...row) : save.run(...saved, next, ...row)).changes);
+      const { changes } = saved === undefined ? remove.run(...row) : save.run(...saved, next, ...row);
+      if (Number(changes) === 0) return 0;
+      // If somebody has deleted the row of the key by hand, its other rows are still there.
+      if (token.hasRows ? !appends : addRows !== undefined) rows.clear(text);
+      addRows?.(rows, text);
+      return 1;
     });
     if (changes === undefined)
       throw new FencedError(
@@ -232,24 +248,56 @@ export function sqlite(file: string): Storage {
         `a newer process of ${key} has opened the saved state, or a backup has replaced it in ${file}. This older process ends, and its state was not saved`,
       );
     token.bytes = next;
+    token.hasRows = addRows !== undefined;
   };
 
-  const storage: RealStorage = {
+  /** The returned function throws if the row is damaged. That must not fail the shared transaction. */
+  const readRow = (
+    { state, shard }: Record<string, unknown>,
+    key: string,
+    token: Token,
+    withReceipts: boolean,
+  ): (() => unknown) => {
+    // Only a save gives a row a shard.
+    if (state === null && shard === null) return () => undefined;
+    let head: unknown;
+    try {
+      if (!(state instanceof Uint8Array))
+        throw new Error(`it is ${state === null ? 'NULL' : `a ${typeof state}`}`);
+      head = codec.decode(state);
+    } catch (error) {
+      return () => {
+        throw error;
+      };
+    }
+    if (!isAppended(head)) return () => head;
+    token.hasRows = true;
+    const rest = rows.read(key, head, withReceipts);
+    return () => ({ ...head, ...rest() });
+  };
+
+  return appending<RealStorage>({
     [REAL]: 'sqlite()',
     place: resolve(file),
     takeWarning: () => sharing.takeWarning(),
-    open: async (key) => {
-      const { row, opened } = await run((prepared) => ({
-        row: prepared.open.get(toText(key))!,
-        opened: place,
-      }));
-      const token: Token = { bytes: row.token, latest: row.token, place: opened };
-      // Only a save gives a row a shard.
-      if (row.state === null && row.shard === null) return { token, state: undefined };
+    open: async (key, toAppend) => {
+      const text = toText(key);
+      const { token, read } = await run((prepared) => {
+        const row = prepared.open.get(text)!;
+        const token: Token = { bytes: row.token, latest: row.token, place, hasRows: false };
+        return { token, read: readRow(row, text, token, !toAppend) };
+      });
+      const findReceipt = (id: string) => {
+        if (!token.hasRows) return undefined;
+        try {
+          if (database === undefined) connect();
+          return rows.findReceipt(text, id);
+        } catch (error) {
+          throw explained(error, file);
+        }
+      };
       try {
-        if (!(row.state instanceof Uint8Array))
-          throw new Error(`it is ${row.state === null ? 'NULL' : `a ${typeof row.state}`}`);
-        return { token, state: codec.decode(row.state) };
+        return { token, state: read(), ...(toAppend && { findReceipt }) };
       } catch (cause) {
         throw new Error(
           `the state of ${key} in ${file} cannot be read: ${messageOf(cause)}. Restore a backup, or delete this row`,
@@ -257,8 +305,11 @@ export function sqlite(file: string): Storage {
         );
       }
     },
-    save: async (key, state, token, { shard, alarm }) =>
-      change(key, token as Token, [codec.encode(state), shard, alarm ?? null]),
+    save: async (key, state, token, { shard, alarm, appends }) => {
+      const saved = [codec.encode(isAppended(state) ? headOf(state) : state), shard, alarm ?? null];
+      if (!isAppended(state)) return change(key, token as Token, saved);
+      return change(key, token as Token, saved, rowsOf(codec, state), appends);
+    },
     remove: async (key, token) => change(key, token as Token),
     due: async (shard, until) =>
       (await run((prepared) => prepared.due.all(shard, until))).map(({ key }) => fromText(key)),
@@ -272,8 +323,7 @@ export function sqlite(file: string): Storage {
       if (waiting.length > 0) await run(() => {}).catch(() => {});
       disconnect();
     },
-  };
-  return storage;
+  });
 }
 
 /** Tells whether a file was replaced. Empty if it does not exist. */
@@ -291,7 +341,7 @@ function prepareTables(database: Database, file: string): void {
     .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
     .all();
   const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
-  const isOurs = tables.every(({ name }) => name === 'entities');
+  const isOurs = tables.every(({ name }) => name === 'entities' || APPEND_TABLES.includes(name));
   if (isOurs && version > FORMAT)
     throw new OptionsError(
       'storage',

@@ -28,13 +28,18 @@ export class StateCodec {
     writer.position = 0;
     this.#payload.write(writer, state);
     if (writer.buffer.length <= KEPT_BYTES) this.#writer = writer;
-    if (writer.position > this.maxBytes)
-      throw new EncodeError(
-        `the state takes ${writer.position} bytes, but a message to another node has at most ${this.maxBytes + HEAD_BYTES} (limits.frameBytes)`,
-        'state',
-      );
+    this.checkLength(writer.position);
     // Copies the bytes, because the buffer of the writer is larger than the state.
     return Buffer.from(writer.buffer.subarray(0, writer.position));
+  }
+
+  /** @throws EncodeError if a state of this length is too long */
+  checkLength(bytes: number): void {
+    if (bytes > this.maxBytes)
+      throw new EncodeError(
+        `the state takes ${bytes} bytes, but a message to another node has at most ${this.maxBytes + HEAD_BYTES} (limits.frameBytes)`,
+        'state',
+      );
   }
 
   decode(bytes: Uint8Array): unknown {

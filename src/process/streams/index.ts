@@ -25,6 +25,6 @@
 export { Floor, POSITION, RESUME } from './floor.ts';
 export { Follower } from './follower.ts';
 export { Link, type LinkedCall, type Sink } from './link.ts';
-export { Producer, runningStream } from './producer.ts';
+export { Producer, type ProducerOptions, runningStream } from './producer.ts';
 export { isHandle, isStream, producerOf, RESUMES, type Resumable } from './protocol.ts';
 export { readerOf } from './reader.ts';

@@ -38,6 +38,11 @@ export interface ProducerOptions {
   readonly within: <T>(run: () => T) => T;
   /** Gets each error of the stream's code. Returns the reason for the reader, unless the owner ends. */
   readonly thrown: (error: unknown) => unknown;
+  /** Of an entity with `state`. Items are copied, and wait until the changes before them are durable. */
+  readonly gate?: {
+    copy(item: unknown): unknown;
+    pass(send: () => void, drop: (reason: unknown) => void): void;
+  };
 }
 
 export class Producer implements OpenStream {
@@ -115,28 +120,43 @@ export class Producer implements OpenStream {
   }
 
   async #produce(): Promise<void> {
+    const { gate } = this.#options;
     try {
       // The reader may still give a position.
       if (this.resumes) await this.#demand();
       while (this.#closed === undefined) {
-        const { done, value } = await this.#next();
+        const { done, value: made } = await this.#next();
+        const value = gate === undefined ? made : gate.copy(made);
         if (done !== true && this.#wanted === 0) await this.#demand();
         if (this.#closed !== undefined) return;
         if (done === true) {
-          this.#forget();
-          this.#finish(DONE, value);
+          this.#end(DONE, value);
           return;
         }
         this.#wanted -= 1;
-        if (!this.#sendItem(value)) await this.#drained();
+        let hasRoom = true;
+        // A feed has only durable events, and its position belongs to this item only now.
+        if (gate === undefined || this.resumes) hasRoom = this.#sendItem(value);
+        else gate.pass(() => (hasRoom = this.#process.alive && this.#sendItem(value)), ignore);
+        if (!hasRoom) await this.#drained();
       }
     } catch (error) {
       const isOpen = this.#closed === undefined;
       const reason = this.#options.thrown(error);
       if (!isOpen || reason === undefined) return;
-      this.#forget();
-      this.#finish(ERROR, reason);
+      this.#end(ERROR, reason);
     }
+  }
+
+  #end(what: typeof DONE, content: unknown): void {
+    const { gate } = this.#options;
+    this.#forget();
+    if (gate === undefined) this.#finish(what, content);
+    else
+      gate.pass(
+        () => this.#finish(what, content),
+        (reason) => this.#finish(ERROR, reason),
+      );
   }
 
   #next(): Promise<IteratorResult<unknown>> {
@@ -260,3 +280,5 @@ function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
     return: () => reader.cancel().then(() => ({ done: true, value: undefined })),
   };
 }
+
+function ignore(): void {}

@@ -159,11 +159,11 @@ export class AlarmFiles {
     }
     if (!isComplete) {
       const removed: string[] = [];
-      await eachKey(this.#keysAt, async (key, details) => {
+      await eachKey(this.#keysAt, async (key, details, exists) => {
         closed.throwIfAborted();
-        if (details === undefined) removed.push(key);
-        else if (details.alarm === undefined) return;
-        else if ((await readIfThere(this.#fileOf(key, details))) === undefined) await this.add(key, details);
+        if (!exists) removed.push(key);
+        if (details?.alarm === undefined) return;
+        if ((await readIfThere(this.#fileOf(key, details))) === undefined) await this.add(key, details);
       });
       await this.#removed.add(removed);
     }

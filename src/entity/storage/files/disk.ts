@@ -2,7 +2,7 @@
  * Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several
  * programs use them.
  */
-import { mkdir, open, readdir, readFile, rename } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, readFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { messageOf } from '../../../errors.ts';
@@ -57,6 +57,18 @@ export async function readIfThere(file: string): Promise<Buffer | undefined> {
     if (isCode(error, 'ENOENT', 'ENOTDIR', 'EISDIR')) return undefined;
     throw error;
   }
+}
+
+/** Returns fewer bytes if the file ends before. */
+export async function readAt(handle: FileHandle, position: number, length: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafe(length);
+  let count = 0;
+  while (count < length) {
+    const { bytesRead } = await handle.read(bytes, count, length - count, position + count);
+    if (bytesRead === 0) break;
+    count += bytesRead;
+  }
+  return bytes.subarray(0, count);
 }
 
 /**

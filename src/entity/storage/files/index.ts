@@ -9,12 +9,15 @@
  * ```
  *
  * A save writes a new file and then renames it, so the file of a key is always complete, also in a copy that
- * is made meanwhile. `open/`, `alarms/` and `removed/` can be deleted while no program runs. Keys in the
- * older format 1 are folders: format-1.ts.
+ * is made meanwhile. Only keys with feeds or idempotency keys append to their file: frames.ts. `open/`,
+ * `alarms/` and `removed/` can be deleted while no program runs. Keys in the older format 1 are folders:
+ * format-1.ts.
  */
 import { join, resolve } from 'node:path';
 import { checkText } from '../../../checks.ts';
+import { appending, isAbsent, isAppended } from '../appended.ts';
 import { REAL, type RealStorage, type Storage } from '../index.ts';
+import { entriesOf } from '../journal.ts';
 import { StateCodec } from '../state-codec.ts';
 import { AlarmFiles } from './alarm-files.ts';
 import { KeyFiles } from './key-files.ts';
@@ -71,14 +74,19 @@ export function files(folder: string): Storage {
   const keyFiles = new KeyFiles(root, alarms, codec);
   const inTurn = turns(CHANGES);
 
-  const storage: RealStorage = {
+  return appending<RealStorage>({
+    place: root,
     [REAL]: 'files()',
     format: FORMAT,
-    open: (key) => inTurn('open', () => keyFiles.open(key)),
-    save: async (key, state, token, { shard, alarm }) => {
+    open: (key, toAppend) => inTurn('open', () => keyFiles.open(key, toAppend)),
+    save: async (key, state, token, { shard, alarm, appends = false }) => {
       // The state is encoded now, because the program may change it while the save waits.
-      const bytes = codec.encode(state);
-      await inTurn('change', () => keyFiles.save(key, token, bytes, { shard, alarm }));
+      const bytes = isAppended(state) ? entriesOf(codec, state, { shard, alarm }) : codec.encode(state);
+      const becomesAbsent = isAbsent(state) && !keyFiles.isAbsent(token);
+      await inTurn('change', async () => {
+        if (becomesAbsent) await removed.add([key]);
+        await keyFiles.save(key, token, bytes, { shard, alarm }, appends);
+      });
     },
     remove: (key, token) =>
       inTurn('change', async () => {
@@ -91,6 +99,5 @@ export function files(folder: string): Storage {
     keys: async (name) =>
       await keysOf(join(root, 'keys'), name, (await alarms.isComplete()) ? await removed.all() : undefined),
     close: async () => alarms.close(),
-  };
-  return { ...storage, place: root };
+  });
 }

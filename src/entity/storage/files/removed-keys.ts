@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { collect, isDone, list, makeFolder, readIfThere } from './disk.ts';
 import { dropFence, PROGRAM, takeFence } from './fence.ts';
 import { pathOf } from './names.ts';
-import { REMOVED, readLine } from './state-file.ts';
+import { isAbsentHead, REMOVED, readLine } from './state-file.ts';
 
 const DAY_MS = 86_400_000;
 const KEEP_MS = 30 * DAY_MS;
@@ -66,7 +66,9 @@ export class RemovedKeys {
 
   async #delete(key: string): Promise<void> {
     const file = pathOf(join(this.#root, 'keys'), key);
-    if ((await readLine(file)) !== REMOVED) return;
+    const line = await readLine(file);
+    if (isAbsentHead(line)) return await this.add([key]);
+    if (line !== REMOVED) return;
     const open = pathOf(join(this.#root, 'open'), key);
     const { mtimeMs } = await stat(file);
     // A process may be using the key again, or it was removed a second time, or restored from a copy.

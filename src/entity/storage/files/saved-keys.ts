@@ -1,11 +1,11 @@
 /** Finds saved keys without opening them. */
-import { stat } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { SaveDetails } from '../index.ts';
-import { collect, isCode, list, listFiles } from './disk.ts';
+import { collect, list, listFiles } from './disk.ts';
 import { peek, readKey } from './format-1.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
-import { parseHead, REMOVED, readLine } from './state-file.ts';
+import { isAbsentHead, parseFile, parseHead, REMOVED, readLine } from './state-file.ts';
 
 /** Returns undefined if the key has no saved state. @throws Error if the file is damaged */
 export async function detailsOf(keysAt: string, key: string): Promise<SaveDetails | undefined> {
@@ -14,7 +14,9 @@ export async function detailsOf(keysAt: string, key: string): Promise<SaveDetail
 
 async function detailsAt(path: string): Promise<SaveDetails | undefined> {
   const line = await readLine(path);
-  return line === undefined ? await peek(path) : parseHead(path, line)?.details;
+  if (line === undefined) return await peek(path);
+  const head = parseHead(path, line);
+  return head && (head.details ?? parseFile(path, await readFile(path)).details);
 }
 
 /**
@@ -46,15 +48,9 @@ export async function keysOf(
   return keys.concat(others);
 }
 
-/** Looks only at the size of a file, because this is faster. */
 async function hasState(path: string): Promise<boolean> {
-  try {
-    const found = await stat(path);
-    return found.isDirectory() ? (await peek(path)) !== undefined : found.size !== REMOVED.length;
-  } catch (error) {
-    if (isCode(error, 'ENOENT')) return false;
-    throw error;
-  }
+  const line = await readLine(path);
+  return line === undefined ? (await peek(path)) !== undefined : line !== REMOVED && !isAbsentHead(line);
 }
 
 /** Returns the whole key of a file whose name is a hash, or undefined if the file is damaged. */
@@ -70,11 +66,11 @@ async function hashedKey(path: string): Promise<string | undefined> {
 /**
  * Calls `see` for each key. Skips damaged files, whose keys report the damage when they are opened.
  *
- * @param see - gets no details if the key has no state
+ * @param see - gets no details if the key has no file or was removed
  */
 export async function eachKey(
   keysAt: string,
-  see: (key: string, details: SaveDetails | undefined) => Promise<void>,
+  see: (key: string, details: SaveDetails | undefined, exists: boolean) => Promise<void>,
 ): Promise<void> {
   for (const entity of (await list(keysAt)).filter(isName)) {
     const folder = join(keysAt, entity);
@@ -85,7 +81,9 @@ export async function eachKey(
       const [first, last] = [textOf(entity), name === SINGLETON ? '' : textOf(name)];
       const isWhole = first !== undefined && last !== undefined;
       const key = isWhole ? (name === SINGLETON ? first : `${first}/${last}`) : await hashedKey(path);
-      if (key !== undefined) await see(key, details);
+      // An absent key always has an alarm.
+      const exists = details !== undefined && (details.alarm === undefined || (await hasState(path)));
+      if (key !== undefined) await see(key, details, exists);
     });
   }
 }

@@ -4,15 +4,19 @@
  * ```text
  * beamish-files 2 HASH 17 1767222000000        format, hash of all that follows, shard, next alarm or "-"
  * beamish-files 2 removed                      the whole file of a removed key
+ * beamish-files 3 ID saved -                   format, random id, "saved" or "absent". Then: frames.ts
  * ```
  *
  * If the name of the file is a hash, the line ends with the key, in quotes. Programs compare this line to
  * notice that somebody has replaced the file.
  */
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { open } from 'node:fs/promises';
+import { APPENDED_FORMAT } from '../appended.ts';
 import type { SaveDetails } from '../index.ts';
+import { detailsIn, isOfAbsentKey } from '../journal.ts';
 import { isCode } from './disk.ts';
+import { completeWrites, ID_BYTES } from './frames.ts';
 import { isHashed } from './names.ts';
 
 export const FORMAT = 2;
@@ -26,16 +30,30 @@ export const REMOVED = `${BEGIN} ${FORMAT} removed\n`;
 const HEAD_BYTES = 256;
 
 export interface Head {
-  readonly details: SaveDetails;
+  /** Undefined in format 3, where each write has them. */
+  readonly details: SaveDetails | undefined;
   /** The whole key, if the name of the file is a hash. */
   readonly key: string | undefined;
 }
 
 /** Returns the first line of the file of a key. */
 export function headOf(key: string, { shard, alarm }: SaveDetails, state: Uint8Array): string {
-  const rest = `${shard} ${alarm ?? '-'}${isHashed(key) ? ` ${JSON.stringify(key)}` : ''}\n`;
+  const rest = `${shard} ${alarm ?? '-'}${endOfLine(key)}`;
   return `${BEGIN} ${FORMAT} ${hashOf(rest, state)} ${rest}`;
 }
+
+/** Returns the first line of a new file with this journal. */
+export function journalHeadOf(key: string, journal: Buffer): string {
+  const id = randomBytes(ID_BYTES).toString('hex');
+  return `${BEGIN} ${APPENDED_FORMAT} ${id} ${isOfAbsentKey(journal) ? 'absent' : 'saved'} -${endOfLine(key)}`;
+}
+
+const endOfLine = (key: string): string => (isHashed(key) ? ` ${JSON.stringify(key)}\n` : '\n');
+
+export const idIn = (line: string): Buffer => Buffer.from(line.split(' ', 3)[2]!, 'hex');
+
+/** Whether the file has only the receipts of a key that does not exist. */
+export const isAbsentHead = (line: string | undefined): boolean => line?.split(' ', 4)[3] === 'absent';
 
 /**
  * Returns undefined if the key was removed.
@@ -44,32 +62,44 @@ export function headOf(key: string, { shard, alarm }: SaveDetails, state: Uint8A
 export function parseHead(file: string, line: string): Head | undefined {
   const [begin, format, , shard, alarm, ...key] = line.slice(0, -1).split(' ');
   if (begin !== BEGIN || !line.endsWith('\n')) throw damaged(file, 'it does not begin with a complete line');
-  if (Number(format) !== FORMAT)
+  const isJournal = Number(format) === APPENDED_FORMAT && (shard === 'saved' || shard === 'absent');
+  if (Number(format) !== FORMAT && !isJournal)
     throw new Error(
       `${file} has format ${format}, which only newer releases of Beamish can read. Update Beamish in this program`,
     );
   if (line === REMOVED) return undefined;
   return {
-    details: { shard: Number(shard), alarm: alarm === '-' ? undefined : Number(alarm) },
+    details: isJournal
+      ? undefined
+      : { shard: Number(shard), alarm: alarm === '-' ? undefined : Number(alarm) },
     key: key.length === 0 ? undefined : (JSON.parse(key.join(' ')) as string),
   };
 }
 
-/** Returns the parts of a whole file. `state` is undefined if the key was removed. */
+/**
+ * Returns the parts of a whole file. `state` is an encoded state or a journal, or undefined if the key was
+ * removed.
+ */
 export function parseFile(
   file: string,
   bytes: Buffer,
-): { readonly line: string; readonly head: Head | undefined; readonly state: Buffer | undefined } {
+): { readonly line: string; readonly details?: SaveDetails; readonly state?: Buffer } {
   if (bytes.length === 0) throw damaged(file, 'it is empty');
   const end = bytes.indexOf('\n') + 1;
   const line = bytes.toString('utf8', 0, end);
   const head = parseHead(file, line);
-  if (head === undefined) return { line, head, state: undefined };
+  if (head === undefined) return { line };
   const state = bytes.subarray(end);
+  if (head.details === undefined) {
+    const id = idIn(line);
+    const journal = id.length === ID_BYTES ? completeWrites(id, state) : undefined;
+    if (journal === undefined) throw damaged(file, 'one of its writes does not match its hash');
+    return { line, details: detailsIn(journal), state: journal };
+  }
   const [begin = '', format = '', hash = ''] = line.split(' ', 3);
   if (hashOf(line.slice(begin.length + format.length + hash.length + 3), state) !== hash)
     throw damaged(file, 'its content does not match its hash');
-  return { line, head, state };
+  return { line, details: head.details, state };
 }
 
 /** Returns undefined if there is no such file. */

@@ -1,0 +1,282 @@
+/**
+ * Runs the handlers of an entity with `state`, one at a time, and tells the code of the running handler from
+ * the code beside it.
+ *
+ * That is only hard while a handler awaits: a generator or a timer may run meanwhile. An `AsyncLocalStorage`
+ * tells them apart. It costs time, so it marks only generators, and the handlers of entities that use
+ * `self.commit()`. Other code that runs while a handler awaits counts as a part of that handler.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { isOwnExit } from '../../actor/behaviour.ts';
+import { isPromise } from '../../platform/listeners.ts';
+import { currentScope } from '../../platform/scope.ts';
+import { copyOf } from '../../term/copy.ts';
+import type { Life } from '../key/key-state.ts';
+import { Due } from '../key/own-messages.ts';
+import type { Receipt } from '../storage/appended.ts';
+import type { CommittedState } from './committed-state.ts';
+import type { Output } from './gate.ts';
+
+/** One run of a handler. */
+export interface Handler {
+  /** Must make the commit point. If it throws, the handler counts as failed. */
+  returned(value: unknown): unknown;
+  /** Called after the undo. */
+  thrown(error: unknown): unknown;
+  /** Returns the receipt for a commit point in the middle of the handler. */
+  readonly begun?: ((hasChanged: boolean) => Receipt | undefined) | undefined;
+}
+
+/** Marks the code of streams. */
+const BESIDE = {};
+const origins = new AsyncLocalStorage<object>();
+/** Whether the handlers of an entity are marked, by its setup. */
+const marking = new WeakMap<object, { isOn: boolean }>();
+
+/** How long `commit` waits for an unmarked handler before it assumes that this handler awaits it. */
+const UNMARKED_MS = 1_000;
+/** With more outputs at the gate, the next handler waits for the storage. Meanwhile, the mailbox fills. */
+const MAX_OUTPUTS = 20_000;
+
+export const beside = <T>(run: () => T): T => origins.run(BESIDE, run);
+
+export class Handlers {
+  readonly #life: Life;
+  readonly #state: CommittedState;
+  readonly #marking: { isOn: boolean };
+  #running: Handler | undefined;
+  #setup: Handler | undefined;
+  /** Whether the running handler has returned a promise. */
+  #isAwaiting = false;
+  /** The calls of `commit` that wait for their turn. They need no mailbox, so they also run during a move. */
+  readonly #waiting: Output[] = [];
+  #isServing = false;
+  #isClosed = false;
+
+  constructor(life: Life, setup: object, state: CommittedState) {
+    this.#life = life;
+    this.#state = state;
+    if (!marking.has(setup))
+      marking.set(setup, { isOn: /\bcommit\b/.test(Function.prototype.toString.call(setup)) });
+    this.#marking = marking.get(setup)!;
+  }
+
+  get isInSetup(): boolean {
+    return this.#running !== undefined && this.#running === this.#setup;
+  }
+
+  /** Whether a stream runs while a handler awaits. It must not see the changes of that handler. */
+  get isBesideHandler(): boolean {
+    return this.#isAwaiting && origins.getStore() === BESIDE;
+  }
+
+  get isInHandler(): boolean {
+    return this.#running !== undefined && !this.isBesideHandler;
+  }
+
+  runSetup(setup: () => unknown): unknown {
+    const thrown = (error: unknown): never => {
+      this.close();
+      throw error;
+    };
+    this.#setup = { ...this.#plain(), thrown };
+    return this.#run(setup, this.#setup);
+  }
+
+  /** Returns a handler whose result and errors go to the code that runs it. */
+  #plain(): Handler {
+    return {
+      returned: (value) => {
+        this.#state.commit();
+        return value;
+      },
+      thrown: (error) => {
+        throw error;
+      },
+    };
+  }
+
+  /**
+   * Returns the result of `returned` or `thrown`. If that is a promise, the next message must wait for it.
+   */
+  run(work: () => unknown, handler: Handler = this.#plain()): unknown {
+    const { listener } = this.#life.process.system.calls.pending;
+    if (listener !== undefined && this.#state.isDirty) this.#stray('has changed self.state');
+    return this.#run(work, handler);
+  }
+
+  #run(work: () => unknown, handler: Handler): unknown {
+    this.#running = handler;
+    let result: unknown;
+    try {
+      result = this.#marking.isOn ? origins.run(handler, work) : work();
+    } catch (error) {
+      return this.#end(handler, false, error);
+    }
+    if (!isPromise(result)) return this.#end(handler, true, result);
+    this.#isAwaiting = true;
+    return result.then(
+      (value) => this.#end(handler, true, value),
+      (error) => this.#end(handler, false, error),
+    );
+  }
+
+  #end(handler: Handler, hasReturned: boolean, outcome: unknown): unknown {
+    // An exit signal has ended the process in the middle of this handler.
+    if (this.#running !== handler) return undefined;
+    let result: unknown;
+    try {
+      result = this.#settle(handler, hasReturned, outcome);
+    } finally {
+      this.#running = undefined;
+      this.#isAwaiting = false;
+    }
+    if (this.#waiting.length > 0) this.#serve();
+    const { gate } = this.#state;
+    return gate.length > MAX_OUTPUTS ? gate.emptied().then(() => result) : result;
+  }
+
+  #settle(handler: Handler, hasReturned: boolean, outcome: unknown): unknown {
+    let error = outcome;
+    try {
+      if (hasReturned) return handler.returned(outcome);
+    } catch (thrown) {
+      error = thrown;
+    }
+    this.#state.undo();
+    if (isOwnExit(this.#life.process, error)) throw error;
+    return handler.thrown(error);
+  }
+
+  /**
+   * Undoes the running handler. Its code may go on, so nothing commits afterwards. Returns whether that is
+   * so.
+   */
+  interrupt(): boolean {
+    if (this.#running === undefined) return this.#isClosed;
+    this.#state.undo();
+    this.close();
+    return true;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#running = undefined;
+    this.#isAwaiting = false;
+    for (const commit of this.#waiting.splice(0)) commit.drop!(undefined);
+  }
+
+  // ---- For `self` ----
+
+  output(output: Output): void {
+    if (this.isInHandler) this.#state.gate.hold(output);
+    else if (!this.#isClosed) this.#state.gate.pass(output);
+  }
+
+  /** For a change that only a handler may make. */
+  change(what: string, change: () => void): void {
+    if (this.isInHandler) change();
+    else if (!this.#isClosed) {
+      this.#stray(what);
+      this.commit(change).catch(() => {});
+    }
+  }
+
+  #stray(what: string): void {
+    const { process, fullKey } = this.#life;
+    const text = `${fullKey} ${what} outside of a handler, for example in a timer or a generator. Use self.commit(() => …) there`;
+    process.system.calls.pending.listener?.strayed(text);
+    process.system.logger.oncePerHour('process', 'change outside of a handler', text, 'warn');
+  }
+
+  /** For a method of `self` that works in a handler and beside it. */
+  changeOrCommit(change: () => void): Promise<void> {
+    if (!this.isInHandler) return this.commit(change);
+    change();
+    return Promise.resolve();
+  }
+
+  save(): Promise<void> {
+    if (!this.isInHandler) return this.commit(() => {});
+    try {
+      this.#state.keep();
+      this.#state.commit(this.#running!.begun);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    return this.#state.durable();
+  }
+
+  commit<T>(change: () => T): Promise<T> {
+    const { process } = this.#life;
+    const state = this.#state;
+    const scope = currentScope();
+    const origin = origins.getStore();
+    const wasMarking = this.#marking.isOn;
+    this.#marking.isOn = true;
+    const promise = new Promise<T>((resolve, reject) => {
+      // The end of a process is no fault of the code that has not awaited this.
+      const drop = (): void => {
+        queueMicrotask(() => void promise.catch(() => {}));
+        reject(state.lostError());
+      };
+      const work = (): T[] => {
+        const result = change();
+        if (!isPromise(result)) return [copyOf(result)];
+        result.then(undefined, () => {});
+        throw new TypeError(
+          'the function of self.commit() must be synchronous. Await first, and then commit the result',
+        );
+      };
+      const commit = ([result]: T[]): void => {
+        state.commit(this.#running!.begun);
+        state.gate.pass({ send: () => resolve(result!), drop });
+      };
+      const request: Output = {
+        send: () => scope.run(() => this.run(work, { returned: commit, thrown: reject })),
+        drop,
+      };
+      /** The running handler may await this call. It would never end if this waited for it. */
+      const joinRunning = (): void => {
+        const at = this.#waiting.indexOf(request);
+        if (at < 0 || this.#running !== handler) return;
+        this.#waiting.splice(at, 1);
+        try {
+          commit(scope.run(work));
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const handler = this.#running;
+      if (this.#isClosed) return drop();
+      this.#waiting.push(request);
+      if (handler === undefined) this.#serve();
+      else if (origin === handler) queueMicrotask(joinRunning);
+      else if (!wasMarking && origin !== BESIDE) process.system.clock.setTimeout(joinRunning, UNMARKED_MS);
+    });
+    return promise;
+  }
+
+  #serve(): void {
+    if (this.#isServing) return;
+    const life = this.#life;
+    const { process } = life;
+    this.#isServing = true;
+    try {
+      while (this.#waiting.length > 0 && this.#running === undefined) {
+        if (this.#state.isRemoved || this.#state.gate.failure !== undefined)
+          this.#waiting.shift()!.drop!(undefined);
+        else if (life.beginsHandler()) this.#waiting.shift()!.send();
+        else {
+          // The process takes its next message when it has a lease again.
+          process.post(new Due(() => this.#serve()));
+          break;
+        }
+      }
+    } catch (error) {
+      // The function has called `self.exit()`.
+      process.system.fail(process, error);
+    }
+    this.#isServing = false;
+  }
+}

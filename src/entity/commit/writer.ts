@@ -1,0 +1,106 @@
+/**
+ * One key with `state` in its storage. One write is in flight, and the next one carries all commit points
+ * that were made meanwhile. After a write has failed, it writes nothing more.
+ */
+import { firstAlarm } from '../key/alarms.ts';
+import { type Envelope, ONLY_IF_STORED, open, pack, type Rules, survivor } from '../key/envelope.ts';
+import type { Life, StateOwner } from '../key/key-state.ts';
+import type { AppendingStorage, FindReceipt } from '../storage/appended.ts';
+import type { Gate } from './gate.ts';
+
+export interface Written {
+  /** Returns the last commit point, or undefined if nothing is left to store. */
+  take(isWhole: boolean): Envelope | undefined;
+  written(envelope: Envelope | undefined): void;
+  failed(error: unknown): void;
+}
+
+/** A key that does not exist is started when its last receipt has expired, and then removed. */
+export const wakeMsOf = (envelope: Envelope): number | undefined =>
+  envelope.lists?.isAbsent ? envelope.lists.receiptsUntilMs : firstAlarm(envelope);
+
+export class Writer {
+  /** Undefined if the storage needs whole values. */
+  findReceipt: FindReceipt | undefined;
+  /** Whether the storage has a value for the key. */
+  isStored = false;
+  readonly #life: Life;
+  readonly #owner: StateOwner;
+  readonly #storage: AppendingStorage;
+  readonly #gate: Gate;
+  readonly #source: Written;
+  #token: unknown;
+  #isWriting = false;
+
+  constructor(life: Life, owner: StateOwner, gate: Gate, source: Written) {
+    this.#life = life;
+    this.#owner = owner;
+    this.#storage = owner.storage!;
+    this.#gate = gate;
+    this.#source = source;
+  }
+
+  /** Each call makes the earlier token invalid. */
+  async open(isWhole: boolean): Promise<Envelope | undefined> {
+    const { fullKey } = this.#life;
+    const toAppend = !isWhole && this.#owner.appends;
+    const opened = await (toAppend ? this.#storage.open(fullKey, true) : this.#storage.open(fullKey));
+    this.#token = opened.token;
+    this.findReceipt = toAppend ? opened.findReceipt : undefined;
+    const stored = open(opened.state);
+    this.isStored = stored !== undefined;
+    return stored;
+  }
+
+  /** Returns what the storage has, after it has got what it lacks of the states of earlier processes. */
+  async load(states: readonly Envelope[], rules: Rules): Promise<Envelope | undefined> {
+    if (states.every((state) => state === ONLY_IF_STORED)) return await this.open(false);
+    const stored = await this.open(true);
+    const chosen = survivor(states, rules, { state: stored, isCopy: this.#owner.copiesStates });
+    if (chosen !== stored && chosen !== ONLY_IF_STORED) await this.#save(chosen!, false);
+    return await this.open(false);
+  }
+
+  async remove(): Promise<void> {
+    await this.#storage.remove(this.#life.fullKey, this.#token);
+    this.isStored = false;
+  }
+
+  #save(envelope: Envelope, appends: boolean): Promise<void> {
+    const { key, fullKey } = this.#life;
+    const details = {
+      shard: this.#owner.shardOf(key),
+      alarm: wakeMsOf(envelope),
+      ...(appends && { appends }),
+    };
+    return this.#storage.save(fullKey, pack(envelope), this.#token, details);
+  }
+
+  /** Called after a commit point that has changed something. The handlers of this turn share the write. */
+  request(): void {
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    this.#life.process.system.clock.setImmediate(() => void this.#write());
+  }
+
+  async #write(): Promise<void> {
+    const gate = this.#gate;
+    if (gate.failure !== undefined) return;
+    const { committed } = gate;
+    const appends = this.findReceipt !== undefined;
+    let envelope: Envelope | undefined;
+    try {
+      envelope = this.#source.take(!appends);
+      await (envelope === undefined ? this.remove() : this.#save(envelope, appends));
+    } catch (error) {
+      if (gate.failure === undefined) this.#source.failed(error);
+      return;
+    }
+    if (gate.failure !== undefined) return;
+    this.isStored = envelope !== undefined;
+    this.#isWriting = false;
+    this.#source.written(envelope);
+    if (gate.committed > committed) this.request();
+    gate.written(committed);
+  }
+}

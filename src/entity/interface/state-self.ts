@@ -1,0 +1,61 @@
+import type { ActorBehaviour } from '../../actor/behaviour.ts';
+import { checkFunction, isPlain, show, wrongOption } from '../../checks.ts';
+import { OptionsError } from '../../errors.ts';
+import type { Process } from '../../process/index.ts';
+import type { CommittedState } from '../commit/committed-state.ts';
+import { EntitySelf } from './self.ts';
+
+/**
+ * The `self` of an entity with the option `state`. What it sends leaves only when the changes before it are
+ * durable, and is dropped if the handler throws.
+ */
+export class StateSelf<State extends object = object> extends EntitySelf<State> {
+  readonly #entity: CommittedState;
+
+  /** @internal */
+  constructor(process: Process, behaviour: ActorBehaviour, entity: CommittedState) {
+    super(process, behaviour, entity);
+    this.#entity = entity;
+  }
+
+  /**
+   * The state of this key: plain data, which handlers change or replace. The end of a handler stores its
+   * changes, and an error undoes them. Code beside the handlers may read it, and changes it with `commit()`.
+   */
+  get state(): State {
+    const entity = this.#entity;
+    return (entity.handlers.isBesideHandler && entity.isDirty ? entity.committed() : entity.value) as State;
+  }
+
+  set state(state: State) {
+    if (!isPlain(state)) throw wrongOption('state', 'a plain object', show(state));
+    this.#entity.handlers.change('has replaced self.state', () => {
+      this.#entity.value = state;
+    });
+  }
+
+  /**
+   * Runs a synchronous function as a handler, for code that runs beside the handlers: generators, timers and
+   * callbacks. Resolves with its result when its changes are durable. If it throws, they are undone.
+   *
+   * ```js
+   * for await (const token of model.stream(prompt)) await self.commit(() => tokens.push(token));
+   * ```
+   *
+   * If the running handler awaits it, the function is a part of that handler, followed by `save()`. An entity
+   * that calls it uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the program slower.
+   *
+   * @throws ExitError if the process ends first. The change may be stored then, or not
+   */
+  commit<T>(change: () => T): Promise<T> {
+    return this.#entity.handlers.commit(checkFunction('change', change));
+  }
+
+  /** An entity has either `state` or `onSave`. @throws OptionsError */
+  override onSave(_read: () => State): never {
+    throw new OptionsError(
+      'onSave',
+      `onSave: ${this.#entity.fullKey} has the option state, which is stored without it. Remove one of the two`,
+    );
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * A value of format 3 as bytes that grow at their end, for `memory()`, `copies()` and `files()`. Each write
+ * adds a head, and then its events and receipts. Each of these entries has a kind (1 byte), the length of its
+ * content (4), a tag (4), a number (8, a float), and the content. Numbers are big-endian.
+ *
+ * | kind | tag | number | content |
+ * |---|---|---|---|
+ * | 1, head; 2, head of an absent key | shard | next alarm, or NaN | the `Head` |
+ * | 3, event | position of its feed | number of the event | the `StoredEvent` |
+ * | 4, receipt | hash of its id | when it expires | the `Receipt` |
+ * | 5, frame | 0 | 0 | see `files/frames.ts` |
+ *
+ * The last head counts. When a journal has grown to three times its size, it is written anew without what
+ * no longer counts. So the average cost of a write does not depend on the size.
+ */
+import { hash } from 'node:crypto';
+import { type Appended, type Head, headOf, isAbsent, type Receipt, type StoredEvent } from './appended.ts';
+import type { SaveDetails } from './index.ts';
+import type { StateCodec } from './state-codec.ts';
+
+const [HEAD, ABSENT, EVENT, RECEIPT] = [1, 2, 3, 4];
+export const FRAME = 5;
+export const ENTRY_BYTES = 17;
+
+const GROWTH = 3;
+const SLACK_BYTES = 32_768;
+
+/** An encoded state begins with 0xC1. */
+export const isJournal = (bytes: Uint8Array): boolean => bytes[0]! <= FRAME;
+/** A journal is written anew when its key begins or ceases to exist, so the first head tells. */
+export const isOfAbsentKey = (bytes: Uint8Array): boolean => bytes[0] === ABSENT;
+
+export function entry(kind: number, tag: number, number: number, content: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(ENTRY_BYTES + content.length);
+  bytes[0] = kind;
+  bytes.writeUInt32BE(content.length, 1);
+  bytes.writeUInt32BE(tag, 5);
+  bytes.writeDoubleBE(number, 9);
+  bytes.set(content, ENTRY_BYTES);
+  return bytes;
+}
+
+export const endOf = (bytes: Buffer, at: number): number => at + ENTRY_BYTES + bytes.readUInt32BE(at + 1);
+const tagOf = (bytes: Buffer, at: number): number => bytes.readUInt32BE(at + 5);
+const numberOf = (bytes: Buffer, at: number): number => bytes.readDoubleBE(at + 9);
+const hashOf = (id: string): number => Number.parseInt(hash('sha1', id).slice(0, 8), 16);
+
+export function contentAt<T>(codec: StateCodec, bytes: Buffer, at: number): T {
+  return codec.decode(bytes.subarray(at + ENTRY_BYTES, endOf(bytes, at))) as T;
+}
+
+/** Returns the entries of one write. */
+export function entriesOf(codec: StateCodec, value: Appended, { shard, alarm }: SaveDetails): Buffer {
+  return Buffer.concat([
+    entry(isAbsent(value) ? ABSENT : HEAD, shard, alarm ?? Number.NaN, codec.encode(headOf(value))),
+    ...value.events.map((event) => entry(EVENT, event[0], event[1], codec.encode(event))),
+    ...value.receipts.map((one) => entry(RECEIPT, hashOf(one.id), one.untilMs, codec.encode(one))),
+  ]);
+}
+
+function lastHead(bytes: Buffer): number {
+  let last = 0;
+  for (let at = 0; at < bytes.length; at = endOf(bytes, at)) if (bytes[at]! <= ABSENT) last = at;
+  return last;
+}
+
+export function detailsIn(bytes: Buffer): SaveDetails {
+  const at = lastHead(bytes);
+  const alarm = numberOf(bytes, at);
+  return { shard: tagOf(bytes, at), alarm: Number.isNaN(alarm) ? undefined : alarm };
+}
+
+/** Returns the last head, and the positions of the entries that count, first that of the head. */
+function liveIn(codec: StateCodec, bytes: Buffer): { readonly head: Head; readonly positions: number[] } {
+  const positions = [lastHead(bytes)];
+  const head = contentAt<Head>(codec, bytes, positions[0]!);
+  for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
+    const number = numberOf(bytes, at);
+    const isKept = bytes[at] === EVENT && number >= (head.feeds[tagOf(bytes, at)]?.first ?? Number.NaN);
+    if (isKept || (bytes[at] === RECEIPT && number > head.savedMs)) positions.push(at);
+  }
+  return { head, positions };
+}
+
+export function valueIn(codec: StateCodec, bytes: Buffer, withReceipts: boolean): Appended {
+  const { head, positions } = liveIn(codec, bytes);
+  const all = <T>(kind: number): T[] =>
+    positions.filter((at) => bytes[at] === kind).map((at) => contentAt<T>(codec, bytes, at));
+  return { ...head, events: all<StoredEvent>(EVENT), receipts: withReceipts ? all<Receipt>(RECEIPT) : [] };
+}
+
+export function compacted(codec: StateCodec, bytes: Buffer): Buffer {
+  const { positions } = liveIn(codec, bytes);
+  const live = Buffer.allocUnsafeSlow(positions.reduce((sum, at) => sum + endOf(bytes, at) - at, 0));
+  let length = 0;
+  for (const at of positions) length += bytes.copy(live, length, at, endOf(bytes, at));
+  return live;
+}
+
+/** What the owner of a journal keeps in memory: its size, and where its receipts are. */
+export class JournalIndex {
+  size = 0;
+  readonly #compactsAt: number;
+  readonly #isAbsent: boolean;
+  /** A hash table of pairs: the hash of an id, and the position of its entry. Position 0 is a free slot. */
+  #slots = new Uint32Array(8);
+  #receipts = 0;
+
+  /** @param isOwn - whether this owner has written the bytes. Otherwise its first write replaces them */
+  constructor(bytes: Buffer, isOwn: boolean) {
+    this.#compactsAt = isOwn ? GROWTH * bytes.length + SLACK_BYTES : 0;
+    this.#isAbsent = bytes[bytes[0] === FRAME ? endOf(bytes, 0) : 0] === ABSENT;
+    this.add(bytes);
+  }
+
+  /** Whether the entries of a write may be appended. If not, the journal must be compacted with them. */
+  takes(entries: Buffer): boolean {
+    return this.size + entries.length <= this.#compactsAt && isOfAbsentKey(entries) === this.#isAbsent;
+  }
+
+  add(entries: Buffer): void {
+    for (let at = 0; at < entries.length; at = endOf(entries, at)) {
+      if (entries[at] !== RECEIPT) continue;
+      this.#receipts += 1;
+      if (3 * this.#receipts > this.#slots.length) this.#grow();
+      this.#insert(tagOf(entries, at), this.size + at);
+    }
+    this.size += entries.length;
+  }
+
+  #grow(): void {
+    const old = this.#slots;
+    this.#slots = new Uint32Array(2 * old.length);
+    for (let at = 0; at < old.length; at += 2) if (old[at + 1] !== 0) this.#insert(old[at]!, old[at + 1]!);
+  }
+
+  #insert(tag: number, position: number): void {
+    const slots = this.#slots;
+    let at = (2 * tag) % slots.length;
+    while (slots[at + 1] !== 0) at = (at + 2) % slots.length;
+    slots[at] = tag;
+    slots[at + 1] = position;
+  }
+
+  /** Returns the positions of the receipts that may have this id, the latest first. */
+  positionsOf(id: string): number[] {
+    const [slots, tag] = [this.#slots, hashOf(id)];
+    const positions: number[] = [];
+    for (let at = (2 * tag) % slots.length; slots[at + 1] !== 0; at = (at + 2) % slots.length)
+      if (slots[at] === tag) positions.push(slots[at + 1]!);
+    return positions.sort((one, other) => other - one);
+  }
+}
+
+/** How many bytes are in use, of each buffer that `extended` has made. */
+const used = new WeakMap<ArrayBufferLike, number>();
+
+/** Like `Buffer.concat`, but it leaves room, so that the next call need not copy the result. */
+export function extended(bytes: Uint8Array, more: Uint8Array): Buffer {
+  const length = bytes.length + more.length;
+  let { buffer } = bytes;
+  if (used.get(buffer) !== bytes.length || length > buffer.byteLength) {
+    buffer = new ArrayBuffer(Math.ceil(1.5 * length));
+    new Uint8Array(buffer).set(bytes);
+  }
+  used.set(buffer, length);
+  const result = Buffer.from(buffer, 0, length);
+  result.set(more, bytes.length);
+  return result;
+}
+
+/** A journal in memory. */
+export class Journal {
+  bytes: Buffer;
+  readonly #codec: StateCodec;
+  #index: JournalIndex;
+
+  constructor(codec: StateCodec, bytes: Uint8Array, isOwn: boolean) {
+    this.#codec = codec;
+    this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#index = new JournalIndex(this.bytes, isOwn);
+  }
+
+  /** Returns false if the journal was compacted, so that its earlier bytes have changed. */
+  append(entries: Buffer): boolean {
+    if (this.#index.takes(entries) && this.bytes.length + entries.length <= this.#codec.maxBytes) {
+      this.bytes = extended(this.bytes, entries);
+      this.#index.add(entries);
+      return true;
+    }
+    this.bytes = compacted(this.#codec, Buffer.concat([this.bytes, entries]));
+    this.#index = new JournalIndex(this.bytes, true);
+    return false;
+  }
+
+  value(withReceipts: boolean): Appended {
+    return valueIn(this.#codec, this.bytes, withReceipts);
+  }
+
+  findReceipt(id: string): Receipt | undefined {
+    const receipts = this.#index.positionsOf(id).map((at) => contentAt<Receipt>(this.#codec, this.bytes, at));
+    return receipts.find((receipt) => receipt.id === id);
+  }
+}

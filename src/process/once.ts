@@ -1,0 +1,68 @@
+/**
+ * The idempotency key of a call. The router repeats such a call when its answer is lost, and the entity
+ * answers a repetition from its receipt (`entity/commit/`).
+ *
+ * Between nodes, the request is `{'$beamish:once', Id, KeepMs, IsExplicit, Request}`. A release that does not
+ * know this form finds no such method, and so refuses the call.
+ */
+import { hash } from 'node:crypto';
+import { atom } from '../term/atom.ts';
+import { Tuple, tuple } from '../term/tuple.ts';
+
+export const ONCE = atom('$beamish:once');
+/** The call has committed, but no answer was stored. */
+export const IDEMPOTENCY_BEGUN = atom('idempotency_begun');
+export const IDEMPOTENCY_CONFLICT = atom('idempotency_conflict');
+export const IDEMPOTENCY_UNSUPPORTED = atom('idempotency_unsupported');
+
+/** How long a call without a timeout is repeated. */
+export const LONGEST_REPEAT_MS = 86_400_000;
+/** An earlier attempt can arrive this late: it may sit in a connection until the ticks close that. */
+const LATE_MS = 120_000;
+/** A longer key is stored as its hash. */
+const LONGEST_ID = 100;
+
+export class Once {
+  readonly id: string;
+  /** How long the receipt is needed. */
+  readonly keepMs: number;
+  /** False for the keys that `retry` makes. */
+  readonly isExplicit: boolean;
+  /** Until when the call is repeated, on the clock of this node. */
+  readonly untilMs: number;
+  /** Whether an earlier attempt may have run. */
+  mayHaveRun = false;
+  /** How often the storage has failed for it. */
+  failures = 0;
+
+  constructor(id: string, keepMs: number, isExplicit: boolean, nowMs: number) {
+    this.id = id;
+    this.keepMs = keepMs;
+    this.isExplicit = isExplicit;
+    this.untilMs = nowMs + keepMs - LATE_MS;
+  }
+
+  /** @param origin - keeps the keys of the program, of `retry` and of each browser user apart */
+  static of(origin: string, key: string, isExplicit: boolean, timeoutMs: number, nowMs: number): Once {
+    const id = `${origin}:${key}`;
+    const repeatMs = timeoutMs === Number.POSITIVE_INFINITY ? LONGEST_REPEAT_MS : Math.ceil(timeoutMs);
+    return new Once(
+      id.length > LONGEST_ID ? hash('sha256', id, 'base64') : id,
+      repeatMs + LATE_MS,
+      isExplicit,
+      nowMs,
+    );
+  }
+
+  /** Returns the key of a request, if it has one, and the request without it. */
+  static unwrap(request: unknown, nowMs: number): readonly [Once | undefined, unknown] {
+    if (!(request instanceof Tuple) || request.elements[0] !== ONCE) return [undefined, request];
+    const [, id, keepMs, isExplicit, inner] = request.elements;
+    const isRight = typeof id === 'string' && Number.isFinite(keepMs) && typeof isExplicit === 'boolean';
+    return isRight ? [new Once(id, keepMs as number, isExplicit, nowMs), inner] : [undefined, request];
+  }
+
+  wrap(request: unknown): Tuple {
+    return tuple(ONCE, this.id, this.keepMs, this.isExplicit, request);
+  }
+}
