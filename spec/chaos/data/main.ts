@@ -4,6 +4,8 @@
  * Meanwhile, programs are killed, suspended and restarted, the network is cut, and disks are full. Each round has its own keys. At its end,
  * the whole history of each key must agree with what `examples/entities/README.md` promises. The exit code is 1 if one does not.
  *
+ * The entities have `state` and a feed, and two of three calls have `retry`. With `--onSave`, they use `self.save()` instead.
+ *
  * `sqlite()` takes part if this Node.js has it (22.13 or later), and `examples/postgres` if a server is installed. Needs root, Linux and
  * `nft`.
  */
@@ -51,6 +53,7 @@ const { values } = parseArgs({
     plan: { type: 'string' },
     minutes: { type: 'string', default: '60' },
     seed: { type: 'string', default: '1' },
+    onSave: { type: 'boolean', default: false },
   },
 });
 const [minutes, seed] = [Number(values.minutes), Number(values.seed)];
@@ -74,7 +77,12 @@ network.open();
 for (const disk of Object.values(DISKS)) mountDisk(disk, '32m');
 endDatabase = await startDatabase(network, PROGRAMS);
 const database = endDatabase === undefined ? '' : network.address(PROGRAMS);
-programs = new Programs(network, [database, process.execPath, await bundle('data/program')]);
+programs = new Programs(network, [
+  database,
+  process.execPath,
+  await bundle('data/program'),
+  values.onSave ? 'onSave' : 'state',
+]);
 const faults = new Faults(network, programs, random.fork('faults'));
 const storages: StorageName[] = ['files', 'copies', 'none'];
 if (process.getBuiltinModule('node:sqlite') !== undefined) storages.push('sqlite');

@@ -1,7 +1,7 @@
 /**
  * One of the programs of the plan `data`. It hosts an entity for each storage. Each line on stdin is a `Request`, which the program carries
  * out, and answers with a line on stdout, an `Answer`. Arguments: its name, the address of the database (or nothing), and the names of the
- * other programs.
+ * other programs. Before these stands `state` or `onSave`: how the entities with a storage keep their numbers.
  */
 import { createInterface } from 'node:readline';
 import {
@@ -40,11 +40,12 @@ const CALL_LIMIT_MS = 10_000;
 const DRAIN_MS = 30_000;
 const TICK_MS = 250;
 const LATEST_ALARM_S = 30;
+const KEEP = 20;
 
-const [name = '', database = '', ...others] = process.argv.slice(2);
+const [kind, name = '', database = '', ...others] = process.argv.slice(2);
 
 /** Keeps a list of numbers. If a save fails, the process crashes, and the next one loads the last saved list. */
-const numbers = (storageName: StorageName, options: EntityOptions<number[]>) =>
+const savedNumbers = (storageName: StorageName, options: EntityOptions) =>
   entity(
     storageName,
     (self: EntitySelf<number[]>, key: string, saved: number[] = []) => {
@@ -73,16 +74,59 @@ const numbers = (storageName: StorageName, options: EntityOptions<number[]>) =>
     },
     options,
   );
-type Numbers = ReturnType<typeof numbers>;
+type Numbers = ReturnType<typeof savedNumbers>;
+
+/** Does the same with `state`. Its feed gets each number too, so the two show whether each write was atomic. */
+const committedNumbers = (storageName: StorageName, options: EntityOptions) =>
+  entity(storageName, { ...options, state: { all: [] as number[] } }, (self, key) => {
+    const feed = self.feed<number>('numbers', { keep: KEEP });
+    const [events, last] = [feed.state().events.join(), self.state.all.slice(-KEEP).join()];
+    // `merge` unites the states, but not the feeds.
+    if (events !== last && options.merge === undefined) {
+      console.error(`${storageName}/${key} has the events ${events}, and the numbers ${last}`);
+      process.exit(1);
+    }
+    const add = (number: number): number[] => {
+      feed.push(number);
+      self.state.all.push(number);
+      return self.state.all;
+    };
+    self.onAlarm((name, { attempt }) => {
+      add(-Number(name));
+      if (attempt <= Number(name) % 3) throw new Error('the handler fails on purpose');
+      console.log(`${RANG}${storageName}/${key}`);
+    });
+    return {
+      read: () => self.state.all,
+      remind: (number: number) => {
+        void self.alarm({ in: 1_000 * (number % LATEST_ALARM_S) }, String(number));
+        return add(number);
+      },
+      remove: () => self.remove().then((): number[] => []),
+      add: (number: number) => {
+        const all = add(number);
+        if (isRefused(number)) throw new ReplyError('refused');
+        return all;
+      },
+    };
+  });
+const numbers = kind === 'state' ? committedNumbers : savedNumbers;
 
 const stored = (storageName: StorageName, storage: Storage) =>
   numbers(storageName, { storage, idleTimeout: IDLE_MS });
 const merge = (mine: number[], theirs: number[]): number[] => [...new Set([...mine, ...theirs])];
+const mergeStates = (mine: { all: number[] }, theirs: { all: number[] }) => ({
+  all: merge(mine.all, theirs.all),
+});
 
 const entities = [
   stored('files', files(DISKS.files)),
-  numbers('copies', { storage: copies(2), merge, idleTimeout: IDLE_MS }),
-  numbers('none', { merge }),
+  numbers('copies', {
+    storage: copies(2),
+    merge: kind === 'state' ? mergeStates : merge,
+    idleTimeout: IDLE_MS,
+  }),
+  savedNumbers('none', { merge }),
 ];
 if (process.getBuiltinModule('node:sqlite') !== undefined)
   entities.push(stored('sqlite', sqlite(`${DISKS.sqlite}/states.db`)));
@@ -105,7 +149,8 @@ const node = await startNode({
 
 async function answer({ id, storage, key, method, add }: Request): Promise<Answer> {
   try {
-    const client = node.client(entityAt<Numbers>(storage, key), { timeout: CALL_LIMIT_MS });
+    const retry = kind === 'state' && storage !== 'none' && id % 3 !== 0;
+    const client = node.client(entityAt<Numbers>(storage, key), { timeout: CALL_LIMIT_MS, retry });
     return { id, numbers: await client[method](add!) };
   } catch (error) {
     return { id, error: String(error) };
