@@ -10,8 +10,8 @@ import { promisify } from 'node:util';
 import { Pool } from 'pg';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgres } from '../../examples/postgres/storage.ts';
-import { storageCases } from '../../examples/postgres/storage-cases.ts';
 import { DEFAULT_CALL_TIMEOUT_MS } from '../../src/process/options.ts';
+import { storageCases } from '../../src/testing/index.ts';
 import { needs, postgresFolder } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
 
@@ -120,7 +120,7 @@ describe('examples/postgres, with a server', needs('PostgreSQL'), () => {
     rmSync(folder, { recursive: true });
   });
 
-  storageCases(() => postgres(pool));
+  for (const { name, run } of storageCases(() => postgres(pool))) it(name, run);
 
   it('works again after a restart of the database', async () => {
     const storage = postgres(pool);

@@ -11,9 +11,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { storageCases } from '../../examples/postgres/storage-cases.ts';
 import { losesCommits, Sharing } from '../../src/entity/storage/sqlite-sharing.ts';
 import { type EntitySelf, entity, FencedError, type Storage, sqlite, startNode } from '../../src/index.ts';
+import { storageCases } from '../../src/testing/index.ts';
 import { needsSqlite } from '../support/needs.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 
@@ -43,7 +43,7 @@ const save = async (storage: Storage, key: string, state: unknown): Promise<void
   storage.save(key, state, (await storage.open(key)).token, { shard: 1, alarm: undefined });
 
 describe('sqlite()', needsSqlite, () => {
-  storageCases(() => sqlite(join(folder, 'cases.db')), 20);
+  for (const { name, run } of storageCases(() => sqlite(join(folder, 'cases.db')), 20)) it(name, run);
 
   it('loses no acknowledged save of several programs that are killed', () =>
     expectKillsLoseNothing('sqlite', newFile()));

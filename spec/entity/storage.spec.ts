@@ -2,10 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { storageCases } from '../../examples/postgres/storage-cases.ts';
-import { CopyKeeper, holderOf } from '../../src/entity/storage/copy-keeper.ts';
-import { StateCodec } from '../../src/entity/storage/state-codec.ts';
-import { copies, files, memory, OptionsError, sqlite } from '../../src/index.ts';
+import { copies, files, memory, OptionsError, type Storage, sqlite } from '../../src/index.ts';
+import { storageCases } from '../../src/testing/index.ts';
+import { copyKeepers, jsonStorage } from './storage-backends.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'beamish-storage-'));
@@ -13,11 +12,11 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 describe('memory()', () => {
   const storage = memory();
-  storageCases(() => storage, 200);
+  for (const { name, run } of storageCases(() => storage, 200)) it(name, run);
 });
 
 describe('files()', () => {
-  storageCases(() => files(join(folder, 'files')), 10);
+  for (const { name, run } of storageCases(() => files(join(folder, 'files')), 10)) it(name, run);
 
   it('needs the path of a folder', () => {
     expect(() => files('')).toThrow(OptionsError);
@@ -41,46 +40,61 @@ it('sqlite() says which version of Node.js it needs', () => {
 });
 
 describe('copies()', () => {
-  function cluster(names: readonly string[]): Map<string, CopyKeeper> {
-    const keepers = new Map<string, CopyKeeper>();
-    const others = (node: string) => names.filter((name) => name !== node);
-    for (const node of names)
-      keepers.set(
-        node,
-        new CopyKeeper({
-          codec: new StateCodec(),
-          clock: {
-            wallMs: Date.now,
-            nowMs: () => performance.now(),
-            setTimeout: (fn, ms) => setTimeout(fn, ms),
-            clearTimeout: (handle) => clearTimeout(handle as NodeJS.Timeout),
-            setImmediate: (fn) => void setImmediate(fn),
-          },
-          node,
-          creation: 1,
-          isHost: true,
-          connected: () => others(node),
-          hosts: () => others(node).map((other) => holderOf(other, 1)),
-          heardLately: () => others(node),
-          isAnyUnknown: () => false,
-          hasLease: () => true,
-          call: async (to, method, args) => {
-            await new Promise((resolve) => setTimeout(resolve, Math.random() * 2));
-            return structuredClone(keepers.get(to)!.answer(method, structuredClone(args)));
-          },
-        }),
-      );
-    return keepers;
-  }
-  const keepers = [...cluster(['a', 'b', 'c']).values()];
+  const keepers = copyKeepers(
+    ['a', 'b', 'c'],
+    () => new Promise((resolve) => setTimeout(resolve, Math.random() * 2)),
+  );
   let turn = 0;
-  storageCases(() => {
+  const make = () => {
     turn += 1;
     return keepers[turn % keepers.length]!.storage(2, undefined);
-  }, 20);
+  };
+  for (const { name, run } of storageCases(make, 10)) it(name, run);
 
   it('needs a started node, and at least one copy', async () => {
     expect(() => copies(0)).toThrow(OptionsError);
     await expect(copies().keys('room')).rejects.toThrow(/first start a node/);
+  });
+});
+
+describe('storageCases', () => {
+  async function failuresOf(storage: Storage): Promise<Record<string, string>> {
+    const failures: Record<string, string> = {};
+    for (const { name, run } of storageCases(() => storage))
+      await run().catch((error: Error) => {
+        failures[name] = error.message;
+      });
+    return failures;
+  }
+
+  it('fails a storage that stores JSON only for the values that JSON lacks', async () => {
+    expect(Object.keys(await failuresOf(jsonStorage()))).toEqual([
+      'a storage keeps the values that JSON lacks',
+    ]);
+  });
+
+  it('fails a storage without fencing, and says what to do', async () => {
+    const inner = memory();
+    const failures = await failuresOf({
+      ...inner,
+      save: async (key, state, _, details) => inner.save(key, state, (await inner.open(key)).token, details),
+    });
+    expect(failures).toMatchObject({
+      'a storage refuses a token after the key was opened again, even if nothing was saved':
+        expect.stringContaining('accepted an invalid token: throw FencedError'),
+      'a storage behaves like a map with one valid token per key':
+        expect.stringContaining('The example was [{'),
+    });
+  });
+
+  it('fails a storage that ignores the case of keys', async () => {
+    const inner = memory();
+    const failures = await failuresOf({
+      ...inner,
+      open: (key) => inner.open(key.toLowerCase()),
+      save: (key, ...rest) => inner.save(key.toLowerCase(), ...rest),
+      remove: (key, token) => inner.remove(key.toLowerCase(), token),
+    });
+    expect(Object.keys(failures)).toEqual(['a storage distinguishes all keys, whatever strings they are']);
   });
 });

@@ -12,6 +12,7 @@
  *   steps.
  * - `explore` tests ordinary programs with random faults under many seeds, on all cores.
  * - `linearizable` checks the answers that concurrent clients got.
+ * - `storageCases` tests a storage backend of your own.
  * - `SimNetwork` and `simEnv` simulate only the network and the operating system, to test code that needs no
  *   whole node.
  *
@@ -83,3 +84,4 @@ export {
   randomPlan,
   shrinkPlan,
 } from './plan.ts';
+export { type StorageCase, storageCases } from './storage-cases.ts';
