@@ -1,5 +1,5 @@
 /** One conversation with a model. Its answer goes on without any page, and after a crash it begins again. */
-import { entity, type FeedState, files, ReplyError } from 'beamish';
+import { entity, ReplyError } from 'beamish';
 import { askModel, type Message } from './model.ts';
 
 export type Event =
@@ -9,71 +9,55 @@ export type Event =
   | { readonly type: 'text'; readonly text: string }
   | { readonly type: 'end'; readonly how: 'done' | 'stopped' | 'failed' };
 
-interface Saved {
-  readonly messages: Message[];
-  readonly events: FeedState<Event>;
-}
+export const Conversation = entity('conversation', { state: { messages: [] as Message[] } }, (self) => {
+  const events = self.feed<Event>('events', { keep: 10_000 });
+  let running: AbortController | undefined;
+  let content = '';
+  self.onStop(() => running?.abort());
+  self.signal.addEventListener('abort', () => running?.abort());
 
-export const Conversation = entity(
-  'conversation',
-  (self, _key, saved?: Saved) => {
-    const messages = saved?.messages ?? [];
-    const events = self.feed(saved?.events, { keep: 10_000 });
-    let running: AbortController | undefined;
-    self.onSave(() => ({ messages: [...messages], events: events.state() }));
-    self.onStop(() => running?.abort());
-    self.signal.addEventListener('abort', () => running?.abort());
+  const end = (how: 'done' | 'stopped' | 'failed') => {
+    running?.abort();
+    running = undefined;
+    self.state.messages.push({ role: 'assistant', content });
+    events.push({ type: 'end', how });
+  };
 
-    const tell = (event: Event) => {
-      events.push(event);
-      // The next text does not wait for the disk. One save takes all that has come meanwhile.
-      self.save().catch((error) => self.signal.aborted || console.error(error.message));
-    };
-
-    let content = '';
-    const end = (how: 'done' | 'stopped' | 'failed') => {
-      running?.abort();
-      running = undefined;
-      messages.push({ role: 'assistant', content });
-      tell({ type: 'end', how });
-    };
-
-    const answer = async () => {
-      running = new AbortController();
-      const { signal } = running;
-      content = '';
-      tell({ type: 'answer' });
-      try {
-        for await (const text of askModel(messages, signal)) {
-          signal.throwIfAborted();
+  const answer = async () => {
+    running = new AbortController();
+    const { signal } = running;
+    content = '';
+    events.push({ type: 'answer' });
+    // After its first `await`, this function runs beside the handlers, so its changes need `commit()`.
+    // It does not wait for the disk: one write takes all the text that has come meanwhile.
+    const commit = (change: () => void) => void self.commit(() => signal.aborted || change());
+    try {
+      for await (const text of askModel(self.state.messages, signal))
+        commit(() => {
           content += text;
-          tell({ type: 'text', text });
-        }
-        if (!signal.aborted) end('done');
-      } catch (error) {
-        if (signal.aborted) return;
-        console.error(`The model has failed: ${error}`);
-        end('failed');
-      }
-    };
+          events.push({ type: 'text', text });
+        });
+      commit(() => end('done'));
+    } catch (error) {
+      if (!signal.aborted) console.error(`The model has failed: ${error}`);
+      commit(() => end('failed'));
+    }
+  };
 
-    // The last process has ended in the middle of an answer.
-    if (messages.at(-1)?.role === 'user') void answer();
+  // The last process has ended in the middle of an answer.
+  if (self.state.messages.at(-1)?.role === 'user') void answer();
 
-    return {
-      ask: async (text: string) => {
-        if (typeof text !== 'string' || text === '') throw new ReplyError('Write a question.');
-        if (running !== undefined) throw new ReplyError('Wait for the answer, or stop it.');
-        messages.push({ role: 'user', content: text });
-        events.push({ type: 'question', text });
-        void answer();
-        await self.save();
-      },
-      stop: () => {
-        if (running !== undefined) end('stopped');
-      },
-      events: () => events.since(),
-    };
-  },
-  { storage: files('conversations') },
-);
+  return {
+    ask: (text: string) => {
+      if (typeof text !== 'string' || text === '') throw new ReplyError('Write a question.');
+      if (running !== undefined) throw new ReplyError('Wait for the answer, or stop it.');
+      self.state.messages.push({ role: 'user', content: text });
+      events.push({ type: 'question', text });
+      void answer();
+    },
+    stop: () => {
+      if (running !== undefined) end('stopped');
+    },
+    events: () => events.since(),
+  };
+});

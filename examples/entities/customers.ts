@@ -1,26 +1,18 @@
 /** One actor per customer. Start this program in several terminals. If you stop one, its customers move to the others. */
 import { createInterface } from 'node:readline/promises';
-import { type EntitySelf, entity, files, gossip, startNode } from 'beamish';
+import { entity, files, gossip, startNode } from 'beamish';
 
-const Customer = entity(
-  'customer',
-  (self: EntitySelf<string[]>, name: string, saved: string[] = []) => {
-    const orders = [...saved];
-    self.onSave(() => orders);
-    return {
-      order: async (item: string) => {
-        orders.push(item);
-        await self.save();
-        return `${name} has ordered ${orders.join(', ')} (on ${self.node})`;
-      },
-    };
+const Customer = entity('customer', { state: { orders: [] as string[] } }, (self, name) => ({
+  order: (item: string) => {
+    self.state.orders.push(item);
+    return `${name} has ordered ${self.state.orders.join(', ')} (on ${self.node})`;
   },
-  { storage: files('customers') },
-);
+}));
 
 const node = await startNode({
   discovery: gossip(),
   entities: [Customer],
+  storage: files('customers'),
   stopOnSignals: { drain: 10_000 },
 });
 

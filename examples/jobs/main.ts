@@ -4,7 +4,7 @@
  */
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
-import { actor, type EntitySelf, files, gossip, type Pid, ReplyError, singleton, startNode } from 'beamish';
+import { actor, files, gossip, type Pid, ReplyError, singleton, startNode } from 'beamish';
 
 const MAX_JOBS = 20;
 
@@ -21,50 +21,46 @@ const Worker = actor(
   { onThrow: 'reply' },
 );
 
-const Queue = singleton(
-  'queue',
-  (self: EntitySelf<string[]>, saved: string[] = []) => {
-    const waiting = [...saved];
-    const running = new Map<Pid<typeof Worker>, string>();
-    // A job is saved until it is done. So if this queue ends, the next queue repeats the jobs that are running now.
-    self.onSave(() => [...running.values(), ...waiting]);
+/** A job stays in the state until it is done. So if this queue ends, the next one repeats the jobs that are running now. */
+const Queue = singleton('queue', { state: { lastId: 0, jobs: new Map<number, string>() } }, (self) => {
+  const running = new Map<Pid<typeof Worker>, number>();
 
-    const run = async (worker: Pid<typeof Worker>, job: string) => {
-      running.set(worker, job);
-      const client = self.client(Worker, worker, { timeout: Number.POSITIVE_INFINITY });
-      const error: unknown = await client.run(job).catch((reason) => reason);
-      if (self.signal.aborted) return; // This queue has ended. The next one repeats the job.
+  const run = async (worker: Pid<typeof Worker>, id: number, job: string) => {
+    running.set(worker, id);
+    const client = self.client(Worker, worker, { timeout: Number.POSITIVE_INFINITY });
+    const error: unknown = await client.run(job).catch((reason) => reason);
+    // No handler runs here, so the change needs `commit()`.
+    void self.commit(() => {
       running.delete(worker);
       if (error instanceof ReplyError) console.log(`failed: ${job}: ${error.message}`);
-      else if (error !== undefined) waiting.unshift(job); // The worker has died.
+      if (error === undefined || error instanceof ReplyError) self.state.jobs.delete(id); // Otherwise the worker has died.
       giveOut();
-      await self.save().catch(() => {}); // If the state cannot be saved, the next queue repeats the job.
-    };
-    const giveOut = () => {
-      for (const worker of self.groups.members<typeof Worker>('workers'))
-        if (waiting.length > 0 && !running.has(worker)) void run(worker, waiting.shift()!);
-    };
-    const workers = self.groups.monitor('workers', giveOut);
-    self.onStop(() => workers.stop());
-    giveOut();
-    console.log(`the queue is here, with ${waiting.length} jobs`);
+    });
+  };
+  const giveOut = () => {
+    const waiting = [...self.state.jobs].filter(([id]) => ![...running.values()].includes(id));
+    for (const worker of self.groups.members<typeof Worker>('workers'))
+      if (waiting.length > 0 && !running.has(worker)) void run(worker, ...waiting.shift()!);
+  };
+  const workers = self.groups.monitor('workers', giveOut);
+  self.onStop(() => workers.stop());
+  giveOut();
+  console.log(`the queue is here, with ${self.state.jobs.size} jobs`);
 
-    return {
-      submit: async (job: string) => {
-        const length = waiting.length + running.size;
-        if (length >= MAX_JOBS) throw new ReplyError('the queue is full', { data: { length } });
-        waiting.push(job);
-        await self.save();
-        giveOut();
-      },
-    };
-  },
-  { storage: files('jobs') },
-);
+  return {
+    submit: (job: string) => {
+      const length = self.state.jobs.size;
+      if (length >= MAX_JOBS) throw new ReplyError('the queue is full', { data: { length } });
+      self.state.jobs.set(++self.state.lastId, job);
+      giveOut();
+    },
+  };
+});
 
 const node = await startNode({
   discovery: gossip({ multicastIf: '127.0.0.1' }), // only nodes of this machine
   entities: [Queue],
+  storage: files('jobs'),
   admin: {},
   stopOnSignals: { drain: 20_000 },
 });

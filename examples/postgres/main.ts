@@ -3,30 +3,18 @@
  *
  *   DATABASE_URL=postgres://user:password@localhost/shop npx tsx main.ts
  */
-import { type EntitySelf, entity, startNode } from 'beamish';
+import { entity, startNode } from 'beamish';
 import { Pool } from 'pg';
 import { postgres } from './storage.ts';
 
 // Without this limit, the pool waits forever for a server that accepts connections, but does not answer.
 const pool = new Pool({ connectionString: process.env.DATABASE_URL, connectionTimeoutMillis: 3_000 });
 
-const Counter = entity(
-  'counter',
-  (self: EntitySelf<number>, _key: string, saved = 0) => {
-    let count = saved;
-    self.onSave(() => count);
-    return {
-      add: async () => {
-        count += 1;
-        await self.save();
-        return count;
-      },
-    };
-  },
-  { storage: postgres(pool) },
-);
+const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
+  add: () => (self.state.count += 1),
+}));
 
-const node = await startNode({ entities: [Counter] });
+const node = await startNode({ entities: [Counter], storage: postgres(pool) });
 console.log(`start number ${await node.call(Counter('starts'), 'add')}`);
 await node.stop();
 await pool.end();

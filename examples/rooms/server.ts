@@ -1,14 +1,14 @@
 /** One node of the chat: `npx tsx server.ts 8001 8002 8003`. The first port is its own. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { epmd, startNode } from 'beamish';
+import { epmd, files, startNode } from 'beamish';
 import { serve } from 'beamish/web';
 import { Room } from './room.ts';
 
 const ports = process.argv.length > 2 ? process.argv.slice(2) : ['8001'];
 const origins = ports.map((port) => `http://localhost:${port}`);
 const read = (file: string) => readFileSync(new URL(file, import.meta.url));
-const files = new Map<string, [type: string, content: Buffer | string]>([
+const assets = new Map<string, [type: string, content: Buffer | string]>([
   ['/', ['text/html', read('page.html')]],
   ['/style.css', ['text/css', read('style.css')]],
   ['/browser.js', ['text/javascript', read(import.meta.resolve('beamish/browser'))]],
@@ -16,11 +16,11 @@ const files = new Map<string, [type: string, content: Buffer | string]>([
 ]);
 const urlOf = ({ url = '' }: { url?: string | undefined }) => new URL(`http://localhost${url}`);
 
-const node = await startNode({ discovery: epmd(), entities: [Room] });
+const node = await startNode({ discovery: epmd(), entities: [Room], storage: files('messages') });
 node.on('nodeup', (other, { hidden }) => hidden || console.log(`Connected to ${other}.`));
 
 const server = createServer((request, response) => {
-  const [type, content] = files.get(request.url!.split('?')[0]!) ?? [];
+  const [type, content] = assets.get(request.url!.split('?')[0]!) ?? [];
   response.writeHead(type ? 200 : 404, { 'content-type': type ?? 'text/plain' }).end(content);
 });
 serve(node, server, {

@@ -80,7 +80,7 @@ describe('testing/README.md', () => {
   it.each([
     ['a counter adds', '(count += by)', '() => by', 'a function cannot be sent'],
     ['an offer ends', 'isOpen = false;', '', 'true !== false'],
-    ['a stock survives', 'await self.save();', '', '9 !== 5'],
+    ['a stock survives', 'left -= count', 'left - count', '9 !== 5'],
   ])('the test "%s" fails for an actor with a bug', async (title, right, wrong, text) => {
     expect(await asTest(changed(blockOf('testing', title), right, wrong))).toEqual(failure(text));
   });

@@ -7,7 +7,7 @@ import { needs } from '../support/needs.ts';
 const guide = (name: string) => fileURLToPath(new URL(`../../examples/${name}/README.md`, import.meta.url));
 
 it('the guide to the first actor works in a new project', async () => {
-  expect(await follow(guide('first-actor'))).toBe('ts sh ts sh sh sh');
+  expect(await follow(guide('first-actor'))).toBe('ts sh ts sh sh sh ts sh sh');
 });
 
 it('the servers in the guide to a shop share one stock, and answer as printed', async () => {

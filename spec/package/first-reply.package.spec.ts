@@ -124,6 +124,7 @@ describe('the commands in README.md lead to a reply from another process', {
 
   it('in two projects at the same time, which do not share their counters', async () => {
     const projects = ['with-url/my-app', 'with-file/my-app'];
+    for (const project of projects) rmSync(join(folder, project, 'data'), { recursive: true });
     const replies = await Promise.all(
       projects.map((project) => repliesTo('npm start', join(folder, project), COUNT, 8)),
     );

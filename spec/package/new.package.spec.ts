@@ -82,6 +82,7 @@ it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
   // A new user has no cookie.
   const { BEAMISH_COOKIE: _, ...variables } = process.env;
   const env = { ...variables, HOME: parent, ERL_EPMD_PORT: String(await freePort()) };
+  const counts: number[] = [];
   const start = async (end: (npm: number, office: number) => void) => {
     const npm = spawn('npm', ['start'], {
       cwd: app,
@@ -91,13 +92,16 @@ it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
     });
     keepErrorsOf(npm);
     const pids = new Map<string, number>();
+    const before = counts.length;
     let last = '';
     // The output ends when both programs have ended.
     for await (const line of createInterface({ input: npm.stdout })) {
       last = line;
       const [, node, pid] = /^(\w+) is process (\d+)$/.exec(line) ?? [];
       if (node !== undefined) pids.set(node, Number(pid));
-      if (line === 'shop counts 12') end(npm.pid!, pids.get('office')!);
+      const [, count] = /^shop counts (\d+)$/.exec(line) ?? [];
+      if (count !== undefined && counts.push(Number(count)) === before + 2)
+        end(npm.pid!, pids.get('office')!);
     }
     expect(last).toMatch(/^shop counts /);
     expect(new Set(pids.values()).size).toBe(2);
@@ -106,4 +110,7 @@ it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
   await start((_npm, office) => process.kill(office, 'SIGKILL'));
   // Like Ctrl+C in a terminal, this sends the signal to npm and to both programs.
   await start((npm) => process.kill(-npm, 'SIGINT'));
+  // The second run goes on where the first one has ended.
+  expect(counts[0]).toBe(11);
+  expect(counts).toEqual([...new Set(counts)].sort((one, other) => one - other));
 });

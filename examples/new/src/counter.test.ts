@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CallTimeoutError } from 'beamish';
+import { CallTimeoutError, memory } from 'beamish';
 import { SimCluster } from 'beamish/testing';
 import { Counter } from './counter.ts';
 
 /** A simulation runs a whole cluster in this program, with a virtual clock and network. The same seed gives the same result. */
 test('the counter adds, also if an answer is lost', async () => {
   await using cluster = new SimCluster({ seed: 1 });
-  const shop = await cluster.start('shop@shop.sim', { entities: [Counter] });
+  const shop = await cluster.start('shop@shop.sim', { entities: [Counter], storage: memory() });
   const office = await cluster.start('office@office.sim');
   const sales = office.client(Counter('sales'));
   assert.equal(await cluster.run(sales.add(2)), 12);
