@@ -279,3 +279,42 @@ it('no value from a page keeps an entity from saving', async () => {
   const deep = JSON.parse(`${'['.repeat(1_500)}${']'.repeat(1_500)}`);
   await expect(room.say(deep)).rejects.toMatchObject({ code: 'EncodeError' });
 });
+
+it("a browser repeats a call with retry after a lost connection, and cannot use another user's keys", async () => {
+  const sockets: { destroy(): void }[] = [];
+  let runs = 0;
+  const Till = entity('till', { state: { sum: 0 } }, (self) => ({
+    add: (amount: number) => {
+      if (++runs === 1) sockets[0]!.destroy();
+      self.state.sum += amount;
+      return self.state.sum;
+    },
+  }));
+  const node = await nodes.start({ entities: [Till, Room], storage: memory() });
+  const server = createServer().on('connection', (socket) => sockets.push(socket));
+  const actors = { till: Till, room: Room };
+  serve(node, server, { actors, authorize: ({ url }) => url });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  nodes.atEnd(() => server.close());
+  const page = (user: string) => {
+    const live = connect<typeof actors>(
+      `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live?${user}`,
+      { WebSocket },
+    );
+    nodes.atEnd(() => live.close());
+    return live;
+  };
+  const ada = page('ada');
+  expect([await ada.till('1', { retry: true }).add(1), runs, sockets.length]).toEqual([1, 1, 2]);
+  const keyed = { idempotencyKey: 'order 7' };
+  for (const [live, sum] of [
+    [ada, 2],
+    [page('ada'), 2],
+    [page('bob'), 3],
+  ] as const)
+    expect(await live.till('1', keyed).add(1)).toBe(sum);
+  expect(await node.client(Till('1'), keyed).add(1)).toBe(4);
+  const refused = { code: 'OptionsError', mayHaveRun: false };
+  await expect(ada.till('1', keyed).add(2)).rejects.toMatchObject(refused);
+  await expect(ada.room('1', keyed).echo(1)).rejects.toMatchObject(refused);
+});

@@ -13,6 +13,7 @@
  * machine stops, with its children and timers.
  *
  * The process of an entity saves the state after each event that changes something: `statechart-state.ts`.
+ * Callers and watchers see a snapshot only when it is saved.
  */
 import { format } from 'node:util';
 import type {
@@ -73,6 +74,10 @@ export class StatechartProcess {
   #isUnsaved: boolean;
   /** The state of a machine that has failed or was stopped must not replace the last good state. */
   #isStopped = false;
+  /** What watchers may see: for an entity, the snapshot that was saved last. */
+  #shown: AnyMachineSnapshot | undefined;
+  /** The last save, until it has ended. */
+  #saving: Promise<void> | undefined;
 
   constructor(parts: StatechartParts) {
     const { self, keeper } = parts;
@@ -81,7 +86,7 @@ export class StatechartProcess {
     this.#isUnsaved = this.#saved === undefined;
     this.#state = keeper && this.#makeState(keeper);
     this.#root = this.#makeRoot();
-    this.#subscribers = new Subscribers(self, this.#snapshot);
+    this.#subscribers = new Subscribers(self, this.#shownSnapshot);
   }
 
   /** Returns the methods of the process, for an entity when its first state is saved. */
@@ -106,6 +111,15 @@ export class StatechartProcess {
   }
 
   readonly #snapshot = (): unknown => snapshotData(this.#root.getSnapshot());
+
+  readonly #shownSnapshot = (): unknown => snapshotData(this.#shown ?? this.#root.getSnapshot());
+
+  #show(snapshot: AnyMachineSnapshot): void {
+    if (snapshot === this.#shown || !this.#parts.process.alive) return;
+    this.#shown = snapshot;
+    for (const stream of this.#streams) stream.changed();
+    this.#guarded(() => this.#subscribers.changed(snapshot.status === 'done'));
+  }
 
   #fit(saved: unknown): StatechartState {
     const { system, label } = this.#parts.process;
@@ -169,8 +183,7 @@ export class StatechartProcess {
       next: (snapshot: AnyMachineSnapshot) => {
         if (snapshot === last || !process.alive) return;
         last = snapshot;
-        for (const stream of this.#streams) stream.changed();
-        this.#guarded(() => this.#subscribers.changed(snapshot.status === 'done'));
+        if (keeper === undefined) this.#show(snapshot);
       },
       error: (error) => this.#fail(withAdvice(error)),
       complete: () => {
@@ -214,9 +227,9 @@ export class StatechartProcess {
     const subscribers = this.#subscribers;
     const refuse = (term: unknown): void => self.deferReply().fail(tuple(BADARG, term));
     return {
-      snapshot: this.#snapshot,
+      snapshot: () => this.#saving?.then(this.#shownSnapshot) ?? this.#snapshot(),
       snapshots: () =>
-        new Snapshots(keeper === undefined ? '' : process.label, this.#streams, this.#snapshot),
+        new Snapshots(keeper === undefined ? '' : process.label, this.#streams, this.#shownSnapshot),
       send: (message: unknown) => {
         const event = eventOf(message);
         return event === undefined ? refuse(message) : this.#accept(event);
@@ -227,7 +240,7 @@ export class StatechartProcess {
           return undefined;
         }
         subscribers.add(pid);
-        return new Tuple([self.pid, this.#snapshot()]);
+        return new Tuple([self.pid, this.#shownSnapshot()]);
       },
       next: (pid: unknown): void => {
         if (pid instanceof Pid) subscribers.ask(pid);
@@ -282,9 +295,18 @@ export class StatechartProcess {
 
   async #save(): Promise<void> {
     const { process, keeper } = this.#parts;
-    if (!this.#isUnsaved || this.#isStopped || !process.alive) return;
+    if (this.#isStopped || !process.alive) return;
+    const snapshot = this.#root.getSnapshot();
+    if (!this.#isUnsaved) {
+      if (this.#saving === undefined) this.#show(snapshot);
+      return;
+    }
     this.#isUnsaved = false;
-    await keeper!.save();
+    const saving = keeper!.save();
+    this.#saving = saving;
+    await saving;
+    if (this.#saving === saving) this.#saving = undefined;
+    this.#show(snapshot);
   }
 
   async #saveAlone(): Promise<void> {

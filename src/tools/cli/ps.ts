@@ -38,7 +38,7 @@ export const ps: Command = {
   notes: [
     'NODE may be any node of the cluster. To show one process, NODE must be the node on which the process runs.',
     MEMORY_NOTE,
-    'The state of an actor is what self.onGetState or self.onSave returns. Without them, it has the fields of the object that the actor returns.',
+    'The state of an actor is what self.onGetState or self.onSave returns, or self.state. Without them, it has the fields of the object that the actor returns.',
     'The variables of its function are not visible.',
   ],
   async run(input, io) {
