@@ -155,13 +155,13 @@ export class Fleet {
     });
   }
 
-  worker(name: string, flags: readonly string[] = []): Worker {
+  worker(name: string, flags: readonly string[] = [], wrapper: readonly string[] = []): Worker {
     const worker: Worker = this.#profiled
       ? // Collect the profile before the program ends, but do not wait for a program that hangs.
-        new Worker(name, flags, () =>
+        new Worker(name, flags, wrapper, () =>
           withinLimit(this.#keepProfile(worker), PROFILE_WITHIN_MS, async () => []).catch(() => undefined),
         )
-      : new Worker(name, flags);
+      : new Worker(name, flags, wrapper);
     if (this.#profiled) void worker.ask('startProfile').catch(() => undefined);
     this.#ends.push(() => worker.end());
     this.#workers.push(worker);

@@ -31,6 +31,7 @@ import { describeMachine, machineLines, table } from './report.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
 import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
 import { discoveryRows } from './rows/discovery.ts';
+import { durableRows, SLOW_DISK } from './rows/durable.ts';
 import { elixirRows } from './rows/elixir.ts';
 import { entityRows } from './rows/entities.ts';
 import { entityLoadRows } from './rows/entity-load.ts';
@@ -48,6 +49,7 @@ import { remoteRows } from './rows/remote.ts';
 import { rpcRows } from './rows/rpc.ts';
 import { simulationRows } from './rows/simulation.ts';
 import { socketRows } from './rows/socket.ts';
+import { stateRows } from './rows/state.ts';
 import { HangError, withinLimit } from './watchdog.ts';
 
 const ETF = 'codec';
@@ -85,6 +87,8 @@ const ROWS: readonly Row[] = [
   ...groupRows,
   ...entityRows,
   ...entityLoadRows,
+  ...stateRows,
+  ...durableRows,
   ...liveRows,
   ...meshRows,
   ...simulationRows,
@@ -209,6 +213,10 @@ function missingNeeds(rows: readonly Row[]): ReadonlyMap<Need, string> {
     missing.set('elixir', 'elixir is not installed');
   if (needed('bun') && spawnSync('bun', ['--version']).status !== 0)
     missing.set('bun', 'bun is not installed');
+  if (process.platform !== 'linux') missing.set('linux', 'needs Linux');
+  if (process.versions.sqlite === undefined) missing.set('sqlite', 'this Node.js has no node:sqlite');
+  if (needed('strace') && spawnSync(SLOW_DISK[0]!, [...SLOW_DISK.slice(1), 'true']).status !== 0)
+    missing.set('strace', 'strace is not installed, or may not trace');
   if (options['actor-ts'] === undefined) missing.set('actor-ts', 'needs --actor-ts FOLDER');
   if (!existsSync(new URL('../dist/index.js', import.meta.url)))
     missing.set('beamish', 'Beamish is not built');

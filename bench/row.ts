@@ -14,7 +14,10 @@ export type Need =
   | 'service'
   | 'jinterface'
   | 'ei'
-  | 'elixir';
+  | 'elixir'
+  | 'linux'
+  | 'strace'
+  | 'sqlite';
 
 /** Without a limit, the table only shows the ratio. */
 export interface Goal {

@@ -27,12 +27,22 @@ export class Worker {
   readonly #beforeEnd: () => Promise<void>;
   #nextId = 1;
 
-  /** Requests wait until the process is ready. */
-  constructor(name: string, flags: readonly string[] = [], beforeEnd = () => Promise.resolve()) {
+  /**
+   * Requests wait until the process is ready.
+   * @param wrapper - a command that starts Node.js in its own process
+   */
+  constructor(
+    name: string,
+    flags: readonly string[] = [],
+    wrapper: readonly string[] = [],
+    beforeEnd = () => Promise.resolve(),
+  ) {
+    const [execPath, ...execArgv] = [...wrapper, process.execPath, ...flags];
     this.#beforeEnd = beforeEnd;
     this.#name = name;
     this.#process = fork(fileURLToPath(new URL(`./workers/${name}.mjs`, import.meta.url)), {
-      execArgv: [...flags],
+      execPath,
+      execArgv,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
     // Keep the log of the worker out of the table. Show its last lines only if the worker crashes.

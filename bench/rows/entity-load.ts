@@ -5,8 +5,8 @@ import type { Goal, Row } from '../row.ts';
 const ALARMS = 100_000;
 
 /** Returns a function that makes a row for one field of the result of an operation, which runs once. */
-const measured =
-  (operation: string, args: object) =>
+export const measured =
+  (operation: string, args: object, program = 'entity-load') =>
   (name: string, field: string, unit: string, ...goals: readonly Goal[]): Row => ({
     name,
     unit,
@@ -15,7 +15,7 @@ const measured =
     goals,
     async measure(fleet: Fleet) {
       const result = await fleet.once(`${operation} ${JSON.stringify(args)}`, async () => {
-        const worker = fleet.worker('entity-load');
+        const worker = fleet.worker(program);
         return await worker
           .ask<Readonly<Record<string, number>>>(operation, args)
           .finally(() => worker.end());
@@ -53,6 +53,12 @@ export const entityLoadRows: readonly Row[] = [
   measured('unchanged', {})('unchanged keys, writes for reads, idle stops and moves', 'writes', 'writes', {
     atMost: 0,
   }),
+  measured('unchanged', { hasState: true })(
+    'unchanged keys with state, writes for reads, idle stops and moves',
+    'writes',
+    'writes',
+    { atMost: 0 },
+  ),
   measured('idle', { nodes: 1, types: 1, seconds: 600 })(ONE_TYPE, 'statements', 'a minute'),
   measured('idle', { nodes: 1, types: 50, seconds: 600 })(
     'idle node, statements with 50 entities',

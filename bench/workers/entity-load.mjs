@@ -120,15 +120,23 @@ const counter = (self, _key, saved = 0) => {
 };
 
 /** Half of 1,000 keys have a saved state. All are read, stop, are read, move twice, and stop with their node. */
-async function unchanged() {
+async function unchanged({ hasState }) {
   const cluster = await simulate();
   const { calls, storage } = counted();
-  const Count = entity('count', counter, { storage, idleTimeout: 30_000 });
+  const settings = { storage, idleTimeout: 30_000 };
+  const Count = hasState
+    ? entity('count', { ...settings, state: { count: 0 } }, (self) => ({
+        read: () => self.state.count,
+        save: () => ++self.state.count,
+      }))
+    : entity('count', counter, settings);
+  const writes = () => calls.filter((call) => /^(save|remove) count\//.test(call)).length;
   const options = { entities: [Count], discovery: hosts(['a@a.sim', 'b@b.sim']) };
   const a = await cluster.start('a@a.sim', options);
   const all = (method, length) =>
     cluster.run(Promise.all(Array.from({ length }, (_, at) => a.call(Count(`k${at}`), method))));
   await all('save', 500);
+  if (writes() !== 500) throw new Error(`500 changed keys have made ${writes()} writes`);
   calls.length = 0;
   await all('read', 1_000);
   await cluster.advance(35_000);
@@ -138,7 +146,7 @@ async function unchanged() {
   await cluster.run(a.stop({ drain: 10_000 }));
   await cluster.run(b.stop());
   await cluster.dispose();
-  return { writes: calls.filter((call) => call.startsWith('save count/')).length };
+  return { writes: writes() };
 }
 
 async function idle({ nodes, types, seconds }) {
