@@ -12,7 +12,7 @@ it('the guide to the first actor works in a new project', async () => {
 
 it('the servers in the guide to a shop share one stock, and answer as printed', async () => {
   const sections = ['1. The stock', '2. The server', '3. Try it'];
-  expect(await follow(guide('shop'), sections)).toBe('ts ts sh sh sh sh sh');
+  expect(await follow(guide('shop'), sections)).toBe('ts ts sh sh sh sh sh sh');
 });
 
 describe('the program and the Elixir code work together', needs('Erlang', 'Elixir'), () => {
