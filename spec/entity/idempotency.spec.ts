@@ -1,6 +1,6 @@
 /** The options `idempotencyKey` and `retry` of calls. */
 import { expect, it } from 'vitest';
-import { actor, entity, ReplyError } from '../../src/index.ts';
+import { actor, type Deferred, entity, ReplyError } from '../../src/index.ts';
 import { converged, SimCluster, type SimNodeOptions } from '../../src/testing/index.ts';
 import { controlled, outcome } from './controlled.ts';
 
@@ -36,7 +36,11 @@ it('a repetition gets the first answer, and another call with the same key fails
   const calls = [keyed('a').add(1, { x: 1, y: 2 }), keyed('a').add(1, { y: 2, x: 1 }), keyed('b').add(1)];
   expect(await cluster.run(Promise.all(calls))).toEqual([1, 1, 2]);
   await expect(cluster.run(keyed('t').take())).rejects.toMatchObject({ code: 'ReplyError', data: 0 });
-  const conflict = { message: expect.stringContaining('other arguments'), mayHaveRun: false };
+  const conflict = {
+    code: 'OptionsError',
+    message: expect.stringContaining('other arguments'),
+    mayHaveRun: false,
+  };
   await expect(cluster.run(keyed('b').add(2))).rejects.toMatchObject(conflict);
   await expect(cluster.run(keyed('b').take())).rejects.toMatchObject(conflict);
   expect(await get()).toEqual([1, 1]);
@@ -103,6 +107,21 @@ it.each([true, false])('the crash of a host fails no call with retry (silently: 
   calls.push(ada.add(3));
   expect(await cluster.run(Promise.all(calls))).toEqual([1, 2, 3]);
   expect(await cluster.run(ada.get())).toEqual([1, 2, 3]);
+});
+
+it('the repetition of a call with a deferred reply waits for the first answer', async () => {
+  const Queue = entity('queue', { state: { taken: 0 } }, (self) => {
+    const waiting: Deferred<number>[] = [];
+    return {
+      take: () => waiting[waiting.push(self.deferReply()) - 1],
+      serve: () => waiting.splice(0).map((one) => one.reply(++self.state.taken)).length,
+    };
+  });
+  await using cluster = new SimCluster();
+  const { node } = await start(cluster, { entities: [Queue] });
+  const take = () => node.client(Queue('1'), { idempotencyKey: 'a' }).take();
+  const calls = [take(), take(), node.call(Queue('1'), 'serve')];
+  expect(await cluster.run(Promise.all(calls))).toEqual([1, 1, 1]);
 });
 
 it('aroundCall sees each repetition, and its refusal uses up no key', async () => {

@@ -311,6 +311,34 @@ describe('self.commit()', () => {
     expect((await get()).balance).toBe(2);
   });
 
+  it('undoes only its own function, if that throws in a handler', async () => {
+    await using cluster = new SimCluster();
+    const { run, get } = await start(cluster);
+    await cluster.run(
+      run((self, add) => add(1) && self.commit(() => add(2) && JSON.parse('')).catch(() => {})),
+    );
+    expect((await get()).balance).toBe(1);
+  });
+
+  it('a timer neither commits a handler that awaits, nor is undone with it', async () => {
+    await using cluster = new SimCluster();
+    const { run, get, got } = await start(cluster);
+    const timer: Script = (self) =>
+      void self.call(Other('slow'), 'wait', 50).then(() => {
+        self.cast(Other('x'), 'tell', 'timer');
+        return Promise.all([self.save(), self.alarm({ in: 1 }, 'timer')]);
+      });
+    await cluster.run(run(timer));
+    const failing = run(async (self, add) => {
+      add(100);
+      await self.call(Other('y'), 'wait', 200);
+      void self.alarm(new Date(Number.NaN));
+    });
+    await expect(cluster.run(failing)).rejects.toThrow(/expected a valid Date/);
+    await cluster.advance(100);
+    expect([await get(), await got()]).toEqual([{ balance: 0, log: ['timer'] }, ['timer']]);
+  });
+
   it('a change without it fails a simulation', async () => {
     await using cluster = new SimCluster();
     const { run, get } = await start(cluster);

@@ -1,7 +1,7 @@
 /**
  * Makes the error that a caller gets when its call fails. `late-calls.ts` describes calls without an answer.
  */
-import { type BeamishError, CallTimeoutError, ofCall } from '../errors.ts';
+import { type BeamishError, CallTimeoutError, OptionsError, ofCall } from '../errors.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
@@ -64,6 +64,13 @@ function failureOf(
   if (how === 'unreachable')
     return unreachableError(`${what} failed: there is no connection to the node of ${target}`, target, cause);
   const refusal = call.once && whyNotOnce(target, reason);
+  // The caller's mistake must not look like a failure that may pass. A call without a method is passed on.
+  if (call.method !== undefined && (reason === IDEMPOTENCY_CONFLICT || reason === IDEMPOTENCY_UNSUPPORTED))
+    return new OptionsError(
+      call.once?.isExplicit ? 'idempotencyKey' : 'retry',
+      `${what} failed: ${refusal}`,
+      { cause: reason },
+    );
   if (refusal !== undefined) return exitError(reason, target, `${what} failed: ${refusal}`);
   const message = `${what} failed: ${whyFailed(call, target, how, reason)} (${describeReason(reason)})`;
   return exitError(reason, target, isMissingMethod(reason) ? message + advice : message, cause);

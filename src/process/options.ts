@@ -38,8 +38,9 @@ export interface CallOptions {
 export interface ClientOptions extends CallOptions {
   /**
    * Makes a call commit at most once: a repetition with the same key gets the first answer, and the same key
-   * with another method or other arguments fails. After a lost node or a failed write, the call is repeated
-   * until its `timeout`. The entity remembers the key for a day: see its option `idempotencyTtl`.
+   * with another method or other arguments fails with an `OptionsError`. After a lost node or a failed write,
+   * the call is repeated until its `timeout`. The entity remembers the key for a day: see its option
+   * `idempotencyTtl`.
    */
   readonly idempotencyKey?: string | undefined;
   /**

@@ -12,6 +12,7 @@ import {
   ExitError,
   MovedError,
   messageOf,
+  OptionsError,
   ReplyError,
   stackOf,
 } from '../errors.ts';
@@ -300,7 +301,7 @@ export class Page {
       return failed('moved', 'its key has moved to another server. Call it again');
     if (error instanceof ExitError && isMissingMethod(error.reason))
       return failed('unknown', 'there is no such method');
-    const { reason } = error instanceof ExitError ? error : { reason: undefined };
+    const reason = error instanceof OptionsError ? error.cause : undefined;
     if (reason === IDEMPOTENCY_UNSUPPORTED) return failed('OptionsError', NO_STATE);
     if (reason === IDEMPOTENCY_CONFLICT)
       return failed('OptionsError', 'its idempotencyKey belongs to another call');

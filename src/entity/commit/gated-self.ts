@@ -101,6 +101,11 @@ export class GatedSelf extends StateSelf {
     return void this.#message(() => super.exit(pid, reason)) as never;
   }
 
+  /** It throws at once, because a handler need not await it. */
+  override alarm(at: Parameters<StateSelf['alarm']>[0], name = 'alarm'): Promise<void> {
+    return this.#entity.alarm(String(name), this.timeOf(at));
+  }
+
   override sendAfter(ms: number, message: unknown): () => boolean {
     const cancel = super.sendAfter(ms, copyOf(message));
     this.#entity.handlers.output({ send: () => {}, drop: cancel });

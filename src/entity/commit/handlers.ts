@@ -3,8 +3,12 @@
  * the code beside it.
  *
  * That is only hard while a handler awaits: a generator or a timer may run meanwhile. An `AsyncLocalStorage`
- * tells them apart. It costs time, so it marks only generators, and the handlers of entities that use
- * `self.commit()`. Other code that runs while a handler awaits counts as a part of that handler.
+ * tells them apart. It costs time, so it marks only generators, and the handlers of entities that have timers
+ * or use `self` outside of handlers. While an unmarked handler awaits, all other code counts as a part of it.
+ *
+ * A callback that works for the running handler can have another mark, for example that of a pooled
+ * connection. So code with another mark also counts as a part of the handler once it has used `self.state`:
+ * it may have seen or made changes that are not committed.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isOwnExit } from '../../actor/behaviour.ts';
@@ -48,6 +52,9 @@ export class Handlers {
   #setup: Handler | undefined;
   /** Whether the running handler has returned a promise. */
   #isAwaiting = false;
+  #isMarked = false;
+  /** The marks of other code that has used `self.state` while the running handler awaits. */
+  #joined: Set<object | undefined> | undefined;
   /** The calls of `commit` that wait for their turn. They need no mailbox, so they also run during a move. */
   readonly #waiting: Output[] = [];
   #isServing = false;
@@ -57,7 +64,9 @@ export class Handlers {
     this.#life = life;
     this.#state = state;
     if (!marking.has(setup))
-      marking.set(setup, { isOn: /\bcommit\b/.test(Function.prototype.toString.call(setup)) });
+      marking.set(setup, {
+        isOn: /\b(commit|setTimeout|setInterval)\b/.test(Function.prototype.toString.call(setup)),
+      });
     this.#marking = marking.get(setup)!;
   }
 
@@ -65,13 +74,21 @@ export class Handlers {
     return this.#running !== undefined && this.#running === this.#setup;
   }
 
-  /** Whether a stream runs while a handler awaits. It must not see the changes of that handler. */
-  get isBesideHandler(): boolean {
-    return this.#isAwaiting && origins.getStore() === BESIDE;
+  get isInHandler(): boolean {
+    if (!this.#isAwaiting) return this.#running !== undefined;
+    const origin = origins.getStore();
+    return (
+      origin !== BESIDE && (!this.#isMarked || origin === this.#running || this.#joined?.has(origin) === true)
+    );
   }
 
-  get isInHandler(): boolean {
-    return this.#running !== undefined && !this.isBesideHandler;
+  /** Called for each use of `self.state`. Returns false for a stream that runs while a handler awaits. */
+  maySeeChanges(): boolean {
+    if (!this.#isAwaiting) return true;
+    const origin = origins.getStore();
+    if (origin === BESIDE) return false;
+    if (origin !== this.#running) this.#joined = (this.#joined ?? new Set()).add(origin);
+    return true;
   }
 
   runSetup(setup: () => unknown): unknown {
@@ -107,9 +124,11 @@ export class Handlers {
 
   #run(work: () => unknown, handler: Handler): unknown {
     this.#running = handler;
+    this.#isMarked = this.#marking.isOn;
+    this.#joined = undefined;
     let result: unknown;
     try {
-      result = this.#marking.isOn ? origins.run(handler, work) : work();
+      result = this.#isMarked ? origins.run(handler, work) : work();
     } catch (error) {
       return this.#end(handler, false, error);
     }
@@ -170,12 +189,15 @@ export class Handlers {
 
   output(output: Output): void {
     if (this.isInHandler) this.#state.gate.hold(output);
-    else if (!this.#isClosed) this.#state.gate.pass(output);
+    else if (!this.#isClosed) {
+      this.#marking.isOn = true;
+      this.#state.gate.pass(output);
+    }
   }
 
   /** For a change that only a handler may make. */
   change(what: string, change: () => void): void {
-    if (this.isInHandler) change();
+    if (this.#running !== undefined && this.maySeeChanges()) change();
     else if (!this.#isClosed) {
       this.#stray(what);
       this.commit(change).catch(() => {});
@@ -204,7 +226,10 @@ export class Handlers {
     } catch (error) {
       return Promise.reject(error);
     }
-    return this.#state.durable();
+    const durable = this.#state.durable();
+    // The calls at the gate learn of a failed write, so a handler need not await this.
+    durable.catch(() => {});
+    return durable;
   }
 
   commit<T>(change: () => T): Promise<T> {
@@ -212,7 +237,6 @@ export class Handlers {
     const state = this.#state;
     const scope = currentScope();
     const origin = origins.getStore();
-    const wasMarking = this.#marking.isOn;
     this.#marking.isOn = true;
     const promise = new Promise<T>((resolve, reject) => {
       // The end of a process is no fault of the code that has not awaited this.
@@ -242,8 +266,11 @@ export class Handlers {
         if (at < 0 || this.#running !== handler) return;
         this.#waiting.splice(at, 1);
         try {
+          // If the function throws, only its own changes are undone.
+          state.commit(handler!.begun);
           commit(scope.run(work));
         } catch (error) {
+          state.undo();
           reject(error);
         }
       };
@@ -252,7 +279,8 @@ export class Handlers {
       this.#waiting.push(request);
       if (handler === undefined) this.#serve();
       else if (origin === handler) queueMicrotask(joinRunning);
-      else if (!wasMarking && origin !== BESIDE) process.system.clock.setTimeout(joinRunning, UNMARKED_MS);
+      else if (!this.#isMarked && origin !== BESIDE)
+        process.system.clock.setTimeout(joinRunning, UNMARKED_MS);
     });
     return promise;
   }

@@ -1,14 +1,18 @@
 /** The idempotency keys of one key of an entity, and the answers of their calls. */
 import { hash } from 'node:crypto';
+import { ReplyError } from '../../errors.ts';
+import { isStream, type Once, type PendingCall, type Process } from '../../process/index.ts';
 import { kindOf } from '../../term/copy.ts';
 import type { FindReceipt, Receipt } from '../storage/appended.ts';
 import { StateCodec } from '../storage/state-codec.ts';
+import { storable } from './shadow.ts';
 
 const codec = new StateCodec();
 
 function sorted(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(sorted);
+  if (value instanceof Map) return new Map(Array.from(value, ([key, one]) => [key, sorted(one)]));
   if (kindOf(value) !== 'record') return value;
   const entries = Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1));
   // A browser leaves out the fields that are undefined.
@@ -52,5 +56,88 @@ export class Receipts {
     if (this.#find === undefined) return;
     for (const receipt of receipts)
       if (this.#known.get(receipt.id) === receipt) this.#known.delete(receipt.id);
+  }
+}
+
+const DAY_MS = 86_400_000;
+
+/** How a method has ended. */
+export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/** The idempotency key of one call. */
+export class Keyed {
+  /** Of the method itself. `aroundCall` gets it again with each repetition. */
+  outcome: Outcome | undefined;
+  /** Whether a receipt says that the call has begun. */
+  hasBegun = false;
+  /** For a deferred reply. */
+  isAnswered = false;
+  readonly id: string;
+  readonly #once: Once;
+  readonly #call: string;
+  readonly untilMs: number;
+
+  constructor(once: Once, call: string, nowMs: number, ttlMs = DAY_MS) {
+    this.id = once.id;
+    this.#once = once;
+    this.#call = call;
+    this.untilMs = nowMs + Math.max(once.keepMs, once.isExplicit ? ttlMs : 0);
+  }
+
+  /** Without an answer, the receipt says that the call has begun. @throws EncodeError */
+  receipt(hasChanged: boolean, outcome?: Outcome): Receipt | undefined {
+    const isOver =
+      outcome !== undefined &&
+      ('value' in outcome ? !isStream(outcome.value) : outcome.error instanceof ReplyError);
+    if (!hasChanged && !(isOver && (this.hasBegun || this.#once.isExplicit))) return undefined;
+    const known = { id: this.id, untilMs: this.untilMs, call: this.#call };
+    if (!isOver) {
+      this.hasBegun = true;
+      return { ...known, outcome: 'begun' };
+    }
+    if ('value' in outcome) return { ...known, outcome: 'answer', value: storable(outcome.value, 'answer') };
+    const { message, data } = outcome.error as ReplyError;
+    return {
+      ...known,
+      outcome: 'error',
+      value: storable({ message: message.toWellFormed(), data }, 'error'),
+    };
+  }
+}
+
+/** The calls with keys whose replies are deferred. Their repetitions wait here until there is an answer. */
+export class Unanswered {
+  readonly #process: Process;
+  readonly #open = new Map<string, { readonly untilMs: number; readonly waiting: PendingCall[] }>();
+
+  constructor(process: Process) {
+    this.#process = process;
+  }
+
+  begin({ id, untilMs }: Keyed): void {
+    // The entity may never answer.
+    for (const [oldest, open] of this.#open) {
+      if (open.untilMs > this.#process.system.clock.wallMs()) break;
+      this.end(oldest);
+    }
+    this.#open.set(id, { untilMs, waiting: [] });
+  }
+
+  holds(call: PendingCall): boolean {
+    const open = this.#open.get(call.once!.id);
+    if (open === undefined) return false;
+    open.waiting.push(call);
+    call.mayHaveRun = true;
+    this.#process.extra.unanswered ??= new Set();
+    this.#process.extra.unanswered.add(call);
+    return true;
+  }
+
+  end(id: string): void {
+    for (const call of this.#open.get(id)?.waiting ?? []) {
+      this.#process.extra.unanswered!.delete(call);
+      this.#process.post(call);
+    }
+    this.#open.delete(id);
   }
 }

@@ -14,65 +14,23 @@ import {
   IDEMPOTENCY_BEGUN,
   IDEMPOTENCY_CONFLICT,
   isAbort,
-  isStream,
   type Once,
   PendingCall,
   type Process,
   type ProducerOptions,
   reasonOf,
   replyReason,
+  SHUTDOWN,
   undoneReason,
 } from '../../process/index.ts';
 import { copyArgs, copyOf } from '../../term/copy.ts';
+import { tuple } from '../../term/tuple.ts';
 import type { Receipt } from '../storage/appended.ts';
 import type { CommittedState } from './committed-state.ts';
 import type { Output } from './gate.ts';
 import { GatedSelf } from './gated-self.ts';
 import { beside, type Handler } from './handlers.ts';
-import { hashOfCall } from './receipts.ts';
-import { storable } from './shadow.ts';
-
-const DAY_MS = 86_400_000;
-
-/** How a method has ended. */
-type Outcome = { readonly value: unknown } | { readonly error: unknown };
-
-/** The idempotency key of one call. */
-class Keyed {
-  /** Of the method itself. `aroundCall` gets it again with each repetition. */
-  outcome: Outcome | undefined;
-  /** Whether a receipt says that the call has begun. */
-  hasBegun = false;
-  readonly id: string;
-  readonly #once: Once;
-  readonly #call: string;
-  readonly #untilMs: number;
-
-  constructor(once: Once, call: string, nowMs: number, ttlMs = DAY_MS) {
-    this.id = once.id;
-    this.#once = once;
-    this.#call = call;
-    this.#untilMs = nowMs + Math.max(once.keepMs, once.isExplicit ? ttlMs : 0);
-  }
-
-  /** Without an outcome, the receipt says that the call has begun. @throws EncodeError */
-  receipt(hasChanged: boolean, outcome?: Outcome): Receipt | undefined {
-    const isOver = outcome !== undefined && !('value' in outcome && isStream(outcome.value));
-    if (!hasChanged && !(isOver && (this.hasBegun || this.#once.isExplicit))) return undefined;
-    const known = { id: this.id, untilMs: this.#untilMs, call: this.#call };
-    if (!isOver) {
-      this.hasBegun = true;
-      return { ...known, outcome: 'begun' };
-    }
-    if ('value' in outcome) return { ...known, outcome: 'answer', value: storable(outcome.value, 'answer') };
-    const { message, data } = outcome.error as ReplyError;
-    return {
-      ...known,
-      outcome: 'error',
-      value: storable({ message: message.toWellFormed(), data }, 'error'),
-    };
-  }
-}
+import { hashOfCall, Keyed, type Outcome, Unanswered } from './receipts.ts';
 
 /** One call or cast, from its method until its answer. */
 class Call implements Handler {
@@ -102,32 +60,26 @@ class Call implements Handler {
       return undefined;
     }
     const value = copyOf(result);
-    this.#state.commit(keyed && ((hasChanged) => this.#receipt(hasChanged)));
+    this.#state.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     if (this.#state.gate.isOpen) return value;
     this.#state.gate.pass(this.#output({ value }));
     return undefined;
   }
 
-  #receipt(hasChanged: boolean): Receipt | undefined {
-    const { outcome } = this.keyed!;
-    const isAnswer = outcome !== undefined && ('value' in outcome || outcome.error instanceof ReplyError);
-    return this.keyed!.receipt(hasChanged, isAnswer ? outcome : undefined);
-  }
-
   thrown(error: unknown): undefined {
     const { outcome } = this.keyed ?? {};
     const isAnswer = error instanceof ReplyError;
-    if (isAnswer && outcome !== undefined && 'error' in outcome) this.#record(outcome);
+    if (isAnswer && outcome !== undefined && 'error' in outcome) this.#record(outcome, false);
+    if (this.#ofUser !== undefined && this.keyed !== undefined) this.#actor.unanswered.end(this.keyed.id);
     this.#state.gate.pass(this.#output({ error }));
     if (!isAnswer || this.#deferred!.from === undefined) this.#actor.report(error);
     return undefined;
   }
 
   /** Without a receipt for its outcome, the repetition of a call runs again, or fails as "may have run". */
-  #record(outcome: Outcome): void {
-    if ('error' in outcome && !(outcome.error instanceof ReplyError)) return;
+  #record(outcome: Outcome, hasChanged: boolean): void {
     try {
-      const receipt = this.keyed?.receipt(false, outcome);
+      const receipt = this.keyed?.receipt(hasChanged, outcome);
       if (receipt !== undefined) this.#state.addReceipt(receipt);
     } catch (error) {
       this.#actor.report(error);
@@ -149,14 +101,17 @@ class Call implements Handler {
   /** The answer belongs to the handler that gives it. If that is undone, the call goes on waiting. */
   defer(): Deferred {
     this.#deferred ??= this.#actor.takeCaller();
-    const deferred = this.#deferred;
+    const [deferred, { keyed }, { gate }] = [this.#deferred, this, this.#state];
+    if (keyed !== undefined) this.#actor.unanswered.begin(keyed);
     const answer = (outcome: Outcome, send: () => void): void => {
       const { drop } = this.#output({ value: undefined });
       this.#state.handlers.output({
         atCommit: () => {
-          if (this.keyed === undefined || this.keyed.outcome === ANSWERED) return;
-          this.#record(outcome);
-          this.keyed.outcome = ANSWERED;
+          if (keyed === undefined || keyed.isAnswered) return;
+          keyed.isAnswered = true;
+          // The handler that answers may have made the change of this call.
+          this.#record(outcome, gate.committed > gate.durable);
+          this.#actor.unanswered.end(keyed.id);
         },
         send,
         drop: drop!,
@@ -174,8 +129,6 @@ class Call implements Handler {
   }
 }
 
-const ANSWERED: Outcome = { value: undefined };
-
 /** The `data` may be a part of the state. */
 function copyOfError(error: ReplyError): ReplyError {
   try {
@@ -188,6 +141,7 @@ function copyOfError(error: ReplyError): ReplyError {
 export class StateActor extends ActorBehaviour {
   readonly #process: Process;
   readonly #state: CommittedState;
+  readonly unanswered: Unanswered;
   #call: Call | undefined;
   #asker: Asker | undefined;
   /** The receipt of the call that is about to run. */
@@ -196,6 +150,7 @@ export class StateActor extends ActorBehaviour {
   constructor(process: Process, setup: Setup, args: readonly unknown[], state: CommittedState) {
     super(process, setup, args, 'exit');
     this.#process = process;
+    this.unanswered = new Unanswered(process);
     this.#state = state;
   }
 
@@ -212,6 +167,7 @@ export class StateActor extends ActorBehaviour {
     const process = this.#process;
     const message = given instanceof PendingCall ? given : process.system.answers.toCall(process, given);
     if (!(message instanceof PendingCall) || message.once === undefined) return super.handle(message);
+    if (this.unanswered.holds(message)) return undefined;
     const handle = (found: Receipt | undefined): unknown => {
       this.#found = found;
       return super.handle(message);
@@ -289,7 +245,7 @@ export class StateActor extends ActorBehaviour {
   #observed(method: Method, keyed: Keyed | undefined): Method {
     const state = this.#state;
     const returned = (value: unknown): unknown => {
-      if (keyed !== undefined && keyed.outcome !== ANSWERED) keyed.outcome = { value };
+      if (keyed !== undefined) keyed.outcome = { value };
       return value;
     };
     const thrown = (error: unknown): never => {
@@ -364,7 +320,9 @@ export class StateActor extends ActorBehaviour {
       if (handlers.interrupt()) await super.terminate(reason);
       else await handlers.run(() => super.terminate(reason));
     } finally {
-      await gate.emptied();
+      // The given reason may show a change that is lost.
+      if (!(await gate.emptied()) && this.#process.exit !== undefined)
+        this.#process.system.end(this.#process, tuple(SHUTDOWN, 'fenced'), undefined);
     }
   }
 }

@@ -149,10 +149,12 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * @throws OptionsError if `at` is no valid time
    */
   async alarm(at: Date | number | { readonly in: number } | undefined, name = 'alarm'): Promise<void> {
-    await this.#entity.alarm(String(name), at === undefined ? undefined : this.#timeOf(at));
+    await this.#entity.alarm(String(name), this.timeOf(at));
   }
 
-  #timeOf(at: Date | number | { readonly in: number }): number {
+  /** @internal */
+  protected timeOf(at: Parameters<EntitySelf['alarm']>[0]): number | undefined {
+    if (at === undefined) return undefined;
     if (typeof at === 'object' && at !== null && Object.hasOwn(at, 'in')) {
       const { in: delayMs } = checkOptions('at', at as { readonly in: number }, ['in']);
       checkMs('at.in', delayMs);

@@ -24,7 +24,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    */
   get state(): State {
     const entity = this.#entity;
-    return (entity.handlers.isBesideHandler && entity.isDirty ? entity.committed() : entity.value) as State;
+    return (entity.handlers.maySeeChanges() || !entity.isDirty ? entity.value : entity.committed()) as State;
   }
 
   set state(state: State) {
@@ -42,8 +42,9 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * for await (const token of model.stream(prompt)) await self.commit(() => tokens.push(token));
    * ```
    *
-   * If the running handler awaits it, the function is a part of that handler, followed by `save()`. An entity
-   * that calls it uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the program slower.
+   * If the running handler calls it, or work that this handler has started, it is also a commit point of that
+   * handler, like `save()`. An entity that has it or timers uses `AsyncLocalStorage`. Up to Node.js 22, that
+   * makes each `await` of the program slower.
    *
    * @throws ExitError if the process ends first. The change may be stored then, or not
    */

@@ -60,7 +60,10 @@ export const newProject: Command = {
     );
     // npm packs no file with this name, so the template cannot contain it. Many people ignore `*.tgz` in all
     // their repositories.
-    await writeFile(join(folder, '.gitignore'), `node_modules\n${copy === undefined ? '' : `!${copy}\n`}`);
+    await writeFile(
+      join(folder, '.gitignore'),
+      `node_modules\ndata\n${copy === undefined ? '' : `!${copy}\n`}`,
+    );
     for (const file of COPIED) await copyFile(join(TEMPLATE, file), join(folder, file));
     const manager = io.variable('npm_config_user_agent')?.startsWith('pnpm/') ? 'pnpm' : 'npm';
     const pnpmAdvice = manager === 'pnpm' ? await writePnpmSettings(folder) : undefined;
