@@ -1,5 +1,5 @@
 /** Mistakes in an entity or in its storage cause a clear error, and do not disturb other keys. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
 import {
   type EntitySelf,
   entity,
@@ -274,4 +274,18 @@ it('two programs that are one cluster by accident learn why calls to entities of
     expect(reason.message).toMatch(
       /has no such method\. .* If its node belongs to another program, both have the same cookie .*set another BEAMISH_COOKIE for each program$/,
     );
+});
+
+it('the option state gives its type to self.state, upgrade and merge', () => {
+  type Cart = { items: string[]; status: 'new' | 'paid' };
+  const state = { items: [], status: 'new' } as Cart;
+  entity(
+    'a',
+    { state, upgrade: () => ({ items: [] }), merge: (a, b) => ({ ...a, status: b.status }) },
+    (self) => {
+      expectTypeOf(self.state).toEqualTypeOf<Cart>();
+    },
+  );
+  // @ts-expect-error: the name of the option is wrong
+  expect(() => entity('a', { state, idleTimout: 5 }, () => {})).toThrow(/idleTimout/);
 });

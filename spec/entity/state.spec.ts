@@ -1,5 +1,5 @@
 /** Entities with `state`: commit points, undo and the output gate. The storage lets a test hold and fail writes. */
-import { describe, expect, expectTypeOf, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import {
   type AnyEntity,
@@ -307,7 +307,7 @@ describe('self.commit()', () => {
     const { run, get } = await start(cluster);
     expect(await cluster.run(run(async (self, add) => (await self.commit(() => add(1))) + add(1)))).toBe(3);
     const failed = run((self, add) => self.commit(async () => add(5)));
-    await expect(cluster.run(failed)).rejects.toThrow(/must be synchronous/);
+    await expect(cluster.run(failed)).rejects.toThrow(/expected a synchronous function/);
     expect((await get()).balance).toBe(2);
   });
 
@@ -339,6 +339,27 @@ describe('self.commit()', () => {
     expect([await get(), await got()]).toEqual([{ balance: 0, log: ['timer'] }, ['timer']]);
   });
 
+  it('can be awaited by onStop, and warns if it waits long for a method', async () => {
+    await using cluster = new SimCluster();
+    const { node, run, log } = await start(cluster);
+    await cluster.run(
+      run((self, add) => {
+        const later = (ms: number) =>
+          new Promise((resolve) => cluster.clock.setTimeout(() => resolve(0), ms)).then(() =>
+            self.commit(() => add(1)),
+          );
+        void later(10);
+        const job = later(8_000);
+        self.onStop(() => job);
+      }),
+    );
+    await cluster.run(run((self) => self.client(Other('x'), { timeout: 9_000 }).wait(6_000)));
+    expect(log).toEqual([expect.stringContaining('this is a deadlock')]);
+    outcome(run((self) => self.exit('normal')));
+    await cluster.advance(3_000);
+    expect((await cluster.run(node.call(Account('ada'), 'get'))).balance).toBe(2);
+  });
+
   it('a change without it fails a simulation', async () => {
     await using cluster = new SimCluster();
     const { run, get } = await start(cluster);
@@ -367,6 +388,13 @@ describe('removal', () => {
     await removed;
     expect(await node.entityKeys(Account)).toEqual(balance === 0 ? [] : ['ada']);
   });
+});
+
+it('a setup that removes a key that does not exist lets its process run', async () => {
+  const Gone = entity('gone', { state: {} }, (self) => self.remove().then(() => ({ get: () => 1 })));
+  await using cluster = new SimCluster();
+  const { node } = await start(cluster, [Gone]);
+  expect(await cluster.run(node.call(Gone('1'), 'get'))).toBe(1);
 });
 
 describe('other versions', () => {
@@ -474,7 +502,6 @@ it('mistakes in the definition say what to write', async () => {
   await expect(cluster.start('b@b.sim', { entities: [Account] })).rejects.toThrow(
     /files.*sqlite.*copies.*memory/,
   );
-  const { ada, run } = await start(cluster);
+  const { run } = await start(cluster);
   await expect(cluster.run(run((self) => self.onSave(none)))).rejects.toThrow(/Remove one of the two/);
-  expectTypeOf(await cluster.run(ada.add(1))).toEqualTypeOf<number>();
 });

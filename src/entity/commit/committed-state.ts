@@ -38,6 +38,11 @@ const LONGEST_PAUSE_MS = 1_000;
 /** The entities that have warned of a large state. */
 const warned = new WeakSet<StateOwner>();
 
+function deepFreeze<T>(value: T): T {
+  if (isPlain(value) || Array.isArray(value)) Object.values(Object.freeze(value)).forEach(deepFreeze);
+  return value;
+}
+
 export class CommittedState extends KeyState implements Written {
   readonly gate = new Gate();
   readonly handlers: Handlers;
@@ -149,6 +154,8 @@ export class CommittedState extends KeyState implements Written {
 
   remove(): Promise<void> {
     return this.handlers.changeOrCommit(() => {
+      // The next setup would do the same, without end.
+      if (this.handlers.isInSetup && this.#existence === 'new') return;
       this.#removal = 'wanted';
       this.#alarmChanges = [() => this.alarms?.clear()];
     });
@@ -162,6 +169,13 @@ export class CommittedState extends KeyState implements Written {
   /** Whether the state differs from the last commit point. */
   get isDirty(): boolean {
     return this.value !== this.#shadow.object || !isSame(this.#shadow);
+  }
+
+  /**
+   * Returns the state for code that must not see the running handler's changes. Its changes would be lost.
+   */
+  frozen(): object {
+    return deepFreeze(this.committed());
   }
 
   /** Returns a copy of the state at the last commit point. */

@@ -12,6 +12,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isOwnExit } from '../../actor/behaviour.ts';
+import type { TimerHandle } from '../../platform/clock.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { currentScope } from '../../platform/scope.ts';
 import { copyOf } from '../../term/copy.ts';
@@ -29,6 +30,8 @@ export interface Handler {
   thrown(error: unknown): unknown;
   /** Returns the receipt for a commit point in the middle of the handler. */
   readonly begun?: ((hasChanged: boolean) => Receipt | undefined) | undefined;
+  /** Whether `commit` never waits for it. */
+  readonly admitsCommits?: boolean;
 }
 
 /** Marks the code of streams. */
@@ -39,6 +42,7 @@ const marking = new WeakMap<object, { isOn: boolean }>();
 
 /** How long `commit` waits for an unmarked handler before it assumes that this handler awaits it. */
 const UNMARKED_MS = 1_000;
+const LATE_MS = 5_000;
 /** With more outputs at the gate, the next handler waits for the storage. Meanwhile, the mailbox fills. */
 const MAX_OUTPUTS = 20_000;
 
@@ -57,6 +61,7 @@ export class Handlers {
   #joined: Set<object | undefined> | undefined;
   /** The calls of `commit` that wait for their turn. They need no mailbox, so they also run during a move. */
   readonly #waiting: Output[] = [];
+  #late: TimerHandle | undefined;
   #isServing = false;
   #isClosed = false;
 
@@ -98,6 +103,11 @@ export class Handlers {
     };
     this.#setup = { ...this.#plain(), thrown };
     return this.#run(setup, this.#setup);
+  }
+
+  /** `onStop` often awaits the work that runs beside the handlers. */
+  runOnStop(onStop: () => unknown): unknown {
+    return this.run(onStop, { ...this.#plain(), admitsCommits: true });
   }
 
   /** Returns a handler whose result and errors go to the code that runs it. */
@@ -180,6 +190,7 @@ export class Handlers {
 
   close(): void {
     this.#isClosed = true;
+    this.#stopWarning();
     this.#running = undefined;
     this.#isAwaiting = false;
     for (const commit of this.#waiting.splice(0)) commit.drop!(undefined);
@@ -278,14 +289,27 @@ export class Handlers {
       if (this.#isClosed) return drop();
       this.#waiting.push(request);
       if (handler === undefined) this.#serve();
-      else if (origin === handler) queueMicrotask(joinRunning);
+      else if (origin === handler || handler.admitsCommits) queueMicrotask(joinRunning);
       else if (!this.#isMarked && origin !== BESIDE)
         process.system.clock.setTimeout(joinRunning, UNMARKED_MS);
+      else this.#late ??= process.system.clock.setTimeout(() => this.#warnOfDeadlock(), LATE_MS);
     });
     return promise;
   }
 
+  #warnOfDeadlock(): void {
+    const { process, fullKey } = this.#life;
+    const line = `self.commit() of ${fullKey} has waited ${LATE_MS / 1_000} s for a running handler. If that handler awaits the code that commits, this is a deadlock: let it answer with self.deferReply() instead`;
+    process.system.logger.oncePerMinute('process', 'late commit', line);
+  }
+
+  #stopWarning(): void {
+    this.#life.process.system.clock.clearTimeout(this.#late);
+    this.#late = undefined;
+  }
+
   #serve(): void {
+    this.#stopWarning();
     if (this.#isServing) return;
     const life = this.#life;
     const { process } = life;

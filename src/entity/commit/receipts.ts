@@ -1,6 +1,7 @@
 /** The idempotency keys of one key of an entity, and the answers of their calls. */
 import { hash } from 'node:crypto';
 import { ReplyError } from '../../errors.ts';
+import type { Clock } from '../../platform/clock.ts';
 import { isStream, type Once, type PendingCall, type Process } from '../../process/index.ts';
 import { kindOf } from '../../term/copy.ts';
 import type { FindReceipt, Receipt } from '../storage/appended.ts';
@@ -75,13 +76,19 @@ export class Keyed {
   readonly id: string;
   readonly #once: Once;
   readonly #call: string;
-  readonly untilMs: number;
+  readonly #clock: Clock;
+  readonly #keepMs: number;
 
-  constructor(once: Once, call: string, nowMs: number, ttlMs = DAY_MS) {
+  constructor(once: Once, call: string, clock: Clock, ttlMs = DAY_MS) {
     this.id = once.id;
     this.#once = once;
     this.#call = call;
-    this.untilMs = nowMs + Math.max(once.keepMs, once.isExplicit ? ttlMs : 0);
+    this.#clock = clock;
+    this.#keepMs = Math.max(once.keepMs, once.isExplicit ? ttlMs : 0);
+  }
+
+  get untilMs(): number {
+    return this.#clock.wallMs() + this.#keepMs;
   }
 
   /** Without an answer, the receipt says that the call has begun. @throws EncodeError */

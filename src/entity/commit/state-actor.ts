@@ -220,7 +220,7 @@ export class StateActor extends ActorBehaviour {
     let keyed: Keyed | undefined;
     try {
       if (once.isExplicit) hash = hashOfCall(name, given);
-      keyed = found ? undefined : new Keyed(once, hash, nowMs, state.idempotencyTtl);
+      keyed = found ? undefined : new Keyed(once, hash, this.#process.system.clock, state.idempotencyTtl);
       inner = found ? () => this.#repeat(found, hash) : this.#observed(method, keyed);
     } catch (error) {
       inner = () => {
@@ -318,7 +318,7 @@ export class StateActor extends ActorBehaviour {
     const { handlers, gate } = this.#state;
     try {
       if (handlers.interrupt()) await super.terminate(reason);
-      else await handlers.run(() => super.terminate(reason));
+      else await handlers.runOnStop(() => super.terminate(reason));
     } finally {
       // The given reason may show a change that is lost.
       if (!(await gate.emptied()) && this.#process.exit !== undefined)

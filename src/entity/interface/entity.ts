@@ -76,21 +76,26 @@ export interface EntityOptions<State = any> {
 }
 
 /** Options of an entity with `state`. They stand before its function. */
-export interface StateOptions<State extends object> extends EntityOptions<NoInfer<State>> {
+export interface StateOptions<State extends object> extends Omit<EntityOptions, 'merge' | 'upgrade'> {
   /**
    * The state of a new key: an object of plain data. It also fills in the top-level fields that a stored
-   * state lacks. For `[]` and `null`, give it a type: `const empty: Cart = { items: [] }`.
+   * state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`.
    */
   readonly state: State;
   /** For how many milliseconds each key remembers the `idempotencyKey` of a call. @default 86_400_000 */
   readonly idempotencyTtl?: number;
+  /** Unites the two states of a key that ran in both parts of a split cluster: see `EntityOptions`. */
+  readonly merge?: (mine: NoInfer<State>, theirs: NoInfer<State>) => NoInfer<State>;
+  /** Returns the current form of a state of an older `version`. It may leave out new top-level fields. */
+  // biome-ignore lint/suspicious/noExplicitAny: only the older version knows the type
+  readonly upgrade?: (saved: any, version: number) => Partial<NoInfer<State>>;
 }
 
 export interface Definition {
   readonly name: string;
   readonly isSingleton: boolean;
   readonly program: ((self: EntitySelf, ...rest: readonly unknown[]) => unknown) | AnyActor;
-  readonly options: EntityOptions & Partial<StateOptions<object>>;
+  readonly options: EntityOptions & Partial<Pick<StateOptions<object>, 'state' | 'idempotencyTtl'>>;
   readonly usesJson: boolean;
 }
 
@@ -176,7 +181,7 @@ export function entity<const Name extends string, State, Made>(
 ): Entity<Name, HandlersOf<Made>>;
 export function entity<const Name extends string, A extends AnyActor>(
   name: Name,
-  options: EntityOptions,
+  options: EntityOptions & { readonly state?: never },
   actor: A,
 ): Entity<Name, MethodsOf<A>>;
 export function entity<const Name extends string, State, Made>(
@@ -189,6 +194,12 @@ export function entity<const Name extends string, A extends AnyActor>(
   actor: A,
   options?: EntityOptions,
 ): Entity<Name, MethodsOf<A>>;
+/** The first form once more, because the compiler explains a mistake by the last one. */
+export function entity<const Name extends string, State extends object, Made>(
+  name: Name,
+  options: StateOptions<State>,
+  setup: (self: StateSelf<State>, key: string) => Made,
+): Entity<Name, HandlersOf<Made>>;
 export function entity(name: string, second: unknown, third?: unknown): never {
   return addressing(define(name, ...inOrder(second, third), false)) as never;
 }
@@ -224,7 +235,7 @@ export function singleton<const Name extends string, State, Made>(
 ): Singleton<Name, HandlersOf<Made>>;
 export function singleton<const Name extends string, A extends AnyActor>(
   name: Name,
-  options: EntityOptions,
+  options: EntityOptions & { readonly state?: never },
   actor: A,
 ): Singleton<Name, MethodsOf<A>>;
 export function singleton<const Name extends string, State, Made>(
@@ -237,6 +248,12 @@ export function singleton<const Name extends string, A extends AnyActor>(
   actor: A,
   options?: EntityOptions,
 ): Singleton<Name, MethodsOf<A>>;
+/** The first form once more, because the compiler explains a mistake by the last one. */
+export function singleton<const Name extends string, State extends object, Made>(
+  name: Name,
+  options: StateOptions<State>,
+  setup: (self: StateSelf<State>) => Made,
+): Singleton<Name, HandlersOf<Made>>;
 export function singleton(name: string, second: unknown, third?: unknown): never {
   return addressing(define(name, ...inOrder(second, third), true)) as never;
 }

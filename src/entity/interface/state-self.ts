@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkFunction, isPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
@@ -24,7 +25,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    */
   get state(): State {
     const entity = this.#entity;
-    return (entity.handlers.maySeeChanges() || !entity.isDirty ? entity.value : entity.committed()) as State;
+    return (entity.handlers.maySeeChanges() || !entity.isDirty ? entity.value : entity.frozen()) as State;
   }
 
   set state(state: State) {
@@ -43,12 +44,20 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * ```
    *
    * If the running handler calls it, or work that this handler has started, it is also a commit point of that
-   * handler, like `save()`. An entity that has it or timers uses `AsyncLocalStorage`. Up to Node.js 22, that
-   * makes each `await` of the program slower.
+   * handler, like `save()`. A method that awaits other work with this call in it is deadlocked, and the log
+   * says so. An entity that has it or timers uses `AsyncLocalStorage`. Up to Node.js 22, that makes each
+   * `await` of the program slower.
    *
    * @throws ExitError if the process ends first. The change may be stored then, or not
    */
   commit<T>(change: () => T): Promise<T> {
+    // What follows its first `await` could not be undone.
+    if (types.isAsyncFunction(change))
+      throw wrongOption(
+        'change',
+        'a synchronous function. Await first, and then commit the result',
+        'an async function',
+      );
     return this.#entity.handlers.commit(checkFunction('change', change));
   }
 
