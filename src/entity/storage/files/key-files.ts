@@ -9,7 +9,7 @@
  * read the write. If not, the change fails, and that process ignores it: its own first change replaces the
  * file.
  */
-import { access, constants, type FileHandle, open, rm } from 'node:fs/promises';
+import { access, constants, type FileHandle, open, rm, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { FencedError } from '../../../errors.ts';
 import type { FindReceipt, OpenedToAppend, Receipt } from '../appended.ts';
@@ -131,6 +131,7 @@ export class KeyFiles {
               this.#codec,
               Buffer.concat([await this.#readJournal(token, key, 0, index.size), bytes]),
             );
+      if (token.index === undefined) await this.#alarms.expectJournals();
       const line = journalHeadOf(key, journal);
       return this.#change(token, key, { line, state: framed(idIn(line), journal), details });
     });
@@ -219,7 +220,10 @@ export class KeyFiles {
       const [{ size }] = await Promise.all([handle.stat(), access(token.own)]);
       if (size !== start + index.size) return undefined;
       await handle.writeFile(frame);
-      await Promise.all([handle.datasync(), access(token.own)]);
+      await handle.datasync();
+      // Only now can other machines read the write. An NFS client would answer `access` from its cache.
+      const now = new Date();
+      await utimes(token.own, now, now);
       return true;
     });
     index.add(frame);
