@@ -1,4 +1,5 @@
 /** Storage backends for tests that need no node. */
+import { appending } from '../../src/entity/storage/appended.ts';
 import { CopyKeeper, holderOf } from '../../src/entity/storage/copy-keeper.ts';
 import { StateCodec } from '../../src/entity/storage/state-codec.ts';
 import { FencedError, type SaveDetails, type Storage } from '../../src/index.ts';
@@ -68,4 +69,13 @@ export function copyKeepers(
     });
   });
   return keepers;
+}
+
+/** Each call of the result returns `copies(2)` on the next of these nodes. */
+export function copiesInTurn(keepers: readonly CopyKeeper[]): () => Storage {
+  let turn = -1;
+  return () => {
+    turn += 1;
+    return appending(keepers[turn % keepers.length]!.storage(2, undefined));
+  };
 }

@@ -1,9 +1,13 @@
-/** Messages that `copies()` of the first release has sent. Every later release must be able to read them. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, it } from 'vitest';
+/** What earlier releases have sent and stored. Every later release must be able to read it. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
 import { CopyKeeper } from '../../src/entity/storage/copy-keeper.ts';
 import { StateCodec } from '../../src/entity/storage/state-codec.ts';
+import { files } from '../../src/index.ts';
+import { expectGoldenRooms } from './storage-appends.ts';
+import { copiesInTurn, copyKeepers } from './storage-backends.ts';
 
 const golden = (name: string): string => join(import.meta.dirname, '../golden', name);
 
@@ -45,4 +49,30 @@ it('copies() answers each message of format 1 as the first release did', () => {
   expect(heir.answer('keys', ['note/'])).not.toEqual([]);
   const dropped = rows.find(({ method }) => method === 'drop')!;
   expect(heir.answer('drop', decode(dropped.args) as unknown[])).toBeUndefined();
+});
+
+it('copies() takes the messages of format 3, and opens their keys whole', async () => {
+  const { messages } = JSON.parse(readFileSync(golden('copies-format-3.json'), 'utf8')) as {
+    readonly messages: readonly { readonly method: 'open' | 'put' | 'append'; readonly args: string }[];
+  };
+  expect(messages.map(({ method }) => method)).toContain('append');
+  const keepers = copyKeepers(['b']);
+  for (const { method, args } of messages) {
+    const answer = keepers[0]!.answer(method, new StateCodec().decode(Buffer.from(args, 'hex')) as unknown[]);
+    if (method !== 'open') expect(answer).toBe('stored');
+  }
+  await expectGoldenRooms(copiesInTurn(keepers)());
+});
+
+it('files() opens a folder of format 3 whole', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'beamish-golden-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const contents: Record<string, string | null> = JSON.parse(
+    readFileSync(golden('files-3.json'), 'utf8'),
+  ).files;
+  for (const [path, content] of Object.entries(contents)) {
+    mkdirSync(join(root, content === null ? path : dirname(path)), { recursive: true });
+    if (content !== null) writeFileSync(join(root, path), Buffer.from(content, 'base64'));
+  }
+  await expectGoldenRooms(files(root));
 });

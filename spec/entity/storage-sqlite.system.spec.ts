@@ -6,6 +6,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,6 +16,15 @@ import { losesCommits, Sharing } from '../../src/entity/storage/sqlite-sharing.t
 import { type EntitySelf, entity, FencedError, type Storage, sqlite, startNode } from '../../src/index.ts';
 import { storageCases } from '../../src/testing/index.ts';
 import { needsSqlite } from '../support/needs.ts';
+import {
+  appendingCases,
+  entityCases,
+  expectCostIgnoresKeep,
+  expectGoldenRooms,
+  once,
+  Room,
+  startRooms,
+} from './storage-appends.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 
 interface Database {
@@ -239,4 +249,64 @@ it('sqlite() opens a database of format 1 whole, and can save in it', needsSqlit
     await storage.save(`note/${key}`, [state], opened.token, { shard: 1, alarm: undefined });
     expect((await storage.open(`note/${key}`)).state).toEqual([state]);
   }
+});
+
+describe('sqlite() with feeds and idempotency keys', needsSqlite, () => {
+  const newPlace = () => {
+    const file = newFile();
+    return () => sqlite(file);
+  };
+  const rowsOf = (file: string, query: string): unknown[] => {
+    const database = open(file);
+    const rows = database.prepare(query).all();
+    database.close();
+    return rows.flatMap((row) => Object.values(row as object));
+  };
+
+  entityCases(newPlace);
+  appendingCases(newPlace, 300);
+
+  it('opens a database of format 3 whole', async () => {
+    const file = newFile();
+    copyFileSync(join(import.meta.dirname, '../golden/sqlite-format-3.db'), file);
+    await expectGoldenRooms(sqlite(file));
+  });
+
+  it('creates no tables for a state without them', async () => {
+    const file = newFile();
+    const node = await startRooms(sqlite(file));
+    const tables = () => rowsOf(file, "SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY name");
+    await node.client(Room('ada')).add();
+    await node.client(Room('ada')).remind(LATE);
+    await node.client(Room('ada')).remove();
+    expect(tables()).toEqual(['entities']);
+    await node.client(Room('ada')).say('a');
+    expect(tables()).toEqual(['entities', 'entity_events', 'entity_receipts']);
+    expect(rowsOf(file, 'PRAGMA user_version')).toEqual([1]);
+  });
+
+  it('deletes the rows of old events, of expired idempotency keys and of removed keys', async () => {
+    const file = newFile();
+    const first = await startRooms(sqlite(file));
+    for (const text of ['a', 'b', 'c', 'd', 'e']) await once(first, 'ada', text).say(text);
+    await first.client(Room('ben')).say('secret-illness');
+    await first.client(Room('ben')).remove();
+    await first.stop();
+    expect(readFileSync(file, 'latin1')).not.toContain('secret-illness');
+    const later = await startRooms(sqlite(file), Date.now() + 2 * 86_400_000);
+    await once(later, 'ada', 'f').say('f');
+    expect(rowsOf(file, 'SELECT number FROM entity_events')).toEqual([4, 5, 6]);
+    expect(rowsOf(file, 'SELECT id FROM entity_receipts')).toEqual(['"key:f"']);
+  });
+
+  it('writes at most twice as many bytes for an event at keep 10,000 as at keep 10', async () => {
+    const file = newFile();
+    const storage = sqlite(file);
+    await save(storage, 'note/ada', 'tea');
+    // While a transaction reads, the -wal file only grows.
+    const reader = open(file);
+    reader.exec('BEGIN; SELECT * FROM entities');
+    await expectCostIgnoresKeep(storage, 300, () => statSync(`${file}-wal`).size);
+    reader.close();
+  });
 });

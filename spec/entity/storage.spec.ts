@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { copies, files, memory, OptionsError, type Storage, sqlite } from '../../src/index.ts';
 import { storageCases } from '../../src/testing/index.ts';
-import { copyKeepers, jsonStorage } from './storage-backends.ts';
+import { copiesInTurn, copyKeepers, jsonStorage } from './storage-backends.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'beamish-storage-'));
@@ -44,12 +44,7 @@ describe('copies()', () => {
     ['a', 'b', 'c'],
     () => new Promise((resolve) => setTimeout(resolve, Math.random() * 2)),
   );
-  let turn = 0;
-  const make = () => {
-    turn += 1;
-    return keepers[turn % keepers.length]!.storage(2, undefined);
-  };
-  for (const { name, run } of storageCases(make, 10)) it(name, run);
+  for (const { name, run } of storageCases(copiesInTurn(keepers), 10)) it(name, run);
 
   it('needs a started node, and at least one copy', async () => {
     expect(() => copies(0)).toThrow(OptionsError);
