@@ -90,24 +90,28 @@ it('a storage that stays broken gets few attempts, and the timeout says that the
   expect(disk.writes).toBeLessThan(15);
 });
 
-it.each([true, false])('the crash of a host fails no call with retry (silently: %s)', async (silently) => {
-  await using cluster = new SimCluster();
-  const disk = controlled();
-  for (const name of ['a@a.sim', 'b@b.sim'])
-    await cluster.start(name, { entities: [Account], storage: disk.storage });
-  const ada = (await cluster.start('c@c.sim')).client(Account('ada'), { retry: true, timeout: 16_000 });
-  await cluster.until(converged, { withinMs: 30_000 });
-  await cluster.advance(10_000);
-  const host = await cluster.run(ada.node());
-  disk.hold();
-  const calls = [ada.add(1), ada.add(2)];
-  await cluster.advance(50);
-  cluster.crash(host, { silently });
-  disk.release();
-  calls.push(ada.add(3));
-  expect(await cluster.run(Promise.all(calls))).toEqual([1, 2, 3]);
-  expect(await cluster.run(ada.get())).toEqual([1, 2, 3]);
-});
+it.each(['crashes silently', 'crashes', 'stops'])(
+  'no call with retry fails if its host %s during a write',
+  async (how) => {
+    await using cluster = new SimCluster();
+    const disk = controlled();
+    for (const name of ['a@a.sim', 'b@b.sim'])
+      await cluster.start(name, { entities: [Account], storage: disk.storage });
+    const ada = (await cluster.start('c@c.sim')).client(Account('ada'), { retry: true, timeout: 16_000 });
+    await cluster.until(converged, { withinMs: 30_000 });
+    await cluster.advance(10_000);
+    const host = await cluster.run(ada.node());
+    disk.hold();
+    const calls = [ada.add(1), ada.add(2)];
+    await cluster.advance(50);
+    if (how === 'stops') await cluster.stop(host);
+    else cluster.crash(host, { silently: how !== 'crashes' });
+    disk.release();
+    calls.push(ada.add(3));
+    expect(await cluster.run(Promise.all(calls))).toEqual([1, 2, 3]);
+    expect(await cluster.run(ada.get())).toEqual([1, 2, 3]);
+  },
+);
 
 it('the repetition of a call with a deferred reply waits for the first answer', async () => {
   const Queue = entity('queue', { state: { taken: 0 } }, (self) => {

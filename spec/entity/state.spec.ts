@@ -125,6 +125,14 @@ describe('commit points', () => {
     expect((await get()).log).toEqual([{ tags: ['a'] }, { tags: ['a'] }, { tags: ['a'] }]);
   });
 
+  it('self.feed() returns the same feed again, and keeps its limit', async () => {
+    await using cluster = new SimCluster();
+    const { run } = await start(cluster);
+    await cluster.run(run((self, add) => self.feed('history') && [1, 2, 3, 4].map(add)));
+    expect(await cluster.run(run((self) => self.feed('history').state().events))).toEqual([2, 3, 4]);
+    await expect(cluster.run(run((self) => self.feed('history', { keep: 1 })))).rejects.toThrow(/expected 3/);
+  });
+
   it('what onStop changes is stored', async () => {
     await using cluster = new SimCluster();
     const { run, get } = await start(cluster);

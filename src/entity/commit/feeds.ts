@@ -2,7 +2,7 @@
  * The feeds of an entity with `state`. They keep their events beside the state, and a write adds the new
  * ones.
  */
-import { checkText, isPlain } from '../../checks.ts';
+import { checkText, isPlain, wrongOption } from '../../checks.ts';
 import { copyOf } from '../../term/copy.ts';
 import { EventFeed, type FeedOptions, type FeedOwner, type FeedState, keepIn } from '../interface/feed.ts';
 import type { FeedHead, StoredEvent, Writer } from '../storage/appended.ts';
@@ -19,6 +19,7 @@ class AppendedFeed<T> extends EventFeed<T> {
   committed: number;
   /** The number of the last event that the storage has, or is writing. */
   written: number;
+  isDeclared = false;
   readonly #owner: FeedsOwner;
 
   /** It keeps all events until the code says how many it wants. */
@@ -44,6 +45,9 @@ class AppendedFeed<T> extends EventFeed<T> {
   }
 
   setKeep(keep: number): void {
+    if (this.isDeclared && keep !== this.keep)
+      throw wrongOption('keep', `${this.keep}, as in the first call for the feed "${this.name}"`, keep);
+    this.isDeclared = true;
     this.keep = keep;
     this.trim(this.saved);
   }
@@ -116,7 +120,7 @@ export class Feeds {
       this.#hasTakenOver ||= saved !== undefined;
       this.#all.push(feed);
     }
-    feed.setKeep(keep);
+    if (!feed.isDeclared || options.keep !== undefined) feed.setKeep(keep);
     return feed as EventFeed<T>;
   }
 

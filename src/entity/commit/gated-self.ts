@@ -136,6 +136,14 @@ export class GatedSelf extends StateSelf {
     return this.#call(() => super.request(to, copy, options));
   }
 
+  override spawn(what: never, args: readonly unknown[] = [], options?: object): never {
+    return Reflect.apply(super.spawn, this, [what, copyOf(args), options]) as never;
+  }
+
+  override spawnMonitor(what: never, args: readonly unknown[] = [], options?: object): never {
+    return Reflect.apply(super.spawnMonitor, this, [what, copyOf(args), options]) as never;
+  }
+
   override spawnOn(node: string, what: never, args: readonly unknown[] = [], options?: object): never {
     const copies = copyArgs(args);
     return this.#call(() => Reflect.apply(super.spawnOn, this, [node, what, copies, options])) as never;

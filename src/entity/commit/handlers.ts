@@ -225,13 +225,26 @@ export class Handlers {
   /** For a method of `self` that works in a handler and beside it. */
   changeOrCommit(change: () => void): Promise<void> {
     if (!this.isInHandler) return this.commit(change);
+    this.#checkNotRemoved();
     change();
     return Promise.resolve();
+  }
+
+  /**
+   * Only `self.commit()` can commit a removal in the middle of a handler. Its caller must learn that it
+   * holds.
+   */
+  #checkNotRemoved(): void {
+    if (this.#state.isRemoved && !this.#running!.admitsCommits)
+      throw new Error(
+        `${this.#life.fullKey} was removed in self.commit(), so this handler cannot store anything more`,
+      );
   }
 
   save(): Promise<void> {
     if (!this.isInHandler) return this.commit(() => {});
     try {
+      this.#checkNotRemoved();
       this.#state.keep();
       this.#state.commit(this.#running!.begun);
     } catch (error) {
@@ -278,6 +291,7 @@ export class Handlers {
         this.#waiting.splice(at, 1);
         try {
           // If the function throws, only its own changes are undone.
+          state.keep();
           state.commit(handler!.begun);
           commit(scope.run(work));
         } catch (error) {

@@ -69,7 +69,8 @@ class Call implements Handler {
   thrown(error: unknown): undefined {
     const { outcome } = this.keyed ?? {};
     const isAnswer = error instanceof ReplyError;
-    if (isAnswer && outcome !== undefined && 'error' in outcome) this.#record(outcome, false);
+    if (isAnswer && outcome !== undefined && !this.keyed!.isAnswered && 'error' in outcome)
+      this.#record(outcome, false);
     if (this.#ofUser !== undefined && this.keyed !== undefined) this.#actor.unanswered.end(this.keyed.id);
     this.#state.gate.pass(this.#output({ error }));
     if (!isAnswer || this.#deferred!.from === undefined) this.#actor.report(error);
@@ -123,7 +124,10 @@ class Call implements Handler {
         const value = copyOf(given);
         answer({ value }, () => deferred.reply(value));
       },
-      fail: (error) => answer({ error }, () => deferred.fail(error)),
+      fail: (given) => {
+        const error = given instanceof ReplyError ? copyOfError(given) : copyOf(given);
+        answer({ error }, () => deferred.fail(error));
+      },
     };
     return this.#ofUser;
   }

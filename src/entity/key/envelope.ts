@@ -158,7 +158,9 @@ function mergeStates(mine: unknown, theirs: unknown, { key, options, report }: R
       options.state === undefined
         ? merge(mine, theirs)
         : merge(withDefaults(mine, options), withDefaults(theirs, options));
-    why = noState(state);
+    why =
+      noState(state) ??
+      (options.state === undefined || isPlain(state) ? undefined : 'returned no plain object');
     if (why === undefined) return state;
   } catch (error) {
     why = `failed: ${messageOf(error)}`;

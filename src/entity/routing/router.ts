@@ -25,6 +25,7 @@ import {
   GEN_CAST,
   IDEMPOTENCY_UNSUPPORTED,
   isUnsendable,
+  KILLED,
   NOPROC,
   PendingCall,
   type Process,
@@ -355,7 +356,8 @@ export class Router implements AddressRouter {
 
   #repeats(call: PendingCall, how: CallFailure, reason: unknown): boolean {
     const { target } = call;
-    const hasLeft = how === 'exited' && isLeaveReason(reason);
+    // A node that stops kills the processes that take too long.
+    const hasLeft = reason === KILLED || (how === 'exited' && isLeaveReason(reason));
     if (!hasLeft && !(target instanceof At && (how === 'unreachable' || reason === SHUTDOWN))) return false;
     this.#system.calls.withdraw(call);
     if (!(target instanceof At)) this.dispatch(call, call.routed!);
