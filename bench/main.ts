@@ -13,6 +13,7 @@
  *   --json FILE      also write the results as JSON
  *   --markdown FILE  also write the results as Markdown (default RESULTS.md in this folder, but none with --only)
  *   --actor-ts FOLDER  a checkout of actor-ts, whose benchmark then runs with it and with Beamish
+ *   --peers FOLDER   a folder in which workerd, rivetkit, Restate or DBOS are installed, for the rows of durable calls
  *   --profile        instead of measuring, show which functions take the most time, and how much memory each process allocates
  *   --list           only list the names of the rows
  */
@@ -22,6 +23,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { beamAvailable, otpAvailable } from '../spec/support/beam-node.ts';
+import { postgresFolder } from '../spec/support/needs.ts';
 import { etfRows } from './etf.ts';
 import { Fleet } from './fleet.ts';
 import { missingFor } from './foreign-node.ts';
@@ -31,7 +33,7 @@ import { describeMachine, machineLines, table } from './report.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
 import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
 import { discoveryRows } from './rows/discovery.ts';
-import { durableRows, SLOW_DISK } from './rows/durable.ts';
+import { durableRows, PEERS, SLOW_DISK } from './rows/durable.ts';
 import { elixirRows } from './rows/elixir.ts';
 import { entityRows } from './rows/entities.ts';
 import { entityLoadRows } from './rows/entity-load.ts';
@@ -65,6 +67,7 @@ const { values: options } = parseArgs({
     json: { type: 'string' },
     markdown: { type: 'string' },
     'actor-ts': { type: 'string' },
+    peers: { type: 'string' },
     profile: { type: 'boolean', default: false },
     list: { type: 'boolean', default: false },
   },
@@ -88,7 +91,7 @@ const ROWS: readonly Row[] = [
   ...entityRows,
   ...entityLoadRows,
   ...stateRows,
-  ...durableRows,
+  ...durableRows(options.peers),
   ...liveRows,
   ...meshRows,
   ...simulationRows,
@@ -201,7 +204,7 @@ function wants(only: readonly string[], name: string): boolean {
 function chosen(rows: readonly Row[], only: readonly string[]): readonly Row[] {
   if (only.length === 0) return rows;
   const wanted = rows.filter((row) => wants(only, row.name));
-  const against = new Set(wanted.flatMap((row) => (row.goals ?? []).map((goal) => goal.against)));
+  const against = new Set(wanted.flatMap((row) => (row.goals ?? []).flatMap((goal) => goal.against)));
   return rows.filter((row) => wanted.includes(row) || against.has(row.name));
 }
 
@@ -217,6 +220,10 @@ function missingNeeds(rows: readonly Row[]): ReadonlyMap<Need, string> {
   if (process.versions.sqlite === undefined) missing.set('sqlite', 'this Node.js has no node:sqlite');
   if (needed('strace') && spawnSync(SLOW_DISK[0]!, [...SLOW_DISK.slice(1), 'true']).status !== 0)
     missing.set('strace', 'strace is not installed, or may not trace');
+  if (postgresFolder() === undefined) missing.set('postgres', 'PostgreSQL is not installed');
+  for (const { kind, packages } of PEERS)
+    if (!packages.every((name) => options.peers && existsSync(join(options.peers, 'node_modules', name))))
+      missing.set(kind, `needs --peers FOLDER with ${packages.join(' and ')}`);
   if (options['actor-ts'] === undefined) missing.set('actor-ts', 'needs --actor-ts FOLDER');
   if (!existsSync(new URL('../dist/index.js', import.meta.url)))
     missing.set('beamish', 'Beamish is not built');

@@ -17,12 +17,17 @@ export type Need =
   | 'elixir'
   | 'linux'
   | 'strace'
-  | 'sqlite';
+  | 'sqlite'
+  | 'postgres'
+  | 'workerd'
+  | 'rivetkit'
+  | 'restate'
+  | 'dbos';
 
 /** Without a limit, the table only shows the ratio. */
 export interface Goal {
-  /** Name of the other row. Undefined: the limits are fixed numbers. */
-  readonly against?: string;
+  /** Name of the other row. Of several, the highest measured one counts. Undefined: the limits are fixed numbers. */
+  readonly against?: string | readonly string[];
   /** Limits the ratio to the other row or, without `against`, the result. */
   readonly atLeast?: number;
   readonly atMost?: number;
@@ -33,6 +38,8 @@ export interface Row {
   readonly unit: string;
   readonly needs: readonly Need[];
   readonly goals?: readonly Goal[];
+  /** If one goal is met, the missed ones only show their ratios. */
+  readonly needsOneGoal?: boolean;
   /**
    * Number of messages, calls or spawns in one measurement. Profiles show how much memory each of them takes.
    */
@@ -85,10 +92,13 @@ export function summarise(
 ): Result {
   const middle = median(measurements);
   const goals: Verdict[] = [];
-  for (const { against, atLeast, atMost } of row.goals ?? []) {
-    const base = against === undefined ? 1 : medianOf(against);
-    if (base === undefined) continue;
-    const ratio = middle / base;
+  for (const { against: others, atLeast, atMost } of row.goals ?? []) {
+    const [against] = [others ?? []]
+      .flat()
+      .filter((name) => medianOf(name) !== undefined)
+      .sort((a, b) => medianOf(b)! - medianOf(a)!);
+    if (others !== undefined && against === undefined) continue;
+    const ratio = against === undefined ? middle : middle / medianOf(against)!;
     if (atLeast === undefined && atMost === undefined) {
       goals.push({ goal: `× ${against}`, ratio, met: undefined });
       continue;
@@ -102,12 +112,15 @@ export function summarise(
       met,
     });
   }
+  const isEnough = row.needsOneGoal === true && goals.some(({ met }) => met);
   return {
     name: row.name,
     unit: row.unit,
     median: middle,
     spread: spread(measurements),
     measurements,
-    goals,
+    goals: goals.map((one) =>
+      isEnough && one.met === false ? { ...one, goal: one.goal.replace(/^.*?×/, '×'), met: undefined } : one,
+    ),
   };
 }

@@ -1,4 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { systemState } from './watchdog.ts';
 
@@ -112,7 +113,30 @@ export class Worker {
 
   async end(): Promise<void> {
     await this.#beforeEnd();
+    const started = this.isAlive ? descendants(this.#process.pid!) : [];
     this.#process.kill('SIGKILL');
+    for (const pid of started)
+      try {
+        process.kill(pid, 'SIGKILL');
+      } catch {
+        // It has ended with its parent.
+      }
     await this.#ended;
   }
+}
+
+/** Only Linux has these files. A thread or a process may end while they are read. */
+function descendants(pid: number): number[] {
+  const read = (list: () => string[]): string[] => {
+    try {
+      return list();
+    } catch {
+      return [];
+    }
+  };
+  return read(() => readdirSync(`/proc/${pid}/task`))
+    .flatMap((task) =>
+      read(() => readFileSync(`/proc/${pid}/task/${task}/children`, 'utf8').match(/\d+/g) ?? []),
+    )
+    .flatMap((child) => [Number(child), ...descendants(Number(child))]);
 }

@@ -1,7 +1,8 @@
 /** Calls that add 1 to a counter, and get their answer when that is on a slow disk. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
+import { postgresFolder } from '../../spec/support/needs.ts';
 import type { Need, Row } from '../row.ts';
 
 /**
@@ -18,6 +19,16 @@ export const SLOW_DISK = [
   '--inject=fsync,fdatasync:delay_exit=2000',
 ];
 
+export const PEERS = [
+  { kind: 'workerd', label: 'workerd', packages: ['workerd'] },
+  { kind: 'rivetkit', label: 'rivetkit', packages: ['rivetkit'] },
+  { kind: 'restate', label: 'Restate', packages: ['@restatedev/restate-sdk', '@restatedev/restate-server'] },
+  { kind: 'dbos', label: 'DBOS', packages: ['@dbos-inc/dbos-sdk', 'pg'] },
+] as const;
+
+/** On a slow disk, rivetkit can need minutes to start 1,000 actors. */
+const RIVETKIT_KEYS = 100;
+
 interface Load {
   /** A counter of `workers/durable.mjs`. */
   readonly kind: string;
@@ -25,6 +36,8 @@ interface Load {
   readonly callers?: number;
   /** The callers run in a second program. */
   readonly isHttp?: boolean;
+  /** The folder in which the peers are installed. */
+  readonly peers?: string;
 }
 
 function row(name: string, load: Load, more: Partial<Row> = {}): Row {
@@ -36,7 +49,7 @@ function row(name: string, load: Load, more: Partial<Row> = {}): Row {
     ...more,
     async measure(fleet) {
       const folder = mkdtempSync(join(tmpdir(), 'beamish-durable-'));
-      const args = { callers: 64, ...load, folder };
+      const args = { callers: 64, ...load, folder, postgres: postgresFolder() };
       const server = fleet.worker('durable', [], SLOW_DISK);
       try {
         if (!load.isHttp) return await server.ask<number>('direct', args);
@@ -57,22 +70,33 @@ function sqliteRows(name: string, keys: number, atLeast: number): Row[] {
   return [batched, row(`${name}, sqlite()`, { kind: 'sqlite', keys }, { goals })];
 }
 
-function httpRows(name: string, keys: number): Row[] {
-  const http = (label: string, kind: string, more?: Partial<Row>) =>
-    row(`HTTP, ${name}, ${label}`, { kind, keys, isHttp: true }, more);
+function httpRows(name: string, keys: number, peers: string): Row[] {
+  const http = (label: string, kind: string, more?: Partial<Row>, used = keys) =>
+    row(`HTTP, ${name}, ${label}`, { kind, keys: used, isHttp: true, peers }, more);
   const bare = http('bare node:http without a storage', 'bare');
   const batched = http('batched SQL', 'batched');
-  const goals = [{ against: bare.name, atLeast: 0.8 }, { against: batched.name }];
-  return [bare, batched, http('sqlite()', 'sqlite', { goals })];
+  const others = PEERS.map(({ kind, label }) => {
+    const needs: Need[] = [kind, 'beamish', 'strace', ...(kind === 'dbos' ? ['postgres' as const] : [])];
+    const more = { needs, once: true };
+    return kind === 'rivetkit' && keys > RIVETKIT_KEYS
+      ? http(`${label} with only ${RIVETKIT_KEYS} keys`, kind, more, RIVETKIT_KEYS)
+      : http(label, kind, more);
+  });
+  const goals = [
+    { against: others.map((other) => other.name), atLeast: 3 },
+    { against: bare.name, atLeast: 0.8 },
+    { against: batched.name },
+  ];
+  return [bare, batched, ...others, http('sqlite()', 'sqlite', { goals, needsOneGoal: true })];
 }
 
 const oneCaller = row('one key, files() with one caller', { kind: 'files', keys: 1, callers: 1 });
 
-export const durableRows: readonly Row[] = [
+export const durableRows = (peers = '.'): readonly Row[] => [
   ...sqliteRows('one key', 1, 0.8),
   oneCaller,
   row('one key, files()', { kind: 'files', keys: 1 }, { goals: [{ against: oneCaller.name, atLeast: 30 }] }),
   ...sqliteRows('1,000 keys', 1_000, 0.5),
-  ...httpRows('one key', 1),
-  ...httpRows('1,000 keys', 1_000),
+  ...httpRows('one key', 1, resolve(peers)),
+  ...httpRows('1,000 keys', 1_000, resolve(peers)),
 ];

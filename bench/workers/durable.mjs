@@ -4,34 +4,35 @@ import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { entity, files, sqlite, startNode } from '../../dist/index.js';
+import * as peers from './durable-peers.mjs';
 import { serve } from './serve.mjs';
 
 const WARM_UP_MS = 1_500;
 const MEASURE_MS = 2_000;
 
-/** Each returns a function that adds 1 to a key, and resolves with the sum. */
+/** Each returns a function that adds 1 to a key, and resolves with the sum. A peer may return its port. */
 const COUNTERS = {
-  sqlite: (folder) => beamish(sqlite(join(folder, 'states.db'))),
-  files: (folder) => beamish(files(folder)),
+  sqlite: ({ folder }) => beamish(sqlite(join(folder, 'states.db'))),
+  files: ({ folder }) => beamish(files(folder)),
   batched,
   bare,
+  ...peers,
 };
 
 serve({
-  async direct({ kind, folder, keys, callers }) {
-    return await rate(Array(callers).fill(await COUNTERS[kind](folder)), keys);
+  async direct({ kind, keys, callers, ...places }) {
+    const add = await COUNTERS[kind](places);
+    return await rate(() => add, callers, keys);
   },
-  async listen({ kind, folder }) {
-    const add = await COUNTERS[kind](folder);
+  async listen({ kind, ...places }) {
+    const add = await COUNTERS[kind](places);
+    if (typeof add === 'number') return add;
     const server = createServer(async ({ url }, response) => response.end(`${await add(url.split('/')[2])}`));
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return server.address().port;
   },
   async overHttp({ port, keys, callers }) {
-    return await rate(
-      Array.from({ length: callers }, () => httpCaller(port)),
-      keys,
-    );
+    return await rate(() => httpCaller(port), callers, keys);
   },
 });
 
@@ -54,7 +55,7 @@ function bare() {
 }
 
 /** The calls of one turn of the event loop share a transaction, with one statement for each changed key. */
-function batched(folder) {
+function batched({ folder }) {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
   const database = new DatabaseSync(join(folder, 'counts.db'));
   database.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -83,6 +84,7 @@ function batched(folder) {
 function httpCaller(port) {
   const socket = connect({ host: '127.0.0.1', port, noDelay: true }).setEncoding('latin1');
   let [text, answered, failed] = [''];
+  socket.on('error', (error) => failed?.(error));
   socket.on('close', () => failed?.(new Error('the server has closed a connection')));
   socket.on('data', (more) => {
     text += more;
@@ -100,10 +102,10 @@ function httpCaller(port) {
 }
 
 /** Returns calls a second, after all keys have started. Each caller waits for its answer, and takes the next key. */
-async function rate(callers, keys) {
+async function rate(newCaller, length, keys) {
   const names = Array.from({ length: keys }, (_, at) => `k${at}`);
   let [calls, excess] = [0, 0];
-  const run = async (ms) => {
+  const run = async (callers, ms) => {
     const [before, startMs] = [calls, performance.now()];
     const call = async (add) => {
       while (calls < keys || performance.now() - startMs < ms) {
@@ -115,9 +117,11 @@ async function rate(callers, keys) {
     await Promise.all(callers.map(call));
     return (1_000 * (calls - before)) / (performance.now() - startMs);
   };
-  await run(0);
-  await run(WARM_UP_MS);
-  const result = await run(MEASURE_MS);
+  await run(Array.from({ length }, newCaller), 0);
+  // A server may have closed the connections that were idle while the last keys started.
+  const callers = Array.from({ length }, newCaller);
+  await run(callers, WARM_UP_MS);
+  const result = await run(callers, MEASURE_MS);
   if (excess !== 0)
     throw new Error(`calls were lost or repeated: the sum of the answers is off by ${excess}`);
   return result;
