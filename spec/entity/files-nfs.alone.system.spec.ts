@@ -14,8 +14,8 @@ vi.mock('node:fs/promises', async (original) => {
   const failure = (code: string) => Promise.reject(Object.assign(new Error(code), { code }));
   return {
     ...fs,
-    access: async (file, mode) => {
-      if (!(client.remembersFences && String(file).includes('/open/'))) await fs.access(file, mode);
+    access: async (file: string, mode?: number) => {
+      if (!(client.remembersFences && file.includes('/open/'))) await fs.access(file, mode);
     },
     readFile: (file, ...rest) =>
       [...client.missing].some((name) => String(file).startsWith(name))

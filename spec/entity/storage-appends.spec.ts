@@ -66,7 +66,7 @@ describe('a write of copies()', () => {
       return await node.client(Room('ada')).read();
     };
     const before = await cluster.run(sayAll());
-    cluster.crash(host, { silently: false });
+    cluster.crash(host!, { silently: false });
     await cluster.advance(100);
     expect(await cluster.run(sayAll())).toEqual(before);
   });
