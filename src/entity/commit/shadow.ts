@@ -11,13 +11,15 @@
  */
 import { EncodeError, isError } from '../../errors.ts';
 import { setOwn } from '../../term/atom-map.ts';
-import { type Bytes, bytesIn, bytesLike, emptyLike, type Kind, kindOf } from '../../term/copy.ts';
-import { ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
+import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../term/copy.ts';
+import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
 import { StateCodec } from '../storage/state-codec.ts';
 
 export interface Shadow {
   readonly object: object;
   readonly kind: Kind;
+  /** `record[key] = value` changes it if the key is `__proto__`. */
+  readonly prototype: object | null;
   /** Of a record. */
   readonly keys: readonly string[];
   /**
@@ -43,7 +45,7 @@ const is = (one: unknown, other: unknown): boolean =>
 
 /** Atoms, pids and the like cannot change. */
 const canChange = (term: object): boolean =>
-  term instanceof Tuple || term instanceof ImproperList || isError(term);
+  term instanceof Tuple || term instanceof ImproperList || term instanceof BitString || isError(term);
 
 export function isSame(shadow: Shadow): boolean {
   if (!holdsSame(shadow)) return false;
@@ -57,9 +59,10 @@ export function isSame(shadow: Shadow): boolean {
 }
 
 /** Whether the object itself is unchanged, whatever has happened to the objects in it. */
-function holdsSame({ object, kind, keys, values }: Shadow): boolean {
+function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
   let at = 0;
   if (kind === 'record') {
+    if (Object.getPrototypeOf(object) !== prototype) return false;
     for (const key in object) {
       if (key !== keys[at] || !is(object[key as keyof object], values[at])) return false;
       at += 1;
@@ -145,17 +148,19 @@ class Capture {
       inner[at] = next;
       bytes += next!.bytes - old!.bytes;
     }
-    const { kind, keys, values } = before;
-    return inner === undefined ? before : { object, kind, keys, values, inner, bytes };
+    const { kind, prototype, keys, values } = before;
+    return inner === undefined ? before : { object, kind, prototype, keys, values, inner, bytes };
   }
 
   #read(object: object, before: Shadow | undefined, depth: number): Shadow {
     const kind = kindOf(object);
+    const prototype: object | null = Object.getPrototypeOf(object);
     const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
     const values = valuesOf(object, kind);
     if (isLeaf(kind)) {
       if (values[0] === undefined) throw FAULT;
-      return { object, kind, keys, values, inner: undefined, bytes: (values[0] as Buffer).length ?? 9 };
+      const bytes = (values[0] as Buffer).length ?? 9;
+      return { object, kind, prototype, keys, values, inner: undefined, bytes };
     }
     let inner: (Shadow | undefined)[] | undefined;
     let bytes = 1;
@@ -169,7 +174,7 @@ class Capture {
       } else if (value === undefined && kind === 'array' && !(at in object)) throw FAULT;
       else bytes += checkPrimitive(value);
     }
-    return { object, kind, keys, values, inner, bytes };
+    return { object, kind, prototype, keys, values, inner, bytes };
   }
 }
 
@@ -252,7 +257,7 @@ export function isEqual(one: Shadow, other: Shadow): boolean {
   if (one === other) return true;
   const { kind, keys, values, inner } = one;
   if (one.bytes !== other.bytes || kind !== other.kind || values.length !== other.values.length) return false;
-  if (Object.getPrototypeOf(one.object) !== Object.getPrototypeOf(other.object)) return false;
+  if (one.prototype !== other.prototype) return false;
   if (kind === 'bytes' || kind === 'other') return (values[0] as Buffer).equals(other.values[0] as Buffer);
   return values.every((value, at) => {
     const [mine, theirs] = [inner?.[at], other.inner?.[at]];
@@ -264,13 +269,14 @@ export function isEqual(one: Shadow, other: Shadow): boolean {
 
 /** Returns new objects with the recorded values. */
 export function copyFrom(shadow: Shadow): unknown {
-  const { object, kind, values, inner } = shadow;
+  const { object, kind, prototype, values, inner } = shadow;
   if (kind === 'other') return canChange(object) ? codec.decode(values[0] as Buffer) : object;
   if (kind === 'bytes') return bytesLike(object as Bytes, bytesIn(values[0] as Buffer));
   if (kind === 'date') return new Date(values[0] as number);
   const copies = values.map((value, at) => (inner?.[at] === undefined ? value : copyFrom(inner[at])));
   if (kind === 'array') return copies;
-  return fill(kind === 'record' ? emptyLike(object) : kind === 'map' ? new Map() : new Set(), shadow, copies);
+  if (kind !== 'record') return fill(kind === 'map' ? new Map() : new Set(), shadow, copies);
+  return fill(prototype === Object.prototype ? {} : Object.create(prototype), shadow, copies);
 }
 
 /** @param empty - a record, an array, a map or a set */
@@ -295,7 +301,7 @@ export function restore(shadow: Shadow): unknown {
     if (kind === 'other') return copyFrom(shadow);
     if (kind === 'date') (object as Date).setTime(values[0] as number);
     else if (kind === 'bytes') bytesIn(object as Bytes).set(values[0] as Buffer);
-    else fill(emptied(object, kind), shadow, values);
+    else fill(emptied(shadow), shadow, values);
     if (holdsSame({ ...shadow, values })) return object;
   } catch {
     // The copy takes its place.
@@ -303,9 +309,11 @@ export function restore(shadow: Shadow): unknown {
   return copyFrom(shadow);
 }
 
-function emptied(object: object, kind: Kind): object {
-  if (kind === 'record') for (const key of Object.keys(object)) delete object[key as keyof object];
-  else if (kind === 'array') (object as unknown[]).length = 0;
+function emptied({ object, kind, prototype }: Shadow): object {
+  if (kind === 'record') {
+    Object.setPrototypeOf(object, prototype);
+    for (const key of Object.keys(object)) delete object[key as keyof object];
+  } else if (kind === 'array') (object as unknown[]).length = 0;
   else (object as Set<unknown>).clear();
   return object;
 }
