@@ -17,7 +17,7 @@ import { PROPERTIES } from './properties.ts';
 const SEEDS: Readonly<Record<string, number>> = {
   membershipConverges: 10,
   costsAreBounded: 1,
-  // Together, the properties of entities get 200 seeds.
+  // Together, the properties of entities get about 300 seeds.
   entitiesKeepTheirPromises: 70,
   crashedEntitiesKeepTheirSaves: 10,
   splitEntitiesMerge: 30,
@@ -25,6 +25,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   lostKeysReturn: 30,
   frozenEntitiesWait: 30,
   restartsKeepStates: 8,
+  onlyDurableStatesShow: 80,
 };
 
 /**

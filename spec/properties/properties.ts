@@ -31,6 +31,7 @@ import {
 import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { locksAreFreed } from './locks.ts';
+import { onlyDurableStatesShow } from './states.ts';
 import { CallWorkload } from './workloads/calls.ts';
 import { MessageWorkload } from './workloads/messages.ts';
 import { MonitorWorkload } from './workloads/monitors.ts';
@@ -475,4 +476,5 @@ export const PROPERTIES = {
   frozenEntitiesWait,
   restartsKeepStates,
   crashedEntitiesKeepTheirSaves,
+  onlyDurableStatesShow,
 } satisfies Readonly<Record<string, Property>>;
