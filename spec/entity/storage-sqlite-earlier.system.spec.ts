@@ -109,9 +109,10 @@ describe('the release without format 3', needsCommit(COMMIT), () => {
     const add = (options = {}) => caller.client(Room('ada'), { timeout: 60_000, ...options }).add();
     expect(await add()).toBe(1);
     for (const options of [{ idempotencyKey: 'first' }, { retry: true }])
-      await expect(add(options)).rejects.toThrow(
-        'does not know idempotencyKey and retry. Update that node first',
-      );
+      await expect(add(options)).rejects.toMatchObject({
+        message: expect.stringContaining('does not know idempotencyKey and retry. Update that node first'),
+        mayHaveRun: false,
+      });
     expect(await add()).toBe(2);
   });
 

@@ -44,6 +44,8 @@ export function callError(
   advice: string,
 ): BeamishError {
   const answered = replyErrorOf(reason);
+  // An older node does not say that it has not begun.
+  if (lacksOnce(reason)) call.mayHaveRun = false;
   return answered ?? ofCall(failureOf(call, how, reason, cause, advice), call.hasMaybeRun);
 }
 
@@ -83,6 +85,9 @@ function failureOf(
 export const isMissingMethod = (reason: unknown): boolean =>
   reason instanceof Tuple && reason.elements[0] === UNDEF && !Array.isArray(reason.elements[1]);
 
+const lacksOnce = (reason: unknown): boolean =>
+  isMissingMethod(reason) && (reason as Tuple).elements[1] === ONCE;
+
 function whyNotOnce(target: string, reason: unknown): string | undefined {
   if (reason === IDEMPOTENCY_BEGUN)
     return `an earlier call with this idempotency key has committed changes in ${target}, but left no answer. Read the state to find out how far it got`;
@@ -90,7 +95,7 @@ function whyNotOnce(target: string, reason: unknown): string | undefined {
     return `${target} knows this idempotency key from a call with another method or other arguments. Use a new key for each operation`;
   if (reason === IDEMPOTENCY_UNSUPPORTED)
     return `${target} has no option state, so it cannot take a call with idempotencyKey or retry. Give the entity a state, or leave the option out`;
-  if (isMissingMethod(reason) && (reason as Tuple).elements[1] === ONCE)
+  if (lacksOnce(reason))
     return `the node of ${target} runs a release of Beamish that does not know idempotencyKey and retry. Update that node first`;
   return undefined;
 }

@@ -17,20 +17,13 @@ interface NodeStorage extends AppendingStorage {
  * nodes if fewer are connected.
  *
  * ```ts
- * import { copies, entity, type EntitySelf, startNode } from 'beamish';
+ * import { copies, entity, startNode } from 'beamish';
  *
- * const Cart = entity('cart', (self: EntitySelf<string[]>, key: string, saved: string[] = []) => {
- *   self.onSave(() => saved);
- *   return {
- *     add: async (item: string) => {
- *       saved.push(item);
- *       await self.save();
- *       return saved.length;
- *     },
- *   };
- * }, { storage: copies(2) });
+ * const Cart = entity('cart', { state: { items: [] as string[] } }, (self) => ({
+ *   add: (item: string) => self.state.items.push(item),
+ * }));
  *
- * const node = await startNode({ entities: [Cart] });
+ * const node = await startNode({ entities: [Cart], storage: copies(2) });
  * console.log(await node.call(Cart('ada'), 'add', 'tea')); // 1
  * await node.stop();
  * ```

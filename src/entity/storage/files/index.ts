@@ -38,21 +38,13 @@ const CHANGES = 8;
  * one machine or on a volume that their machines share. The programs need not be connected with each other.
  *
  * ```ts
- * import { entity, type EntitySelf, files, startNode } from 'beamish';
+ * import { entity, files, startNode } from 'beamish';
  *
- * const Counter = entity('counter', (self: EntitySelf<number>, key: string, saved = 0) => {
- *   let count = saved;
- *   self.onSave(() => count);
- *   return {
- *     add: async () => {
- *       count += 1;
- *       await self.save();
- *       return count;
- *     },
- *   };
- * }, { storage: files('./counters') });
+ * const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
+ *   add: () => (self.state.count += 1),
+ * }));
  *
- * const node = await startNode({ entities: [Counter] });
+ * const node = await startNode({ entities: [Counter], storage: files('./counters') });
  * console.log(await node.call(Counter('visits'), 'add')); // 1, and 2 when the program runs again
  * await node.stop();
  * ```
