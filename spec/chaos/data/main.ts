@@ -30,6 +30,8 @@ const ROUND_MS = 60_000;
 /** After the last fault, the nodes connect again, and only one process of each key remains. */
 const RECOVERY_MS = 25_000;
 const READ_LIMIT_MS = 120_000;
+/** The handler of an alarm fails at most twice, with pauses of 1 s and 2 s. */
+const RETRIES_MS = 6_000;
 const OLD_KEYS = 10;
 /** The report of a problem contains the calls and log lines of this time before and after it. */
 const AROUND_MS = 4_000;
@@ -129,7 +131,12 @@ async function checkErrands(all: readonly Errand[]): Promise<void> {
   const errands = all.filter(({ storage }) => excuseFor(storage, faults.done).keeps === 'always');
   for (const problem of await silentAlarms(programs!, errands)) report(problem, problem.calls[0]!.key);
   const check = async (errand: Errand): Promise<void> => {
-    const final = await readFinally(errand.storage, errand.key);
+    // If the write of the handler has failed, this read can start the key just before the alarm rings again.
+    const first = await readFinally(errand.storage, errand.key);
+    const isEarly = first?.numbers?.length === 1;
+    const final = isEarly
+      ? await sleep(RETRIES_MS).then(() => readFinally(errand.storage, errand.key))
+      : first;
     const problem = final && problemOf(errand, final);
     if (problem !== undefined) report(problem, errand.remind.key);
     counts[errand.remove === undefined ? 'alarms' : 'removals'] += 1;
