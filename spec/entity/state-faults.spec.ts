@@ -52,7 +52,7 @@ async function run(kind: StorageKind, fault: (typeof FAULTS)[number], point: num
 
 describe('calls with retry commit once and in order, and only durable states show', () => {
   const cases = STORAGE_KINDS.flatMap((kind) => FAULTS.map((fault) => ({ kind, fault })));
-  for (const { kind, fault } of variants(cases, 4))
+  for (const { kind, fault } of variants(cases, 8))
     it(`if the host ${fault} before or after any write to the ${kind} storage`, async () => {
       // Outside of `deep`, it tries one point before a write, and one after another write.
       const count = isDeep ? await run(kind, fault, -1) : 6;

@@ -38,6 +38,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   entitiesKeepTheirPromises: [5_102, 17_022, 60_111, 5_000_161, 6_000_047, 106_282_668, 250_054_128],
   splitEntitiesMerge: [106_282_651],
   restartsKeepStates: [14, 23, 250_054_071],
+  onlyDurableStatesShow: [1],
 };
 
 describe('in a simulated cluster', () => {
