@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, writeFileSync } from 'node:fs';
+import { chownSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
@@ -176,6 +176,9 @@ export async function dbos({ folder, peers, postgres }) {
   const url = `postgres://postgres@${HOST}:${port}/postgres`;
   const pool = new (await load(peers, 'pg')).default.Pool({ connectionString: url });
   await retry(() => pool.query('CREATE TABLE counts (key text PRIMARY KEY, count integer)'));
+  // A killed server would leave its segment of System V memory behind. Now Linux frees it when the server ends.
+  const segment = readFileSync(join(folder, 'data/postmaster.pid'), 'utf8').split('\n')[6].match(/\d+$/)[0];
+  execFileSync('ipcrm', ['-m', segment]);
   const text =
     'INSERT INTO counts VALUES ($1, 1) ON CONFLICT (key) DO UPDATE SET count = counts.count + 1 RETURNING count';
   const add = async (key) => (await pool.query({ name: 'add', text, values: [key] })).rows[0].count;
