@@ -45,6 +45,14 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'Two thirds of a call are system calls and waking up, as for a bare socket. The rest is spread over encoding, decoding, the monitor, the timeout and the mailbox.',
   ],
   [
+    /^durable calls, .*HTTP/,
+    'Bare `node:http` waits for no disk: batched SQL behind it misses this goal too. The goal against the peers needs `--peers`.',
+  ],
+  [
+    /^durable calls, one key, sqlite/,
+    'SQLite blocks the thread while it syncs, so the CPU time of the calls adds to each sync. Its profile is flat.',
+  ],
+  [
     /^entity calls, on another node/,
     'Both nodes look up the key, and the call passes one more process on its way.',
   ],

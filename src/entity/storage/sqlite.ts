@@ -223,7 +223,7 @@ export function sqlite(file: string): Storage {
     addRows?: RowChange,
     appends = false,
   ): Promise<void> => {
-    const next = randomBytes(16);
+    const next = nextToken();
     const changes = await run(({ save, remove }) => {
       if (place !== token.place) return undefined;
       const text = toText(key);
@@ -324,6 +324,17 @@ export function sqlite(file: string): Storage {
       disconnect();
     },
   });
+}
+
+const TOKEN_BYTES = 16;
+let unused = Buffer.alloc(0);
+
+/** Many tokens share one call of `randomBytes`, which would be an eighth of the work of a small save. */
+function nextToken(): Buffer {
+  if (unused.length === 0) unused = randomBytes(256 * TOKEN_BYTES);
+  const token = unused.subarray(0, TOKEN_BYTES);
+  unused = unused.subarray(TOKEN_BYTES);
+  return token;
 }
 
 /** Tells whether a file was replaced. Empty if it does not exist. */
