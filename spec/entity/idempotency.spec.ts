@@ -150,3 +150,19 @@ it('only an entity with state takes the options', async () => {
     /expected a well-formed string/,
   );
 });
+
+it('no call with retry fails if its process is killed, as a slow one is when its host stops', async () => {
+  let runs = 0;
+  const Slow = entity('slow', { state: { count: 0 } }, (self) => ({
+    add: () => (++runs === 1 ? new Promise<number>(() => {}) : ++self.state.count),
+    pid: () => self.pid,
+  }));
+  await using cluster = new SimCluster();
+  const { node } = await start(cluster, { entities: [Slow] });
+  const slow = node.client(Slow('1'), { retry: true });
+  const pid = await cluster.run(slow.pid());
+  const calls = Promise.all([slow.add(), slow.add()]);
+  await cluster.advance(50);
+  node.exit(pid, 'kill');
+  expect(await cluster.run(calls)).toEqual([1, 2]);
+});
