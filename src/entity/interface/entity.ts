@@ -109,7 +109,7 @@ export interface Entity<Name extends string, Handlers> {
    * `startNode({ entities: [Stock.with({ storage: memory() })] })`. Options that are not given stay.
    * `Stock('tea')` reaches it too, because both have the same name.
    */
-  with(options: Omit<Definition['options'], 'state'>): Entity<Name, Handlers>;
+  with(options: EntityOptions & Pick<StateOptions<object>, 'idempotencyTtl'>): Entity<Name, Handlers>;
   readonly [DEFINITION]: Definition;
 }
 
@@ -117,7 +117,7 @@ export interface Entity<Name extends string, Handlers> {
 export interface Singleton<Name extends string, Handlers> {
   (): EntityAddress<Actor<Name, readonly [], Handlers>>;
   /** Returns the same singleton with other options, for tests. Options that are not given stay. */
-  with(options: Omit<Definition['options'], 'state'>): Singleton<Name, Handlers>;
+  with(options: EntityOptions & Pick<StateOptions<object>, 'idempotencyTtl'>): Singleton<Name, Handlers>;
   readonly [DEFINITION]: Definition;
 }
 
