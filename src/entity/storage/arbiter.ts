@@ -1,0 +1,67 @@
+/**
+ * What a storage must do to be the arbiter of ownership. It keeps a row for each run of a host, and the owner
+ * of each shard. It needs no clock. `../placement/arbitration.ts` has the rules that hosts follow.
+ */
+import type { Storage } from './index.ts';
+
+/** Numbers of shards, by the name of their entity. */
+export type ShardLists = readonly (readonly [entity: string, shards: readonly number[]])[];
+
+export interface HostInfo {
+  readonly node: string;
+  readonly creation: number;
+  readonly port: number | undefined;
+  /** The entities that the host keeps in this storage. Empty for a node that only wants to be found. */
+  readonly entities: readonly string[];
+}
+
+export interface HostRow extends HostInfo {
+  readonly run: string;
+  /** Of its last renewal. */
+  readonly number: number;
+}
+
+/**
+ * - `claim` takes those of the shards that have no owner.
+ * - `release` frees those of the shards that the run owns.
+ * - `evict` deletes each row that still has the given number, which frees its shards.
+ */
+export type Change =
+  | { readonly type: 'claim' | 'release'; readonly shards: ShardLists }
+  | { readonly type: 'evict'; readonly rows: readonly Pick<HostRow, 'run' | 'number'>[] };
+
+/** One atomic step. It is refused unless the row's number is at least `after` and less than `number`. */
+export interface Renewal {
+  /** Unique among all runs of all hosts. */
+  readonly run: string;
+  readonly number: number;
+  /** The number of the last renewal that was answered. With 0, a missing row is created. */
+  readonly after: number;
+  /** An earlier run of the same host, whose row is deleted. */
+  readonly replaces?: string | undefined;
+  readonly change?: Change | undefined;
+}
+
+export interface Renewed {
+  /** All rows, the oldest first. */
+  readonly hosts: readonly HostRow[];
+  /** After `claim`: those of its shards that the run owns now. */
+  readonly claimed: ShardLists;
+}
+
+/** One host's connection to the arbiter. Its calls come one after the other. */
+export interface Session {
+  /** Rejects within a few seconds if there is no answer. The renewal may then still take effect. */
+  renew(renewal: Renewal): Promise<Renewed | 'refused'>;
+  /** Deletes the row of the run if it can, and closes the connection. */
+  close(run: string): Promise<void>;
+}
+
+export type Arbiter = (host: HostInfo) => Session;
+
+/** The property is enumerable, so a user's wrapper, `{ ...db, save }`, is an arbiter too. */
+export const ARBITER: unique symbol = Symbol.for('beamish.storage.arbiter') as never;
+
+export function arbiterOf(storage: Storage | undefined): Arbiter | undefined {
+  return (storage as { readonly [ARBITER]?: Arbiter } | undefined)?.[ARBITER];
+}
