@@ -51,7 +51,10 @@ export default defineConfig({
   resolve: {
     alias: [
       { find: /^beamish$/, replacement: `${import.meta.dirname}/src/index.ts` },
-      { find: /^beamish\/(testing|web|browser)$/, replacement: `${import.meta.dirname}/src/$1/index.ts` },
+      {
+        find: /^beamish\/(testing|postgres|web|browser)$/,
+        replacement: `${import.meta.dirname}/src/$1/index.ts`,
+      },
     ],
   },
   test: {

@@ -22,7 +22,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['actor', 'cluster', 'discovery'],
   ['erlang', 'names'],
   ['entity'],
-  ['options.ts', 'platform/node'],
+  ['options.ts', 'platform/node', 'postgres'],
   ['resolve-options.ts', 'pool'],
   ['runtime.ts'],
   ['node.ts'],
@@ -49,6 +49,7 @@ const ONLY: Readonly<Record<string, readonly string[]>> = {
     'tools/admin',
     'platform',
     'platform/node',
+    'postgres',
   ],
 };
 
@@ -76,6 +77,7 @@ const ALLOWED = 'actor/behaviour.ts imports pool';
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */
 const OUTSIDE = [
   'platform/node',
+  'postgres',
   'simulation/functions',
   'tools/cli',
   'tools/doctor',
@@ -116,11 +118,12 @@ const OWN_MODULES: Readonly<Record<string, readonly string[]>> = {
   'tools/admin': ['fs/promises', 'http', 'perf_hooks'],
 };
 
-/** Packages that a file uses only if they are installed. */
+/** Packages that a file or folder uses only if they are installed. */
 const OPTIONAL: Readonly<Record<string, string>> = {
   'testing/arbitrary/library.ts': 'fast-check',
   'platform/node/tracing.ts': '@opentelemetry/api',
   'simulation/replay.ts': 'vitest',
+  postgres: 'pg',
 };
 
 const OUTSIDE_MODULES = [
@@ -298,7 +301,8 @@ describe('the layers of src', () => {
           .split('/')
           .slice(0, specifier.startsWith('@') ? 2 : 1)
           .join('/');
-        if (OPTIONAL[path] === name && Object.hasOwn(manifest.peerDependencies ?? {}, name)) continue;
+        const isOptional = (OPTIONAL[path] ?? OPTIONAL[folder]) === name;
+        if (isOptional && Object.hasOwn(manifest.peerDependencies ?? {}, name)) continue;
         if (!known.includes(name)) wrong.push(`${path} imports ${specifier}`);
         const core = ['@msgpack/msgpack', 'tweetnacl', 'xstate'];
         if (!OUTSIDE.includes(folder) && !core.includes(name)) wrong.push(`${path} imports ${specifier}`);
@@ -309,7 +313,8 @@ describe('the layers of src', () => {
 });
 
 it('the documents for contributors name existing files', () => {
-  const others = ['beamish/testing', 'beamish/web', 'beamish/browser', '.docs/site', '.reports/'];
+  const entries = Object.keys(readManifest().exports).map((path) => path.replace('.', 'beamish'));
+  const others = [...entries, '.docs/site', '.reports/'];
   const missing = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'bench/NOTES.md'].flatMap((document) =>
     [...readFileSync(join(ROOT, document), 'utf8').matchAll(/`([\w.-][\w./-]*\/[\w./-]*)`/g)]
       .map((match) => match[1] as string)

@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { TestOptions } from 'vitest';
 import { otpAvailable } from './beam-node.ts';
 import { eiFolder, jinterfaceJar } from './other-implementations.ts';
@@ -24,6 +24,7 @@ const NEEDS = {
   gcc: { packages: 'gcc libc6-dev', isMet: isInstalled('gcc') },
   Chromium: { packages: 'chromium', isMet: isInstalled('chromium') },
   PostgreSQL: { packages: 'postgresql', isMet: () => postgresFolder() !== undefined },
+  PgBouncer: { packages: 'pgbouncer', isMet: isInstalled('pgbouncer') },
   dnsmasq: { packages: 'dnsmasq-base', isMet: isInstalled('dnsmasq') },
   nftables: { packages: 'nftables', isMet: isInstalled('nft') },
   iproute2: { packages: 'iproute2', isMet: isInstalled('ip') },
@@ -60,12 +61,19 @@ export function needsRoot(): TestOptions {
 export const missingPackages = (): readonly string[] =>
   Object.values(NEEDS).flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
 
-/** Debian does not put the server into a folder of PATH. */
+const hasPostgres = (folder: string): boolean =>
+  existsSync(join(folder, 'initdb')) && existsSync(join(folder, 'postgres'));
+
+/** BEAMISH_POSTGRES chooses the folder. Debian does not put the server into a folder of PATH. */
 export function postgresFolder(): string | undefined {
+  const chosen = process.env.BEAMISH_POSTGRES;
+  if (chosen && hasPostgres(chosen)) return resolve(chosen);
+  if (chosen)
+    throw new Error(`BEAMISH_POSTGRES: expected a folder with initdb and postgres, got "${chosen}"`);
   const versions = '/usr/lib/postgresql';
   const debian = existsSync(versions) ? readdirSync(versions).map((name) => join(versions, name, 'bin')) : [];
   const folders = [...(process.env.PATH ?? '').split(':'), ...debian];
-  return folders.find((folder) => existsSync(join(folder, 'initdb')) && existsSync(join(folder, 'postgres')));
+  return folders.find(hasPostgres);
 }
 
 /** Options for tests of `sqlite()`. `.ci/run` runs them on Node.js 24. */
