@@ -142,13 +142,17 @@ const disposable = {
       : undefined,
 };
 
-/** For `require('beamish')`: the same types, which import each other as `.cjs`. */
+/**
+ * Each entry has its types as `.d.ts` for `import`, and as `.d.cts` for `require`. The shared types exist
+ * only as `.d.cts`, which both may import.
+ */
 const typesForRequire = {
   name: 'types-for-require',
   generateBundle(_options, bundle) {
-    for (const { fileName, code } of Object.values(bundle)) {
-      const source = code.replace(/^((?:im|ex)port .* from "\..*)\.js";$/gm, '$1.cjs";');
-      this.emitFile({ type: 'asset', fileName: fileName.replace(/ts$/, 'cts'), source });
+    for (const chunk of Object.values(bundle)) {
+      chunk.code = chunk.code.replace(/^((?:im|ex)port .*"\..*)\.js";$/gm, '$1.cjs";');
+      this.emitFile({ type: 'asset', fileName: chunk.fileName.replace(/ts$/, 'cts'), source: chunk.code });
+      if (!chunk.isEntry) delete bundle[chunk.fileName];
     }
   },
 };
