@@ -5,15 +5,19 @@ import { printReport, type Report, saveReport } from '../spec/support/summary.ts
 
 const LOG_LINES = 60;
 
+const OUTCOMES: Readonly<Record<string, string>> = { 0: 'passed', skipped: 'skipped' };
+
+let skippedSteps = 0;
 const reports = process.argv.slice(2).map((folder): Report => {
   const read = (name: string): string => readFileSync(join(folder, name), 'utf8').trimEnd();
-  const [code, seconds = '', ...words] = read('outcome').split(' ');
+  const [code = '', seconds = '', ...words] = read('outcome').split(' ');
   const command = words.join(' ');
-  console.log(`${seconds.padStart(8)} s  ${code === '0' ? 'passed' : 'FAILED'}  ${command}`);
+  console.log(`${seconds.padStart(8)} s  ${OUTCOMES[code] ?? 'FAILED'}  ${command}`);
+  if (code === 'skipped') skippedSteps += 1;
   const report: Report = existsSync(join(folder, 'report.json'))
     ? JSON.parse(read('report.json'))
     : { files: [], failures: [] };
-  if (code === '0' || report.failures.length > 0) return report;
+  if (code in OUTCOMES || report.failures.length > 0) return report;
   // A step can fail without a failed test: a type error, a crash, or no test at all.
   const end = read('log').split('\n').slice(-LOG_LINES).join('\n');
   return { ...report, failures: [`FAILED ${command}, with the exit code ${code}\n${end}`] };
@@ -25,5 +29,7 @@ saveReport('.reports/ci.json', { files, failures });
 printReport({ files, failures });
 
 const total = (state: 'passed' | 'skipped'): number => files.reduce((sum, file) => sum + file[state], 0);
-console.log(`\n${total('passed')} passed, ${failures.length} failed, ${total('skipped')} skipped`);
+console.log(
+  `\n${total('passed')} passed, ${failures.length} failed, ${total('skipped') + skippedSteps} skipped`,
+);
 process.exitCode = failures.length === 0 && total('passed') > 0 ? 0 : 1;
