@@ -519,8 +519,8 @@ export class Runtime {
         const known = this.connections.up(nodeName)?.peer.creation;
         return known !== undefined && creation !== undefined && known !== creation;
       },
-      heard: (nodeName, { host = hostOf(nodeName), port }) =>
-        this.addresses.discovered(nodeName, { host, port }),
+      heard: (nodeName, { host = hostOf(nodeName), port, certain = false }) =>
+        this.addresses.discovered(nodeName, { host, port, certain }),
       disconnect: (nodeName) => void this.connections.disconnect(nodeName),
       connectedNodes: () => this.inbound.size,
       cookieIsNew: this.options.cookie.isNew,
@@ -596,7 +596,8 @@ export class Runtime {
   /** Why the node should get no work now. Empty if it is ready. */
   get notReady(): readonly string[] {
     if (this.#stopped !== undefined) return ['the node is stopping'];
-    const reasons = [...(this.processes?.notReady.values() ?? [])];
+    const problems = (this.entities?.problems ?? []).map((why) => `the node gets no keys, because ${why}`);
+    const reasons = [...(this.processes?.notReady.values() ?? []), ...problems];
     return this.discovery?.isSettled === false ? ['discovery has found no node yet', ...reasons] : reasons;
   }
 

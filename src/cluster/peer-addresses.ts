@@ -7,6 +7,8 @@ export interface PeerAddress {
   readonly port: number;
   /** @default 6 */
   readonly version?: HandshakeVersion;
+  /** Whether discovery is sure of it. */
+  readonly certain?: boolean;
 }
 
 export interface PeerAddressesOptions {
@@ -33,7 +35,8 @@ export interface MapperWait {
 /**
  * Finds where a node accepts connections. It tries in this order: the address that the user has set, the port
  * that all nodes use, the port mapper of the node's host, the last address from discovery. If this node
- * itself uses no port mapper, it tries the address from discovery before the port mapper.
+ * itself uses no port mapper, or discovery is sure, it tries the address from discovery before the port
+ * mapper.
  *
  * When discovery connects, it sets an address for this connection only (`during`). It also passes each
  * address that it finds (`discovered`), because other code connects too, for example to send a message.
@@ -98,7 +101,7 @@ export class PeerAddresses {
     const given = this.#given(nodeName);
     if (given !== undefined) return given;
     const discovered = this.#discovered.get(nodeName);
-    if (discovered !== undefined && !this.#options.usesMapper) return discovered;
+    if (discovered !== undefined && (discovered.certain || !this.#options.usesMapper)) return discovered;
     try {
       return await this.#askPortMapper(nodeName, hostOf(nodeName), wait);
     } catch (error) {

@@ -1,18 +1,23 @@
 /**
- * Drives both machines of a host: the one that decides on shards (`placement/host-machine.ts`), and those of
- * its keys (`key/key-machine.ts`). What the first decides becomes events of the others here.
+ * Drives the machines of a host: the one that decides on shards (`placement/host-machine.ts`), one for each
+ * storage that is an arbiter (`placement/arbitration.ts`), and those of its keys (`key/key-machine.ts`). What
+ * one decides becomes events of the others here.
  *
  * It does no I/O either. `host.ts` carries out the actions on a real node, and `spec/entity/search/world.ts`
  * in the search through all orders of events.
  */
 import type { KeyEvent } from './key/key-machine.ts';
 import type { ActionOfKey, Keys, Moment } from './key/keys.ts';
+import type { Arbitration, ArbitrationAction, ArbitrationEvent } from './placement/arbitration.ts';
 import type { Around, Group, HostAction, HostEvent } from './placement/host-events.ts';
 import type { HostMachine } from './placement/host-machine.ts';
 
 export type Action =
   | HostAction
   | ActionOfKey
+  /** `entity` is any entity of the arbiter. */
+  | (Extract<ArbitrationAction, { type: 'renew' | 'wake' }> & { readonly entity: string })
+  | Extract<ArbitrationAction, { type: 'claimed' | 'run ends' }>
   | {
       readonly type: 'states lost';
       readonly entity: string;
@@ -45,16 +50,66 @@ export const NOT_TAKEN: Taken = { shards: [], running: [] };
 export class Driver {
   readonly host: HostMachine;
   readonly entities: ReadonlyMap<string, Keys>;
+  readonly arbitrations: readonly Arbitration[];
 
-  constructor(host: HostMachine, entities: ReadonlyMap<string, Keys>) {
+  constructor(
+    host: HostMachine,
+    entities: ReadonlyMap<string, Keys>,
+    arbitrations: readonly Arbitration[] = [],
+  ) {
     this.host = host;
     this.entities = entities;
+    this.arbitrations = arbitrations;
   }
 
   step(event: HostEvent, around: Around & Moment): Action[] {
     const lost =
       event.type === 'nodedown' ? this.toExpecting({ type: 'disconnected', from: event.node }, around) : [];
-    return [...lost, ...this.host.step(event, around).flatMap((action) => this.forKeys(action, around))];
+    const decided = this.host.step(event, around);
+    const actions = [...lost, ...decided.flatMap((action) => this.forKeys(action, around))];
+    if (this.arbitrations.length === 0) return actions;
+    if (event.type === 'probed' && event.hasEnded)
+      return [...actions, ...this.toArbitrations({ ...event, type: 'port refuses' }, around)];
+    // A host that has released shards asks the others to report.
+    const hasChanged =
+      event.type === 'report' || decided.some((one) => one.type === 'got' && one.shards.length > 0);
+    return [...actions, ...this.toArbitrations({ type: hasChanged ? 'shards changed' : 'look' }, around)];
+  }
+
+  private toArbitrations(event: ArbitrationEvent, around: Around & Moment): Action[] {
+    return this.arbitrations.flatMap((arbitration) => this.arbitrate(arbitration, event, around));
+  }
+
+  arbitrate(arbitration: Arbitration, event: ArbitrationEvent, around: Around & Moment): Action[] {
+    const { host } = this;
+    const { nowMs, wallMs } = around;
+    const decided = arbitration.step(event, {
+      nowMs,
+      wallMs,
+      reach: (node, creation) => host.hearing.reach(node, creation, nowMs),
+      busy: (entity, shards) => this.entities.get(entity)!.busy(shards),
+    });
+    const actions = decided.flatMap((action): Action[] => {
+      switch (action.type) {
+        case 'renew':
+        case 'wake':
+          return [{ ...action, entity: arbitration.entities.keys().next().value! }];
+        case 'claimed':
+          return [action];
+        case 'released':
+          return [{ type: 'report now', to: host.hearing.mutual() }];
+        case 'run ends': {
+          const keys = this.entities.get(action.entity)!;
+          return [action, ...keys.stepAll(keys.live(), { type: 'order', why: 'fenced' }, around)];
+        }
+        case 'standing changed':
+          return [];
+        default:
+          return this.forKeys(action, around);
+      }
+    });
+    const mustReport = host.isOpen && decided.some(({ type }) => type === 'standing changed');
+    return mustReport ? [...actions, ...this.step({ type: 'report' }, around)] : actions;
   }
 
   private toExpecting(event: KeyEvent & { readonly from: string }, moment: Moment): Action[] {
@@ -63,12 +118,15 @@ export class Driver {
     );
   }
 
-  private forKeys(action: HostAction, moment: Moment): Action[] {
+  private forKeys(action: HostAction, moment: Around & Moment): Action[] {
     switch (action.type) {
       case 'lease': {
         const keys = this.entities.get(action.entity)!;
         const doubted = action.wasOver ? doubt(keys, keys.holdings.owned, moment) : [];
-        return [...doubted, ...keys.stepAll(keys.awaitingLease(), { type: 'lease' }, moment)];
+        // An arbiter would never let a key start whose shard this host has lost meanwhile.
+        const eventOf = (key: string): KeyEvent =>
+          keys.isStray(key) ? { type: 'order', why: 'partition' } : { type: 'lease' };
+        return [...doubted, ...keys.awaitingLease().flatMap((key) => keys.step(key, eventOf(key), moment))];
       }
       case 'check states':
         return [...this.entities.values()].flatMap((keys) => doubt(keys, keys.holdings.owned, moment));
@@ -76,6 +134,11 @@ export class Driver {
         const keys = this.entities.get(action.entity)!;
         keys.holdings.owned.clear();
         return [action, ...keys.stepAll(keys.live(), { type: 'order', why: 'partition' }, moment)];
+      }
+      case 'evicted': {
+        const arbitration = this.arbitrations.find(({ entities }) => entities.has(action.entity));
+        const hasShards = this.entities.get(action.entity)!.holdings.owned.size > 0;
+        return arbitration && hasShards ? this.arbitrate(arbitration, { type: 'evicted' }, moment) : [];
       }
       case 'drop owner': {
         // The program of that host has ended.
@@ -104,11 +167,13 @@ export class Driver {
     const arriving = offered.filter((key) => taken.has(keys.shardOf(key)));
     const running = arriving.filter((key) => {
       const machine = keys.machines.get(key);
-      return machine?.hasProcess && machine.phase !== 'awaiting state';
+      // With an arbiter, one of the two processes has only waited.
+      return machine?.hasProcess && machine.phase !== 'awaiting state' && keys.holdings.claims === undefined;
     });
     const actions = [
       ...keys.stepAll(arriving, { type: 'expected', from }, around),
       ...(isConflict ? doubt(keys, taken, around) : []),
+      ...this.toArbitrations({ type: 'shards changed' }, around),
     ];
     return { taken: { shards: answer.shards, running }, arriving, actions };
   }
@@ -131,13 +196,16 @@ export class Driver {
       .map((key) => ({ key, why: group.isConflict || twice.has(key) ? 'conflict' : 'moved' }) as const);
     return {
       moved: orders.filter(({ why }) => why === 'moved').length,
-      actions: orders.flatMap(({ key, why }) =>
-        keys.step(key, { type: 'order', why, heir: group.to }, around),
-      ),
+      actions: [
+        ...orders.flatMap(({ key, why }) => keys.step(key, { type: 'order', why, heir: group.to }, around)),
+        ...this.toArbitrations({ type: 'shards changed' }, around),
+      ],
     };
   }
 }
 
+/** With an arbiter, no other host can have run a key. */
 function doubt(keys: Keys, shards: ReadonlySet<number>, moment: Moment): ActionOfKey[] {
-  return keys.traits.storage === 'none' ? [] : keys.stepAll(keys.live(shards), { type: 'doubted' }, moment);
+  if (keys.traits.storage === 'none' || keys.holdings.claims !== undefined) return [];
+  return keys.stepAll(keys.live(shards), { type: 'doubted' }, moment);
 }

@@ -22,8 +22,10 @@ import { Outbox } from './key/outbox.ts';
 import { listed } from './key/unsendable.ts';
 import type { Report, TableData } from './placement/coordinator.ts';
 import { BEAT_MS, type MissingHost } from './placement/hearing.ts';
+import type { Holdings } from './placement/holdings.ts';
 import type { Around, HostEvent } from './placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from './placement/host-machine.ts';
+import { Leases } from './placement/leases.ts';
 import { Messenger } from './placement/messenger.ts';
 import { Moves } from './placement/moves.ts';
 import { Transfers } from './placement/transfers.ts';
@@ -33,6 +35,7 @@ import { doorOf } from './routing/door.ts';
 import { Router } from './routing/router.ts';
 import { Routes } from './routing/routes.ts';
 import { AlarmSearch } from './storage/alarm-search.ts';
+import type { Arbiter } from './storage/arbiter.ts';
 import { CopyKeeper, holderOf } from './storage/copy-keeper.ts';
 import type { Storage } from './storage/index.ts';
 import { Pacer } from './storage/pacer.ts';
@@ -80,6 +83,7 @@ export class Entities {
   readonly #machine: HostMachine;
   readonly #driver: Driver;
   readonly #hosted: ReadonlyMap<string, HostedEntity>;
+  readonly #leases = new Map<Arbiter, Leases>();
   readonly #copies: CopyKeeper;
   readonly #outbox: Outbox;
   readonly #messenger: Messenger;
@@ -149,6 +153,7 @@ export class Entities {
           codec,
           outbox: this.#outbox,
           sharedBy,
+          leasesOf: (arbiter, entity, holdings) => this.#leasesOf(arbiter, entity, holdings),
           sendState: (to, ...state) => this.#cast(to, 'state', [node, ...state]),
           redeliver: (to, messages) => this.router.redeliver(to, messages),
           willSend: async (from, name, keys, timeout) =>
@@ -169,7 +174,9 @@ export class Entities {
     this.#driver = new Driver(
       this.#machine,
       new Map(Array.from(this.#hosted, ([name, { keys }]) => [name, keys])),
+      Array.from(this.#leases.values(), ({ machine }) => machine),
     );
+    for (const leases of this.#leases.values()) leases.connect(options.port());
     this.router = new Router({
       system,
       routes: this.#routes,
@@ -218,6 +225,22 @@ export class Entities {
       peers: () => options.peers(),
       call: (peer, method, args) => this.#call(peer, method as HostMethod, args),
     });
+  }
+
+  #leasesOf(arbiter: Arbiter, entity: string, holdings: Holdings): Leases {
+    const leases =
+      this.#leases.get(arbiter) ??
+      new Leases(this.#system, arbiter, (machine, event) =>
+        this.#performAll(this.#driver.arbitrate(machine, event, this.#around())),
+      );
+    this.#leases.set(arbiter, leases);
+    leases.machine.entities.set(entity, holdings);
+    return leases;
+  }
+
+  /** Why this node gets no keys now. */
+  get problems(): string[] {
+    return [...this.#leases.values()].flatMap(({ problem }) => problem ?? []);
   }
 
   get #hearing(): HostMachine['hearing'] {
@@ -280,6 +303,7 @@ export class Entities {
     const { hasDiscovery, peers, missing } = this.#options;
     return {
       nowMs: this.#system.clock.nowMs(),
+      wallMs: this.#system.clock.wallMs(),
       isStopping: this.#system.stopping,
       hasDiscovery,
       peers,
@@ -344,6 +368,18 @@ export class Entities {
         this.#hosted.get(entity)!.took(shards);
         break;
       }
+      case 'renew':
+        this.#hosted.get(action.entity)!.leases!.renew(action.renewal);
+        break;
+      case 'wake':
+        this.#hosted.get(action.entity)!.leases!.wake();
+        break;
+      case 'claimed':
+        this.#hosted.get(action.entity)!.claimed(action.shards);
+        break;
+      case 'run ends':
+        this.#hosted.get(action.entity)!.runEnds();
+        break;
       case 'stop processes':
         this.#hosted.get(action.entity)!.alarms.times.clear();
         break;
@@ -378,6 +414,7 @@ export class Entities {
       case 'give':
       case 'taken':
       case 'lease':
+      case 'evicted':
       case 'check states':
         // `Transfers` and the driver use these actions.
         break;
@@ -418,6 +455,7 @@ export class Entities {
   // ---- Time ----
 
   start(): void {
+    for (const leases of this.#leases.values()) leases.start();
     if (this.#machine.isHost) this.#open();
   }
 
@@ -561,7 +599,8 @@ export class Entities {
         this.#system.logger.warn('process', `cannot close the storage of ${name}: ${messageOf(error)}`);
       }
     };
-    await Promise.all([...this.#hosted.values()].map(close));
+    const leases = Array.from(this.#leases.values(), (one) => one.close());
+    await Promise.all([...leases, ...[...this.#hosted.values()].map(close)]);
   }
 
   /** Where this node keeps the states of an entity. */

@@ -2,6 +2,7 @@
  * One entity on one host. It tells the machines of its keys (`key/key-machine.ts`) what happens to their
  * processes, and carries out their actions: it starts and wakes processes, and sends their states.
  */
+import { FencedError } from '../errors.ts';
 import { backoffMs } from '../platform/wait.ts';
 import { EntityAddress, isBusy, type Process } from '../process/index.ts';
 import { messageToJson } from '../process/json-messages.ts';
@@ -15,9 +16,11 @@ import { type MailLinks, StateMail } from './key/state-mail.ts';
 import { Unsendable } from './key/unsendable.ts';
 import { BEAT_MS } from './placement/hearing.ts';
 import { Holdings } from './placement/holdings.ts';
+import type { Leases } from './placement/leases.ts';
 import { fullKey, shardsOf } from './placement/shards.ts';
 import type { AlarmSearch } from './storage/alarm-search.ts';
 import { APPENDED_FORMAT, type AppendingStorage, canAppend } from './storage/appended.ts';
+import { type Arbiter, arbiterOf } from './storage/arbiter.ts';
 import { storageOn } from './storage/copies.ts';
 import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage } from './storage/index.ts';
@@ -38,12 +41,15 @@ export interface EntityLinks extends MailLinks {
   readonly copies: CopyKeeper;
   /** Returns what all entities with this storage share. */
   sharedBy(storage: unknown): { readonly pacer: Pacer; readonly search: AlarmSearch };
+  /** Returns the leases of the entity's arbiter. */
+  leasesOf(arbiter: Arbiter, entity: string, holdings: Holdings): Leases;
   redeliver(to: EntityAddress, messages: readonly unknown[]): void;
 }
 
 export class HostedEntity implements EntityOwner {
   readonly definition: Definition;
   readonly storage: AppendingStorage | undefined;
+  readonly leases: Leases | undefined;
   readonly hasState: boolean;
   readonly appends: boolean;
   /** Hosts that keep their states elsewhere. They need the state of each process that moves to them. */
@@ -81,13 +87,18 @@ export class HostedEntity implements EntityOwner {
     const format = this.hasState
       ? APPENDED_FORMAT
       : ((options.storage as Partial<RealStorage> | undefined)?.format ?? 1);
-    this.holdings = new Holdings({
-      shards: shardsOf(definition.isSingleton),
-      // Earlier releases cannot read a newer format. The coordinator moves keys only to hosts with the same
-      // or a greater number.
-      version: version + (format - 1) / 10,
-      members: onPartition === 'stop' ? members : undefined,
-    });
+    const arbiter = arbiterOf(options.storage);
+    this.holdings = new Holdings(
+      {
+        shards: shardsOf(definition.isSingleton),
+        // Earlier releases cannot read a newer format. The coordinator moves keys only to hosts with the same
+        // or a greater number.
+        version: version + (format - 1) / 10,
+        members: onPartition === 'stop' ? members : undefined,
+      },
+      arbiter !== undefined,
+    );
+    this.leases = arbiter && links.leasesOf(arbiter, this.name, this.holdings);
     const merge: Merge = (mine, theirs, key) =>
       pack(survivor([open(mine), open(theirs)], { key, options, report: this.logError })!);
     const storage = storageOn(options.storage, links.copies, options.merge && merge);
@@ -97,7 +108,8 @@ export class HostedEntity implements EntityOwner {
     this.pacer = pacer;
     this.#search = search;
     // `copies()` gets no time limit. It waits until each other node has answered or is lost.
-    this.storage = storage && pacer.watch(kind === 'shared' ? limited(storage, clock) : storage);
+    const paced = storage && pacer.watch(kind === 'shared' ? limited(storage, clock) : storage);
+    this.storage = paced && (this.leases?.guard(paced) ?? paced);
     if (this.storage !== undefined)
       search.add(this.name, {
         storage: this.storage,
@@ -125,7 +137,13 @@ export class HostedEntity implements EntityOwner {
   }
 
   get leaseMs(): number {
-    return this.holdings.leaseMs;
+    const { leaseMs, leaseWallMs, claims } = this.holdings;
+    const hasSlept = claims !== undefined && this.#links.system.clock.wallMs() >= leaseWallMs;
+    return hasSlept ? Number.NEGATIVE_INFINITY : leaseMs;
+  }
+
+  mayOpen(key: string): boolean {
+    return this.keys.mayOpen(key, this.#links.system.clock.nowMs());
   }
 
   /** False for `copies()`, which keeps states on the nodes themselves. */
@@ -288,10 +306,25 @@ export class HostedEntity implements EntityOwner {
     return ending.map(({ process }) => process);
   }
 
+  /** Called when the arbiter may have given the shards to other hosts. The processes have their orders. */
+  runEnds(): void {
+    this.leases!.resume();
+    this.alarms.times.clear();
+    for (const { state, fullKey } of this.behaviours())
+      state.overtaken(
+        new FencedError(fullKey, `the node of ${fullKey} has lost its lease, so this process ends`),
+      );
+  }
+
   // ---- Time ----
 
   /** Called when this host has got these shards. */
   took(shards: readonly number[]): void {
+    // Until the arbiter agrees, their last owner may still set alarms.
+    if (this.leases === undefined) this.claimed(shards);
+  }
+
+  claimed(shards: readonly number[]): void {
     if (this.storage !== undefined) this.#search.search(shards);
     this.#startSingleton();
   }

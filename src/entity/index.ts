@@ -47,11 +47,40 @@
  * After 10 s, each process also checks whether the storage has a newer state, because the host that has saved
  * it may have ended before.
  *
+ * # The database as arbiter
+ *
+ * A storage may be an *arbiter* (`storage/arbiter.ts`), as `postgres()` is. For its entities, all of the
+ * above only proposes owners. The arbiter has a row for each run of a host, and the owner of each shard.
+ *
+ * **Normal operation.** Each second, a host raises the number in its row, and gets all rows back. That is its
+ * lease: handlers may start for 2 s from the sending. It claims the shards that the coordinator has proposed
+ * for it, and a claim succeeds only if the shard has no owner. A key opens only in a claimed shard.
+ *
+ * **A shard moves.** The giver releases it as soon as all its processes have their orders, and asks the
+ * others to claim again. The heir's processes await the last saves as always.
+ *
+ * **A host crashes or is frozen.** The others watch its number stand still for 11 s, or for 2.2 s if its port
+ * refuses. Then they delete its row if it still has that number, which frees its shards. If it wakes up, its
+ * renewal is refused: its processes end without a save or an answer, and it joins as a new run.
+ *
+ * **A host loses the database.** After 2 s its keys pause, and it is not ready. When another host has
+ * reached the database for 11 s meanwhile, the coordinator tells the first one to end its run. If all hosts
+ * lose the database, their waits start anew when it is back, so no key moves.
+ *
+ * **The network is split, and all reach the database.** A host that hears under half of the live hosts claims
+ * nothing. In a tie, the side of the oldest row wins. The other side runs its keys for 15 s, and then saves
+ * and releases them.
+ *
+ * **The database goes back in time**, by a restore or a failover. Each renewal and each write names the
+ * number of its predecessor, so it is refused, and the processes end and reload.
+ *
  * # Why the promises hold
  *
  * - *At most one process runs among connected nodes*: only the owner of a shard starts processes, only with a
  *   lease, and a free shard gets an owner only when the lease of the former one is over or its program has
  *   ended.
+ * - *With an arbiter, at most one process starts handlers in any split, so no read is stale*: a shard becomes
+ *   free only by its owner's release, or when the owner's number has stood still for longer than a lease.
  * - *No acknowledged save is overwritten*: a process gets a token when it opens a state, and a storage
  *   accepts only the latest token (`storage/index.ts`).
  * - *Each key is answered in the end*: shards of lost hosts become free, and calls wait for the new owner.
@@ -69,14 +98,15 @@
  * # The folders
  *
  * - `interface/`: what users see: `entity()`, `self`, feeds, and the answers for tools.
- * - `placement/`: which host owns which shard. `host-machine.ts` decides it.
+ * - `placement/`: which host owns which shard. `host-machine.ts` decides it, and `arbitration.ts` with an
+ *   arbiter.
  * - `key/`: one key on one host. `key-machine.ts` decides, `behaviour.ts` is the process, and
  *   `saved-state.ts` saves.
  * - `commit/`: commit points, undo and the output gate, for entities with the option `state`.
  * - `routing/`: how a call finds the process.
  * - `storage/`: where states are kept.
  *
- * `driver.ts` drives both machines, still without I/O. `host.ts` carries out the actions for the host, and
+ * `driver.ts` drives all machines, still without I/O. `host.ts` carries out the actions for the host, and
  * `hosted-entity.ts` those for the keys of one entity.
  */
 export { Entities } from './host.ts';

@@ -69,6 +69,7 @@ const report = fields<Report>({
       shards: oneOf(1, SHARDS),
       version: number,
       members: optional(number),
+      standing: optional(oneOf('able', 'steady', 'barred', 'lost')),
       owned: shards,
       giving: moves,
       given: moves,
@@ -88,6 +89,7 @@ const OF_REPLY = {
   take: recordOf(shards),
   give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
   stay: strings,
+  evicted: optional(strings),
   table: optional(table),
 };
 const reply = fields<Reply>({ ...OF_REPLY, leases: recordOf(number) });
@@ -168,6 +170,7 @@ const METHODS = {
         isOwner: boolean,
         since: optional(number),
         hasLease: boolean,
+        problem: optional(string),
         owner: optional(string),
         coordinator: optional(string),
         members: optional(number),

@@ -194,6 +194,7 @@ export class CommittedState extends KeyState implements Written {
     const hasEvents = this.#feeds.hasChanged;
     let hasChanged = this.#mustWrite || hasEvents || !isEqual(shadow, before);
     const receipt = receiptFor?.(hasChanged || this.#alarmChanges.length > 0);
+    this.#pauseWithoutLease();
     if (this.#existence === 'removed') {
       this.gate.passHeld();
       this.undo();
@@ -216,6 +217,14 @@ export class CommittedState extends KeyState implements Written {
     if (hasChanged || receipt !== undefined) this.#write();
     if (hasEvents) this.gate.pass({ send: this.#feeds.commit() });
     this.gate.passHeld();
+  }
+
+  /** If the run of the host ends instead, the gate fails. */
+  #pauseWithoutLease(): void {
+    const { leases } = this.owner;
+    if (leases === undefined || this.gate.isPaused || leases.hasLease) return;
+    this.gate.isPaused = true;
+    void leases.leased().then((hasLease) => hasLease && this.gate.resume());
   }
 
   /** A commit point of its own, for the answer that a call gets after its handler. */
@@ -314,6 +323,10 @@ export class CommittedState extends KeyState implements Written {
       logger.oncePerHour('process', `files of ${name}`, error.message, 'warn');
     this.gate.fail(storageFailedReason(error));
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
+  }
+
+  overtaken(error: FencedError): void {
+    this.gate.fail(storageFailedReason(error));
   }
 
   /** Resolves when all commit points are durable. */

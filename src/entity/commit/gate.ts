@@ -21,6 +21,8 @@ export class Gate {
   durable = 0;
   /** Set when no commit point will become durable any more. */
   failure: { readonly reason: unknown } | undefined;
+  /** Set while the host has no lease from its arbiter. Another process may have overtaken this one. */
+  isPaused = false;
   /** The outputs of the running handler since its last commit point. */
   #held: Output[] = [];
   readonly #queue = new Mailbox<{ readonly output: Output; readonly waitsFor: number }>();
@@ -31,7 +33,8 @@ export class Gate {
 
   /** Whether an output that passes now leaves at once. */
   get isOpen(): boolean {
-    return this.durable === this.committed && this.#queue.length === 0 && this.failure === undefined;
+    const isEmpty = this.durable === this.committed && this.#queue.length === 0;
+    return isEmpty && this.failure === undefined && !this.isPaused;
   }
 
   /** For an output that waits for the next commit point of the running handler. */
@@ -65,7 +68,13 @@ export class Gate {
 
   written(number: number): void {
     this.durable = number;
-    while (this.#queue.length > 0 && this.#queue.at(0).waitsFor <= number) this.#queue.shift().output.send();
+    while (!this.isPaused && this.#queue.length > 0 && this.#queue.at(0).waitsFor <= number)
+      this.#queue.shift().output.send();
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    this.written(this.durable);
   }
 
   fail(reason: unknown): void {

@@ -89,6 +89,8 @@ interface KeyHere {
   readonly isOwner: boolean;
   readonly since: number | undefined;
   readonly hasLease: boolean;
+  /** Why the arbiter of the entity lets this host take no keys. */
+  readonly problem?: string | undefined;
   readonly owner: string | undefined;
   readonly coordinator: string | undefined;
   readonly members: number | undefined;
@@ -219,10 +221,11 @@ export class EntityView {
     return {
       isOwner: hosted.owns(key),
       since: behaviour?.hasBegun ? behaviour.startedAtMs : undefined,
-      hasLease: system.clock.nowMs() < hosted.leaseMs,
+      hasLease: system.clock.nowMs() < hosted.leaseMs && hosted.mayOpen(key),
+      problem: hosted.leases?.problem,
       owner: routes.ownerOf(entity, key),
       coordinator: this.#options.coordinator(),
-      members: onPartition === 'stop' ? members : undefined,
+      members: onPartition === 'stop' && hosted.leases === undefined ? members : undefined,
       failingAlarms: hosted.alarms.failing.of(key),
     };
   }
@@ -293,13 +296,15 @@ function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
 
 function whyNot(
   entity: string,
-  hosts: readonly KeyHere[],
+  hosts: readonly (KeyHere & { readonly node: string })[],
   owner: string | undefined,
   hasAnswered: boolean,
 ): string {
   if (hosts.length === 0) return noHost(entity);
   const members = hosts.find((host) => host.members !== undefined)?.members;
   if (members !== undefined && 2 * hosts.length <= members) return tooFew(members);
+  const barred = hosts.find(({ node, problem }) => problem !== undefined && node === (owner ?? node));
+  if (barred !== undefined) return `${barred.node} cannot run it, because ${barred.problem}`;
   if (owner === undefined) return 'its hosts have not agreed on an owner yet; that takes up to 15 seconds';
   return hasAnswered
     ? `${owner} waits for its lease (the right to run it), because it was paused or has lost its connections`

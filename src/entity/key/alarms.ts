@@ -24,7 +24,7 @@ export function firstAlarm({ alarms, moreAlarms = [] }: SavedAlarms): number | u
 
 type Entry = readonly [name: string, atMs: number];
 
-function entriesOf({ alarms, moreAlarms = [] }: SavedAlarms): Entry[] {
+export function entriesOf({ alarms, moreAlarms = [] }: SavedAlarms): Entry[] {
   return [...Object.entries(alarms), ...moreAlarms.map(([name, atMs]): Entry => [JSON.parse(name), atMs])];
 }
 

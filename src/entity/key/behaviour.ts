@@ -32,6 +32,7 @@ export interface EntityOwner extends StateOwner {
   readonly hasState: boolean;
   /** When the lease ends, on the clock of this node. No handler may start later. */
   readonly leaseMs: number;
+  mayOpen(key: string): boolean;
   /** Gives an event to the machine of a key. */
   step(key: string, event: KeyEvent): void;
   /** Returns a promise if the storage is busy. A message to the key resolves it early. */
@@ -161,8 +162,7 @@ export class EntityBehaviour implements Behaviour, Life {
       const turn = states && this.turn();
       if (turn === undefined) return states;
       await turn;
-      const hasLease = this.process.system.clock.nowMs() < this.#owner.leaseMs;
-      if (this.process.alive && hasLease && this.order === undefined) return states;
+      if (this.process.alive && this.#owner.mayOpen(this.key) && this.order === undefined) return states;
       this.#step({ type: 'not opened', states: states! });
     }
     return undefined;
@@ -224,7 +224,8 @@ export class EntityBehaviour implements Behaviour, Life {
   async #handleAfterPause(message: unknown): Promise<unknown> {
     this.#step({ type: 'lease over' });
     await this.#nextAction();
-    await this.state.check();
+    // If the arbiter has renewed the lease, no other host has run the key.
+    if (this.#owner.leases === undefined) await this.state.check();
     return this.process.alive ? this.handle(message) : undefined;
   }
 

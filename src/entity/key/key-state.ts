@@ -1,10 +1,12 @@
 /**
  * What the process of a key needs from its state, and the alarms, which work alike for each kind of state.
  */
+import type { FencedError } from '../../errors.ts';
 import { describeReason, describeThrown, type Process, reasonOf } from '../../process/index.ts';
 import type { Definition } from '../interface/entity.ts';
 import type { FeedOwner } from '../interface/feed.ts';
 import type { AlarmHandler } from '../interface/self.ts';
+import type { Leases } from '../placement/leases.ts';
 import type { AppendingStorage } from '../storage/appended.ts';
 import type { Pacer } from '../storage/pacer.ts';
 import type { AlarmStarts } from './alarm-starts.ts';
@@ -17,6 +19,8 @@ export interface StateOwner {
   readonly definition: Definition;
   /** The storage of this node. With the option `storage: copies()`, each node has its own. */
   readonly storage: AppendingStorage | undefined;
+  /** Undefined unless the storage is an arbiter. */
+  readonly leases: Leases | undefined;
   /** Whether the storage can append events and receipts. */
   readonly appends: boolean;
   /** Whether the storage sends keys and states to other nodes. */
@@ -80,6 +84,9 @@ export abstract class KeyState {
    * a newer state.
    */
   abstract check(): Promise<void>;
+
+  /** Another host may run the key now, so the running handler must not answer. */
+  abstract overtaken(error: FencedError): void;
 
   /** Whether the process has something that a storage can keep. */
   abstract get keepsState(): boolean;

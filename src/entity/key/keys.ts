@@ -31,14 +31,40 @@ export class Keys<Process = unknown> {
   }
 
   step(key: string, event: KeyEvent, { nowMs, isStopping }: Moment): ActionOfKey[] {
-    const { entity, holdings, traits, machines, waiting } = this;
+    const { entity, traits, machines, waiting } = this;
     const machine = machines.get(key) ?? new KeyMachine<Process>();
-    const actions = machine.step(event, { nowMs, isStopping, hasLease: nowMs < holdings.leaseMs, traits });
+    const actions = machine.step(event, { nowMs, isStopping, hasLease: this.mayOpen(key, nowMs), traits });
     if (machine.phase === 'absent') machines.delete(key);
     else machines.set(key, machine);
     if (machine.phase === 'awaiting lease' || machine.isExpecting) waiting.add(key);
     else waiting.delete(key);
     return actions.map((action) => ({ type: 'key', entity, key, action }));
+  }
+
+  /** A process that has opened needs only the lease: its shard is released only after its order to leave. */
+  mayOpen(key: string, nowMs: number): boolean {
+    const { leaseMs, claims } = this.holdings;
+    return nowMs < leaseMs && (claims?.held.has(this.shardOf(key)) ?? true);
+  }
+
+  isStray(key: string): boolean {
+    const { claims, owned, giving } = this.holdings;
+    const shard = this.shardOf(key);
+    return claims !== undefined && !owned.has(shard) && !giving.has(shard);
+  }
+
+  /**
+   * Returns those of the shards that another host must not get yet: a process is opening, or its last save
+   * is awaited by nobody.
+   */
+  busy(shards: ReadonlySet<number>): Set<number> {
+    const busy = new Set<number>();
+    for (const [key, { phase, hasProcess, heir }] of this.machines) {
+      if (phase !== 'opening' && (!hasProcess || heir !== undefined)) continue;
+      const shard = this.shardOf(key);
+      if (shards.has(shard)) busy.add(shard);
+    }
+    return busy;
   }
 
   stepAll(keys: readonly string[], event: KeyEvent, moment: Moment): ActionOfKey[] {

@@ -3,7 +3,7 @@ import { isOwnExit } from '../../actor/behaviour.ts';
 import { show, wrongOption } from '../../checks.ts';
 import { FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
-import { deadError, isUnsendable, READY, runningProcess } from '../../process/index.ts';
+import { deadError, isUnsendable, READY, reasonOf, runningProcess } from '../../process/index.ts';
 import type { Keeper, Kept } from '../../process/types.ts';
 import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from '../interface/feed.ts';
 import type { Storage } from '../storage/index.ts';
@@ -167,6 +167,11 @@ export class SavedState extends KeyState {
       // Any other error fails the next save, too.
       if (error instanceof FencedError && this.life.order === undefined) this.life.leave('merge');
     }
+  }
+
+  overtaken(error: FencedError): void {
+    const { current, system } = this.process;
+    if (current !== undefined) system.calls.fail(current, 'exited', reasonOf(error), error);
   }
 
   async finalState(why: Leave): Promise<{ readonly envelope: Envelope | undefined } | undefined> {

@@ -6,6 +6,7 @@
  * The coordinator stores nothing. Another node that takes its place learns everything from the next reports.
  */
 import { BEAT_MS, HEARD_MS, LEASE_MS, LOST_MS } from './hearing.ts';
+import { isBarred, type Standing } from './holdings.ts';
 
 /** How long a new coordinator waits for heartbeats of hosts that it does not know yet. */
 export const SETTLE_MS = 500;
@@ -17,6 +18,8 @@ export interface EntityReport {
   readonly version: number;
   /** With `onPartition: 'stop'`: the number of nodes of which more than half must be connected. */
   readonly members?: number | undefined;
+  /** Only if the storage is an arbiter. */
+  readonly standing?: Standing | undefined;
   readonly owned: readonly number[];
   readonly giving: readonly Move[];
   /** Shards that other hosts have taken over since this host last got an answer to a report. */
@@ -85,6 +88,8 @@ export interface Reply {
   readonly give: readonly Give[];
   /** Entities that no other host can take over. */
   readonly stay: readonly string[];
+  /** Entities whose arbiter the host has lost, while other hosts reach it. It must give up their shards. */
+  readonly evicted?: readonly string[] | undefined;
   /** Undefined if the host already has the current version. */
   readonly table: TableData | undefined;
 }
@@ -210,11 +215,24 @@ export class Coordinator {
       for (const [entity, leaseMs] of Object.entries(leases)) {
         // A host stops its processes in the last second of a lease.
         if (leaseMs <= BEAT_MS) continue;
+        if (!isLeaving && isBarred(report.entities[entity]!.standing)) continue;
         if (!isLeaving) take[entity] = this.grant(host, entity);
         const hasHeir = this.balance(host, entity, nowMs, give);
         if (!hasHeir && this.isSettled && !around.mayGrow) stay.push(entity);
       }
-    return this.reply(report, nowMs, { leases, take, give, stay });
+    const evicted = names.filter((entity) => this.isEvicted(report, entity, nowMs));
+    return {
+      ...this.reply(report, nowMs, { leases, take, give, stay }),
+      ...(evicted.length > 0 && { evicted }),
+    };
+  }
+
+  /** If no host reaches the arbiter, as during its restart, all keep their shards. */
+  private isEvicted({ entities }: Report, entity: string, nowMs: number): boolean {
+    const { standing, owned } = entities[entity]!;
+    const isSteady = (other: Report): boolean =>
+      other.entities[entity]!.standing === 'steady' && this.isFresh(other.host, nowMs);
+    return standing === 'lost' && owned.length > 0 && this.hosts(entity).some(isSteady);
   }
 
   /**
@@ -335,6 +353,13 @@ export class Coordinator {
     );
   }
 
+  /** The hosts that can take shards. */
+  private takers(entity: string): Report[] {
+    return this.hosts(entity).filter(
+      ({ isLeaving, entities }) => !isLeaving && !isBarred(entities[entity]!.standing),
+    );
+  }
+
   private grant(host: string, entity: string): number[] {
     const shards = this.entities.get(entity)!;
     const granted: number[] = [];
@@ -355,7 +380,7 @@ export class Coordinator {
   private balance(host: string, entity: string, nowMs: number, give: Give[]): boolean {
     const shards = this.entities.get(entity)!;
     const { isLeaving, entities, neighbours } = this.members.get(host)!.report;
-    const staying = this.hosts(entity).filter((other) => !other.isLeaving && other.host !== host);
+    const staying = this.takers(entity).filter((other) => other.host !== host);
     const able = staying.filter((other) => !other.isExpired && this.isFresh(other.host, nowMs));
     const near = able.filter((other) => neighbours.includes(other.host));
     // Hosts with older code cannot read the states. They get shards only from a host that leaves, and only if
@@ -396,7 +421,7 @@ export class Coordinator {
 
   private share(host: string, entity: string): number {
     let total = 0;
-    for (const other of this.hosts(entity)) if (!other.isLeaving) total += other.weight;
+    for (const other of this.takers(entity)) total += other.weight;
     return (this.entities.get(entity)!.owners.length * this.members.get(host)!.report.weight) / total;
   }
 

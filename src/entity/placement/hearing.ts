@@ -11,7 +11,7 @@
 
 export const BEAT_MS = 1_000;
 /** A node that was silent for this time gets no calls until its next heartbeat. */
-const SILENT_MS = 3_000;
+export const SILENT_MS = 3_000;
 /** A node that was silent for this time counts as lost. */
 export const HEARD_MS = 5_000;
 /** How long a host may run processes after it has asked for its lease. */
@@ -271,6 +271,15 @@ export class Hearing {
   isSilent(name: string, nowMs: number): boolean {
     const heard = this.heard.get(name);
     return this.silent.has(name) || (heard !== undefined && nowMs - heard.atMs > SILENT_MS);
+  }
+
+  /** For `other-hosts.ts`. A connection that is lost for a moment changes nothing here. */
+  reach(name: string, creation: number, nowMs: number): 'heard' | 'silent' | 'ended' {
+    if (name === this.self || this.gone.has(name)) return 'ended';
+    const heard = this.heard.get(name);
+    if (heard === undefined || nowMs - heard.atMs > HEARD_MS) return 'silent';
+    if (heard.beat.creation !== creation) return 'ended';
+    return heard.isMutual ? 'heard' : 'silent';
   }
 
   /** Whether the node's heartbeats arrive, and say that ours do not. Then our calls do not arrive either. */

@@ -1,5 +1,26 @@
 import type { EntityReport, Move } from './coordinator.ts';
 
+/**
+ * What a host with an arbiter tells the coordinator.
+ * - `able`: it has a lease, and is not on the smaller side of a split. `steady`: and it has reached the
+ *   arbiter for as long as it takes to delete the row of a silent host.
+ * - `barred`: it takes no shards. `lost`: and it has not reached the arbiter for that long.
+ */
+export type Standing = 'able' | 'steady' | 'barred' | 'lost';
+
+export const isBarred = (standing: Standing | undefined): boolean =>
+  standing === 'barred' || standing === 'lost';
+
+/** The shards of one entity in the table of an arbiter. */
+export interface Claims {
+  /** Certainly ours. */
+  readonly held: Set<number>;
+  /** Those, and the shards whose claim or release has had no answer. */
+  readonly possible: Set<number>;
+  /** Asked for since anything has last changed. */
+  readonly tried: Set<number>;
+}
+
 /** What one host has of one entity: its shards, and the right to run their processes. */
 export class Holdings {
   readonly shards: number;
@@ -13,13 +34,23 @@ export class Holdings {
   given: Move[] = [];
   /** When the lease ends, on the clock of this node. */
   leaseMs = Number.NEGATIVE_INFINITY;
+  /** The same on the wall clock, which goes on while the machine is suspended. Only an arbiter sets it. */
+  leaseWallMs = Number.POSITIVE_INFINITY;
+  /** Both are undefined unless the storage is an arbiter. Then the lease comes from there. */
+  readonly claims: Claims | undefined;
+  standing: Standing | undefined;
   private readonly version: number;
   private readonly members: number | undefined;
 
-  constructor({ shards, version, members }: Pick<EntityReport, 'shards' | 'version' | 'members'>) {
+  constructor(
+    { shards, version, members }: Pick<EntityReport, 'shards' | 'version' | 'members'>,
+    hasArbiter = false,
+  ) {
     this.shards = shards;
     this.version = version;
-    this.members = members;
+    this.members = hasArbiter ? undefined : members;
+    this.claims = hasArbiter ? { held: new Set(), possible: new Set(), tried: new Set() } : undefined;
+    this.standing = hasArbiter ? 'barred' : undefined;
   }
 
   report(): EntityReport {
@@ -27,6 +58,7 @@ export class Holdings {
       shards: this.shards,
       version: this.version,
       members: this.members,
+      ...(this.standing && { standing: this.standing }),
       owned: [...this.owned],
       giving: [...this.giving],
       // A copy, because moves that end while the report is sent belong to the next report.

@@ -5,6 +5,7 @@ import type { Beat, MissingHost } from './hearing.ts';
 /** What the machine can ask during a step. */
 export interface Around {
   readonly nowMs: number;
+  readonly wallMs: number;
   /** Whether the node searches for other nodes by itself. */
   readonly hasDiscovery: boolean;
   /** The connected Beamish nodes. */
@@ -85,6 +86,8 @@ export type HostAction =
   | { readonly type: 'stop processes'; readonly entity: string }
   /** For longer than a lease, too few hosts have been connected for the entity. */
   | { readonly type: 'too few'; readonly entity: string }
+  /** Other hosts have deleted the row of this one at the arbiter of the entity. */
+  | { readonly type: 'evicted'; readonly entity: string }
   | { readonly type: 'order moves'; readonly orders: readonly Give[] }
   /** If this host leaves, it may have given all its shards away by now. */
   | { readonly type: 'check end' }

@@ -8,7 +8,7 @@
  */
 import { Coordinator, type Give, type Reply, type Report, SETTLE_MS } from './coordinator.ts';
 import { BEAT_MS, type Beat, HEARD_MS, Hearing, LEASE_MS, LOST_MS, mayJoin, type View } from './hearing.ts';
-import type { Holdings } from './holdings.ts';
+import { type Holdings, isBarred } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
 
 /** How long a node waits for the answer of another one. */
@@ -203,7 +203,8 @@ export class HostMachine {
     this.beat(around.peers(), nowMs);
     for (const node of this.hearing.unanswered(nowMs)) this.do({ type: 'ask', node });
     for (const node of this.hearing.quiet(nowMs)) this.do({ type: 'renew connection', node });
-    for (const [entity, { leaseMs }] of this.entities) {
+    for (const [entity, { leaseMs, claims }] of this.entities) {
+      if (claims !== undefined) continue;
       // The coordinator has extended the lease of this node, but not the lease of the entity. That ends
       // before the next tick.
       const isRefused = leaseMs < this.leaseMs && nowMs < this.leaseMs;
@@ -406,7 +407,9 @@ export class HostMachine {
     const all = [...this.entities.values()];
     // After a pause, other hosts may have taken over some keys. Our processes of those keys must end before
     // our other processes go on.
-    const mustWait = all.some(({ leaseMs, giving }) => nowMs >= leaseMs && giving.size > 0);
+    const mustWait = all.some(
+      ({ leaseMs, giving, claims }) => nowMs >= leaseMs && giving.size > 0 && claims === undefined,
+    );
     if (reply.isAnswer && !mustWait) this.leaseMs = askedMs + LEASE_MS;
     // When two parts meet, some hosts report later than others. Until all have reported, each host speaks for
     // its former part, so that one part keeps all shards.
@@ -421,11 +424,12 @@ export class HostMachine {
       for (const shard of shards) holdings.owned.add(shard);
       this.do({ type: 'got', entity, shards });
       const leaseMs = reply.leases[entity];
-      if (leaseMs !== undefined && !mustWait) {
+      if (leaseMs !== undefined && !mustWait && holdings.claims === undefined) {
         const wasOver = holdings.leaseMs <= nowMs;
         holdings.leaseMs = askedMs + leaseMs;
         this.do({ type: 'lease', entity, wasOver });
       }
+      if (reply.evicted?.includes(entity)) this.do({ type: 'evicted', entity });
       this.noteRefusal(entity, report.entities[entity]!.members, reply, askedMs);
     }
     if (reply.table !== undefined) this.do({ type: 'table', table: reply.table });
@@ -482,7 +486,8 @@ export class HostMachine {
   private take({ entity, shards, isConflict }: Omit<Group, 'to'>, heardMs: number, nowMs: number): void {
     const holdings = this.entities.get(entity);
     // In a conflict, a host that leaves keeps its own processes, and then gives them to another host.
-    const accepts = this.phase !== 'stopped' && (isConflict || this.phase !== 'leaving');
+    const accepts =
+      this.phase !== 'stopped' && (isConflict || (this.phase !== 'leaving' && !isBarred(holdings?.standing)));
     if (holdings === undefined || !accepts || this.isStale(heardMs, nowMs)) {
       this.do({ type: 'taken', shards: [] });
       return;

@@ -320,6 +320,8 @@ export class Router implements AddressRouter {
 
   whyWaiting({ entity }: EntityAddress): string {
     const { routes, hosted, hasHosts } = this.#options;
+    const problem = hosted.get(entity)?.leases?.problem;
+    if (problem !== undefined) return `this node cannot run ${entity}, because ${problem}`;
     const isKnown = hosted.has(entity) || routes.knows(entity) || (routes.version === '' && hasHosts());
     return isKnown
       ? 'no connected node may run the process of this key now; node.locate() says why'

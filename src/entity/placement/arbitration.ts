@@ -1,0 +1,337 @@
+/**
+ * Decides what one host asks of a storage that is an arbiter (`../storage/arbiter.ts`). `../index.ts` tells
+ * the protocol.
+ *
+ * The coordinator only proposes owners. This machine makes the arbiter's table follow the proposal, and lets
+ * keys start only where the two agree. So no mistake of the coordinator can give a key two processes.
+ *
+ * Like `host-machine.ts`, it does no I/O, and all of its state is in plain fields. One renewal is in flight
+ * at a time, and each carries at most one change.
+ */
+import type { Change, HostRow, Renewal, Renewed, ShardLists } from '../storage/arbiter.ts';
+import { BEAT_MS, HEARD_MS, LOST_MS, SILENT_MS } from './hearing.ts';
+import type { Claims, Holdings, Standing } from './holdings.ts';
+import { OtherHosts, type Reach, STILL_MS } from './other-hosts.ts';
+
+/** How long handlers may start after a renewal was sent. */
+const GRANT_MS = 2_000;
+/** The pause after a renewal that has failed. */
+const RETRY_MS = 250;
+/** The pause before it tries again to release a busy shard, or to delete a locked row. */
+const SOON_MS = 50;
+/** How long after a split the smaller side keeps its shards. */
+const OUTNUMBERED_MS = 15_000;
+/** How long its processes then have to save. */
+const SAVE_MS = 3_000;
+/** More would delay the renewal. */
+const SHARDS_PER_CHANGE = 4_096;
+
+export type ArbitrationEvent =
+  /** `timer` comes at the start and at `wakeMs`, `look` after each event of the host. */
+  | { readonly type: 'timer' | 'look' }
+  | { readonly type: 'answered'; readonly answer: Renewed | 'refused' | 'failed' }
+  /** The host has got or given shards, or another host may have released some. */
+  | { readonly type: 'shards changed' }
+  | { readonly type: 'port refuses'; readonly node: string; readonly creation: number }
+  /** The coordinator says that other hosts reach the arbiter, so they have deleted our row. */
+  | { readonly type: 'evicted' };
+
+export type ArbitrationAction =
+  | { readonly type: 'renew'; readonly renewal: Renewal }
+  /** `wakeMs` has changed. */
+  | { readonly type: 'wake' }
+  | { readonly type: 'probe'; readonly node: string; readonly creation: number; readonly port: number }
+  | { readonly type: 'lease'; readonly entity: string; readonly wasOver: false }
+  /** Keys of these shards may start now. */
+  | { readonly type: 'claimed'; readonly entity: string; readonly shards: readonly number[] }
+  /** Other hosts may be waiting for the shards. */
+  | { readonly type: 'released' }
+  | { readonly type: 'stop processes'; readonly entity: string }
+  /** The processes must end at once, without a save. */
+  | { readonly type: 'run ends'; readonly entity: string }
+  /** The coordinator must learn it. */
+  | { readonly type: 'standing changed' };
+
+export interface ArbitrationAround extends Reach {
+  readonly nowMs: number;
+  readonly wallMs: number;
+  /** Returns those of the shards in which a process may still start a handler, or has no heir. */
+  busy(entity: string, shards: ReadonlySet<number>): ReadonlySet<number>;
+}
+
+interface Sent {
+  readonly renewal: Renewal;
+  readonly atMs: number;
+  readonly wallMs: number;
+}
+
+export class Arbitration {
+  readonly entities = new Map<string, Holdings>();
+  wakeMs = Number.POSITIVE_INFINITY;
+  private readonly id: string;
+  private readonly others = new OtherHosts(this.entities);
+  private runs = 1;
+  private replaces: string | undefined;
+  private number = 0;
+  /** Of the last renewal of this run that was answered. */
+  private answeredNumber = 0;
+  private sent: Sent | undefined;
+  private sentMs = Number.NEGATIVE_INFINITY;
+  private answeredMs = Number.NEGATIVE_INFINITY;
+  /** No renewal is sent before this time. */
+  private pausesUntilMs = Number.NEGATIVE_INFINITY;
+  /** When the next renewal is due, unless there is a change before. */
+  private dueMs = Number.NEGATIVE_INFINITY;
+  /** When to compare the claims with the proposal. */
+  private comparesMs = Number.POSITIVE_INFINITY;
+  /** When the last lease has ended or will end. Before the first lease, the start of the host. */
+  private leaseMs: number;
+  /** Since when each renewal has been answered. */
+  private contactMs = Number.POSITIVE_INFINITY;
+  /** Since when this host is on the smaller side of a split. */
+  private outnumberedMs = Number.POSITIVE_INFINITY;
+  private standing: Standing = 'barred';
+
+  /** @param id - a text that no other host has or had */
+  constructor(id: string, nowMs: number) {
+    this.id = id;
+    this.leaseMs = nowMs;
+  }
+
+  get run(): string {
+    return `${this.id}-${this.runs}`;
+  }
+
+  get isOutnumbered(): boolean {
+    return Number.isFinite(this.outnumberedMs);
+  }
+
+  step(event: ArbitrationEvent, around: ArbitrationAround): ArbitrationAction[] {
+    const actions = [...this.handle(event, around), ...this.judge(around), ...this.send(around)];
+    const atMs = this.nextMs(around.nowMs);
+    if (atMs !== this.wakeMs || event.type === 'timer') actions.push({ type: 'wake' });
+    this.wakeMs = atMs;
+    return actions;
+  }
+
+  private handle(event: ArbitrationEvent, around: ArbitrationAround): readonly ArbitrationAction[] {
+    const { nowMs } = around;
+    switch (event.type) {
+      case 'timer':
+      case 'look':
+        return [];
+      case 'answered':
+        return this.answered(event.answer, around);
+      case 'shards changed':
+        this.compareAgain(nowMs);
+        return [];
+      case 'port refuses':
+        // The wait for the row's deletion counts from the answer that shows its last number.
+        if (this.others.portRefuses(event.node, event.creation, nowMs)) this.dueMs = nowMs;
+        return [];
+      case 'evicted':
+        return this.standing === 'lost' ? this.endRun(nowMs) : [];
+      default:
+        return event satisfies never;
+    }
+  }
+
+  private *claims(): Generator<readonly [string, Holdings, Claims]> {
+    for (const [entity, holdings] of this.entities) yield [entity, holdings, holdings.claims!];
+  }
+
+  // ---- Answers ----
+
+  private answered(answer: Renewed | 'refused' | 'failed', around: ArbitrationAround): ArbitrationAction[] {
+    const { nowMs } = around;
+    const { renewal, atMs, wallMs } = this.sent!;
+    this.sent = undefined;
+    if (renewal.run !== this.run) return [];
+    if (answer === 'refused') {
+      // After a restore or a failover, other hosts may have leases of which the arbiter knows nothing.
+      this.pausesUntilMs = nowMs + STILL_MS;
+      return this.endRun(nowMs);
+    }
+    if (answer === 'failed') {
+      this.contactMs = Number.POSITIVE_INFINITY;
+      this.pausesUntilMs = this.dueMs = nowMs + RETRY_MS;
+      return [];
+    }
+    // While this host could not reach the arbiter, the others may not have reached it either.
+    if (!Number.isFinite(this.contactMs) || nowMs - this.answeredMs > SILENT_MS) {
+      this.contactMs = nowMs;
+      this.others.restartWaits(nowMs);
+    }
+    this.answeredMs = nowMs;
+    this.answeredNumber = renewal.number;
+    this.replaces = undefined;
+    this.leaseMs = atMs + GRANT_MS;
+    if (this.others.update(answer.hosts, this.run, nowMs)) this.compareAgain(nowMs);
+    const actions = this.applied(renewal.change, answer.claimed);
+    for (const [entity, holdings] of this.entities) {
+      holdings.leaseMs = this.leaseMs;
+      holdings.leaseWallMs = wallMs + GRANT_MS;
+      actions.push({ type: 'lease', entity, wasOver: false });
+    }
+    const probe = ({ node, creation, port }: HostRow): ArbitrationAction[] =>
+      port ? [{ type: 'probe', node, creation, port }] : [];
+    return [...actions, ...this.others.toProbe(around, nowMs).flatMap(probe)];
+  }
+
+  private applied(change: Change | undefined, claimed: ShardLists): ArbitrationAction[] {
+    if (change === undefined || change.type === 'evict') return [];
+    for (const [entity, shards] of change.shards)
+      for (const shard of shards) this.entities.get(entity)!.claims!.possible.delete(shard);
+    if (change.type === 'release') return [{ type: 'released' }];
+    return claimed.map(([entity, shards]) => {
+      const { held, possible } = this.entities.get(entity)!.claims!;
+      for (const shard of shards) {
+        held.add(shard);
+        possible.add(shard);
+      }
+      return { type: 'claimed', entity, shards };
+    });
+  }
+
+  /** The next renewal begins a new run, and deletes the row of this one if it is still there. */
+  private endRun(nowMs: number): ArbitrationAction[] {
+    // A run that has had no answer has claimed nothing, but its predecessor may have.
+    if (this.answeredNumber > 0) this.replaces = this.run;
+    this.runs += 1;
+    this.answeredNumber = 0;
+    this.dueMs = nowMs;
+    this.leaseMs = Math.min(this.leaseMs, nowMs);
+    this.contactMs = this.outnumberedMs = Number.POSITIVE_INFINITY;
+    return Array.from(this.claims(), ([entity, holdings, { held, possible }]) => {
+      holdings.leaseMs = Number.NEGATIVE_INFINITY;
+      for (const shards of [holdings.owned, held, possible]) shards.clear();
+      return { type: 'run ends', entity };
+    });
+  }
+
+  // ---- The standing ----
+
+  private judge(around: ArbitrationAround): ArbitrationAction[] {
+    const { nowMs } = around;
+    // Without a lease, its list of hosts is out of date.
+    const actions = nowMs < this.leaseMs ? this.count(around) : [];
+    const standing = this.standingAt(nowMs);
+    if (standing === this.standing) return actions;
+    this.standing = standing;
+    for (const holdings of this.entities.values()) holdings.standing = standing;
+    return [...actions, { type: 'standing changed' }];
+  }
+
+  private count(around: ArbitrationAround): ArbitrationAction[] {
+    const { nowMs } = around;
+    if (this.others.outnumber(around, nowMs) !== this.isOutnumbered) {
+      // A host notices a split when it has heard nothing for this time.
+      this.outnumberedMs = this.isOutnumbered ? Number.POSITIVE_INFINITY : nowMs - HEARD_MS;
+      this.compareAgain(nowMs);
+    }
+    return nowMs - this.outnumberedMs >= OUTNUMBERED_MS ? this.giveUp(nowMs) : [];
+  }
+
+  private standingAt(nowMs: number): Standing {
+    if (nowMs >= this.leaseMs) return nowMs >= this.leaseMs - GRANT_MS + LOST_MS ? 'lost' : 'barred';
+    if (this.isOutnumbered) return 'barred';
+    return nowMs - this.contactMs >= LOST_MS ? 'steady' : 'able';
+  }
+
+  private giveUp(nowMs: number): ArbitrationAction[] {
+    const all = [...this.claims()];
+    const owning = all.filter(([, { owned }]) => owned.size > 0);
+    if (owning.length > 0) this.compareAgain(nowMs);
+    // A handler that hangs must not keep its shard from the other side.
+    const isLate = nowMs - this.outnumberedMs >= OUTNUMBERED_MS + SAVE_MS;
+    if (isLate && all.some(([, , { held }]) => held.size > 0)) return this.endRun(nowMs);
+    for (const [, { owned }] of owning) owned.clear();
+    return owning.map(([entity]) => ({ type: 'stop processes', entity }));
+  }
+
+  // ---- Renewals ----
+
+  private compareAgain(nowMs: number): void {
+    this.comparesMs = nowMs;
+    for (const [, , { tried }] of this.claims()) tried.clear();
+  }
+
+  private get evictsMs(): number {
+    if (!Number.isFinite(this.contactMs)) return Number.POSITIVE_INFINITY;
+    return Math.max(this.others.expiresMs, this.sentMs + SOON_MS);
+  }
+
+  private nextMs(nowMs: number): number {
+    const leaseEndsMs = this.leaseMs > nowMs ? this.leaseMs : Number.POSITIVE_INFINITY;
+    if (this.sent !== undefined) return leaseEndsMs;
+    const sendsMs = Math.max(this.pausesUntilMs, Math.min(this.dueMs, this.comparesMs, this.evictsMs));
+    return Math.min(sendsMs, leaseEndsMs);
+  }
+
+  private send(around: ArbitrationAround): ArbitrationAction[] {
+    const { nowMs, wallMs } = around;
+    if (this.sent !== undefined || nowMs < this.pausesUntilMs) return [];
+    const isDue = nowMs >= this.dueMs;
+    if (isDue) this.compareAgain(nowMs);
+    const change = this.nextChange(around);
+    if (change === undefined && !isDue) return [];
+    this.number += 1;
+    const { run, number, answeredNumber: after, replaces } = this;
+    const renewal = { run, number, after, replaces, change };
+    this.sent = { renewal, atMs: nowMs, wallMs };
+    this.sentMs = nowMs;
+    this.dueMs = nowMs + BEAT_MS;
+    return [{ type: 'renew', renewal }];
+  }
+
+  private nextChange(around: ArbitrationAround): Change | undefined {
+    const { nowMs } = around;
+    if (nowMs >= this.evictsMs && nowMs - this.answeredMs <= SILENT_MS)
+      return { type: 'evict', rows: this.others.expired(nowMs) };
+    if (nowMs < this.comparesMs) return undefined;
+    this.comparesMs = Number.POSITIVE_INFINITY;
+    const change = this.answeredNumber === 0 ? undefined : (this.release(around) ?? this.claim());
+    // There may be more to do after the answer.
+    if (change !== undefined) this.comparesMs = nowMs;
+    return change;
+  }
+
+  private release({ nowMs, busy }: ArbitrationAround): Change | undefined {
+    const shards = this.select((entity, { owned, giving }, { possible }) => {
+      const unwanted = new Set([...possible].filter((shard) => !owned.has(shard) && !giving.has(shard)));
+      const staying = unwanted.size === 0 ? unwanted : busy(entity, unwanted);
+      if (staying.size > 0) this.comparesMs = nowMs + SOON_MS;
+      return [...unwanted].filter((shard) => !staying.has(shard));
+    });
+    // From now on, another host may own them, also if this renewal seems to fail.
+    for (const [entity, list] of shards)
+      for (const shard of list) this.entities.get(entity)!.claims!.held.delete(shard);
+    return shards.length === 0 ? undefined : { type: 'release', shards };
+  }
+
+  private claim(): Change | undefined {
+    if (this.isOutnumbered) return undefined;
+    const shards = this.select((_, { owned }, { held, tried }) =>
+      [...owned].filter((shard) => !held.has(shard) && !tried.has(shard)),
+    );
+    for (const [entity, list] of shards) {
+      const { possible, tried } = this.entities.get(entity)!.claims!;
+      for (const shard of list) {
+        possible.add(shard);
+        tried.add(shard);
+      }
+    }
+    return shards.length === 0 ? undefined : { type: 'claim', shards };
+  }
+
+  private select(choose: (entity: string, holdings: Holdings, claims: Claims) => number[]): ShardLists {
+    const lists: [string, number[]][] = [];
+    let count = 0;
+    for (const one of this.claims()) {
+      const shards = count < SHARDS_PER_CHANGE ? choose(...one) : [];
+      count += shards.length;
+      if (shards.length > 0) lists.push([one[0], shards]);
+    }
+    return lists;
+  }
+}

@@ -1,0 +1,143 @@
+/** Carries the renewals of one `Arbitration` to its storage, and keeps its timer. */
+import { FencedError, messageOf } from '../../errors.ts';
+import type { TimerHandle } from '../../platform/clock.ts';
+import { atMost } from '../../platform/wait.ts';
+import type { ProcessSystem } from '../../process/index.ts';
+import type { AppendingStorage } from '../storage/appended.ts';
+import type { Arbiter, Renewal, Session } from '../storage/arbiter.ts';
+import { Arbitration, type ArbitrationEvent } from './arbitration.ts';
+
+/** If the row is not deleted by then, other hosts delete it. */
+const CLOSE_MS = 2_000;
+
+export class Leases {
+  readonly machine: Arbitration;
+  readonly #system: ProcessSystem;
+  #session: Session | undefined;
+  readonly #arbiter: Arbiter;
+  readonly #step: (event: ArbitrationEvent) => void;
+  #timer: TimerHandle | undefined;
+  #renewing = Promise.resolve();
+  /** Of the last renewal. */
+  #failure: string | undefined;
+  #waiting: (() => void)[] = [];
+  #isClosed = false;
+
+  constructor(
+    system: ProcessSystem,
+    arbiter: Arbiter,
+    step: (machine: Arbitration, event: ArbitrationEvent) => void,
+  ) {
+    const { random, clock } = system;
+    const id = Array.from({ length: 3 }, () => random.u32().toString(36)).join('');
+    this.machine = new Arbitration(id, clock.nowMs());
+    this.#system = system;
+    this.#arbiter = arbiter;
+    this.#step = (event) => step(this.machine, event);
+  }
+
+  /** Called when the machine has all its entities. */
+  connect(port: number | undefined): void {
+    const { node, creation } = this.#system;
+    this.#session = this.#arbiter({ node, creation, port, entities: [...this.machine.entities.keys()] });
+  }
+
+  start(): void {
+    this.#step({ type: 'timer' });
+  }
+
+  get hasLease(): boolean {
+    const { clock } = this.#system;
+    const { leaseMs, leaseWallMs } = this.machine.entities.values().next().value!;
+    return !this.#isClosed && clock.nowMs() < leaseMs && clock.wallMs() < leaseWallMs;
+  }
+
+  /** Why this host gets no keys now. */
+  get problem(): string | undefined {
+    if (!this.hasLease) return `it has no lease from the database: ${this.#failure ?? 'no answer so far'}`;
+    return this.machine.isOutnumbered
+      ? 'it reaches too few of the nodes that keep these entities in its database. Check the network, the cookie and the option discovery'
+      : undefined;
+  }
+
+  wake(): void {
+    const { clock } = this.#system;
+    const atMs = this.machine.wakeMs;
+    clock.clearTimeout(this.#timer);
+    if (this.#isClosed || !Number.isFinite(atMs)) return;
+    this.#timer = clock.setTimeout(
+      () => this.#step({ type: 'timer' }),
+      Math.max(1, Math.ceil(atMs - clock.nowMs())),
+    );
+  }
+
+  renew(renewal: Renewal): void {
+    if (!this.#isClosed) this.#renewing = this.#renew(renewal);
+  }
+
+  async #renew(renewal: Renewal): Promise<void> {
+    const { logger } = this.#system;
+    const answer = await this.#session!.renew(renewal).catch((error: unknown) => {
+      this.#failure = messageOf(error);
+      logger.oncePerMinute('process', 'lease', `cannot renew the lease, so keys pause: ${this.#failure}`);
+      return 'failed' as const;
+    });
+    if (this.#isClosed) return;
+    if (answer === 'refused') {
+      this.#failure = 'its row was deleted, or the database has lost writes';
+      logger.warn('process', `the lease was refused, so the processes of keys end unsaved: ${this.#failure}`);
+    } else if (answer !== 'failed') this.#failure = undefined;
+    this.#step({ type: 'answered', answer });
+    this.resume();
+  }
+
+  /** Called after each answer, and when the run has ended. */
+  resume(): void {
+    for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+
+  /** Resolves with true when the host has a lease, and with false if its run has ended before. */
+  async leased(run = this.machine.run): Promise<boolean> {
+    while (run === this.machine.run && !this.#isClosed) {
+      if (this.hasLease) return true;
+      await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    }
+    return false;
+  }
+
+  /**
+   * Returns a storage that binds each token to the present run.
+   *
+   * An `open` can arrive after that of the next owner, and take the token from it. If a write followed, that
+   * owner would answer reads with an old state. So `open` returns only while the lease holds.
+   */
+  guard(storage: AppendingStorage): AppendingStorage {
+    const fenced = (key: string): FencedError =>
+      new FencedError(key, `this node has lost its lease, so ${key} was not loaded or saved here`);
+    const tokenOf = (key: string, given: unknown): unknown => {
+      const [run, token] = given as readonly [string, unknown];
+      if (run !== this.machine.run) throw fenced(key);
+      return token;
+    };
+    return {
+      ...storage,
+      open: async (...args) => {
+        const { run } = this.machine;
+        const opened = await storage.open(...args);
+        if (!(await this.leased(run))) throw fenced(args[0]);
+        return { ...opened, token: [run, opened.token] };
+      },
+      save: async (key, state, token, details) => storage.save(key, state, tokenOf(key, token), details),
+      remove: async (key, token) => storage.remove(key, tokenOf(key, token)),
+    };
+  }
+
+  /** Frees all shards. Called when the last process has ended. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#system.clock.clearTimeout(this.#timer);
+    this.resume();
+    const closed = this.#renewing.then(() => this.#session!.close(this.machine.run));
+    await atMost(this.#system.clock, CLOSE_MS, closed);
+  }
+}
