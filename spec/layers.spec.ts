@@ -93,11 +93,13 @@ const OUTSIDE = [
  */
 const OUTSIDE_FILES = [
   'beamish-epmd.ts',
+  'entity/states/access.ts',
   'entity/storage/files/alarm-files.ts',
   'entity/storage/files/disk.ts',
   'entity/storage/files/fence.ts',
   'entity/storage/files/format-1.ts',
   'entity/storage/files/index.ts',
+  'entity/storage/files/inspection.ts',
   'entity/storage/files/key-files.ts',
   'entity/storage/files/removed-keys.ts',
   'entity/storage/files/saved-keys.ts',

@@ -52,6 +52,13 @@ export type { Presence } from './entity/interface/presence.ts';
 export type { EntitySelf } from './entity/interface/self.ts';
 export type { StateSelf } from './entity/interface/state-self.ts';
 export type { EntityMove } from './entity/placement/moves.ts';
+export {
+  type CopyOptions,
+  type CopyReport,
+  type States,
+  type StoredState,
+  states,
+} from './entity/states/index.ts';
 export { copies } from './entity/storage/copies.ts';
 export { files } from './entity/storage/files/index.ts';
 export { memory, type Opened, type SaveDetails, type Storage } from './entity/storage/index.ts';

@@ -1,8 +1,10 @@
 import { checkInteger } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import { type AppendingStorage, appending } from './appended.ts';
+import { COPIES_ARE_READ_ONLY, copiesReader } from './copies-reader.ts';
 import type { CopyKeeper, Merge } from './copy-keeper.ts';
 import type { Storage } from './index.ts';
+import { inspectable } from './reader.ts';
 
 const ON_NODE: unique symbol = Symbol.for('beamish.storage.onNode') as never;
 
@@ -45,6 +47,7 @@ interface NodeStorage extends AppendingStorage {
 export function copies(count = 2): Storage {
   checkInteger('count', count, 1, 100);
   let last: AppendingStorage | undefined;
+  let lastKeeper: CopyKeeper | undefined;
   const bound = async (): Promise<AppendingStorage> => {
     if (last !== undefined) return last;
     throw new OptionsError(
@@ -52,7 +55,7 @@ export function copies(count = 2): Storage {
       'copies() keeps states on nodes: first start a node that hosts the entity',
     );
   };
-  return appending<NodeStorage>({
+  const storage = appending<NodeStorage>({
     open: async (...args) => (await bound()).open(...args),
     save: async (...args) => (await bound()).save(...args),
     remove: async (...args) => (await bound()).remove(...args),
@@ -60,9 +63,12 @@ export function copies(count = 2): Storage {
     keys: async (name) => (await bound()).keys(name),
     [ON_NODE]: (keeper, merge) => {
       last = keeper.storage(count, merge);
+      lastKeeper = keeper;
       return last;
     },
   });
+  const reader = copiesReader((...request) => bound().then(() => lastKeeper!.askHosts(...request)));
+  return inspectable(storage, { reader: () => reader, whyReadOnly: COPIES_ARE_READ_ONLY });
 }
 
 /** Returns the storage that an entity uses on one node. @param merge - unites two stored values */

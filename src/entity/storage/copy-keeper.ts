@@ -11,6 +11,7 @@ import { isUnsendable, NOCONNECTION } from '../../process/index.ts';
 import { shardsOf } from '../placement/shards.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToAppend } from './appended.ts';
+import type { AskHosts } from './copies-reader.ts';
 import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';
 import type { SaveDetails } from './index.ts';
 import { entriesOf, extended, isJournal, isOfAbsentKey, Journal } from './journal.ts';
@@ -137,6 +138,8 @@ export class CopyKeeper {
   answer(method: keyof Answers, args: readonly unknown[]): unknown {
     return (this.#answers[method] as (...all: readonly unknown[]) => unknown)(...args);
   }
+
+  readonly askHosts: AskHosts = async (method, args) => [...(await this.#askAll(method, args)).values()];
 
   readonly #answers: Answers = {
     open: (key, opening) => {

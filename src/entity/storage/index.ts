@@ -3,6 +3,7 @@ import { FencedError } from '../../errors.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type AppendingStorage, appending, isAppended } from './appended.ts';
 import { entriesOf, isOfAbsentKey, Journal } from './journal.ts';
+import { inspectable, isOf, type Reader } from './reader.ts';
 import { StateCodec } from './state-codec.ts';
 
 /** A saved state, and the token with which it can be changed. */
@@ -100,16 +101,25 @@ export function memory(): Storage {
     if (entry === undefined || entry.token !== token) throw new FencedError(key);
     return entry;
   };
-  return appending<AppendingStorage>({
+  const decoded = (saved: Entry['saved'], withReceipts: boolean): unknown =>
+    typeof saved === 'string' ? codec.decode(Buffer.from(saved, 'latin1')) : saved?.value(withReceipts);
+  const exists = (saved: Entry['saved']): boolean =>
+    saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
+  const reader: Reader = {
+    keys: async ({ entity, withAbsent }) =>
+      [...entries].flatMap(([key, { saved }]) =>
+        (withAbsent ? saved !== undefined : exists(saved)) && isOf(entity, key) ? key : [],
+      ),
+    read: async (key) => decoded(entries.get(key)?.saved, true),
+  };
+  const storage = appending<AppendingStorage>({
     place: 'memory() of one program',
     open: async (key, toAppend) => {
       const entry = entries.get(key) ?? new Entry();
       entries.set(key, entry);
       tokens += 1;
       entry.token = tokens;
-      const { saved } = entry;
-      const state =
-        typeof saved === 'string' ? codec.decode(Buffer.from(saved, 'latin1')) : saved?.value(!toAppend);
+      const state = decoded(entry.saved, !toAppend);
       if (!toAppend) return { state, token: tokens };
       const findReceipt = (id: string) =>
         entry.saved instanceof Journal ? entry.saved.findReceipt(id) : undefined;
@@ -135,11 +145,10 @@ export function memory(): Storage {
     keys: async (name) => {
       const prefix = `${name}/`;
       const keys: string[] = [];
-      for (const [key, { saved }] of entries) {
-        const exists = saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
-        if (exists && key.startsWith(prefix)) keys.push(key.slice(prefix.length));
-      }
+      for (const [key, { saved }] of entries)
+        if (exists(saved) && key.startsWith(prefix)) keys.push(key.slice(prefix.length));
       return keys;
     },
   });
+  return inspectable(storage, { reader: () => reader });
 }

@@ -95,7 +95,9 @@ export class Places {
   }
 }
 
+const MARKS = 'beamish.place.';
+
 /** No key of an entity has this form, because their names in a storage contain a slash. */
-function keyOf(entity: string): string {
-  return `beamish.place.${entity}`;
-}
+const keyOf = (entity: string): string => MARKS + entity;
+
+export const isPlaceMark = (key: string): boolean => key.startsWith(MARKS) && !key.includes('/');

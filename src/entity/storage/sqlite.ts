@@ -10,6 +10,7 @@ import { FencedError, messageOf, OptionsError } from '../../errors.ts';
 import { shardsOf } from '../placement/shards.ts';
 import { appending, headOf, isAppended } from './appended.ts';
 import { REAL, type RealStorage, type Storage } from './index.ts';
+import { inspectable } from './reader.ts';
 import {
   APPEND_TABLES,
   AppendedRows,
@@ -20,6 +21,7 @@ import {
   type RowChange,
   rowsOf,
 } from './sqlite-appends.ts';
+import { fromText, sqliteReader, toText } from './sqlite-reader.ts';
 import { Sharing } from './sqlite-sharing.ts';
 import { StateCodec } from './state-codec.ts';
 
@@ -34,6 +36,8 @@ interface Sqlite {
  */
 const BUSY_MS = 4_000;
 const RETRY_MS = 20;
+/** A reader waits only while another connection recovers or closes the database. The program waits too. */
+const READ_BUSY_MS = 1_000;
 
 /**
  * The number of the format, in `user_version`. Databases of the first release have 0 there, and the same
@@ -69,6 +73,7 @@ const STATEMENTS = {
     ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state, shard`,
   save: 'UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ? WHERE key = ? AND token IN (?, ?)',
   remove: 'DELETE FROM entities WHERE key = ? AND token IN (?, ?)',
+  discard: 'DELETE FROM entities WHERE key = ?',
   due: 'SELECT key FROM entities WHERE shard = ? AND alarm < ?',
   // One look into the index for each shard, however many alarms there are.
   dueShards: `WITH RECURSIVE shards (number) AS (SELECT 0 UNION ALL SELECT number + 1 FROM shards LIMIT ${shardsOf(false)})
@@ -276,7 +281,7 @@ export function sqlite(file: string): Storage {
     return () => ({ ...head, ...rest() });
   };
 
-  return appending<RealStorage>({
+  const storage = appending<RealStorage>({
     [REAL]: 'sqlite()',
     place: resolve(file),
     takeWarning: () => sharing.takeWarning(),
@@ -324,6 +329,33 @@ export function sqlite(file: string): Storage {
       disconnect();
     },
   });
+  return inspectable(storage, {
+    reader: () =>
+      sqliteReader({
+        connect: () => connectToRead(DatabaseSync, file),
+        explained: (error) => explained(error, file),
+      }),
+    discard: (key) =>
+      run(({ discard }) => {
+        discard.run(toText(key));
+        if (checkTables(database!, file).hasRows) rows.clear(toText(key));
+      }),
+  });
+}
+
+/** A read-only connection would leave the files `-wal` and `-shm` behind, so this one only refuses writes. */
+function connectToRead(DatabaseSync: Sqlite['DatabaseSync'], file: string): Database | undefined {
+  if (placeOf(file) === '')
+    throw new OptionsError('storage', `there is no file ${resolve(file)}. Give the file of sqlite()`);
+  const database = new DatabaseSync(file);
+  let hasStates = false;
+  try {
+    database.exec(`PRAGMA query_only = ON; PRAGMA busy_timeout = ${READ_BUSY_MS}`);
+    hasStates = checkTables(database, file).hasStates;
+    return hasStates ? database : undefined;
+  } finally {
+    if (!hasStates) database.close();
+  }
 }
 
 const TOKEN_BYTES = 16;
@@ -343,11 +375,18 @@ function placeOf(file: string): string {
   return found === undefined ? '' : `${found.dev} ${found.ino}`;
 }
 
-/**
- * Creates what is missing. Throws before it changes anything, if the database has another format or belongs
- * to another program.
- */
+/** Creates what is missing. */
 function prepareTables(database: Database, file: string): void {
+  const { needsFormat } = checkTables(database, file);
+  database.exec(SCHEMA);
+  if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
+}
+
+/** @throws OptionsError if the database has another format, or belongs to another program */
+function checkTables(
+  database: Database,
+  file: string,
+): { readonly hasStates: boolean; readonly hasRows: boolean; readonly needsFormat: boolean } {
   const tables = database
     .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
     .all();
@@ -364,8 +403,8 @@ function prepareTables(database: Database, file: string): void {
       'storage',
       `${file} has a table "entities" of another program: give sqlite() another file`,
     );
-  database.exec(SCHEMA);
-  if (isOurs && version === 0) database.exec(`PRAGMA user_version = ${FORMAT}`);
+  const hasRows = tables.some(({ name }) => APPEND_TABLES.includes(name));
+  return { hasStates: columns.length > 0, hasRows, needsFormat: isOurs && version === 0 };
 }
 
 function explained(error: unknown, file: string): unknown {
@@ -383,16 +422,4 @@ function load(): Sqlite {
     'storage',
     `sqlite() needs Node.js 22.13 or later, and this is ${globalThis.process.version}. Update Node.js, or use files()`,
   );
-}
-
-/**
- * Returns a key as JSON writes it, without the quotes. SQLite cannot keep the character 0 or half of a
- * surrogate pair.
- */
-function toText(key: string): string {
-  return JSON.stringify(key).slice(1, -1);
-}
-
-function fromText(text: unknown): string {
-  return JSON.parse(`"${text}"`) as string;
 }

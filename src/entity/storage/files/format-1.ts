@@ -54,6 +54,31 @@ export async function readKey(outer: string): Promise<string | undefined> {
   return undefined;
 }
 
+/** @throws Error if there are several */
+async function savedFolder(outer: string, key: string): Promise<Inner | undefined> {
+  const saved = (await innerFolders(outer)).filter(({ state }) => state !== '');
+  if (saved.length <= 1) return saved[0];
+  throw new Error(
+    `${outer} contains ${saved.length} states of ${key}, because copies of different days were put into one folder. Keep the right one and delete the others: ${saved.map(({ path }) => basename(path)).join(', ')}`,
+  );
+}
+
+/** Returns the encoded state without changing the folder. Undefined if it has none, or no longer has it. */
+export async function readState(root: string, key: string): Promise<Buffer | undefined> {
+  const outer = pathOf(join(root, 'keys'), key);
+  for (let missing: string | undefined; ; ) {
+    const inner = await savedFolder(outer, key);
+    if (inner === undefined) return undefined;
+    const file = join(inner.path, inner.state);
+    const state = await readIfThere(file);
+    if (state !== undefined) return state;
+    if (await isDone(access(pathOf(join(root, 'migrating'), key)), ...MISSING)) return undefined;
+    // Each save renames the inner folder, so only a file that is missing twice is lost.
+    if (file === missing) throw new Error(`the state of ${key} is missing: ${file}`);
+    missing = file;
+  }
+}
+
 /**
  * Replaces the folder of a key by a file. Does nothing if there is no folder.
  *
@@ -69,13 +94,7 @@ export async function migrate(
 ): Promise<boolean> {
   const outer = pathOf(join(root, 'keys'), key);
   const made = pathOf(join(root, 'migrating'), key);
-  const folders = await innerFolders(outer);
-  const saved = folders.filter(({ state }) => state !== '');
-  if (saved.length > 1)
-    throw new Error(
-      `${outer} contains ${saved.length} states of ${key}, because copies of different days were put into one folder. Keep the right one and delete the others: ${saved.map(({ path }) => basename(path)).join(', ')}`,
-    );
-  const [old] = saved;
+  const old = await savedFolder(outer, key);
   if (old !== undefined) {
     const inner = await fence(outer, old.path);
     const state = inner === undefined ? undefined : await readIfThere(join(inner, old.state));

@@ -18,8 +18,10 @@ import { checkText } from '../../../checks.ts';
 import { appending, isAbsent, isAppended } from '../appended.ts';
 import { REAL, type RealStorage, type Storage } from '../index.ts';
 import { entriesOf } from '../journal.ts';
+import { inspectable } from '../reader.ts';
 import { StateCodec } from '../state-codec.ts';
 import { AlarmFiles } from './alarm-files.ts';
+import { inspectionOfFiles } from './inspection.ts';
 import { KeyFiles } from './key-files.ts';
 import { RemovedKeys } from './removed-keys.ts';
 import { keysOf } from './saved-keys.ts';
@@ -66,7 +68,7 @@ export function files(folder: string): Storage {
   const keyFiles = new KeyFiles(root, alarms, codec);
   const inTurn = turns(CHANGES);
 
-  return appending<RealStorage>({
+  const storage = appending<RealStorage>({
     place: root,
     [REAL]: 'files()',
     format: FORMAT,
@@ -92,4 +94,5 @@ export function files(folder: string): Storage {
       await keysOf(join(root, 'keys'), name, (await alarms.isComplete()) ? await removed.all() : undefined),
     close: async () => alarms.close(),
   });
+  return inspectable(storage, inspectionOfFiles(root, codec));
 }

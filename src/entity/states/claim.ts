@@ -1,0 +1,136 @@
+/**
+ * Takes all shards of some entities from an arbiter (`../storage/arbiter.ts`), as a host would. A node that
+ * starts meanwhile gets none of them, so its calls wait.
+ */
+import { FencedError, messageOf } from '../../errors.ts';
+import type { Clock, TimerHandle } from '../../platform/clock.ts';
+import { shardsOf } from '../placement/shards.ts';
+import type { Arbiter, Change, HostRow, Renewed, Session } from '../storage/arbiter.ts';
+
+/** The name of our rows. They list no entities, so hosts do not count them when they look for a majority. */
+const NODE = 'beamish-states@localhost';
+const RENEW_MS = 1_000;
+/** How long a renewal lets its sender work. */
+const LEASE_MS = 2_000;
+/** A row whose number has stood still for this long has no lease, also if its clock is slower by a tenth. */
+const STILL_MS = 2_200;
+const LOOK_MS = 200;
+/** How long changes wait for an arbiter that does not answer. */
+const PATIENCE_MS = 15_000;
+
+export class Claim {
+  readonly #session: Session;
+  readonly #clock: Clock;
+  readonly #run: string;
+  #number = 0;
+  #answered = 0;
+  /** When the last renewal that was answered was sent, by both clocks. */
+  #sent = { nowMs: 0, wallMs: 0 };
+  #timer: TimerHandle | undefined;
+  #renewing: Promise<void> | undefined;
+  #lastError: unknown;
+  #phase: 'open' | 'lost' | 'released' = 'open';
+
+  /** @param run - unique among all programs */
+  constructor(arbiter: Arbiter, clock: Clock, run: string) {
+    this.#session = arbiter({ node: NODE, creation: 0, port: undefined, entities: [] });
+    this.#clock = clock;
+    this.#run = run;
+  }
+
+  /** Returns who is in the way, as the beginning of a sentence. Undefined if the shards are ours now. */
+  async take(entities: readonly string[]): Promise<string | undefined> {
+    const hostedBy = (row: HostRow): string | undefined => row.entities.find((one) => entities.includes(one));
+    const host = await this.#evict((row) => hostedBy(row) !== undefined);
+    if (host !== undefined) return `${host.node} hosts ${hostedBy(host)}`;
+    const all = [...Array(shardsOf(false)).keys()];
+    const claims = async (): Promise<boolean> => {
+      const { claimed } = await this.#renew({ type: 'claim', shards: entities.map((name) => [name, all]) });
+      return claimed.reduce((sum, [, shards]) => sum + shards.length, 0) === entities.length * all.length;
+    };
+    if (!(await claims())) {
+      // The owner may be an earlier command that was killed.
+      await this.#evict(({ node }) => node === NODE, true);
+      if (!(await claims()))
+        return `another program is changing ${entities.join(', ')}, or has begun to host it`;
+    }
+    this.#keep();
+    return undefined;
+  }
+
+  /**
+   * Deletes those of the chosen rows that stand still. Returns one that is alive.
+   * @param waitsForAll - if false, the first row that is alive ends the wait, and nothing is deleted
+   */
+  async #evict(isChosen: (row: HostRow) => boolean, waitsForAll = false): Promise<HostRow | undefined> {
+    const look = async (change?: Change): Promise<HostRow[]> =>
+      (await this.#renew(change)).hosts.filter((row) => row.run !== this.#run && isChosen(row));
+    const first = await look();
+    const sinceMs = this.#clock.nowMs();
+    const isStill = (row: HostRow): boolean =>
+      first.some(({ run, number }) => run === row.run && number === row.number);
+    let rows = first;
+    while (rows.some(isStill) && (waitsForAll || rows.every(isStill))) {
+      const isLate = this.#clock.nowMs() - sinceMs >= STILL_MS;
+      if (isLate)
+        return (await look({ type: 'evict', rows: first.map(({ run, number }) => ({ run, number })) }))[0];
+      await this.#pause();
+      rows = await look();
+    }
+    return rows.find((row) => !isStill(row));
+  }
+
+  async #renew(change?: Change): Promise<Renewed> {
+    const sent = { nowMs: this.#clock.nowMs(), wallMs: this.#clock.wallMs() };
+    this.#number += 1;
+    const number = this.#number;
+    const answer = await this.#session.renew({ run: this.#run, number, after: this.#answered, change });
+    if (answer === 'refused') {
+      this.#phase = 'lost';
+      throw this.#lost();
+    }
+    this.#answered = number;
+    this.#sent = sent;
+    return answer;
+  }
+
+  #keep(): void {
+    if (this.#phase !== 'open') return;
+    this.#timer = this.#clock.setTimeout(() => {
+      this.#renewing = this.#renew()
+        .catch((error: unknown) => {
+          this.#lastError = error;
+        })
+        .then(() => this.#keep());
+    }, RENEW_MS);
+  }
+
+  /** Resolves while the shards are certainly ours. @throws FencedError if they may belong to a host */
+  async held(): Promise<void> {
+    const clock = this.#clock;
+    for (const startMs = clock.nowMs(); this.#phase === 'open'; await this.#pause()) {
+      const { nowMs, wallMs } = this.#sent;
+      if (Math.max(clock.nowMs() - nowMs, clock.wallMs() - wallMs) < LEASE_MS) return;
+      if (clock.nowMs() - startMs > PATIENCE_MS) throw this.#lost(messageOf(this.#lastError ?? 'no answer'));
+    }
+    throw this.#lost();
+  }
+
+  #lost(why = 'this program was paused or cut off for too long'): FencedError {
+    return new FencedError(
+      '',
+      `the database no longer keeps hosts away from these states: ${why}. Try again`,
+    );
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => void this.#clock.setTimeout(resolve, LOOK_MS));
+  }
+
+  async release(): Promise<void> {
+    this.#phase = 'released';
+    this.#clock.clearTimeout(this.#timer);
+    await this.#renewing;
+    await this.#session.close(this.#run);
+  }
+}

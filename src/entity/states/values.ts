@@ -1,0 +1,55 @@
+/** Checks, compares and saves the stored values of keys. */
+import { isDeepStrictEqual } from 'node:util';
+import { isPlain, show } from '../../checks.ts';
+import { wakeMsOf } from '../commit/writer.ts';
+import { type Envelope, open, pack } from '../key/envelope.ts';
+import { shardOf, shardsOf } from '../placement/shards.ts';
+import { isAppended, MARK } from '../storage/appended.ts';
+import type { Storage } from '../storage/index.ts';
+import { entityOf } from '../storage/reader.ts';
+import { toJson } from './json.ts';
+
+/**
+ * Returns the same envelope for a value from each storage. They differ in the order of events and receipts,
+ * and in when they delete those that no longer count.
+ *
+ * @throws Error if the value is damaged, or a newer release has written it
+ */
+export function envelopeOf(stored: unknown): Envelope | undefined {
+  const envelope = open(stored);
+  if (envelope === undefined) return undefined;
+  const format = (envelope as { readonly [MARK]?: unknown })[MARK] ?? 1;
+  if (format !== 1 && !isAppended(stored))
+    throw new Error(`it has format ${show(format)}, which needs a newer release of Beamish`);
+  const { state, version, alarms, moreAlarms, lists } = envelope;
+  if (!Number.isInteger(version) || !isPlain(alarms))
+    throw new Error('its version or its alarms are damaged');
+  const head = { state, version, alarms, ...(moreAlarms && { moreAlarms }) };
+  if (lists === undefined) return head;
+  const events = lists.events
+    .filter(([feed, number]) => number >= (lists.feeds[feed]?.first ?? Number.NaN))
+    .sort((one, other) => one[0] - other[0] || one[1] - other[1]);
+  const live = lists.receipts.filter(({ untilMs }) => untilMs > lists.savedMs);
+  const receipts = [...new Map(live.map((receipt) => [receipt.id, receipt])).values()];
+  receipts.sort((one, other) => one.untilMs - other.untilMs || (one.id < other.id ? -1 : 1));
+  return { ...head, lists: { ...lists, events, receipts } };
+}
+
+export const exists = (envelope: Envelope | undefined): envelope is Envelope =>
+  envelope !== undefined && !envelope.lists?.isAbsent;
+
+/** A user's storage may leave out our fields that are undefined, and change the order of all fields. */
+function contentOf({ lists, ...head }: Envelope): unknown {
+  const receipts = lists?.receipts.map(({ value, ...receipt }) => [receipt, value]);
+  return toJson([head, lists && { ...lists, receipts }]);
+}
+
+export const isSame = (one: Envelope, other: Envelope | undefined): boolean =>
+  other !== undefined && isDeepStrictEqual(contentOf(one), contentOf(other));
+
+/** Saves with the details that a host would give, so that the alarms ring. */
+export function save(storage: Storage, fullKey: string, envelope: Envelope, token: unknown): Promise<void> {
+  const key = fullKey.slice(entityOf(fullKey).length + 1);
+  const details = { shard: shardOf(key, shardsOf(key === '')), alarm: wakeMsOf(envelope) };
+  return storage.save(fullKey, pack(envelope), token, details);
+}

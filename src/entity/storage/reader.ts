@@ -1,0 +1,65 @@
+/**
+ * How `../states/` looks into a built-in storage. Unlike `open`, a reader makes no token invalid, and creates
+ * nothing.
+ */
+import type { Storage } from './index.ts';
+
+export interface KeyQuery {
+  /** Undefined means all entities. */
+  readonly entity: string | undefined;
+  /** Whether removed keys count that still have idempotency keys. */
+  readonly withAbsent: boolean;
+  /** Called for stored data that is so damaged that its key is not known. */
+  unknown(place: string, error: unknown): void;
+}
+
+export interface Reader {
+  /** Returns whole keys in any order, also those of singletons and of values that cannot be read. */
+  keys(query: KeyQuery): Promise<readonly string[]>;
+  /** Returns the whole value, as `open` does. */
+  read(key: string): Promise<unknown>;
+  close?(): Promise<void>;
+}
+
+export interface Inspection {
+  reader(): Reader;
+  /** Deletes a value for which `open` fails, so that there is no token to remove it with. */
+  discard?(key: string): Promise<void>;
+  /** Why tools cannot change this storage. */
+  readonly whyReadOnly?: string;
+}
+
+const INSPECTION = Symbol.for('beamish.storage.inspection');
+
+/** The property is not enumerable, because a user's wrapper, `{ ...files(), open }`, may change values. */
+export function inspectable<S extends Storage>(storage: S, inspection: Inspection): S {
+  return Object.defineProperty(storage, INSPECTION, { value: inspection });
+}
+
+export function inspectionOf(storage: Storage): Inspection | undefined {
+  return Object.getOwnPropertyDescriptor(storage, INSPECTION)?.value;
+}
+
+export const entityOf = (key: string): string => key.split('/', 1)[0]!;
+
+export const isOf = (entity: string | undefined, key: string): boolean =>
+  entity === undefined || entityOf(key) === entity;
+
+/** Returns the keys that have an alarm. Absent keys are among them: they wake up when they can be deleted. */
+export async function keysWithAlarms(
+  storage: Pick<Storage, 'due' | 'dueShards'>,
+  shards: number,
+): Promise<string[]> {
+  const until = Number.MAX_SAFE_INTEGER;
+  const found: (readonly string[])[] = [];
+  for (const shard of (await storage.dueShards?.(until)) ?? Array(shards).keys())
+    found.push(await storage.due(shard, until));
+  return found.flat();
+}
+
+/** A storage that has nothing but a reader. */
+export function onlyReadable(place: string, whyReadOnly: string, reader: () => Reader): Storage {
+  const refuse = (): Promise<never> => Promise.reject(new Error(whyReadOnly));
+  const storage = { place, open: refuse, save: refuse, remove: refuse, due: refuse, keys: refuse };
+  return inspectable(storage, { reader, whyReadOnly });
+}
