@@ -1,0 +1,169 @@
+/** One schema in one PostgreSQL database: its settings, its connections, and statements with time limits. */
+import pg from 'pg';
+import { checkInteger, checkNumber, checkOptions, show, wrongOption } from '../checks.ts';
+import { messageOf, OptionsError } from '../errors.ts';
+import { Connections } from './connections.ts';
+import { prepareSchema } from './prepare.ts';
+import { checkName, quoted } from './schema.ts';
+import type { Row, Statement } from './statement.ts';
+
+/** The options of `postgres()`. */
+export interface PostgresOptions {
+  /** The schema of the tables. Clusters that share a database need one each. @default 'beamish' */
+  readonly schema?: string | undefined;
+  /** The most connections for states. Each node has one more, for its lease. Not with a `Pool`. @default 10 */
+  readonly poolSize?: number | undefined;
+  /** How long a read or write may wait and run, in milliseconds. It holds in the server too. @default 3000 */
+  readonly timeout?: number | undefined;
+  /** How long it may take to get a connection, in milliseconds. @default 3000 */
+  readonly connectTimeout?: number | undefined;
+}
+
+/** A `Pool` of the package `pg`. */
+export interface PostgresPool {
+  connect(): Promise<unknown>;
+  readonly idleCount: number;
+}
+
+export interface OwnConnection {
+  /** Integers, booleans and JSON are parsed. Columns of other types, also arrays, are strings. */
+  query<R = Row>(sql: string, values: readonly unknown[], timeoutMs: number): Promise<R[]>;
+  close(): Promise<void>;
+}
+
+/** We wait this much longer than the server, so that we usually learn that a statement has not committed. */
+const GRACE_MS = 1_000;
+const MAX_MS = 3_600_000;
+
+/** These hold for one transaction, whatever the defaults of the server and the role are. */
+const ISOLATION: Statement = ["SET transaction_isolation = 'read committed'"];
+const SETTINGS = `SELECT set_config('statement_timeout', $1, true),
+  CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END`;
+
+export class Database {
+  /** As a quoted identifier. */
+  readonly schema: string;
+  readonly schemaName: string;
+  /** Without the password. */
+  readonly place: string;
+  /** Of the server. Undefined for a Unix socket. */
+  readonly host: string | undefined;
+  readonly timeoutMs: number;
+  readonly poolSize: number;
+  readonly #connectMs: number;
+  readonly #given: pg.Pool | undefined;
+  readonly #config: pg.PoolConfig;
+  readonly #pool: Connections;
+  #isPrepared = false;
+  #preparing: Promise<void> | undefined;
+
+  constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
+    checkOptions('', options, ['schema', 'poolSize', 'timeout', 'connectTimeout']);
+    const { schema = 'beamish', poolSize, timeout = 3_000, connectTimeout = 3_000 } = options;
+    this.schemaName = checkName('schema', schema);
+    this.schema = quoted(schema);
+    this.timeoutMs = checkNumber('timeout', timeout, 1, MAX_MS);
+    this.#connectMs = checkNumber('connectTimeout', connectTimeout, 1, MAX_MS);
+    this.#given = isPool(source) ? source : undefined;
+    if (this.#given !== undefined && poolSize !== undefined)
+      throw new OptionsError(
+        'poolSize',
+        'poolSize has no effect on a Pool that you pass: set its option max',
+      );
+    this.#config = configOf(source);
+    this.poolSize = this.#config.max ?? checkInteger('poolSize', poolSize ?? 10, 1, 1_000);
+    const { host, port, database } = serverOf(this.#config);
+    this.host = host.startsWith('/') ? undefined : host;
+    this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;
+    const pool = this.#given ?? (() => this.#newPool({ max: this.poolSize }));
+    this.#pool = new Connections(pool, this.place, this.#connectMs);
+  }
+
+  /**
+   * Runs one statement, which must be idempotent. The server cancels it after `timeoutMs`. Rows are parsed as
+   * by `OwnConnection`.
+   *
+   * @throws Failure, or OptionsError if the database cannot be used at all
+   */
+  async query<R = Row>(
+    sql: string,
+    values: readonly unknown[] = [],
+    timeoutMs = this.timeoutMs,
+  ): Promise<R[]> {
+    if (!this.#isPrepared) await this.prepare();
+    const settings: Statement = [SETTINGS, [Math.max(1, Math.round(timeoutMs))]];
+    return (await this.#pool.send([ISOLATION, settings, [sql, values]], timeoutMs + GRACE_MS, true)) as R[];
+  }
+
+  /** Resolves when the schema is current. */
+  async prepare(): Promise<void> {
+    if (this.#isPrepared) return;
+    this.#preparing ??= this.#prepareWith(this.#pool).finally(() => {
+      this.#preparing = undefined;
+    });
+    await this.#preparing;
+  }
+
+  /**
+   * Returns a connection outside the pool, so its statements never wait for others. It sends each statement
+   * once and without settings, and connects again after a failure.
+   */
+  ownConnection(): OwnConnection {
+    const pool = (): pg.Pool => this.#newPool({ max: 1, min: 0, idleTimeoutMillis: 0 });
+    const own = new Connections(pool, this.place, this.#connectMs);
+    return {
+      query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
+        if (!this.#isPrepared) await this.#prepareWith(own);
+        return (await own.send([[sql, values]], timeoutMs)) as R[];
+      },
+      close: () => own.close(),
+    };
+  }
+
+  /** Ends our pool, but not the user's. A later statement connects again. */
+  close(): Promise<void> {
+    return this.#pool.close();
+  }
+
+  async #prepareWith(connections: Connections): Promise<void> {
+    await prepareSchema(this, (script) => connections.send(script, this.timeoutMs + GRACE_MS, true));
+    this.#isPrepared = true;
+  }
+
+  #newPool(more: pg.PoolConfig): pg.Pool {
+    const limits = { connectionTimeoutMillis: this.#connectMs, allowExitOnIdle: true };
+    const pool = new pg.Pool({ ...this.#config, ...limits, ...more });
+    // Programs use this event to prepare a connection, as with SET ROLE.
+    for (const listener of this.#given?.listeners('connect') ?? [])
+      pool.on('connect', listener as () => void);
+    return pool;
+  }
+}
+
+function isPool(source: unknown): source is pg.Pool {
+  const { connect, idleCount, options } = (source ?? {}) as Partial<pg.Pool>;
+  return typeof connect === 'function' && typeof idleCount === 'number' && typeof options === 'object';
+}
+
+/** No error shows the URL, because it has the password. */
+function configOf(source: unknown): pg.PoolConfig {
+  // The pool hides the password in a property that is not enumerable.
+  if (isPool(source)) return { ...source.options, password: source.options.password };
+  const expected = 'a URL such as postgres://user:password@host/database, or a Pool of the package pg';
+  if (source === undefined || source === '')
+    throw wrongOption('postgres', expected, `${show(source)}. Is DATABASE_URL set?`);
+  if (typeof source !== 'string') throw wrongOption('postgres', expected, show(source));
+  if (!/^postgres(ql)?:\/\//.test(source)) throw wrongOption('postgres', expected, 'another string');
+  if (/^\w+:\/\/[^@/?#]*:[^@]*[/?#][^=]*@/.test(source))
+    throw wrongOption('postgres', expected, 'a URL with /, ? or # in its password. Use encodeURIComponent()');
+  return { connectionString: source, fallback_application_name: 'beamish' };
+}
+
+/** Lets `pg` combine the URL, the options and the environment. This does not connect. */
+function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'host' | 'port' | 'database'> {
+  try {
+    return new pg.Client(config);
+  } catch (error) {
+    throw new OptionsError('postgres', `postgres: the URL cannot be used: ${messageOf(error)}`);
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Statements that go to the server together and run in one transaction. So the first ones can choose settings
+ * for the last one, without another round trip and without session state, which PgBouncer would lose.
+ *
+ * This is a "submittable" of `pg`, like `pg-cursor`. It converts values itself, so the type parsers and
+ * defaults that a program has given to `pg` do not apply.
+ */
+
+export type Row = Record<string, unknown>;
+export type Statement = readonly [sql: string, values?: readonly unknown[]];
+
+/** The parts of the `Connection` of `pg` that we use. */
+interface Wire {
+  readonly stream: { cork?(): void; uncork?(): void };
+  parse(message: { text: string }): void;
+  bind(message: { values: readonly unknown[] }): void;
+  describe(message: { type: 'P' }): void;
+  execute(message: object): void;
+  sync(): void;
+  query(text: string): void;
+}
+
+interface Field {
+  readonly name: string;
+  readonly dataTypeID: number;
+}
+
+const TYPES = {
+  bool: 16,
+  bytea: 17,
+  int8: 20,
+  int2: 21,
+  int4: 23,
+  text: 25,
+  json: 114,
+  jsonb: 3802,
+} as const;
+
+/** Columns of other types stay strings. */
+const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
+  [TYPES.bool]: (text) => text === 't',
+  [TYPES.int2]: Number,
+  [TYPES.int4]: Number,
+  [TYPES.int8]: Number,
+  [TYPES.json]: JSON.parse,
+  [TYPES.jsonb]: JSON.parse,
+};
+
+export class RoundTrip {
+  /** Gets the rows of the last statement. `pg` may wrap it. */
+  callback: (error: unknown, rows?: Row[]) => void;
+  /** For tools that trace `pg`. */
+  readonly text: string;
+  readonly #statements: readonly Statement[] | string;
+  #fields: readonly Field[] = [];
+  #rows: Row[] = [];
+
+  /** @param statements - a string is a script without values */
+  constructor(statements: readonly Statement[] | string, callback: RoundTrip['callback']) {
+    this.callback = callback;
+    this.text = typeof statements === 'string' ? statements : statements.at(-1)![0];
+    this.#statements =
+      typeof statements === 'string'
+        ? statements
+        : statements.map(([sql, values = []]) => [sql, values.map(parameterOf)]);
+  }
+
+  submit(wire: Wire): void {
+    const statements = this.#statements;
+    if (typeof statements === 'string') {
+      wire.query(statements);
+      return;
+    }
+    wire.stream.cork?.();
+    for (const statement of statements) {
+      wire.parse({ text: statement[0] });
+      wire.bind({ values: statement[1]! });
+      if (statement === statements.at(-1)) wire.describe({ type: 'P' });
+      wire.execute({});
+    }
+    wire.sync();
+    wire.stream.uncork?.();
+  }
+
+  handleRowDescription({ fields }: { readonly fields: readonly Field[] }): void {
+    this.#fields = fields;
+    this.#rows = [];
+  }
+
+  handleDataRow({ fields: texts }: { readonly fields: readonly (string | null)[] }): void {
+    if (this.#fields.length === 0) return;
+    const row: Row = {};
+    for (const [at, { name, dataTypeID }] of this.#fields.entries()) {
+      const [text = null, parse] = [texts[at], PARSERS[dataTypeID]];
+      row[name] = text === null || parse === undefined ? text : parse(text);
+    }
+    this.#rows.push(row);
+  }
+
+  handleCommandComplete(): void {}
+
+  handleError(error: unknown): void {
+    this.callback(error);
+  }
+
+  handleReadyForQuery(): void {
+    this.callback(null, this.#rows);
+  }
+}
+
+/** `pg` sends a Buffer in the binary format, and a string in the text format. */
+function parameterOf(value: unknown): Buffer | string | null {
+  if (value === null || value === undefined) return null;
+  if (Buffer.isBuffer(value)) return value;
+  if (Array.isArray(value)) return `{${value.map(elementOf).join()}}`;
+  return typeof value === 'object' ? JSON.stringify(value) : String(value);
+}
+
+function elementOf(value: unknown): string {
+  if (typeof value === 'string') return `"${value.replace(/["\\]/g, '\\$&')}"`;
+  return String(value ?? 'NULL');
+}
+
+/** Returns a `bytea[]` or `text[]` in the binary format, which needs no escapes. */
+export function binaryArray(
+  type: 'bytea' | 'text',
+  elements: readonly (Buffer | string | undefined)[],
+): Buffer {
+  let size = 20;
+  for (const element of elements) size += 4 + (element === undefined ? 0 : Buffer.byteLength(element));
+  const bytes = Buffer.allocUnsafe(size);
+  let at = 0;
+  // One dimension, NULL may occur, the type, the length, the first index.
+  for (const number of [1, 1, TYPES[type], elements.length, 1]) at = bytes.writeInt32BE(number, at);
+  for (const element of elements) {
+    const length = typeof element === 'string' ? bytes.write(element, at + 4) : element?.copy(bytes, at + 4);
+    at = bytes.writeInt32BE(length ?? -1, at) + (length ?? 0);
+  }
+  return bytes;
+}

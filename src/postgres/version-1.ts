@@ -1,0 +1,217 @@
+/**
+ * Version 1 of the schema. Databases have it, so a change needs a new version in `schema.ts`.
+ *
+ * A key has a row in `states` if it exists, and in `absent` if it was only opened or has only receipts. It
+ * never has both. `id` is the SHA-256 of the key, because an index cannot hold long keys. `token` is that of
+ * the last `open`, and `number` counts the writes with it. `bytes` is the stored value, without its events
+ * and receipts.
+ *
+ * `open` and `write` serve many keys in one transaction. They skip rows that others have locked, and the
+ * caller tries these again. They wait only for inserts of each other, in the order of `id`, so they cannot
+ * deadlock.
+ */
+import { hostTables } from './hosts.ts';
+
+/** How long `absent` keeps a key that was only read. */
+export const UNUSED_HOURS = 24;
+
+/** A plan is kept while a table grows, so it must use the index even if the table is empty now. */
+const settings = (schema: string): string => `LANGUAGE plpgsql SET search_path = ${schema}, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan`;
+
+const tables = (schema: string): string => `
+CREATE TABLE ${schema}.states (
+  entity text COLLATE "C" NOT NULL,
+  key text COLLATE "C",
+  state jsonb,
+  saved_at timestamptz NOT NULL,
+  alarm double precision,
+  shard integer NOT NULL,
+  id bytea PRIMARY KEY,
+  token uuid NOT NULL,
+  number bigint NOT NULL,
+  bytes bytea NOT NULL
+) WITH (fillfactor = 70);
+COMMENT ON COLUMN ${schema}.states.state IS 'A read-only copy for queries. Beamish loads the column bytes.';
+CREATE INDEX states_entity ON ${schema}.states (entity, id);
+CREATE INDEX states_key ON ${schema}.states USING hash (key);
+CREATE INDEX states_alarm ON ${schema}.states (shard, alarm) WHERE alarm IS NOT NULL;
+CREATE TABLE ${schema}.absent (
+  entity text COLLATE "C",
+  key text COLLATE "C",
+  opened_at timestamptz,
+  alarm double precision,
+  shard integer,
+  id bytea PRIMARY KEY,
+  token uuid NOT NULL,
+  number bigint NOT NULL,
+  bytes bytea
+);
+CREATE INDEX absent_unused ON ${schema}.absent (opened_at) WHERE bytes IS NULL;
+CREATE INDEX absent_alarm ON ${schema}.absent (shard, alarm) WHERE alarm IS NOT NULL;
+CREATE TABLE ${schema}.events (
+  id bytea,
+  feed integer,
+  number bigint,
+  bytes bytea NOT NULL,
+  PRIMARY KEY (id, feed, number)
+);
+CREATE TABLE ${schema}.receipts (
+  id bytea,
+  receipt bytea,
+  until double precision NOT NULL,
+  bytes bytea NOT NULL,
+  PRIMARY KEY (id, receipt)
+);
+CREATE INDEX receipts_until ON ${schema}.receipts (id, until);
+`;
+
+/** They also cover what people do by hand. */
+const triggers = (schema: string): string => `
+CREATE FUNCTION ${schema}.refuse_update() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  RAISE 'entity, key and state are read-only copies: Beamish would not see this change'
+  USING HINT = 'Change a state with "npx beamish states put".';
+END
+$$;
+CREATE TRIGGER refuse_update AFTER UPDATE ON ${schema}.states FOR EACH ROW
+WHEN (OLD.number = NEW.number AND OLD.bytes = NEW.bytes
+  AND (OLD.entity, OLD.key, OLD.state) IS DISTINCT FROM (NEW.entity, NEW.key, NEW.state))
+EXECUTE FUNCTION ${schema}.refuse_update();
+CREATE FUNCTION ${schema}.delete_lists() RETURNS trigger ${settings(schema)} AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM states WHERE id = OLD.id) AND NOT EXISTS (SELECT FROM absent WHERE id = OLD.id) THEN
+    DELETE FROM events WHERE id = OLD.id;
+    DELETE FROM receipts WHERE id = OLD.id;
+  END IF;
+  RETURN NULL;
+END
+$$;
+CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.states FOR EACH ROW
+EXECUTE FUNCTION ${schema}.delete_lists();
+CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.absent FOR EACH ROW WHEN (OLD.bytes IS NOT NULL)
+EXECUTE FUNCTION ${schema}.delete_lists();
+`;
+
+/** Returns a row for each key that it has opened. `n` is the position in `ids`, and bytes are in Base64. */
+const open = (schema: string): string => `
+CREATE FUNCTION ${schema}.open(ids bytea[], with_receipts boolean[])
+RETURNS TABLE (n bigint, new_token uuid, head text, event_list json, receipt_list json) ${settings(schema)} AS $$
+DECLARE
+  k record;
+BEGIN
+  new_token := gen_random_uuid();
+  FOR k IN SELECT * FROM unnest(ids) WITH ORDINALITY k (id, n) ORDER BY id LOOP
+    UPDATE states SET token = new_token, number = 0
+    WHERE id = (SELECT id FROM states WHERE id = k.id FOR NO KEY UPDATE SKIP LOCKED)
+    RETURNING encode(bytes, 'base64') INTO head;
+    IF NOT FOUND THEN
+      CONTINUE WHEN EXISTS (SELECT FROM states WHERE id = k.id);
+      INSERT INTO absent (id, token, number, opened_at) VALUES (k.id, new_token, 0, now())
+      ON CONFLICT (id) DO UPDATE SET token = new_token, number = 0, opened_at = now()
+      RETURNING encode(bytes, 'base64') INTO head;
+      -- The first write of the key may have committed meanwhile.
+      IF EXISTS (SELECT FROM states WHERE id = k.id) THEN
+        DELETE FROM absent WHERE id = k.id;
+        CONTINUE;
+      END IF;
+    END IF;
+    n := k.n;
+    SELECT
+      (SELECT json_agg(encode(bytes, 'base64') ORDER BY feed, number) FROM events WHERE id = k.id),
+      (SELECT json_agg(encode(bytes, 'base64') ORDER BY until) FROM receipts WHERE id = k.id AND with_receipts[k.n])
+    INTO event_list, receipt_list;
+    RETURN NEXT;
+  END LOOP;
+  DELETE FROM absent WHERE id = ANY (ARRAY(
+    SELECT id FROM absent WHERE bytes IS NULL AND opened_at < now() - interval '${UNUSED_HOURS} hours'
+    ORDER BY opened_at LIMIT 64 + cardinality(ids) FOR UPDATE SKIP LOCKED));
+END
+$$;
+`;
+
+/**
+ * Returns a row for each key that it has not written. A write applies if the row has its token, and a number
+ * from that of the last acknowledged write to its own. So it can be repeated, and cannot replace a newer one.
+ *
+ * Without a head, it removes the key. `lists` is the `ListChange` of `values.ts`.
+ */
+const write = (schema: string): string => `
+CREATE FUNCTION ${schema}.write(
+  ids bytea[], tokens uuid[], afters bigint[], numbers bigint[], entities text[], keys text[], presents boolean[],
+  heads bytea[], copies text[], shard_list integer[], alarms double precision[], list_changes text[]
+) RETURNS TABLE (n bigint, refusal text) ${settings(schema)} AS $$
+DECLARE
+  updated bigint[];
+  w record;
+  lists jsonb;
+BEGIN
+  WITH done AS (
+    UPDATE states s
+    SET number = u.number, bytes = u.head, state = u.copy::jsonb, shard = u.shard, alarm = u.alarm, saved_at = now()
+    FROM unnest(ids, tokens, afters, numbers, presents, heads, copies, shard_list, alarms)
+      WITH ORDINALITY u (id, token, after, number, present, head, copy, shard, alarm, n)
+    WHERE u.present AND s.ctid = (
+      SELECT ctid FROM states WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number
+      FOR NO KEY UPDATE SKIP LOCKED)
+    RETURNING u.n)
+  SELECT coalesce(array_agg(done.n), '{}') INTO updated FROM done;
+  FOR w IN
+    SELECT * FROM unnest(ids, tokens, afters, numbers, entities, keys, presents, heads, copies, shard_list, alarms, list_changes)
+      WITH ORDINALITY u (id, token, after, number, entity, key, present, head, copy, shard, alarm, lists, n)
+    WHERE u.lists IS NOT NULL OR u.n <> ALL (updated) ORDER BY id
+  LOOP
+    IF w.n <> ALL (updated) THEN
+      PERFORM FROM absent WHERE id = w.id AND token = w.token AND number BETWEEN w.after AND w.number
+      FOR UPDATE SKIP LOCKED;
+      IF NOT FOUND AND NOT w.present THEN
+        PERFORM FROM states WHERE id = w.id AND token = w.token AND number BETWEEN w.after AND w.number
+        FOR UPDATE SKIP LOCKED;
+      END IF;
+      IF NOT FOUND THEN
+        RETURN QUERY SELECT w.n, CASE bool_or(token = w.token AND number BETWEEN w.after AND w.number)
+          WHEN true THEN 'locked' WHEN false THEN 'fenced' ELSE 'missing' END
+        FROM (SELECT token, number FROM states WHERE id = w.id
+          UNION ALL SELECT token, number FROM absent WHERE id = w.id) r;
+        CONTINUE;
+      END IF;
+      IF w.present THEN
+        INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes)
+        VALUES (w.entity, w.key, w.copy::jsonb, now(), w.alarm, w.shard, w.id, w.token, w.number, w.head);
+      ELSIF w.head IS NOT NULL THEN
+        INSERT INTO absent (entity, key, alarm, shard, id, token, number, bytes)
+        VALUES (w.entity, w.key, w.alarm, w.shard, w.id, w.token, w.number, w.head)
+        ON CONFLICT (id) DO UPDATE
+        SET entity = w.entity, key = w.key, alarm = w.alarm, shard = w.shard, number = w.number, bytes = w.head;
+      END IF;
+      IF w.present OR w.head IS NULL THEN DELETE FROM absent WHERE id = w.id; END IF;
+      IF NOT w.present THEN DELETE FROM states WHERE id = w.id; END IF;
+    END IF;
+    CONTINUE WHEN w.lists IS NULL;
+    lists := w.lists::jsonb;
+    IF lists->'clears' = 'true' OR lists->'firsts' = '[]' THEN DELETE FROM events WHERE id = w.id; END IF;
+    IF lists->'clears' = 'true' THEN DELETE FROM receipts WHERE id = w.id; END IF;
+    FOR f IN 0 .. jsonb_array_length(lists->'firsts') - 1 LOOP
+      DELETE FROM events WHERE id = w.id AND feed = f AND number < (lists->'firsts'->f)::bigint;
+    END LOOP;
+    IF lists->'events' <> '[]' THEN
+      INSERT INTO events (id, feed, number, bytes)
+      SELECT w.id, (e->0)::integer, (e->1)::bigint, decode(e->>2, 'base64') FROM jsonb_array_elements(lists->'events') e
+      ON CONFLICT (id, feed, number) DO UPDATE SET bytes = excluded.bytes;
+    END IF;
+    DELETE FROM receipts WHERE ctid = ANY (ARRAY(
+      SELECT ctid FROM receipts WHERE id = w.id AND until <= (lists->'savedMs')::double precision
+      ORDER BY until LIMIT 256 + jsonb_array_length(lists->'receipts')));
+    IF lists->'receipts' <> '[]' THEN
+      INSERT INTO receipts (id, receipt, until, bytes)
+      SELECT w.id, decode(r->>0, 'base64'), (r->1)::double precision, decode(r->>2, 'base64')
+      FROM jsonb_array_elements(lists->'receipts') r
+      ON CONFLICT (id, receipt) DO UPDATE SET until = excluded.until, bytes = excluded.bytes;
+    END IF;
+  END LOOP;
+END
+$$;
+`;
+
+export const version1 = (schema: string): string =>
+  [tables, triggers, open, write, hostTables].map((part) => part(schema)).join('');
