@@ -3,27 +3,10 @@ import pg from 'pg';
 import { checkInteger, checkNumber, checkOptions, show, wrongOption } from '../checks.ts';
 import { messageOf, OptionsError } from '../errors.ts';
 import { Connections } from './connections.ts';
+import type { PostgresOptions, PostgresPool } from './options.ts';
 import { prepareSchema } from './prepare.ts';
 import { checkName, quoted } from './schema.ts';
 import type { Row, Statement } from './statement.ts';
-
-/** The options of `postgres()`. */
-export interface PostgresOptions {
-  /** The schema of the tables. Clusters that share a database need one each. @default 'beamish' */
-  readonly schema?: string | undefined;
-  /** The most connections for states. Each node has one more, for its lease. Not with a `Pool`. @default 10 */
-  readonly poolSize?: number | undefined;
-  /** How long a read or write may wait and run, in milliseconds. It holds in the server too. @default 3000 */
-  readonly timeout?: number | undefined;
-  /** How long it may take to get a connection, in milliseconds. @default 3000 */
-  readonly connectTimeout?: number | undefined;
-}
-
-/** A `Pool` of the package `pg`. */
-export interface PostgresPool {
-  connect(): Promise<unknown>;
-  readonly idleCount: number;
-}
 
 export interface OwnConnection {
   /** Integers, booleans and JSON are parsed. Columns of other types, also arrays, are strings. */
@@ -83,16 +66,22 @@ export class Database {
    * Runs one statement, which must be idempotent. The server cancels it after `timeoutMs`. Rows are parsed as
    * by `OwnConnection`.
    *
+   * @param waitMs - how long the answer may take. It includes the commit, which the server never cancels
    * @throws Failure, or OptionsError if the database cannot be used at all
    */
   async query<R = Row>(
     sql: string,
     values: readonly unknown[] = [],
     timeoutMs = this.timeoutMs,
+    waitMs = timeoutMs,
   ): Promise<R[]> {
     if (!this.#isPrepared) await this.prepare();
     const settings: Statement = [SETTINGS, [Math.max(1, Math.round(timeoutMs))]];
-    return (await this.#pool.send([ISOLATION, settings, [sql, values]], timeoutMs + GRACE_MS, true)) as R[];
+    return (await this.#pool.send([ISOLATION, settings, [sql, values]], waitMs + GRACE_MS, true)) as R[];
+  }
+
+  get isPrepared(): boolean {
+    return this.#isPrepared;
   }
 
   /** Resolves when the schema is current. */

@@ -134,7 +134,7 @@ $$;
  * Returns a row for each key that it has not written. A write applies if the row has its token, and a number
  * from that of the last acknowledged write to its own. So it can be repeated, and cannot replace a newer one.
  *
- * Without a head, it removes the key. `lists` is the `ListChange` of `values.ts`.
+ * Without a head, it removes the key. `lists` is the `ListChange` of `states.ts`.
  */
 const write = (schema: string): string => `
 CREATE FUNCTION ${schema}.write(

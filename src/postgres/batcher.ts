@@ -1,0 +1,177 @@
+/**
+ * Lets the requests of many keys share statements, and keeps the trouble of one request from the others.
+ *
+ * Requests that arrive while statements run form the next batch. If the server refuses a batch, or takes too
+ * long for it, its halves are sent again, until the request that causes this is alone. A request whose row is
+ * locked waits here and not in the server, so it holds no connection. All of this counts towards the time
+ * limit of a request.
+ */
+import type { Database } from './database.ts';
+import { CANCELED, Failure, LOCKED } from './failure.ts';
+
+export interface Request {
+  /** A batch has each subject at most once. */
+  readonly subject: string;
+  /** How many bytes it sends. */
+  readonly size?: number;
+}
+
+/** A row answers the request at position `n`, which counts from 1. */
+export interface Answer {
+  readonly n: number;
+}
+
+export interface Kind<Q, A> {
+  readonly sql: string;
+  values(requests: readonly Q[]): readonly unknown[];
+  isLocked?(answer: A | undefined): boolean;
+}
+
+interface Waiting<Q, A> {
+  readonly request: Q;
+  readonly endMs: number;
+  resolve(answer: A | undefined): void;
+  reject(error: unknown): void;
+  /** How often its row was locked. */
+  skips: number;
+}
+
+/** More statements at a time would make the batches smaller, and leave other kinds no connection. */
+const MAX_RUNNING = 4;
+const MAX_REQUESTS = 256;
+const MAX_BYTES = 2_000_000;
+/** The server gets this share of the time of a batch with several requests. The rest is for its halves. */
+const SHARE = 1 / 4;
+/** A request is not sent with less than this share of its time. */
+const LAST_SHARE = 1 / 50;
+const MAX_PAUSE_MS = 100;
+
+/** Errors that no single request causes: a read-only server, a lack of resources, a missing table. */
+const OF_ALL = /^(25|53|3F|42P01|42883)/;
+
+export class Batcher<Q extends Request, A extends Answer> {
+  readonly #database: Database;
+  readonly #kind: Kind<Q, A>;
+  readonly #leastMs: number;
+  #queue: Waiting<Q, A>[] = [];
+  #halves: Waiting<Q, A>[][] = [];
+  #running = 0;
+  #isScheduled = false;
+  #expiry: NodeJS.Timeout | undefined;
+  #unsettled = 0;
+  readonly #onIdle: (() => void)[] = [];
+
+  constructor(database: Database, kind: Kind<Q, A>) {
+    this.#database = database;
+    this.#kind = kind;
+    this.#leastMs = database.timeoutMs * LAST_SHARE;
+  }
+
+  /** Resolves with the row for this request, if the statement has returned one. */
+  async add(request: Q): Promise<A | undefined> {
+    this.#unsettled += 1;
+    try {
+      if (!this.#database.isPrepared) await this.#database.prepare();
+      const endMs = performance.now() + this.#database.timeoutMs;
+      return await new Promise((resolve, reject) =>
+        this.#enqueue({ request, endMs, resolve, reject, skips: 0 }),
+      );
+    } finally {
+      this.#unsettled -= 1;
+      if (this.#unsettled === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
+    }
+  }
+
+  /** Resolves when no request is left, or when those that are there now must have ended. */
+  async idle(): Promise<void> {
+    if (this.#unsettled === 0) return;
+    let timer: NodeJS.Timeout | undefined;
+    await new Promise<void>((resolve) => {
+      this.#onIdle.push(resolve);
+      timer = setTimeout(resolve, this.#database.timeoutMs);
+    });
+    clearTimeout(timer);
+  }
+
+  #enqueue(waiting: Waiting<Q, A>): void {
+    this.#queue.push(waiting);
+    this.#schedule();
+  }
+
+  /** Waits for the end of this turn of the event loop, in which more requests usually arrive. */
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      this.#start();
+    });
+  }
+
+  #start(): void {
+    const hasMore = (): boolean => this.#halves.length + this.#queue.length > 0;
+    while (hasMore() && this.#running < Math.min(MAX_RUNNING, this.#database.poolSize)) {
+      const batch = this.#inTime(this.#halves.shift() ?? this.#take());
+      if (batch.length > 0) void this.#run(batch);
+    }
+    if (!hasMore()) return;
+    this.#expiry ??= setTimeout(() => {
+      this.#expiry = undefined;
+      this.#queue = this.#inTime(this.#queue);
+      this.#halves = this.#halves.map((half) => this.#inTime(half));
+      this.#start();
+    }, MAX_PAUSE_MS).unref();
+  }
+
+  #take(): Waiting<Q, A>[] {
+    const subjects = new Set<string>();
+    let bytes = 0;
+    for (const { request } of this.#queue) {
+      bytes += request.size ?? 0;
+      const isFull = subjects.size === MAX_REQUESTS || (bytes > MAX_BYTES && subjects.size > 0);
+      if (isFull || subjects.has(request.subject)) break;
+      subjects.add(request.subject);
+    }
+    return this.#queue.splice(0, subjects.size);
+  }
+
+  /** Rejects the requests whose time is up, and returns the others. */
+  #inTime(all: readonly Waiting<Q, A>[]): Waiting<Q, A>[] {
+    const { place, timeoutMs } = this.#database;
+    const leastEndMs = performance.now() + this.#leastMs;
+    return all.filter(({ endMs, skips, reject }) => {
+      if (endMs >= leastEndMs) return true;
+      if (skips > 0)
+        reject(new Failure(place, `another transaction has locked the row for ${timeoutMs} ms`, LOCKED));
+      else reject(new Failure(place, `the request has waited ${timeoutMs} ms for the server`, CANCELED));
+      return false;
+    });
+  }
+
+  async #run(batch: readonly Waiting<Q, A>[]): Promise<void> {
+    this.#running += 1;
+    const leftMs = Math.min(...batch.map(({ endMs }) => endMs)) - performance.now();
+    const serverMs = batch.length === 1 ? leftMs : Math.max(this.#leastMs, leftMs * SHARE);
+    try {
+      const values = this.#kind.values(batch.map(({ request }) => request));
+      const answers: A[] = [];
+      for (const row of await this.#database.query<A>(this.#kind.sql, values, serverMs, leftMs))
+        answers[row.n - 1] = row;
+      for (const [at, waiting] of batch.entries()) this.#answer(waiting, answers[at]);
+    } catch (error) {
+      const isOfOne = error instanceof Failure && error.code !== undefined && !OF_ALL.test(error.code);
+      const half = batch.length >> 1;
+      if (isOfOne && half > 0) this.#halves.push(batch.slice(0, half), batch.slice(half));
+      else for (const { reject } of batch) reject(error);
+    }
+    this.#running -= 1;
+    this.#schedule();
+  }
+
+  #answer(waiting: Waiting<Q, A>, answer: A | undefined): void {
+    if (this.#kind.isLocked?.(answer)) {
+      waiting.skips += 1;
+      setTimeout(() => this.#enqueue(waiting), Math.min(MAX_PAUSE_MS, waiting.skips ** 2));
+    } else waiting.resolve(answer);
+  }
+}

@@ -1,0 +1,21 @@
+/** The arguments of `postgres()`. They name no type of `pg`, so a program needs no `@types/pg`. */
+
+/** The options of `postgres()`. */
+export interface PostgresOptions {
+  /** The schema of the tables. Clusters that share a database need one each. @default 'beamish' */
+  readonly schema?: string | undefined;
+  /**
+   * The most connections for states. Each node has one more, for its lease. Not with a `Pool`. @default 10
+   */
+  readonly poolSize?: number | undefined;
+  /** How long a read or write may wait and run, in milliseconds. It holds in the server too. @default 3000 */
+  readonly timeout?: number | undefined;
+  /** How long it may take to get a connection, in milliseconds. @default 3000 */
+  readonly connectTimeout?: number | undefined;
+}
+
+/** A `Pool` of the package `pg`. */
+export interface PostgresPool {
+  connect(): Promise<unknown>;
+  readonly idleCount: number;
+}
