@@ -72,6 +72,8 @@ export default defineConfig({
       PATH: `${process.env.PATH}:/usr/sbin:/sbin`,
       // Port mappers of tests are not open to other machines, also beside Erlang nodes. `within()` removes this variable.
       ERL_EPMD_ADDRESS: '127.0.0.1',
+      // New projects and `beamish doctor` would use the developer's own database.
+      DATABASE_URL: '',
       // Erlang's schedulers would spin while they wait, and take the cores from the other tests.
       ERL_ZFLAGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
     },
