@@ -22,19 +22,34 @@ const experimental = { attachDebugInfo: 'none' };
 /** The path of a module below this folder. The folders above it may have any name, also `src`. */
 const pathOf = (id) => relative(import.meta.dirname, id).replaceAll('\\', '/');
 
+/**
+ * The built files import this instead of pg. An `import` cannot explain that its package is missing. A
+ * `require` can, and the bundler of a program still finds it.
+ */
+const LOAD_PG = `try {
+  module.exports = require('pg');
+} catch (cause) {
+  const reason = String(cause.message).split('\\n')[0];
+  const message = \`beamish/postgres cannot load the package pg: \${reason}. Install it with: npm install pg\`;
+  throw Object.assign(new Error(message, { cause }), { code: cause.code });
+}
+`;
+
 const program = {
   preserveEntrySignatures: 'allow-extension',
   input: {
     index: 'src/index.ts',
     'testing/index': 'src/testing/index.ts',
+    'postgres/index': 'src/postgres/index.ts',
     'web/index': 'src/web/index.ts',
     'cli/main': 'src/tools/cli/main.ts',
   },
   platform: 'node',
   // Programs exchange objects of XState and fast-check with our code, so both must use the same copies of
   // these packages. This is also true for OpenTelemetry's API, because two versions of it may not work
-  // together, and for Vitest, which knows the running test. All other packages become part of our files.
-  external: ['xstate', 'fast-check', '@opentelemetry/api', 'vitest', 'ws'],
+  // together, and for Vitest, which knows the running test. Only programs with `beamish/postgres` install
+  // pg. All other packages become part of our files.
+  external: ['xstate', 'fast-check', '@opentelemetry/api', 'vitest', 'ws', 'pg'],
   resolve: { mainFields: ['module', 'main'] },
   // When tweetnacl is loaded, it looks for a source of random bytes in `self`, and then with
   // `require('crypto')`, which fails in a bundled program. If neither name is defined, it goes on without a
@@ -50,6 +65,7 @@ const program = {
         for (const name of [
           'index',
           'testing/index',
+          'postgres/index',
           'web/index',
           'browser/index',
           'serve/elixir',
@@ -58,6 +74,12 @@ const program = {
           const source = `module.exports = require('./${name.split('/').at(-1)}.js');\n`;
           this.emitFile({ type: 'asset', fileName: `${name}.cjs`, source });
         }
+      },
+    },
+    {
+      name: 'optional-pg',
+      generateBundle() {
+        this.emitFile({ type: 'asset', fileName: 'shared/pg.cjs', source: LOAD_PG });
       },
     },
     {
@@ -74,6 +96,7 @@ const program = {
     // The names of error classes are part of what users see.
     keepNames: true,
     chunkFileNames: 'shared/[name].js',
+    paths: { pg: '../shared/pg.cjs' },
     // This keeps `import()` out of the largest file. tsx translates each file with `import()` at every start,
     // which took a third of a second.
     codeSplitting: {
@@ -88,7 +111,8 @@ const program = {
         {
           name: 'runtime',
           test: (id) =>
-            isAbsolute(id) && !/^src\/(browser|serve|simulation|testing|tools|web)\//.test(pathOf(id)),
+            isAbsolute(id) &&
+            !/^src\/(browser|postgres|serve|simulation|testing|tools|web)\//.test(pathOf(id)),
         },
       ],
     },
@@ -162,6 +186,7 @@ const types = {
   input: {
     index: 'dist/types/index.d.ts',
     'testing/index': 'dist/types/testing/index.d.ts',
+    'postgres/index': 'dist/types/postgres/index.d.ts',
     'web/index': 'dist/types/web/index.d.ts',
     'browser/index': 'dist/types/browser/index.d.ts',
     'serve/elixir': 'dist/types/serve/elixir.d.ts',

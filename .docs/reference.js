@@ -14,7 +14,7 @@ const TOPICS = [
   [/^(web|browser)/, 'Browsers'],
   [/^(actor|process\/(self|io|types|options|system-messages))/, 'Actors'],
   [/^process\/(destination|global-registry|groups)/, 'Names and groups'],
-  [/^entity/, 'Entities'],
+  [/^(entity|postgres)/, 'Entities'],
   [/^pool/, 'All cores'],
   [/^discovery/, 'Discovery'],
   [/^errors/, 'Errors', 'errors'],

@@ -125,6 +125,7 @@ const OPTIONAL: Readonly<Record<string, string>> = {
   'testing/arbitrary/library.ts': 'fast-check',
   'platform/node/tracing.ts': '@opentelemetry/api',
   'simulation/replay.ts': 'vitest',
+  'tools/doctor/database-reader.ts': 'pg',
   postgres: 'pg',
 };
 
@@ -275,7 +276,9 @@ describe('the layers of src', () => {
       if (folder.startsWith('simulation')) continue;
       for (const pattern of UNDOCUMENTED) {
         const found = pattern.exec(code);
-        if (found !== null) wrong.push(`${path}: ${found[0]}`);
+        // `v8.deserialize` is documented, and affects nothing else.
+        const isAllowed = path === 'postgres/example-table.ts' && found?.[0] === "'node:v8'";
+        if (found !== null && !isAllowed) wrong.push(`${path}: ${found[0]}`);
       }
     }
     expect(wrong).toEqual([]);
@@ -346,6 +349,11 @@ describe('the public names', () => {
     const testing = await import('../src/testing/index.ts');
     expect(Object.keys(testing).sort()).toMatchSnapshot();
     expect(typesOf('testing/index.ts')).toMatchSnapshot();
+  });
+
+  it('beamish/postgres exports these names', async () => {
+    expect(Object.keys(await import('../src/postgres/index.ts'))).toEqual(['postgres']);
+    expect(typesOf('postgres/index.ts')).toEqual(['PostgresOptions', 'PostgresPool', 'PostgresStorage']);
   });
 
   it('every published entry is built from an existing source file', () => {

@@ -13,6 +13,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const LIBRARY = {
   beamish: 'src/index',
   'beamish/testing': 'src/testing/index',
+  'beamish/postgres': 'src/postgres/index',
   'beamish/web': 'src/web/index',
   'beamish/browser': 'src/browser/index',
 };
@@ -20,6 +21,7 @@ const LIBRARY = {
 const MODULES = [
   'src/index',
   'src/testing/index',
+  'src/postgres/index',
   'src/web/index',
   'src/tools/cli/main',
   'src/beamish-epmd',

@@ -1,8 +1,13 @@
 // This program is compiled but does not run. It checks the types of the package.
 import { actor, global, type Pid, startNode } from 'beamish';
+import { postgres } from 'beamish/postgres';
 import type * as testing from 'beamish/testing';
 
 export type Testing = typeof testing;
+
+// This project has neither pg nor @types/pg.
+const db = postgres('postgres://localhost/shop', { schema: 'shop' });
+export const startHost = () => startNode({ storage: db, discovery: db.discovery() });
 
 const Counter = actor('counter', (_self, start: number) => {
   let n = start;
