@@ -1,10 +1,11 @@
 /**
  * Tries every order of a few steps with three hosts and one key: starts, calls, pauses, kills, drains, crashes of the process, cuts of the
- * network, and time that passes. It also puts bugs into the source code, and must find each of them.
+ * network, and time that passes. With an arbiter also one-way cuts, firewalls that refuse, and lost databases.
+ * It also puts bugs into the source code, and must find each of them.
  */
 import { describe, expect, it } from 'vitest';
 import { moduleWith } from '../properties/mutants/build.ts';
-import { BUGS, MOVING, RUNNING, SPLIT, WITHOUT_A } from './search/bugs.ts';
+import { BUGS, MOVING, OUTNUMBERED, RUNNING, SPLIT, THREE, WITHOUT_A } from './search/bugs.ts';
 import { type SearchOptions, search } from './search/search.ts';
 
 const SEARCHES: readonly SearchOptions[] = [
@@ -14,6 +15,16 @@ const SEARCHES: readonly SearchOptions[] = [
     ),
   ),
   { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
+  ...[5, 500].flatMap((latencyMs) =>
+    [RUNNING, THREE, OUTNUMBERED, SPLIT, MOVING].map((before) => ({
+      depth: 2,
+      hasStorage: true,
+      hasArbiter: true,
+      latencyMs,
+      before,
+    })),
+  ),
+  { depth: 3, hasStorage: true, hasArbiter: true, latencyMs: 5, before: THREE },
 ];
 
 describe('three hosts with one key', () => {
@@ -21,10 +32,9 @@ describe('three hosts with one key', () => {
     for (const options of SEARCHES) {
       const { problem, states } = search(options);
       expect(problem).toBeUndefined();
-      const { depth, latencyMs, hasStorage } = options;
-      console.log(
-        `${depth} steps, ${latencyMs} ms, ${hasStorage ? 'with' : 'without'} a storage: ${states} states`,
-      );
+      const { depth, latencyMs, hasStorage, hasArbiter } = options;
+      const storage = hasArbiter ? 'an arbiter' : hasStorage ? 'a storage' : 'no storage';
+      console.log(`${depth} steps, ${latencyMs} ms, ${storage}: ${states} states`);
     }
   });
 

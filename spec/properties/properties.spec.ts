@@ -26,6 +26,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   frozenEntitiesWait: 30,
   restartsKeepStates: 8,
   onlyDurableStatesShow: 80,
+  arbitratedReadsAreFresh: 40,
 };
 
 /**

@@ -28,6 +28,7 @@ import {
   restartsKeepStates,
   splitEntitiesMerge,
 } from '../entity/plans.ts';
+import { arbitratedReadsAreFresh } from './arbiter.ts';
 import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { locksAreFreed } from './locks.ts';
@@ -477,4 +478,5 @@ export const PROPERTIES = {
   restartsKeepStates,
   crashedEntitiesKeepTheirSaves,
   onlyDurableStatesShow,
+  arbitratedReadsAreFresh,
 } satisfies Readonly<Record<string, Property>>;

@@ -27,6 +27,19 @@ export const MOVING = [
   'wait 1500',
 ];
 
+/** `a` runs the key. */
+export const THREE = ['start a', 'start b', 'start c', 'wait 12000', 'call a', 'call b'];
+/** The coordinator of `b` and `c` has proposed a new owner, and `a` has not released the key yet. */
+export const OUTNUMBERED = [...THREE, 'cut a', 'wait 12000'];
+
+const arbitrated = (depth: number, before: readonly string[], latencyMs = 5) => ({
+  depth,
+  hasStorage: true,
+  hasArbiter: true,
+  latencyMs,
+  before,
+});
+
 export const BUGS = [
   {
     bug: 'a process that crashes while it leaves starts again on its old host',
@@ -97,5 +110,54 @@ export const BUGS = [
     find: 'Number.isFinite(this.noticedMs) ? nowMs - this.noticedMs : -1',
     replace: 'Number.isFinite(this.lostAtMs) ? nowMs - this.lostAtMs : -1',
     foundBy: { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
+  },
+  {
+    bug: 'a key opens where the coordinator has proposed it, without a claim',
+    file: 'entity/key/keys.ts',
+    find: '(claims?.held.has(this.shardOf(key)) ?? true)',
+    replace: 'true',
+    foundBy: arbitrated(2, OUTNUMBERED),
+  },
+  {
+    bug: 'a row is deleted before its lease has ended',
+    file: 'entity/placement/other-hosts.ts',
+    find: 'STILL_MS = 2_200',
+    replace: 'STILL_MS = 200',
+    foundBy: arbitrated(2, [...THREE, 'lose a', 'reject a']),
+  },
+  {
+    bug: 'processes go on after the run of their host has ended',
+    file: 'entity/driver.ts',
+    find: "keys.stepAll(keys.live(), { type: 'order', why: 'fenced' }, around)",
+    replace: '[]',
+    foundBy: arbitrated(2, [...THREE, 'pause a']),
+  },
+  {
+    bug: 'the coordinator gives leases although there is an arbiter',
+    file: 'entity/placement/host-machine.ts',
+    find: ' && holdings.claims === undefined) {',
+    replace: ') {',
+    foundBy: arbitrated(2, [...THREE, 'lose a', 'cut a']),
+  },
+  {
+    bug: 'the smaller side of a split keeps its shards',
+    file: 'entity/placement/arbitration.ts',
+    find: 'OUTNUMBERED_MS = 15_000',
+    replace: 'OUTNUMBERED_MS = 150_000',
+    foundBy: arbitrated(1, THREE),
+  },
+  {
+    bug: 'a host that has lost the database keeps its shards',
+    file: 'entity/placement/coordinator.ts',
+    find: "standing === 'lost' && ",
+    replace: 'false && ',
+    foundBy: arbitrated(1, THREE),
+  },
+  {
+    bug: 'a coordinator that hears nobody stays the coordinator',
+    file: 'entity/placement/hearing.ts',
+    find: 'if (isMutual) this.noteCoordinator',
+    replace: 'this.noteCoordinator',
+    foundBy: arbitrated(1, THREE, 500),
   },
 ];

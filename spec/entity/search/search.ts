@@ -11,12 +11,14 @@ export interface SearchOptions {
   readonly depth: number;
   readonly latencyMs: number;
   readonly hasStorage: boolean;
+  /** Whether the storage is an arbiter. */
+  readonly hasArbiter?: boolean;
   /** The steps that have happened at the start. */
   readonly before: readonly string[];
 }
 
 export function search(options: SearchOptions): Found {
-  const first = new World(options.latencyMs, options.hasStorage);
+  const first = new World(options.latencyMs, options.hasStorage, options.hasArbiter);
   for (const step of options.before) first.do(step);
   let worlds = new Map([[textOf(first), { world: first, story: [...options.before] }]]);
   const seen = new Set(worlds.keys());

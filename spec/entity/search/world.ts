@@ -1,16 +1,18 @@
 /**
- * A small world for `search.ts`: three hosts and one key. Each host runs the real `Driver` with both of its machines. The network, the
- * storage and the process (`process.ts`) are short models of the rest, without clocks or randomness.
+ * A small world for `search.ts`: three hosts and one key. Each host runs the real `Driver` with all its machines. The network, the
+ * storage, the arbiter (`database.ts`) and the process (`process.ts`) are short models of the rest, without clocks or randomness.
  */
 import { type Action, Driver, NOT_TAKEN, type Taken, type Transfer } from '../../../src/entity/driver.ts';
 import { type Envelope, survivor } from '../../../src/entity/key/envelope.ts';
 import type { KeyAction, KeyEvent, Sending } from '../../../src/entity/key/key-machine.ts';
 import { Keys, type Moment } from '../../../src/entity/key/keys.ts';
+import { Arbitration, type ArbitrationEvent } from '../../../src/entity/placement/arbitration.ts';
 import type { Reply, Report } from '../../../src/entity/placement/coordinator.ts';
 import { BEAT_MS, type Beat, LEASE_MS, type MissingHost } from '../../../src/entity/placement/hearing.ts';
 import { Holdings } from '../../../src/entity/placement/holdings.ts';
 import type { Around, Group, HostEvent } from '../../../src/entity/placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from '../../../src/entity/placement/host-machine.ts';
+import { Database } from './database.ts';
 import { type Call, newRun, RULES, type Run, type Stored, work } from './process.ts';
 
 export const NAMES = ['a', 'b', 'c'] as const;
@@ -55,6 +57,7 @@ interface Host {
   readonly machine: HostMachine;
   readonly keys: Keys<Run>;
   readonly driver: Driver;
+  readonly arbitration: Arbitration | undefined;
   readonly connected: Name[];
   readonly startedMs: number;
   tickMs: number;
@@ -83,6 +86,9 @@ export class World {
   packets: Packet[] = [];
   /** The host that is cut off from the others. */
   cut: Name | undefined;
+  /** `deafen`: what it sends still arrives. `reject`: a firewall refuses connections, as if the other side had ended. */
+  cutHow = 'cut';
+  readonly database: Database | undefined;
   /** Until then, these two hosts may both run the key, because a cut or a pause has kept them apart. */
   readonly excusedMs = new Map<string, number>();
   readonly storage: Stored = { state: undefined, token: 0 };
@@ -93,7 +99,8 @@ export class World {
   readonly answered: number[] = [];
   problem: string | undefined;
 
-  constructor(latencyMs: number, hasStorage: boolean) {
+  constructor(latencyMs: number, hasStorage: boolean, hasArbiter = false) {
+    this.database = hasArbiter ? new Database() : undefined;
     this.latencyMs = latencyMs;
     this.hasStorage = hasStorage;
   }
@@ -111,6 +118,10 @@ export class World {
       if (this.cut === undefined) steps.push(`cut ${name}`);
     }
     if (this.cut !== undefined) steps.push('heal');
+    else if (this.database)
+      steps.push(...this.hosts.flatMap(({ name }) => [`deafen ${name}`, `reject ${name}`]));
+    if (this.database?.lostBy !== undefined) steps.push('regain');
+    else if (this.database) steps.push('lose all', ...this.hosts.map(({ name }) => `lose ${name}`));
     // These faults matter only in the middle of a move, which a long method prolongs.
     if (this.hosts.some((host) => runOf(host)?.isBlocked))
       for (const host of this.hosts.filter(({ isPaused }) => !isPaused)) {
@@ -126,7 +137,8 @@ export class World {
     const host = this.host(whom);
     if (what === 'wait') this.advance(Number(whom));
     else if (what === 'start') this.start(whom);
-    else if (what === 'cut') this.separate(whom);
+    else if (['cut', 'deafen', 'reject'].includes(what)) this.separate(whom, what);
+    else if (what === 'lose' || what === 'regain') this.database!.lostBy = whom;
     else if (what === 'heal') this.heal();
     else if (what === 'call') this.call(host!);
     else if (what === 'kill') this.kill(host!);
@@ -147,7 +159,9 @@ export class World {
 
   private start(name: Name): void {
     this.starts += 1;
-    const holdings = new Holdings({ shards: 1, version: 1, members: undefined });
+    const holdings = new Holdings({ shards: 1, version: 1, members: undefined }, this.database !== undefined);
+    const arbitration = this.database && new Arbitration(`${name}${this.starts}`, this.nowMs);
+    arbitration?.entities.set(ENTITY, holdings);
     const options = { node: name, creation: this.starts, weight: 1, nowMs: this.nowMs, port };
     const machine = new HostMachine({ ...options, entities: new Map([[ENTITY, holdings]]) });
     const keys = new Keys<Run>(ENTITY, holdings, {
@@ -160,7 +174,8 @@ export class World {
       holdings,
       machine,
       keys,
-      driver: new Driver(machine, new Map([[ENTITY, keys]])),
+      driver: new Driver(machine, new Map([[ENTITY, keys]]), arbitration && [arbitration]),
+      arbitration,
       connected: [],
       startedMs: this.nowMs,
       tickMs: Number.POSITIVE_INFINITY,
@@ -173,21 +188,30 @@ export class World {
       reports: 0,
     });
     if (this.cut === name) this.excuse(name, Number.POSITIVE_INFINITY);
+    if (arbitration !== undefined) this.arbitrate(this.host(name)!, { type: 'timer' });
   }
 
-  private separate(name: Name): void {
+  private separate(name: Name, how: string): void {
     this.cut = name;
+    this.cutHow = how;
+    if (how === 'reject')
+      for (const [one, other] of this.hosts.flatMap((one) =>
+        this.hosts.map((other) => [one, other] as const),
+      ))
+        if (!this.canReach(one.name, other.name)) this.disconnect(one, other.name);
     if (this.host(name) !== undefined) this.excuse(name, Number.POSITIVE_INFINITY);
   }
 
   private heal(): void {
     const name = this.cut!;
     this.cut = undefined;
+    this.cutHow = 'cut';
     if (this.host(name)?.isPaused === false) this.excuse(name, this.nowMs + LEASE_MS);
   }
 
   /** Without a storage, a host that was a member of the cluster can lose states now. */
   private excuse(name: Name, untilMs: number): void {
+    if (this.database !== undefined) return;
     for (const other of NAMES) {
       const isApart = !this.canReach(name, other) || this.host(other)?.isPaused === true;
       if (other !== name)
@@ -226,6 +250,7 @@ export class World {
     if (!this.hasStorage && !hadOthers) this.kept = [];
     for (const to of host.connected) this.send(host, to, { type: 'left' });
     this.advance(2 * this.latencyMs);
+    if (this.database?.lostBy === undefined) this.database?.table.delete(host.arbitration!.run);
     if (this.hosts.includes(host)) this.kill(host);
   }
 
@@ -250,11 +275,20 @@ export class World {
       const awake = this.hosts.filter((host) => !host.isPaused);
       for (const host of awake) this.work(host);
       let atMs = endMs;
-      for (const { tickMs, settleMs } of awake) atMs = Math.min(atMs, tickMs, settleMs);
+      for (const { tickMs, settleMs, arbitration } of awake)
+        atMs = Math.min(atMs, tickMs, settleMs, arbitration?.wakeMs ?? atMs);
+      const isPaused = (name: string) => this.host(name as Name)?.isPaused === true;
       const packet = this.packets.find(
-        ({ from, to }) => this.canReach(from, to) && this.host(to)?.isPaused !== true,
+        ({ from, to }) =>
+          (this.canReach(from, to) || (this.cutHow === 'deafen' && from === this.cut)) && !isPaused(to),
       );
-      if (packet !== undefined && packet.atMs <= atMs) {
+      const request = this.database?.next(isPaused);
+      if (request !== undefined && request.atMs <= Math.min(atMs, packet?.atMs ?? atMs)) {
+        this.nowMs = Math.max(this.nowMs, request.atMs);
+        const host = this.host(request.node as Name);
+        if (this.database!.advance(request, ENTITY) && host?.creation === request.creation)
+          this.arbitrate(host, { type: 'answered', answer: request.answer! });
+      } else if (packet !== undefined && packet.atMs <= atMs) {
         this.packets.splice(this.packets.indexOf(packet), 1);
         this.nowMs = Math.max(this.nowMs, packet.atMs);
         const to = this.host(packet.to);
@@ -269,6 +303,7 @@ export class World {
   }
 
   private checkTime(host: Host): void {
+    if (this.nowMs >= (host.arbitration?.wakeMs ?? Number.NaN)) this.arbitrate(host, { type: 'timer' });
     if (!host.machine.isOpen) this.find(host);
     if (this.nowMs >= host.settleMs) {
       host.settleMs = Number.POSITIVE_INFINITY;
@@ -361,6 +396,7 @@ export class World {
     return {
       isStopping: false,
       nowMs: this.nowMs,
+      wallMs: this.nowMs,
       peers: () => [...host.connected],
       hasDiscovery: true,
       missing: () => this.missing(host),
@@ -374,6 +410,11 @@ export class World {
     const actions = host.driver.step(event, this.around(host));
     for (const action of actions) this.perform(host, action);
     return actions;
+  }
+
+  private arbitrate(host: Host, event: ArbitrationEvent): void {
+    for (const action of host.driver.arbitrate(host.arbitration!, event, this.around(host)))
+      this.perform(host, action);
   }
 
   private stepKey(host: Host, event: KeyEvent): void {
@@ -397,7 +438,9 @@ export class World {
       case 'probe': {
         const { node, creation } = action;
         const other = this.host(node as Name);
-        const hasEnded = this.canReach(host.name, node as Name) && other?.creation !== creation;
+        const hasEnded = this.canReach(host.name, node as Name)
+          ? other?.creation !== creation
+          : this.cutHow === 'reject';
         this.step(host, { type: 'probed', node, creation, hasEnded });
         break;
       }
@@ -446,6 +489,13 @@ export class World {
       case 'got':
         this.retry(host);
         break;
+      case 'renew':
+        this.database!.send(host.name, host.creation, action.renewal, this.nowMs);
+        break;
+      case 'wake':
+      case 'claimed':
+      case 'run ends':
+      case 'evicted':
       case 'taken':
       case 'states lost':
       case 'lease':
@@ -546,7 +596,8 @@ export class World {
   private performForKey(host: Host, action: KeyAction): void {
     if (action.type === 'start') machineOf(host)!.process = newRun();
     else if (action.type === 'open') runOf(host)!.states = action.states;
-    else if (action.type === 'check' || action.type === 'resume') runOf(host)!.mustCheck = true;
+    else if (action.type === 'check' || action.type === 'resume')
+      runOf(host)!.mustCheck = this.database === undefined;
     else if (action.type === 'send') {
       host.letter = { to: action.to, state: survivor(action.states, RULES) };
       this.send(host, action.to, { type: 'state', state: host.letter.state });
@@ -600,6 +651,9 @@ export class World {
     for (const { name, holdings } of running)
       if (holdings.owned.size + holdings.giving.size === 0)
         this.problem ??= `the key runs on ${name}, which has given it away`;
+    for (const host of this.database === undefined ? [] : running)
+      if (runOf(host)!.state?.length !== (this.storage.state?.length ?? 0))
+        this.problem ??= `a read on ${host.name} is stale`;
     for (const one of running)
       for (const other of running)
         if (one.name < other.name && (this.excusedMs.get(`${one.name},${other.name}`) ?? 0) < this.nowMs)
@@ -614,9 +668,27 @@ export class World {
         this.problem ??= `a read on ${host.name} gives an old state`;
   }
 
+  /** With an arbiter, two hosts that reach it and each other must answer while the third has its faults. */
+  private findStalls(): void {
+    const lostBy = this.database?.lostBy;
+    const healthy = this.hosts.filter(
+      ({ name, isPaused }) => !isPaused && name !== this.cut && name !== lostBy,
+    );
+    const isBusy = this.hosts.some((host) => runOf(host)?.isBlocked || host.machine.isLeaving);
+    if (this.database === undefined || lostBy === 'all' || healthy.length < 2 || isBusy) return;
+    this.advance(30_000);
+    const { length } = this.answered;
+    this.call(healthy[0]!);
+    this.advance(8_000);
+    if (this.answered.length === length)
+      this.problem ??= `a call from ${healthy[0]!.name} waits for the end of a fault`;
+  }
+
   /** All faults end. Then a call from each host must be answered, and no state may be lost. */
   finish(): void {
+    this.findStalls();
     if (this.cut !== undefined) this.do('heal');
+    if (this.database?.lostBy !== undefined) this.do('regain');
     for (const { name, isPaused } of this.hosts) if (isPaused) this.do(`resume ${name}`);
     for (const host of this.hosts) if (runOf(host)?.isBlocked) this.do(`unblock ${host.name}`);
     for (const host of this.hosts.filter(({ machine }) => machine.isLeaving)) {

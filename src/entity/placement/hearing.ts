@@ -188,7 +188,8 @@ export class Hearing {
     const isMutual = beat.hears.some(([name, sentMs]) => name === this.self && nowMs - sentMs <= HEARD_MS);
     this.heard.set(beat.from, { atMs: nowMs, isMutual, beat });
     const hasAnswered = isMutual && this.answered(beat.from, 'hears us');
-    this.noteCoordinator(beat, nowMs);
+    // A coordinator that hears nobody must be replaced, also if its own heartbeats still arrive.
+    if (isMutual) this.noteCoordinator(beat, nowMs);
     if (beat.lostAgeMs >= 0) this.lostAtMs = Math.max(this.lostAtMs, nowMs - beat.lostAgeMs);
     return hasAnswered;
   }

@@ -1,0 +1,372 @@
+/** Entities whose storage is an arbiter, in simulated clusters. `spec/properties/arbiter.ts` has the random faults. */
+import { describe, expect, it } from 'vitest';
+import { entity, hosts, memory, type Node, singleton } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
+import { SimCluster } from '../../src/testing/index.ts';
+import { simulate } from '../properties/common.ts';
+import { ArbiterDatabase } from './arbiter-database.ts';
+
+const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
+const KEYS = Array.from({ length: 12 }, (_, at) => `key ${at}`);
+
+async function start(names: readonly string[] = [A, B, C], { finds = true } = {}) {
+  const cluster = new SimCluster({ seed: 1, record: false });
+  const db = Object.assign(new ArbiterDatabase(), { cluster });
+  const events: string[] = [];
+  const setups: string[] = [];
+  const gate = { open: () => {} };
+  const held = () => new Promise<void>((resolve) => Object.assign(gate, { open: resolve }));
+  const Account = entity('account', { state: { count: 0 } }, (self, key) => {
+    setups.push(key);
+    self.onAlarm(() => void events.push(`${key} rings`));
+    self.onStop((why) => void events.push(`${key} stops: ${why}`));
+    return {
+      add: () => ++self.state.count,
+      get: () => self.state.count,
+      remindIn: (ms: number) => self.alarm({ in: ms }),
+      getSlowly: () => held().then(() => self.state.count),
+      addSlowly: () => held().then(() => (self.state.count += 100)),
+    };
+  });
+  const Draft = entity('draft', (self, _key, count: number = 0) => {
+    self.onSave(() => count);
+    return { add: () => ++count, get: () => count, getSlowly: () => held().then(() => count) };
+  });
+  const join = (name: string) =>
+    cluster.start(name, {
+      entities: [Account, Draft],
+      storage: db.for(name),
+      discovery: hosts(finds ? [A, B, C] : [], { interval: 1_000 }),
+    });
+  for (const name of names) await join(name);
+  await cluster.advance(30_000);
+  const call = (from: string, method: string, key: string, timeout = 1_000, of: typeof Account = Account) =>
+    (cluster.node(from).client(of(key), { timeout }) as never as Record<string, () => Promise<number>>)[
+      method
+    ]!();
+  /** Calls all keys. A call that fails gives undefined. */
+  const all = (from: string, method: string, timeout?: number, of?: unknown) =>
+    cluster.run(
+      Promise.all(KEYS.map((key) => call(from, method, key, timeout, of as never).catch(() => undefined))),
+    );
+  const keyOn = async (name: string, of: typeof Account = Account) => {
+    const places = await cluster.run(Promise.all(KEYS.map((key) => cluster.node(name).locate(of(key)))));
+    return KEYS[places.findIndex(({ node }) => node === name)]!;
+  };
+  const notReady = (name: string) => runtimeOf(cluster.node(name) as Node).notReady.join();
+  const dispose = () => cluster.dispose();
+  return {
+    cluster,
+    db,
+    events,
+    setups,
+    gate,
+    Account,
+    Draft,
+    join,
+    call,
+    all,
+    keyOn,
+    notReady,
+    [Symbol.dispose]: dispose,
+  };
+}
+
+const each = (value: unknown) => KEYS.map(() => value);
+
+describe('in a split in which all nodes reach the database', () => {
+  it.each([A, C])('no read on %s is stale, and no alarm rings twice', async (alone) => {
+    using lab = await start();
+    const { cluster, all } = lab;
+    const others = [A, B, C].filter((name) => name !== alone);
+    await cluster.run(
+      Promise.all(KEYS.map((key) => cluster.node(B).client(lab.Account(key)).remindIn(40_000))),
+    );
+    cluster.partition(alone, others);
+    let written = each(0);
+    for (let second = 0; second < 30; second += 1) {
+      written = (await all(B, 'add')).map((count, at) => count ?? written[at]);
+      const read = await all(alone, 'get');
+      expect(read.filter((count, at) => count! < (written[at] as number))).toEqual([]);
+    }
+    expect(await all(B, 'get')).not.toContain(undefined);
+    cluster.heal();
+    await cluster.advance(40_000);
+    expect(await all(alone, 'get')).toEqual(await all(B, 'get'));
+    expect(Object.keys(lab.db.owners())).toHaveLength(3);
+    expect(lab.events.filter((event) => event.endsWith('rings')).sort()).toEqual(
+      KEYS.map((key) => `${key} rings`).sort(),
+    );
+  });
+
+  it('the smaller side is not ready, runs its keys for 15 s, and then saves and releases them', async () => {
+    using lab = await start();
+    const { cluster, call, Draft } = lab;
+    const key = await lab.keyOn(C, Draft as never);
+    cluster.partition(C, [A, B]);
+    await cluster.advance(12_000);
+    expect(await cluster.run(call(C, 'add', key, 1_000, Draft as never))).toBe(1);
+    expect([lab.notReady(B), lab.notReady(C)]).toEqual(['', expect.stringContaining('too few of the nodes')]);
+    await cluster.advance(4_500);
+    expect(await cluster.run(call(A, 'get', key, 1_000, Draft as never))).toBe(1);
+    expect(lab.db.owners()[C]).toBeUndefined();
+    await expect(cluster.run(call(C, 'get', key))).rejects.toThrow('too few of the nodes');
+  });
+
+  it('a handler that hangs on the smaller side does not keep its key', async () => {
+    using lab = await start();
+    const key = await lab.keyOn(C);
+    const slow = lab.call(C, 'addSlowly', key, 60_000).catch(() => 'failed');
+    lab.cluster.partition(C, [A, B]);
+    await lab.cluster.advance(21_000);
+    expect(await lab.cluster.run(lab.call(A, 'get', key))).toBe(0);
+    lab.gate.open();
+    expect(await lab.cluster.run(slow)).toBe('failed');
+  });
+
+  it('of two nodes, the one that has started first goes on', async () => {
+    using lab = await start([B, A]);
+    lab.cluster.partition(A, B);
+    await lab.cluster.advance(17_000);
+    expect([await lab.all(A, 'add'), await lab.all(B, 'add')]).toEqual([each(undefined), each(1)]);
+  });
+
+  it('of two nodes without discovery, only the first one runs keys, and the second one after it', async () => {
+    using lab = await start([B, A], { finds: false });
+    expect([await lab.all(A, 'get'), await lab.all(B, 'add')]).toEqual([each(undefined), each(1)]);
+    await lab.cluster.stop(B);
+    expect(await lab.all(A, 'add', 3_000)).toEqual(each(2));
+  });
+
+  it('a cut in one direction gives all keys to the two nodes that hear each other', async () => {
+    using lab = await start();
+    lab.cluster.partitionOneWay([B, C], A);
+    await lab.cluster.advance(22_000);
+    expect([await lab.all(A, 'get'), await lab.all(B, 'add')]).toEqual([each(undefined), each(1)]);
+  });
+});
+
+describe('a node that loses the database', () => {
+  it.each([
+    [A, 'cut'],
+    [C, 'cut'],
+    [C, 'deaf'],
+  ] as const)('is not ready, gives its keys to the others, and returns (%s, %s)', async (name, how) => {
+    using lab = await start();
+    await lab.all(B, 'add');
+    lab.db[how].add(name);
+    await lab.cluster.advance(3_500);
+    expect(lab.notReady(name)).toContain('the database does not answer');
+    await lab.cluster.advance(11_000);
+    expect([await lab.all(B, 'add'), await lab.all(name, 'add')]).toEqual([each(2), each(3)]);
+    lab.db[how].clear();
+    await lab.cluster.advance(30_000);
+    expect([lab.notReady(name), await lab.all(name, 'get')]).toEqual(['', each(3)]);
+    expect(lab.db.owners()[name]).toBeGreaterThan(600);
+  });
+
+  it('gets no keys if it has never reached it, and its calls say why', async () => {
+    using lab = await start([]);
+    lab.db.cut.add(A);
+    await lab.join(A);
+    await expect(lab.cluster.run(lab.call(A, 'get', 'one', 5_000))).rejects.toThrow(
+      'the database does not answer',
+    );
+    await lab.join(B);
+    await lab.cluster.advance(5_000);
+    expect(await lab.all(A, 'add')).toEqual(each(1));
+  });
+
+  it('answers no read, although it has the state', async () => {
+    using lab = await start([A]);
+    await lab.all(A, 'add');
+    lab.db.cut.add(A);
+    await lab.cluster.advance(2_000);
+    expect(await lab.all(A, 'get')).toEqual(each(undefined));
+  });
+});
+
+describe('a restart of the database', () => {
+  it.each([3_000, 40_000])('of %d ms moves no key, ends no process and writes nothing', async (ms) => {
+    using lab = await start();
+    await lab.all(A, 'add');
+    const before = { owners: new Map(lab.db.table.owners), writes: lab.db.writes };
+    lab.db.isDown = true;
+    await lab.cluster.advance(2_500);
+    const waiting = Promise.all(KEYS.map((key) => lab.call(B, 'get', key, 60_000)));
+    await lab.cluster.advance(ms - 2_500);
+    // One node needs longer to connect again.
+    lab.db.isDown = false;
+    lab.db.cut.add(C);
+    await lab.cluster.advance(5_000);
+    lab.db.cut.clear();
+    expect(await lab.cluster.run(waiting)).toEqual(each(1));
+    await lab.cluster.advance(20_000);
+    expect({ owners: lab.db.table.owners, writes: lab.db.writes }).toEqual(before);
+    expect(lab.events).toEqual([]);
+  });
+
+  it.each(['lost renewals', 'no rows'])('with %s ends all processes, and they reload', async (what) => {
+    using lab = await start();
+    await lab.all(A, 'add');
+    const { table } = lab.db;
+    if (what === 'no rows') for (const { run } of table.rows) table.delete(run);
+    else table.rows = table.rows.map((row) => ({ ...row, number: row.number - 5 }));
+    await lab.cluster.advance(7_000);
+    expect(lab.events.sort()).toEqual(KEYS.map((key) => `${key} stops: fenced`).sort());
+    expect([await lab.all(A, 'add'), table.rows.length]).toEqual([each(2), 3]);
+  });
+});
+
+describe('a node that was frozen', () => {
+  it.each(['getSlowly', 'addSlowly'])(
+    'sends no answer of %s, and writes nothing over the next owner',
+    async (method) => {
+      using lab = await start();
+      const { cluster, call } = lab;
+      const key = await lab.keyOn(C);
+      const slow = call(C, method, key, 60_000).catch((error) => ({ mayHaveRun: error.mayHaveRun }));
+      await cluster.advance(100);
+      cluster.pause(C);
+      await cluster.advance(15_000);
+      expect(await cluster.run(call(A, 'add', key))).toBe(1);
+      cluster.resume(C);
+      lab.gate.open();
+      expect(await cluster.run(slow)).toEqual({ mayHaveRun: true });
+      expect(await cluster.run(call(C, 'get', key, 15_000))).toBe(1);
+    },
+  );
+
+  it('does not save what an entity with onSave has not saved', async () => {
+    using lab = await start();
+    const key = await lab.keyOn(C, lab.Draft as never);
+    await lab.cluster.run(lab.call(C, 'add', key, 1_000, lab.Draft as never));
+    lab.cluster.pause(C);
+    await lab.cluster.advance(15_000);
+    lab.cluster.resume(C);
+    await lab.cluster.advance(15_000);
+    expect(lab.db.writes).toBe(0);
+  });
+
+  it('for 8 s keeps its keys', async () => {
+    using lab = await start();
+    await lab.all(A, 'add');
+    lab.cluster.pause(C);
+    await lab.cluster.advance(8_000);
+    lab.cluster.resume(C);
+    await lab.cluster.advance(20_000);
+    expect([await lab.all(A, 'add'), lab.events]).toEqual([each(2), []]);
+  });
+
+  it('starts no handler if only its wall clock shows the pause', async () => {
+    using lab = await start([A]);
+    await lab.all(A, 'add');
+    lab.db.cut.add(A);
+    lab.cluster.clockSkew(A, 60_000);
+    expect(await lab.all(A, 'get', 100)).toEqual(each(undefined));
+  });
+
+  it('runs no setup after an open that has arrived late', async () => {
+    using lab = await start();
+    const { cluster, call, db } = lab;
+    const key = await lab.keyOn(C);
+    db.latencyMs = (node, method) => (node === C && method === 'open' ? 14_000 : 2);
+    void call(C, 'get', key, 60_000).catch(() => {});
+    await cluster.advance(100);
+    db.latencyMs = () => 2;
+    cluster.pause(C);
+    await cluster.advance(15_000);
+    cluster.resume(C);
+    await cluster.advance(500);
+    expect(lab.setups).toEqual([]);
+  });
+});
+
+describe('the keys of a killed node', () => {
+  const cases = [A, C].flatMap((name) => [0, 400, 900].map((phaseMs) => ({ name, phaseMs })));
+  it.each(cases)('answer within 3 s if its port refuses ($name, $phaseMs)', async ({ name, phaseMs }) => {
+    using lab = await start();
+    await lab.cluster.advance(phaseMs);
+    lab.cluster.crash(name, { silently: false });
+    await lab.cluster.advance(50);
+    expect(await lab.all(B, 'add', 2_700)).toEqual(each(1));
+  });
+
+  it.each(cases)('answer within 15 s if it is silent ($name, $phaseMs)', async ({ name, phaseMs }) => {
+    using lab = await start();
+    await lab.cluster.advance(phaseMs);
+    lab.cluster.crash(name);
+    await lab.cluster.advance(4_000);
+    expect(await lab.all(B, 'add', 10_000)).toEqual(each(1));
+  });
+
+  it('go to the last node, which stays ready, if two of three are silent', async () => {
+    using lab = await start();
+    for (const name of [A, B]) lab.cluster.crash(name);
+    for (let step = 0; step < 70; step += 1) {
+      await lab.cluster.advance(200);
+      expect(lab.notReady(C)).toBe('');
+    }
+    expect(await lab.all(C, 'add')).toEqual(each(1));
+  });
+
+  it('go to a node with the same name after the whole cluster was killed', async () => {
+    using lab = await start();
+    for (const name of [A, B, C]) lab.cluster.crash(name, { silently: false });
+    await lab.join(C);
+    expect(await lab.all(C, 'add', 4_000)).toEqual(each(1));
+  });
+});
+
+describe('a cluster without faults', () => {
+  it('fails no call in a rolling deploy, and leaves no row behind', async () => {
+    using lab = await start([A, B]);
+    const { cluster } = lab;
+    await cluster.start('z@z.sim', { discovery: hosts([A, B, C], { interval: 1_000 }) });
+    let isOver = false;
+    const load = Promise.all(
+      KEYS.map(async (key) => {
+        for (let count = 1; !isOver; count += 1)
+          expect(await lab.call('z@z.sim', 'add', key, 2_000)).toBe(count);
+      }),
+    );
+    lab.db.latencyMs = () => 20;
+    for (const [next, old] of [
+      [C, A],
+      [A, B],
+    ]) {
+      await lab.join(next!);
+      await cluster.advance(2_000);
+      await cluster.run(cluster.node(old!).stop({ drain: 10_000 }));
+      await cluster.stop(old!);
+    }
+    isOver = true;
+    await cluster.run(load);
+    await cluster.stopAll();
+    expect(lab.db.table.rows).toEqual([]);
+  });
+
+  it('sends one renewal a second for 50 entities, beside entities with another storage', async () => {
+    using cluster = simulate(1, { record: false });
+    const db = Object.assign(new ArbiterDatabase(), { cluster });
+    const many = Array.from({ length: 49 }, (_, at) =>
+      entity(`kind${at}`, { state: {} }, () => ({ ping: () => at })),
+    );
+    const One = singleton('one', { state: {} }, () => ({ ping: () => 'one' }));
+    const Other = entity('other', { state: {}, storage: memory() }, () => ({ ping: () => 'other' }));
+    const node = await cluster.start(A, { entities: [...many, One, Other], storage: db.for(A) });
+    const pings = [
+      node.client(many[48]!('k')).ping(),
+      node.client(One()).ping(),
+      node.client(Other('k')).ping(),
+    ];
+    expect(await cluster.run(Promise.all(pings))).toEqual([48, 'one', 'other']);
+    await cluster.advance(2_500);
+    db.renewals = 0;
+    await cluster.advance(10_000);
+    expect(db.renewals).toBe(10);
+    db.isDown = true;
+    await cluster.advance(5_000);
+    expect(await cluster.run(node.client(Other('k')).ping())).toBe('other');
+  });
+});
