@@ -3,6 +3,9 @@ import { type ChildProcessWithoutNullStreams, execFile, execFileSync, spawn } fr
 import { promisify } from 'node:util';
 import { ip, within } from '../support/netns/ip.ts';
 
+/** `unheard` packets are dropped. `rejected` ones are answered with a TCP reset. */
+export type CutKind = 'unheard' | 'rejected';
+
 export class Network {
   readonly #id = `beamish-${process.pid}`;
   readonly #hosts: number;
@@ -29,8 +32,10 @@ export class Network {
       ip('-n', bridge, 'link', 'set', port, 'master', 'br0', 'up');
       this.#nft(host, 'add table inet chaos');
       this.#nft(host, 'add set inet chaos unheard { type ipv4_addr; }');
+      this.#nft(host, 'add set inet chaos rejected { type ipv4_addr; }');
       this.#nft(host, 'add chain inet chaos input { type filter hook input priority 0; }');
       this.#nft(host, 'add rule inet chaos input ip saddr @unheard drop');
+      this.#nft(host, 'add rule inet chaos input ip saddr @rejected ip protocol tcp reject with tcp reset');
     }
   }
 
@@ -67,23 +72,28 @@ export class Network {
     return (await promisify(execFile)(file, args)).stdout;
   }
 
-  /** Drops all packets from one host to another host. The other direction stays open. */
-  cut(from: number, to: number): void {
-    this.#change(from, to, 1);
+  /** Drops the packets from other hosts to a port of this host. */
+  block(host: number, port: number): void {
+    this.#nft(host, `add rule inet chaos input iifname eth0 tcp dport ${port} drop`);
+  }
+
+  /** Stops all packets from one host to another host. The other direction stays open. */
+  cut(from: number, to: number, kind: CutKind = 'unheard'): void {
+    this.#change(from, to, kind, 1);
   }
 
   /** Ends one cut. */
-  join(from: number, to: number): void {
-    this.#change(from, to, -1);
+  join(from: number, to: number, kind: CutKind = 'unheard'): void {
+    this.#change(from, to, kind, -1);
   }
 
-  #change(from: number, to: number, by: 1 | -1): void {
-    const direction = `${from} ${to}`;
+  #change(from: number, to: number, kind: CutKind, by: 1 | -1): void {
+    const direction = `${from} ${to} ${kind}`;
     const before = this.#cuts.get(direction) ?? 0;
     this.#cuts.set(direction, before + by);
     const isCut = before + by > 0;
     if (before > 0 === isCut) return;
-    this.#nft(to, `${isCut ? 'add' : 'delete'} element inet chaos unheard { ${this.address(from)} }`);
+    this.#nft(to, `${isCut ? 'add' : 'delete'} element inet chaos ${kind} { ${this.address(from)} }`);
   }
 
   #nft(host: number, command: string): void {

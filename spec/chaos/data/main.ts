@@ -14,9 +14,9 @@ import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
 import { mountDisk } from '../../support/netns/ip.ts';
 import { bundle, removeBundles } from '../bundle.ts';
+import { Database } from '../database.ts';
 import { Network } from '../network.ts';
 import { type Errand, problemOf, runErrand, silentAlarms } from './alarms.ts';
-import { startDatabase } from './database.ts';
 import { excuseFor, mayFail } from './excuses.ts';
 import { type FaultKind, Faults } from './faults.ts';
 import { type Call, type Problem, problemsOf } from './history.ts';
@@ -65,11 +65,11 @@ if (!(minutes > 0) || !Number.isInteger(seed))
 const say = (line: string): void => console.log(`${new Date().toISOString().slice(11, 19)} ${line}`);
 const random = new SeededRandom(seed);
 const network = new Network(PROGRAMS + 1);
-let endDatabase: (() => void) | undefined;
+let server: Database | undefined;
 let programs: Programs | undefined;
 process.once('exit', () => {
   programs?.close();
-  endDatabase?.();
+  server?.close();
   network.close();
   removeBundles();
 });
@@ -77,8 +77,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 
 network.open();
 for (const disk of Object.values(DISKS)) mountDisk(disk, '32m');
-endDatabase = await startDatabase(network, PROGRAMS);
-const database = endDatabase === undefined ? '' : network.address(PROGRAMS);
+server = await Database.create(network, PROGRAMS);
+const database = server === undefined ? '' : network.address(PROGRAMS);
 programs = new Programs(network, [
   database,
   process.execPath,

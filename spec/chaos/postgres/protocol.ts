@@ -1,0 +1,44 @@
+/** What the test and its nodes say to each other, as lines of JSON. */
+
+/** Milliseconds of `CLOCK_MONOTONIC`, which all processes of a machine share. */
+export const now = (): number => Number(process.hrtime.bigint() / 1_000n) / 1_000;
+
+export interface Request {
+  readonly key: string;
+  /** The number to add. Without it, the call only reads. */
+  readonly add?: number;
+  /** Also sets an alarm for this time since 1970. Its handler adds the negative number. */
+  readonly alarmMs?: number;
+  readonly options: { readonly timeout: number; readonly retry?: boolean; readonly idempotencyKey?: string };
+}
+
+export interface Result {
+  readonly startMs: number;
+  readonly endMs: number;
+  /** The whole list after the call. Undefined if the call failed. */
+  readonly numbers?: readonly number[];
+  /** The host that ran the method. */
+  readonly owner?: number;
+  readonly error?: string;
+  readonly mayHaveRun?: boolean;
+}
+
+export interface HandlerStart {
+  readonly key: string;
+  /** Unique among all processes of all nodes. */
+  readonly process: string;
+  readonly atMs: number;
+  readonly add: number | undefined;
+}
+
+/** `ready` asks for the status of `/ready`. */
+export interface ToNode {
+  readonly id: number;
+  readonly request: Request | 'ready';
+}
+
+export type FromNode =
+  | { readonly type: 'started'; readonly name: string }
+  | { readonly type: 'answer'; readonly id: number; readonly value: Result | number }
+  | { readonly type: 'handler'; readonly start: HandlerStart }
+  | { readonly type: 'problem'; readonly key: string; readonly text: string };
