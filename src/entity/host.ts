@@ -34,6 +34,7 @@ import { Deadlocks } from './routing/deadlocks.ts';
 import { doorOf } from './routing/door.ts';
 import { Router } from './routing/router.ts';
 import { Routes } from './routing/routes.ts';
+import { announce } from './states/users.ts';
 import { AlarmSearch } from './storage/alarm-search.ts';
 import type { Arbiter } from './storage/arbiter.ts';
 import { CopyKeeper, holderOf } from './storage/copy-keeper.ts';
@@ -97,6 +98,7 @@ export class Entities {
   /** Nodes that have not answered yet whether they host entities. */
   readonly #asked = new Set<string>();
   #left: (() => void) | undefined;
+  #endUse: (() => void) | undefined;
   #isDrained = false;
   #isStopped = false;
   #timer: TimerHandle | undefined;
@@ -455,6 +457,7 @@ export class Entities {
   // ---- Time ----
 
   start(): void {
+    this.#endUse = announce(this.#system, this.#options.definitions);
     for (const leases of this.#leases.values()) leases.start();
     if (this.#machine.isHost) this.#open();
   }
@@ -592,6 +595,7 @@ export class Entities {
 
   /** Called when the last process has ended. */
   async close(): Promise<void> {
+    this.#endUse?.();
     const close = async ({ name, storage }: HostedEntity): Promise<void> => {
       try {
         await storage?.close?.();

@@ -80,6 +80,12 @@ export class Database {
     return (await this.#pool.send([ISOLATION, settings, [sql, values]], waitMs + GRACE_MS, true)) as R[];
   }
 
+  /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */
+  async look<R = Row>(sql: string, values: readonly unknown[] = []): Promise<R[]> {
+    const settings: Statement = [SETTINGS, [Math.round(this.timeoutMs)]];
+    return (await this.#pool.send([settings, [sql, values]], this.timeoutMs + GRACE_MS, true)) as R[];
+  }
+
   get isPrepared(): boolean {
     return this.#isPrepared;
   }

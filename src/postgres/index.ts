@@ -13,8 +13,10 @@ import type { Strategy } from '../discovery/index.ts';
 import { appending } from '../entity/storage/appended.ts';
 import { ARBITER, type Arbiter } from '../entity/storage/arbiter.ts';
 import { REAL, type RealStorage, type Storage } from '../entity/storage/index.ts';
+import { inspectable } from '../entity/storage/reader.ts';
 import { Database } from './database.ts';
 import { Hosts } from './hosts.ts';
+import { inspectionIn } from './inspect.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
 import { searchIn } from './search.ts';
 import { States } from './states.ts';
@@ -56,7 +58,7 @@ export function postgres(
 function storageIn(database: Database): PostgresStorage {
   const states = new States(database);
   const hosts = new Hosts(database);
-  return appending<RealStorage & PostgresStorage & { readonly [ARBITER]: Arbiter }>({
+  const storage = appending<RealStorage & PostgresStorage & { readonly [ARBITER]: Arbiter }>({
     [REAL]: 'postgres()',
     [ARBITER]: hosts.arbiter,
     place: database.place,
@@ -70,4 +72,5 @@ function storageIn(database: Database): PostgresStorage {
       await database.close();
     },
   });
+  return inspectable(storage, inspectionIn(database, states));
 }

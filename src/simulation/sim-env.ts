@@ -1,3 +1,4 @@
+import { watchLife } from '../entity/states/users.ts';
 import { hostOf } from '../node-name.ts';
 import type { Env, Resolver, StopSignals } from '../platform/index.ts';
 import { EscapeError } from './escapes.ts';
@@ -127,6 +128,7 @@ export function simEnv(network: SimNetwork, nodeName: string, options: SimEnvOpt
     ...(options.stopSignals && { stopSignals: options.stopSignals }),
   };
   owner.around = options.around;
+  watchLife(owner.clock, () => owner.isAlive);
   const guest: Guest = {
     name: nodeName,
     env,

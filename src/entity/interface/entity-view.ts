@@ -86,6 +86,8 @@ export interface KeysPage {
 }
 
 interface KeyHere {
+  /** For `beamish states`. Empty if only nodes keep the states, and undefined if the place has no name. */
+  readonly place?: string | undefined;
   readonly isOwner: boolean;
   readonly since: number | undefined;
   readonly hasLease: boolean;
@@ -219,6 +221,7 @@ export class EntityView {
     const { members, onPartition } = hosted.definition.options;
     const behaviour = hosted.behaviourOf(key);
     return {
+      place: hosted.hasPlace ? hosted.definition.options.storage!.place : '',
       isOwner: hosted.owns(key),
       since: behaviour?.hasBegun ? behaviour.startedAtMs : undefined,
       hasLease: system.clock.nowMs() < hosted.leaseMs && hosted.mayOpen(key),

@@ -18,10 +18,15 @@ export function copiesReader(ask: AskHosts): Reader {
   const codec = new StateCodec();
   const due = async (shard: number, until: number): Promise<string[]> =>
     (await ask('due', [shard, until])).flat() as string[];
+  const dueShards = async (until: number): Promise<number[]> => {
+    // Earlier releases answer with an array of keys.
+    const answers = (await ask('due', [0, until, true])) as { readonly shards?: readonly number[] }[];
+    return [...new Set(answers.flatMap(({ shards }) => shards ?? [...Array(shardsOf(false)).keys()]))];
+  };
   return {
     keys: async ({ entity, withAbsent }) => {
       const saved = (await ask('keys', [''])).flat() as string[];
-      const waking = withAbsent ? await keysWithAlarms({ due }, shardsOf(false)) : [];
+      const waking = withAbsent ? await keysWithAlarms({ due, dueShards }, shardsOf(false)) : [];
       return [...new Set([...saved, ...waking])].filter((key) => isOf(entity, key));
     },
     read: async (key) => {

@@ -53,6 +53,8 @@ export interface Command {
   readonly summary: string;
   /** The arguments in the usage line: `NODE PROCESS METHOD [JSON…]`. */
   readonly synopsis: string;
+  /** What the shell offers as the first argument. */
+  readonly words?: readonly string[];
   readonly minArguments: number;
   readonly maxArguments: number;
   readonly flags: Readonly<Record<string, Flag>>;

@@ -8,6 +8,7 @@ export function completion(commands: () => readonly Command[]): Command {
     name: 'completion',
     summary: 'Prints a script for your shell that completes commands, flags and nodes.',
     synopsis: 'bash|zsh|fish',
+    words: Object.keys(SCRIPTS),
     minArguments: 1,
     maxArguments: 1,
     flags: {},
@@ -41,6 +42,12 @@ function takesNode(commands: readonly Command[]): string {
     .join('|');
 }
 
+function wordsOf(commands: readonly Command[]): (readonly [name: string, words: string])[] {
+  return commands.flatMap(({ name, words }) =>
+    words === undefined ? [] : [[name, words.join(' ')] as const],
+  );
+}
+
 function bash(commands: readonly Command[]): string[] {
   return [
     'beamish_complete() {',
@@ -54,7 +61,7 @@ function bash(commands: readonly Command[]): string[] {
     '  elif [ "$COMP_CWORD" -eq 2 ]; then',
     `    case \${COMP_WORDS[1]} in`,
     `      ${takesNode(commands)}) words=$(${NODES}) ;;`,
-    '      completion) words="bash zsh fish" ;;',
+    ...wordsOf(commands).map(([name, words]) => `      ${name}) words="${words}" ;;`),
     '    esac',
     '  fi',
     '  COMPREPLY=($(compgen -W "$words" -- "$current"))',
@@ -82,7 +89,7 @@ function zsh(commands: readonly Command[]): string[] {
     '  elif (( CURRENT == 3 )); then',
     '    case $words[2] in',
     `      ${takesNode(commands)}) compadd -- \${(f)"$(${NODES})"} ;;`,
-    '      completion) compadd bash zsh fish ;;',
+    ...wordsOf(commands).map(([name, words]) => `      ${name}) compadd ${words} ;;`),
     '    esac',
     '  else',
     '    _files',
@@ -104,7 +111,9 @@ function fish(commands: readonly Command[]): string[] {
   const nodes = takesNode(commands).replaceAll('|', ' ');
   lines.push(
     `complete -c beamish -n '__fish_seen_subcommand_from ${nodes}' -a '(${NODES})'`,
-    "complete -c beamish -n '__fish_seen_subcommand_from completion' -a 'bash zsh fish'",
+    ...wordsOf(commands).map(
+      ([name, words]) => `complete -c beamish -n '__fish_seen_subcommand_from ${name}' -a '${words}'`,
+    ),
     "complete -c beamish -n '__fish_seen_subcommand_from start' -l load -r -F",
   );
   return lines;

@@ -38,7 +38,7 @@ export async function loadModule(file: string): Promise<LoadedModule> {
   return { actors, entities, setup };
 }
 
-async function importFile(file: string): Promise<Record<string, unknown>> {
+export async function importFile(file: string): Promise<Record<string, unknown>> {
   try {
     return (await import(pathToFileURL(resolve(file)).href)) as Record<string, unknown>;
   } catch (error) {

@@ -17,6 +17,7 @@ import { ping } from './ping.ts';
 import { ps } from './ps.ts';
 import { send } from './send.ts';
 import { start } from './start.ts';
+import { states } from './states.ts';
 import { drain, stop } from './stop.ts';
 import { top } from './top.ts';
 import { trace } from './trace.ts';
@@ -33,6 +34,7 @@ export const COMMANDS: readonly Command[] = [
   names,
   groups,
   entities,
+  states,
   nodes,
   ping,
   call,

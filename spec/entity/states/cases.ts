@@ -1,0 +1,229 @@
+/** What `states()` does with each storage that it can change. */
+import { expect, it } from 'vitest';
+import {
+  atom,
+  entity,
+  memory,
+  type Node,
+  OptionsError,
+  type Storage,
+  singleton,
+  states,
+  tuple,
+} from '../../../src/index.ts';
+import { Nodes } from '../../support/nodes.ts';
+
+export const LONG_KEY = `Как приготовить борщ/${'x'.repeat(300)}\0\n`;
+export const RICH = { at: new Date(5), big: 2n ** 70n, map: new Map([[1, tuple(atom('ok'))]]) };
+const FAR = 4_102_444_800_000;
+
+/** Version 2 has no `upgrade`, so a state that has lost its version cannot start. */
+export function cartNamed(name: string, rung: string[] = []) {
+  return entity(name, { state: { items: [] as unknown[] }, version: 2 }, (self, key) => {
+    const [added, other] = [self.feed('added', { keep: 2 }), self.feed('other')];
+    self.onAlarm(() => void rung.push(key));
+    return {
+      add: (item: unknown) => {
+        added.push(item);
+        other.push(0);
+        return self.state.items.push(item);
+      },
+      items: () => self.state.items,
+      added: () => added.state().events,
+      remind: (at: number, alarm: string) => self.alarm(at, alarm),
+      remove: async () => {
+        await self.remove();
+        return 'removed';
+      },
+      pid: () => self.pid,
+    };
+  });
+}
+
+export const Cart = cartNamed('cart');
+export const Till = singleton('till', { state: { sum: 0 } }, (self) => ({
+  add: () => (self.state.sum += 1),
+}));
+
+export async function withNode(
+  storage: Storage,
+  entities: readonly (typeof Cart | typeof Till)[],
+  work: (node: Node) => Promise<unknown>,
+): Promise<void> {
+  const nodes = await Nodes.open();
+  try {
+    await work(await nodes.start({ entities: [...entities], storage }));
+  } finally {
+    await nodes.close();
+  }
+}
+
+/** Saves `cart/ada`, `cart/LONG_KEY` and `till`, and removes `cart/gone`. */
+export async function fill(node: Node): Promise<void> {
+  for (const item of ['tea', 'milk']) await node.call(Cart('ada'), 'add', item);
+  await node.client(Cart('ada'), { idempotencyKey: 'third' }).add('jam');
+  await node.call(Cart('ada'), 'remind', FAR, 'later');
+  await node.call(Cart(LONG_KEY), 'add', 'beets');
+  await node.client(Cart('gone'), { idempotencyKey: 'once' }).add('x');
+  await node.call(Cart('gone'), 'remove');
+  await node.call(Cart('only read'), 'items');
+  await node.call(Till(), 'add');
+}
+
+export const ADA = {
+  state: { items: ['tea', 'milk', 'jam'] },
+  version: 2,
+  alarms: [{ name: 'later', at: FAR }],
+  feeds: [
+    { name: 'added', events: 2 },
+    { name: 'other', events: 3 },
+  ],
+  idempotencyKeys: 1,
+};
+export const done = (copied: number, unchanged = 0) => ({ copied, unchanged, conflicts: [], failed: [] });
+
+let filled: Promise<Storage> | undefined;
+
+/** Nobody changes it. */
+export function shop(): Promise<Storage> {
+  const storage = memory();
+  filled ??= withNode(storage, [Cart, Till], fill).then(() => storage);
+  return filled;
+}
+
+/** Makes the alarm of each key overdue, without a node that could ring it. */
+async function makeOverdue(storage: Storage, keys: readonly string[]): Promise<void> {
+  for (const key of keys) {
+    const { state, token } = await storage.open(key);
+    await storage.save(key, { ...(state as object), alarms: { now: 1 } }, token, {
+      shard: 0,
+      alarm: undefined,
+    });
+  }
+}
+
+/** @param make - returns a new, empty storage */
+export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): void {
+  const entities = isBuiltIn ? undefined : ['cart', 'till'];
+  const copied = async (): Promise<Storage> => {
+    const storage = make();
+    expect(await states(await shop()).copy(storage)).toEqual(done(4));
+    return storage;
+  };
+
+  it('a copy into it and out of it keeps versions, feeds, idempotency keys and singletons', async () => {
+    const back = memory();
+    expect(await states(await copied()).copy(back, { entities })).toEqual(done(4));
+    expect(await states(back).show('cart/ada')).toEqual(ADA);
+    await withNode(back, [Cart, Till], async (node) => {
+      expect(await node.client(Cart('ada'), { idempotencyKey: 'third' }).add('jam')).toBe(3);
+      expect(await node.call(Cart('ada'), 'added')).toEqual(['milk', 'jam']);
+      expect(await node.client(Cart('gone'), { idempotencyKey: 'once' }).add('x')).toBe(1);
+      expect(await node.call(Cart('gone'), 'items')).toEqual([]);
+      expect(await node.call(Cart(LONG_KEY), 'items')).toEqual(['beets']);
+      expect(await node.call(Till(), 'add')).toBe(2);
+    });
+  });
+
+  it('alarms ring under the new name of an entity, without a call', async () => {
+    const [source, storage, rung] = [memory(), make(), [] as string[]];
+    await states(await shop()).copy(source);
+    await makeOverdue(source, ['cart/ada', `cart/${LONG_KEY}`]);
+    await states(source).copy(storage);
+    expect(await states(storage).copy(storage, { entities: ['cart'], as: 'shopping.Cart' })).toEqual(done(3));
+    const Renamed = cartNamed('shopping.Cart', rung);
+    await withNode(storage, [Renamed], async (node) => {
+      await expect.poll(() => rung.toSorted()).toEqual(['ada', LONG_KEY]);
+      expect(await node.client(Renamed('ada'), { idempotencyKey: 'third' }).add('jam')).toBe(3);
+      expect(await node.call(Renamed('ada'), 'added')).toEqual(['milk', 'jam']);
+    });
+  });
+
+  it('a second copy skips what is there, and replaces other states only with overwrite', async () => {
+    const [source, storage] = [states(await shop()), await copied()];
+    expect(await source.copy(storage)).toEqual(done(0, 4));
+    await states(storage).put('cart/ada', { items: ['newer'] });
+    expect(await source.copy(storage)).toEqual({ ...done(0, 3), conflicts: ['cart/ada'] });
+    expect((await states(storage).show('cart/ada'))?.state).toEqual({ items: ['newer'] });
+    expect(await source.copy(storage, { overwrite: true })).toEqual(done(1, 3));
+    expect(await states(storage).show('cart/ada')).toEqual(ADA);
+  });
+
+  it('put keeps all but the state, and remove deletes all', async () => {
+    const saved = states(await copied());
+    await saved.put('cart/ada', { items: [] });
+    expect(await saved.show('cart/ada')).toEqual({ ...ADA, state: { items: [] } });
+    expect(await saved.show('cart/gone')).toBeUndefined();
+    await saved.put('cart/gone', { items: [1] }, { version: 3 });
+    expect(await saved.show('cart/gone')).toMatchObject({ version: 3, idempotencyKeys: 1 });
+    expect([await saved.remove('cart/ada'), await saved.remove('cart/ada')]).toEqual([1, 0]);
+    await saved.put('cart/ada', null);
+    expect(await saved.show('cart/ada')).toEqual({
+      state: null,
+      version: 1,
+      alarms: [],
+      feeds: [],
+      idempotencyKeys: 0,
+    });
+    expect(await saved.remove('cart')).toBe(0);
+    expect(await saved.remove('cart', { all: true })).toBe(3);
+    expect(await saved.list('cart')).toEqual([]);
+    expect((await saved.show('till'))?.state).toEqual({ sum: 1 });
+    expect(await saved.remove('till')).toBe(1);
+  });
+
+  it('changes are refused while a node hosts the entity, and reads do not disturb it', async () => {
+    const storage = await copied();
+    const saved = states(storage);
+    await withNode(storage, [Cart], async (node) => {
+      const pid = await node.call(Cart('ada'), 'pid');
+      const refusal = `${node.name} hosts cart`;
+      await expect(saved.put('cart/bob', {})).rejects.toThrow(refusal);
+      await expect(saved.remove('cart/ada')).rejects.toThrow(OptionsError);
+      await expect(states(await shop()).copy(storage)).rejects.toThrow(refusal);
+      await saved.put('till', { sum: 7 });
+      if (isBuiltIn) {
+        expect(await saved.list()).toEqual(['cart/ada', `cart/${LONG_KEY}`, 'till']);
+        expect(await saved.show('cart/ada')).toEqual(ADA);
+        expect(await saved.copy(memory())).toEqual(done(4));
+      } else {
+        await expect(saved.show('cart/ada')).rejects.toThrow(refusal);
+        await expect(saved.copy(memory(), { entities })).rejects.toThrow(refusal);
+      }
+      expect(await node.call(Cart('ada'), 'add', 'more')).toBe(4);
+      expect(await node.call(Cart('ada'), 'pid')).toBe(pid);
+    });
+    expect(await saved.remove('cart/ada')).toBe(1);
+  });
+
+  if (isBuiltIn)
+    it('values that JSON lacks stay, and the marks of hosts are no states', async () => {
+      const storage = make();
+      const { token } = await storage.open('beamish.place.cart');
+      await storage.save('beamish.place.cart', 'mark', token, { shard: 0, alarm: undefined });
+      for (const key of ['cart/a', 'carts/a', 'cart.x', 'car/a']) await states(storage).put(key, RICH);
+      expect(await states(storage).list('cart')).toEqual(['cart/a']);
+      expect(await states(storage).list()).toEqual(['car/a', 'cart.x', 'cart/a', 'carts/a']);
+      expect((await states(storage).show('cart/a'))?.state).toStrictEqual(RICH);
+    });
+}
+
+/** @param damage - makes the value of `cart/ada` unreadable */
+export async function expectRepair(storage: Storage, damage: () => unknown): Promise<void> {
+  const saved = states(storage);
+  await states(await shop()).copy(storage);
+  await damage();
+  expect(await saved.list('cart')).toContain('cart/ada');
+  await expect(saved.show('cart/ada')).rejects.toThrow('cannot read cart/ada');
+  const failed = [{ key: 'cart/ada', error: expect.stringContaining('cannot read') }];
+  expect(await saved.copy(memory())).toEqual({ ...done(3), failed });
+  await expect(saved.put('cart/ada', { items: [] })).rejects.toThrow('use the option repair');
+  await saved.put('cart/ada', { items: [] }, { repair: true, version: 2 });
+  await withNode(storage, [Cart], async (node) => {
+    expect(await node.client(Cart('ada'), { idempotencyKey: 'third' }).add('jam')).toBe(1);
+  });
+  expect(await saved.show('cart/ada')).toMatchObject({ alarms: [], feeds: [{ events: 1 }, { events: 1 }] });
+  await damage();
+  expect(await saved.remove('cart/ada')).toBe(1);
+  expect(await saved.show('cart/ada')).toBeUndefined();
+}

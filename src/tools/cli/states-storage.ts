@@ -1,0 +1,53 @@
+/** Makes a storage from an argument of `beamish states`. */
+import { files, type Storage, sqlite } from '../../index.ts';
+import { checkStorage, copiesAt } from '../inspect/states.ts';
+import { withClient } from './client.ts';
+import type { Input } from './command.ts';
+import { UsageError } from './errors.ts';
+import { importFile } from './load.ts';
+
+export const isPostgresUrl = (text: string): boolean => /^postgres(?:ql)?:\/\//.test(text);
+
+/** @param table - of the storage in `examples/`, from which the states are read instead of a schema */
+export async function withStorage<T>(
+  input: Input,
+  text: string,
+  table: string | undefined,
+  work: (storage: Storage) => Promise<T>,
+): Promise<T> {
+  const [, kind, rest = ''] = /^(files|sqlite|copies):(.+)$/s.exec(text) ?? [];
+  if (kind === 'files') return await work(files(rest));
+  if (kind === 'sqlite') return await work(sqlite(rest));
+  if (kind === 'copies') return await withClient(input, rest, async (client) => work(await copiesAt(client)));
+  if (isPostgresUrl(text)) return await work(await postgresAt(text, input.text('schema'), table));
+  if (/\.[cm]?[jt]s$/.test(text) && !text.includes('://')) return await work(await exportedBy(text));
+  // A mistyped URL or a connection string may have a password.
+  const got = /[:=@]/.test(text) ? 'something else' : JSON.stringify(text);
+  throw new UsageError(
+    `states: expected a storage: files:FOLDER, sqlite:FILE, postgres://…, copies:NODE or MODULE.js, got ${got}`,
+  );
+}
+
+/** Only this loads `pg`, which is an optional dependency. */
+async function postgresAt(
+  url: string,
+  schema: string | undefined,
+  table: string | undefined,
+): Promise<Storage> {
+  const missing = (error: unknown): never => {
+    if (!/Cannot find (?:package|module) ['"]pg['"]/.test(String(error))) throw error;
+    throw new Error('a postgres:// URL needs the package pg. Run: npm install pg');
+  };
+  if (table !== undefined)
+    return (await import('../../postgres/example-table.ts').catch(missing)).exampleTable(url, table);
+  return (await import('../../postgres/index.ts').catch(missing)).postgres(url, { schema });
+}
+
+async function exportedBy(file: string): Promise<Storage> {
+  const exports = await importFile(file);
+  try {
+    return checkStorage(file, (exports.storage ?? exports.default) as Storage);
+  } catch {
+    throw new UsageError(`${file} exports no storage. Write: export const storage = yourStorage(…)`);
+  }
+}

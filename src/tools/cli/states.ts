@@ -1,0 +1,258 @@
+/** `beamish states`: the methods of `states()` as commands. */
+import { readFile } from 'node:fs/promises';
+import { buffer as readAll } from 'node:stream/consumers';
+import { isDeepStrictEqual } from 'node:util';
+import type { CopyReport, States, Storage, StoredState } from '../../index.ts';
+import { entityOf, fromJson, statesIn, toJson } from '../inspect/states.ts';
+import { CLIENT_FLAGS } from './client.ts';
+import type { Command, Flag, Input, Io } from './command.ts';
+import { messageOf, UsageError } from './errors.ts';
+import { print, printable, table } from './output.ts';
+import { checkNodes } from './states-hosts.ts';
+import { isPostgresUrl, withStorage } from './states-storage.ts';
+
+const PROGRESS_MS = 1_000;
+/** Without `--json`, `copy` names at most this many keys of each kind. */
+const NAMED_KEYS = 20;
+
+const OWN_FLAGS = {
+  as: { type: 'string', value: 'NAME', help: 'copy: give the entity this name' },
+  overwrite: { type: 'boolean', help: 'copy: replace different states in the target' },
+  all: { type: 'boolean', help: 'remove: delete all keys of an entity' },
+  repair: { type: 'boolean', help: 'put: replace a value that cannot be read, without its alarms and feeds' },
+  table: {
+    type: 'string',
+    value: 'NAME',
+    help: 'list, show, copy: read this table of the example storage for PostgreSQL, such as entities',
+  },
+} as const satisfies Record<string, Flag>;
+
+interface Context {
+  readonly input: Input;
+  readonly io: Io;
+  readonly storage: Storage;
+  readonly saved: States;
+  /** The arguments after the storage. */
+  readonly args: readonly string[];
+}
+
+interface Action {
+  readonly synopsis: string;
+  readonly summary: string;
+  /** The fewest and the most arguments after the storage. */
+  readonly count: readonly [number, number];
+  readonly flags: readonly (keyof typeof OWN_FLAGS)[];
+  run(context: Context): Promise<void>;
+}
+
+const ACTIONS: Readonly<Record<string, Action>> = {
+  list: {
+    synopsis: 'STORAGE [ENTITY]',
+    summary: 'lists the entities, or the keys of one',
+    count: [0, 1],
+    flags: ['table'],
+    run: list,
+  },
+  show: {
+    synopsis: 'STORAGE ENTITY/KEY',
+    summary: 'prints the state as JSON, with its version, alarms and feeds',
+    count: [1, 1],
+    flags: ['table'],
+    run: show,
+  },
+  put: {
+    synopsis: 'STORAGE ENTITY/KEY FILE',
+    summary: 'saves "state" and "version" from a FILE that show has printed. - is stdin',
+    count: [2, 2],
+    flags: ['repair'],
+    run: put,
+  },
+  remove: {
+    synopsis: 'STORAGE ENTITY/KEY',
+    summary: 'deletes the key with its alarms, feeds and idempotency keys',
+    count: [1, 1],
+    flags: ['all'],
+    run: remove,
+  },
+  copy: {
+    synopsis: 'FROM TO [ENTITY…]',
+    summary: 'copies these entities, or all. After an interruption, run it again',
+    count: [1, Number.POSITIVE_INFINITY],
+    flags: ['as', 'overwrite', 'table'],
+    run: copy,
+  },
+};
+
+export const states: Command = {
+  name: 'states',
+  summary: 'Lists, shows, repairs, removes and copies the saved states of entities.',
+  synopsis: 'ACTION STORAGE […]',
+  words: Object.keys(ACTIONS),
+  minArguments: 1,
+  maxArguments: Number.POSITIVE_INFINITY,
+  flags: {
+    ...OWN_FLAGS,
+    schema: { type: 'string', value: 'NAME', help: 'schema of a postgres:// URL (default: beamish)' },
+    node: { type: 'string', value: 'NODE', multiple: true, help: 'also ask the cluster of this node' },
+    ignore: { type: 'string', value: 'NODE', multiple: true, help: 'this node does not use the storage' },
+    ...CLIENT_FLAGS,
+    timeout: {
+      ...CLIENT_FLAGS.timeout,
+      help: 'longest time to wait for a node, in milliseconds (default: 5000)',
+    },
+  },
+  notes: [
+    ...Object.entries(ACTIONS).map(
+      ([name, { synopsis, summary }]) => `  ${`${name} ${synopsis}`.padEnd(29)}${summary}`,
+    ),
+    '',
+    'A storage is files:FOLDER, sqlite:FILE, a postgres:// URL, copies:NODE (read only), or a MODULE.js that exports `storage`.',
+    'The key of a singleton is its name.',
+    'Changes are refused while a node hosts the entity. PostgreSQL knows its nodes. For other storages, the command asks the nodes of this machine, those of --node, and their clusters.',
+  ],
+  async run(input, io) {
+    const [name = '', text = '', ...args] = input.positionals;
+    const action = checked(name, input);
+    await withStorage(input, text, input.text('table'), (storage) => {
+      const saved = statesIn(storage, (changed, entities) => checkNodes(input, changed, entities));
+      return action.run({ input, io, storage, saved, args });
+    });
+  },
+};
+
+/** No error repeats an argument, because it may be a URL with a password in the wrong place. */
+function checked(name: string, input: Input): Action {
+  if (!Object.hasOwn(ACTIONS, name))
+    throw new UsageError(`states: the first argument must be one of ${Object.keys(ACTIONS).join(', ')}`);
+  const action = ACTIONS[name]!;
+  const args = input.positionals.slice(1);
+  const storages = args.slice(0, name === 'copy' ? 2 : 1);
+  const [fewest, most] = action.count;
+  if (args.length - 1 < fewest || args.length - 1 > most || args.slice(storages.length).some(isPostgresUrl))
+    throw new UsageError(`states: usage: beamish states ${name} ${action.synopsis} [flags]`);
+  for (const flag of Object.keys(OWN_FLAGS) as (keyof typeof OWN_FLAGS)[])
+    if ((input.on(flag) || input.text(flag) !== undefined) && !action.flags.includes(flag))
+      throw new UsageError(`states: ${name} has no flag --${flag}`);
+  if (input.text('as') !== undefined && args.length !== 3)
+    throw new UsageError(
+      'states: --as needs exactly one ENTITY: beamish states copy FROM TO cart --as basket',
+    );
+  const hasTable = input.text('table') !== undefined;
+  if (hasTable && !isPostgresUrl(storages[0]!))
+    throw new UsageError('states: --table needs a postgres:// URL as the first storage');
+  if (input.text('schema') !== undefined && !storages.slice(hasTable ? 1 : 0).some(isPostgresUrl))
+    throw new UsageError('states: --schema needs a postgres:// URL that is not read with --table');
+  return action;
+}
+
+async function list({ input, io, saved, args: [entity] }: Context): Promise<void> {
+  const keys = await saved.list(entity);
+  if (keys.length === 0 && !input.on('json')) return io.err('beamish: no states');
+  if (entity !== undefined) return print(input, io, keys, (all) => all.map(printable));
+  const counts = new Map<string, number>();
+  for (const name of keys.map(entityOf)) counts.set(name, (counts.get(name) ?? 0) + 1);
+  const rows = Array.from(counts, ([name, count]) => ({ entity: name, keys: count }));
+  const cells = rows.map((row) => [printable(row.entity), row.keys]);
+  print(input, io, rows, () => table(['entity', 'keys'], cells));
+}
+
+function documentOf({
+  state,
+  version,
+  alarms,
+  feeds,
+  idempotencyKeys,
+}: StoredState): Record<string, unknown> {
+  const times = alarms.map(({ name, at }) => ({ name, at: new Date(at).toJSON() }));
+  return { state: toJson(state), version, alarms: times, feeds, idempotencyKeys };
+}
+
+const noState = ({ storage }: Context, key: string): Error =>
+  new Error(
+    `${printable(key)} has no state in ${storage.place ?? 'the storage'}. To see the keys, run: beamish states list STORAGE ${printable(entityOf(key))}`,
+  );
+
+async function show(context: Context): Promise<void> {
+  const { input, io, saved, args } = context;
+  const found = await saved.show(args[0]!);
+  if (found === undefined) throw noState(context, args[0]!);
+  print(input, io, documentOf(found), (document) => JSON.stringify(document, null, 2).split('\n'));
+}
+
+const KEPT_FIELDS = ['alarms', 'feeds', 'idempotencyKeys'];
+
+async function readDocument(file: string): Promise<Record<string, unknown>> {
+  try {
+    const bytes = file === '-' ? await readAll(process.stdin) : await readFile(file);
+    // PowerShell redirects output as UTF-16. The decoder drops a byte order mark.
+    const decoder = new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : 'utf-8', { fatal: true });
+    const document: Record<string, unknown> = JSON.parse(decoder.decode(bytes)) ?? {};
+    const known = ['state', 'version', ...KEPT_FIELDS];
+    if (!Object.hasOwn(document, 'state') || Object.keys(document).some((name) => !known.includes(name)))
+      throw new Error(`expected { "state": … } with no other fields than ${known.join(', ')}`);
+    return { ...document, state: fromJson(document.state) };
+  } catch (error) {
+    throw new UsageError(`states: cannot use ${file === '-' ? 'stdin' : file}: ${messageOf(error)}`);
+  }
+}
+
+async function put({ input, io, saved, args: [key = '', file = ''] }: Context): Promise<void> {
+  const given = await readDocument(file);
+  await saved.put(key, given.state, { version: given.version as number, repair: input.on('repair') });
+  const stored = documentOf((await saved.show(key))!);
+  for (const field of KEPT_FIELDS)
+    if (field in given && !isDeepStrictEqual(given[field], stored[field]))
+      io.err(`beamish: put does not change "${field}". The key has ${JSON.stringify(stored[field])}`);
+  const { version } = stored;
+  print(input, io, { key, version }, () => [`saved ${printable(key)} with version ${version}`]);
+}
+
+async function remove(context: Context): Promise<void> {
+  const { input, io, saved, args } = context;
+  const [key = ''] = args;
+  const all = input.on('all');
+  const removed = await saved.remove(key, { all });
+  if (removed === 0 && !all && key === entityOf(key))
+    throw new Error(`there is no singleton ${printable(key)}. To remove all keys of an entity, add --all`);
+  if (removed === 0) throw noState(context, key);
+  print(input, io, { removed }, () => [`removed ${keysText(removed)}`]);
+}
+
+const keysText = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
+
+async function copy({ input, io, saved, args: [to = '', ...entities] }: Context): Promise<void> {
+  const stop = new AbortController();
+  let shownMs = performance.now();
+  const options = {
+    entities: entities.length > 0 ? entities : undefined,
+    as: input.text('as'),
+    overwrite: input.on('overwrite'),
+    signal: stop.signal,
+    onProgress: ({ done, total }: { readonly done: number; readonly total: number }): void => {
+      if (performance.now() - shownMs < PROGRESS_MS) return;
+      shownMs = performance.now();
+      io.err(`${done} of ${keysText(total)}`);
+    },
+  };
+  const forget = io.onStop(() => stop.abort(new Error('the copy was interrupted. To go on, run it again')));
+  const report = await withStorage(input, to, undefined, (target) => saved.copy(target, options)).finally(
+    forget,
+  );
+  print(input, io, report, reportLines);
+  const { conflicts, failed } = report;
+  if (conflicts.length + failed.length === 0) return;
+  const advice = conflicts.length > 0 ? '. To replace the states in the target, add --overwrite' : '';
+  throw new Error(`the copy lacks ${keysText(conflicts.length + failed.length)}${advice}`);
+}
+
+function reportLines({ copied, unchanged, conflicts, failed }: CopyReport): string[] {
+  const some = (lines: readonly string[]): string[] => [
+    ...lines.slice(0, NAMED_KEYS),
+    ...(lines.length > NAMED_KEYS ? [`and ${lines.length - NAMED_KEYS} more, which --json lists`] : []),
+  ];
+  return [
+    `copied ${keysText(copied)}${unchanged > 0 ? `, and the target had ${unchanged} already` : ''}`,
+    ...some(conflicts.map((key) => `${printable(key)} has another state in the target`)),
+    ...some(failed.map(({ key, error }) => `${printable(key)} has failed: ${printable(error)}`)),
+  ];
+}

@@ -1,0 +1,68 @@
+/** What `beamish states` needs beside the public API: JSON for states, and the answers of hosts. */
+import { ENTITIES } from '../../entity/host.ts';
+import type { EntitiesSnapshot, NodeAnswer } from '../../entity/interface/entity-view.ts';
+import { COPIES_ARE_READ_ONLY, copiesReader } from '../../entity/storage/copies-reader.ts';
+import type { Storage } from '../../entity/storage/index.ts';
+import { onlyReadable } from '../../entity/storage/reader.ts';
+import type { Node } from '../../node.ts';
+import { at } from '../../process/index.ts';
+import { Inspector } from './index.ts';
+
+export { checkStorage } from '../../entity/interface/entity.ts';
+export { statesIn } from '../../entity/states/index.ts';
+export { fromJson, toJson } from '../../entity/states/json.ts';
+export { entityOf } from '../../entity/storage/reader.ts';
+
+/** A temporary node that is connected to `peer`. */
+interface Asker {
+  readonly node: Node;
+  readonly peer: string;
+  readonly timeoutMs: number;
+}
+
+export interface Hosting {
+  readonly node: string;
+  readonly entities: readonly string[];
+  /** Why the node has not said what it hosts. */
+  readonly error: string | undefined;
+}
+
+/** Returns the nodes of the peer's cluster that host entities, or may. */
+export async function hostings({ node, peer, timeoutMs }: Asker): Promise<Hosting[]> {
+  const inspector = new Inspector(node, timeoutMs);
+  await inspector.summary(peer);
+  if (inspector.isErlang(peer)) return [];
+  const limit = { timeout: timeoutMs };
+  const answers = await node.rpc<NodeAnswer<EntitiesSnapshot>[]>(peer, 'beamish', 'entities', [], limit);
+  return answers
+    .map(({ node: name, answer, error }) => ({
+      node: name,
+      entities: Object.keys(answer?.hosted ?? {}),
+      error,
+    }))
+    .filter((one) => one.node !== node.name && (one.entities.length > 0 || one.error !== undefined));
+}
+
+const askHost = ({ node, timeoutMs }: Asker, host: string, method: string, ...args: unknown[]) =>
+  node.client<Record<string, (...all: unknown[]) => unknown>>(at(host, ENTITIES), { timeout: timeoutMs })[
+    method
+  ]!(...args);
+
+/** Where the peer keeps an entity. Empty if only nodes have its states, and undefined if it does not say. */
+export async function placeOf(asker: Asker, entity: string): Promise<string | undefined> {
+  const answer = await askHost(asker, asker.peer, 'keyHere', entity, '');
+  return (answer as { readonly place?: string } | undefined)?.place;
+}
+
+/** The states that `copies()` has in the peer's cluster. A read fails unless all hosts answer. */
+export async function copiesAt(asker: Asker): Promise<Storage> {
+  const hosts = await hostings(asker);
+  const silent = hosts.find(({ error }) => error !== undefined);
+  if (silent !== undefined)
+    throw new Error(`${silent.node} may have states, and cannot be asked: ${silent.error}. Try again`);
+  if (hosts.length === 0) throw new Error(`no node in the cluster of ${asker.peer} hosts entities`);
+  const reader = copiesReader((method, args) =>
+    Promise.all(hosts.map(({ node }) => askHost(asker, node, 'copies', method, args))),
+  );
+  return onlyReadable(`copies() of ${asker.peer}`, COPIES_ARE_READ_ONLY, () => reader);
+}
