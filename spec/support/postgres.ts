@@ -1,9 +1,9 @@
 /** A real PostgreSQL server and a real PgBouncer, each in a temporary folder and at a free port. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { postgresFolder } from './needs.ts';
@@ -66,7 +66,8 @@ export class PostgresServer {
 
   private constructor(port: number, { settings, bin = postgresFolder()! }: ServerOptions) {
     this.port = port;
-    this.bin = bin;
+    // The folder may have links to only some of the programs.
+    this.bin = dirname(realpathSync(join(bin, 'postgres')));
     this.url = this.urlOf('postgres');
     const all = { listen_addresses: '127.0.0.1', port, fsync: 'off', ...settings };
     this.#settings = Object.entries(all).flatMap(([name, value]) => ['-c', `${name}=${value}`]);

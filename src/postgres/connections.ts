@@ -5,12 +5,13 @@ import { RoundTrip, type Row, type Statement } from './statement.ts';
 
 export const ignore = (): void => {};
 
-class Late extends Error {}
+/** A connection that the server has closed fails within this time. */
+const STALE_MS = 500;
 
 /** Rejects after `timeoutMs`, but only when the program has read what has arrived by then. */
 function within<T>(work: Promise<T>, timeoutMs: number, what: string): Promise<T> {
   return new Promise((resolve, reject) => {
-    const late = (): void => reject(new Late(`${what} within ${Math.round(timeoutMs)} ms`));
+    const late = (): void => reject(new Error(`${what} within ${Math.round(timeoutMs)} ms`));
     const timer = setTimeout(() => setImmediate(late), timeoutMs);
     work.then(resolve, reject).then(() => clearTimeout(timer));
   });
@@ -56,8 +57,7 @@ export class Connections {
     repeats: boolean,
   ): Promise<Row[]> {
     const pool = this.#pool();
-    for (let leftMs = timeoutMs; ; ) {
-      const wasIdle = pool.idleCount > 0;
+    for (let idle = pool.idleCount; ; idle -= 1) {
       const client = await this.#connect(pool);
       const sentMs = performance.now();
       // The statement fails with the same error.
@@ -68,20 +68,18 @@ export class Connections {
             new RoundTrip(statements, (error, rows) => (error ? reject(error) : resolve(rows!))) as never,
           );
         });
-        const rows = await within(answer, leftMs, 'no answer');
+        const rows = await within(answer, timeoutMs, 'no answer');
         client.off('error', ignore).release();
         return rows;
       } catch (error) {
         const failure = new Failure(this.#place, error);
         // After a failover, only a new connection reaches the new primary.
         if (failure.code === undefined || failure.code === READ_ONLY) {
-          client.connection?.stream.destroy();
+          client.connection.stream.destroy();
           client.release(true);
         } else client.off('error', ignore).release();
-        leftMs -= performance.now() - sentMs;
-        // With less time, we would give up before the server does.
-        const isInTime = leftMs > 0.9 * timeoutMs;
-        if (!(repeats && wasIdle && isInTime && failure.code === undefined)) throw failure;
+        const wasStale = failure.code === undefined && idle > 0 && performance.now() - sentMs < STALE_MS;
+        if (!(repeats && wasStale)) throw failure;
       }
     }
   }
@@ -97,7 +95,10 @@ export class Connections {
   async #connect(pool: Pool): Promise<PoolClient> {
     const connecting = pool.connect();
     try {
-      return await within(connecting, this.#connectMs, 'no connection');
+      const client = await within(connecting, this.#connectMs, 'no connection');
+      if (client.connection === undefined || (client as { pipeline?: boolean }).pipeline)
+        throw new Error('the Pool uses pg-native or the option pipeline. Pass the URL instead');
+      return client;
     } catch (error) {
       connecting.then((client) => client.release(), ignore);
       throw new Failure(this.#place, error);

@@ -121,7 +121,7 @@ export class Database {
   }
 
   async #prepareWith(connections: Connections): Promise<void> {
-    await prepareSchema(this, (script) => connections.send(script, this.timeoutMs + GRACE_MS, true));
+    await prepareSchema(this, (script, timeoutMs) => connections.send(script, timeoutMs + GRACE_MS, true));
     this.#isPrepared = true;
   }
 

@@ -12,6 +12,11 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^3D000/, 'Create the database, or correct its name in the URL'],
   [/^25006/, 'Connect to the primary server, with a role that may write'],
   [/^42501/, 'Let an administrator run the SQL that "npx beamish schema --role NAME" prints'],
+  [
+    /^3F000|^42P01/,
+    'A part of the schema is missing. Restore it, or start the node again with an empty schema',
+  ],
+  [/^42P07/, 'Another program uses this schema. Choose an empty one with the option schema'],
   [/^53300/, 'Lower poolSize, raise max_connections, or use PgBouncer'],
   [/^57014|^55P03/, 'Look for locks and slow statements in pg_stat_activity, or raise the option timeout'],
   [/certificate|SSL/, 'Check sslmode and sslrootcert in the URL'],

@@ -9,6 +9,8 @@ import type { Row } from './statement.ts';
 
 const OLDEST_SERVER = 14;
 const RETRY_MS = 200;
+/** How long a migration may run, and how long it is tried again while others have its locks. */
+const MIGRATION_MS = 10_000;
 
 interface Target {
   readonly schemaName: string;
@@ -19,13 +21,16 @@ interface Target {
 /** @param run - runs a script in one transaction, and returns its last rows */
 export async function prepareSchema(
   { schemaName, place, timeoutMs }: Target,
-  run: (script: string) => Promise<Row[]>,
+  run: (script: string, timeoutMs: number) => Promise<Row[]>,
 ): Promise<void> {
   const refusal = (why: string): Error =>
     new OptionsError('storage', `postgres() cannot use ${place}: ${why}`);
-  const limited = (script: string): Promise<Row[]> =>
-    run(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
-      SET LOCAL statement_timeout = ${Math.round(timeoutMs)}; ${script}`);
+  const limited = (script: string, limitMs = timeoutMs): Promise<Row[]> =>
+    run(
+      `SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL statement_timeout = ${Math.round(limitMs)}; ${script}`,
+      limitMs,
+    );
 
   const [server] = await limited(`SELECT current_setting('server_encoding') AS encoding,
     current_setting('server_version_num')::int / 10000 AS release,
@@ -46,9 +51,9 @@ export async function prepareSchema(
   };
   if (found && (await isCurrent())) return;
 
-  for (const endMs = performance.now() + timeoutMs; ; ) {
+  for (const endMs = performance.now() + MIGRATION_MS; ; ) {
     try {
-      await limited(migrationScript(schemaName));
+      await limited(migrationScript(schemaName), MIGRATION_MS);
       // A newer release may have been faster.
       await isCurrent();
       return;

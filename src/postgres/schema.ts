@@ -51,6 +51,9 @@ IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = ${literal(name)}) THEN
   CREATE SCHEMA ${schema};
 END IF;
 IF NOT ${hasVersion(name)} THEN
+  IF EXISTS (SELECT FROM pg_tables WHERE schemaname = ${literal(name)} AND tablename = ANY ('{${TABLES}}')) THEN
+    RAISE duplicate_table USING MESSAGE = 'the schema already has one of the tables ${TABLES.join(', ')}';
+  END IF;
   CREATE TABLE ${schema}.beamish_version (version integer PRIMARY KEY, compatible_with integer NOT NULL);
   INSERT INTO ${schema}.beamish_version VALUES (0, 0);
 END IF;${steps.join('')}
@@ -61,14 +64,14 @@ $migration$;
 
 /** The whole script for an administrator. With `role`, it also grants what a node needs. */
 export function schemaScript(name: string, role?: string): string {
-  const schema = quoted(checkName('--schema', name));
+  const schema = quoted(name);
   const all = (names: readonly string[]): string => names.map((one) => `${schema}.${one}`).join(', ');
   const grants = [
     `USAGE ON SCHEMA ${schema}`,
     `SELECT ON ${schema}.beamish_version`,
     `SELECT, INSERT, UPDATE, DELETE ON ${all(TABLES)}`,
     `EXECUTE ON FUNCTION ${all(FUNCTIONS)}`,
-  ].map((grant) => (role === undefined ? '' : `GRANT ${grant} TO ${quoted(checkName('--role', role))};\n`));
+  ].map((grant) => (role === undefined ? '' : `GRANT ${grant} TO ${quoted(role)};\n`));
   return `-- Creates the schema of Beamish, or migrates it to version ${VERSION}. It is safe to run this again.
 ${migrationScript(name)}${grants.join('')}`;
 }

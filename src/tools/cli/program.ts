@@ -15,6 +15,7 @@ import { nodes } from './nodes.ts';
 import { columns } from './output.ts';
 import { ping } from './ping.ts';
 import { ps } from './ps.ts';
+import { schema } from './schema.ts';
 import { send } from './send.ts';
 import { start } from './start.ts';
 import { states } from './states.ts';
@@ -44,6 +45,7 @@ export const COMMANDS: readonly Command[] = [
   debug,
   epmd,
   doctor,
+  schema,
   completion(() => COMMANDS),
 ];
 

@@ -1,0 +1,31 @@
+import { checkName, schemaScript } from '../../postgres/schema.ts';
+import type { Command } from './command.ts';
+import { messageOf, UsageError } from './errors.ts';
+
+export const schema: Command = {
+  name: 'schema',
+  summary: 'Prints the SQL that creates or migrates the schema of postgres().',
+  synopsis: '',
+  minArguments: 0,
+  maxArguments: 0,
+  flags: {
+    schema: { type: 'string', value: 'NAME', help: 'the option schema of postgres() (default: beamish)' },
+    role: { type: 'string', value: 'NAME', help: 'also grant this role what a node needs' },
+  },
+  notes: [
+    'A node creates the schema itself if its role may. Otherwise an administrator runs:',
+    '  beamish schema --role shop | psql -v ON_ERROR_STOP=1 shop',
+  ],
+  async run(input, io) {
+    const nameOf = (flag: string): string | undefined => {
+      const name = input.text(flag);
+      try {
+        return name === undefined ? undefined : checkName(`--${flag}`, name);
+      } catch (error) {
+        throw new UsageError(messageOf(error));
+      }
+    };
+    const script = schemaScript(nameOf('schema') ?? 'beamish', nameOf('role'));
+    for (const line of script.trimEnd().split('\n')) io.out(line);
+  },
+};
