@@ -23,9 +23,9 @@ export function useServer(options?: ServerOptions): { server: PostgresServer; bo
   return running;
 }
 
-/** It is closed at the end of the test. */
+/** It is closed at the end of the test. Its time limits are long, because the machine may be busy. */
 export function storageAt(database: string | PostgresPool, options: PostgresOptions): AppendingStorage {
-  const storage = postgres(database, options);
+  const storage = postgres(database, { timeout: 60_000, connectTimeout: 60_000, ...options });
   onTestFinished(() => storage.close!());
   return storage;
 }
@@ -35,12 +35,19 @@ export async function fill(
   storage: AppendingStorage,
   keys: readonly string[],
   state: unknown = 'old',
-): Promise<(key: string, state: unknown) => Promise<void>> {
+): Promise<(key: string, state: unknown, via?: AppendingStorage) => Promise<void>> {
   const tokens = new Map<string, unknown>();
-  const save = (key: string, next: unknown) => storage.save(key, next, tokens.get(key), DETAILS);
+  const save = (key: string, next: unknown, via = storage) => via.save(key, next, tokens.get(key), DETAILS);
   await Promise.all(keys.map(async (key) => tokens.set(key, (await storage.open(key)).token)));
   await Promise.all(keys.map((key) => save(key, state)));
   return save;
+}
+
+/** Returns a storage with a short time limit, which has a connection. */
+export async function impatientAt(url: string, options: PostgresOptions): Promise<AppendingStorage> {
+  const storage = storageAt(url, { timeout: 400, ...options });
+  await expect.poll(() => storage.keys('none')).toEqual([]);
+  return storage;
 }
 
 export const roomKeys = (count: number): string[] => Array.from({ length: count }, (_, at) => `room/${at}`);
