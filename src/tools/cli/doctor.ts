@@ -1,8 +1,9 @@
 import type { NodeOptions } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
-import { examine, type Finding } from '../doctor/index.ts';
+import { type DatabaseQuestion, examine, type Finding } from '../doctor/index.ts';
 import { CLIENT_FLAGS, checkNodeName, PORT_RANGE, timeoutOf, tlsOf, withClient } from './client.ts';
-import type { Command } from './command.ts';
+import type { Command, Input, Io } from './command.ts';
+import { UsageError } from './errors.ts';
 import { lookUp } from './look-up.ts';
 import { GOSSIP_FLAGS, gossipOptions } from './start.ts';
 
@@ -20,10 +21,17 @@ export const doctor: Command = {
     },
     ...CLIENT_FLAGS,
     ...GOSSIP_FLAGS,
+    database: {
+      type: 'string',
+      value: 'URL',
+      help: 'PostgreSQL database of nodes with db.discovery() (default: DATABASE_URL)',
+    },
+    schema: { type: 'string', value: 'NAME', help: 'schema in that database (default: beamish)' },
+    'no-database': { type: 'boolean', help: 'ignore DATABASE_URL' },
     port: {
       type: 'string',
       value: 'P',
-      help: 'TCP port of NODE (default: ask the port mapper of its machine)',
+      help: 'TCP port of NODE (default: ask the database, or the port mapper of its machine)',
     },
     authentication: {
       type: 'string',
@@ -39,7 +47,8 @@ export const doctor: Command = {
   },
   notes: [
     'If two nodes do not connect, run this command on the machine of one of them, with the flags of that node. NODE is the other node.',
-    'Without NODE, the command checks this machine and the nodes whose gossip arrives here.',
+    'Without NODE, the command checks this machine and the nodes that the database lists, or whose gossip arrives here.',
+    'If nodes use the database, gossip is checked only with one of its flags. A database needs the package pg.',
     'The exit code is 0 if all checks pass.',
   ],
   async run(input, io) {
@@ -60,6 +69,7 @@ export const doctor: Command = {
         cookie: input.text('cookie'),
         epmdPort: input.integer('epmd-port', PORT_RANGE),
         gossip: input.on('no-gossip') ? undefined : gossipOptions(input),
+        database: databaseOf(input, io),
         tls: undefined,
         ...tlsOf(input),
         authentication,
@@ -80,3 +90,20 @@ export const doctor: Command = {
     if (failed > 0) throw new Error(`${failed} of ${findings.length} checks failed`);
   },
 };
+
+function databaseOf(input: Input, io: Io): DatabaseQuestion | undefined {
+  const [given, schema] = [input.text('database'), input.text('schema')];
+  const isAsked = given !== undefined || schema !== undefined;
+  if (input.on('no-database')) {
+    if (isAsked) throw new UsageError('doctor: --no-database cannot be combined with --database or --schema');
+    return undefined;
+  }
+  const url = given ?? io.variable('DATABASE_URL') ?? '';
+  if (/^postgres(?:ql)?:\/\//.test(url)) return { url, schema, isAsked };
+  // The value may contain a password, so the error does not show it.
+  if (isAsked)
+    throw new UsageError(
+      'doctor: --database or DATABASE_URL must be a URL such as postgres://user:password@host/database',
+    );
+  return undefined;
+}

@@ -15,14 +15,14 @@ export type StartNode = (options: ResolvedOptions, env: Env) => Promise<Node>;
  */
 export function checkingNode({ name, options, env, addresses }: Runtime, start: StartNode): CheckingProgram {
   const { epmd, cookie, tls, discovery } = options;
+  const strategies = Object.values(discovery).map((one) => ('strategy' in one ? one.strategy : one));
   return {
     env,
     self: name,
     epmdPort: epmd.port,
     cookie: cookie.text,
-    gossip: Object.values(discovery).flatMap(
-      (topology) => gossipOptionsOf('strategy' in topology ? topology.strategy : topology) ?? [],
-    ),
+    gossip: strategies.flatMap((strategy) => gossipOptionsOf(strategy) ?? []),
+    usesDatabase: strategies.some(({ kind }) => kind === 'postgres'),
     usesTls: tls !== undefined,
     addressOf: (peer) => addresses.known(peer),
     async connect(peer, at, signal) {

@@ -61,7 +61,7 @@ export async function checkGossip(
     if (listener.isSilent && !(await listener.receivesOwnDatagram()))
       silent(
         'multicast does not work on this machine: a datagram to itself did not arrive',
-        'Choose another network interface (--multicast-if), or use the discovery strategy hosts or dns.',
+        'Choose another network interface (--multicast-if), or use the discovery strategy hosts, dns or db.discovery().',
       );
     else {
       reportNames(listener, question, report);
@@ -118,7 +118,7 @@ function reportNodes(
       `no gossip of ${peer} arrived within ${seconds}, ${list === '' ? 'nor of any other node' : `only of ${list}`}`,
       other === undefined
         ? 'Either it uses another gossip port or multicast group, or the network does not carry multicast, as in most clouds. ' +
-            'On such a network, use the discovery strategy hosts or dns.'
+            'On such a network, use the discovery strategy hosts, dns or db.discovery().'
         : sentence(foreignGossip(other)),
     );
   else if (nodes.length === 0 && other !== undefined) fails(foreignGossip(other));

@@ -38,6 +38,8 @@ export interface CheckingProgram {
   readonly cookie: string | undefined;
   /** The options of each `gossip()` that the node uses. */
   readonly gossip: readonly GossipOptions[];
+  /** Whether the node uses `db.discovery()`. */
+  readonly usesDatabase?: boolean;
   readonly usesTls: boolean;
   /** Returns the address of a node if no port mapper is needed to find it. */
   addressOf(name: string): PeerAddress | undefined;
@@ -296,7 +298,7 @@ export class MissingNodes {
    *   its name
    */
   async #checkPeer(name: string, mayConnect: boolean, report: Report): Promise<boolean> {
-    const { self, epmdPort, usesTls } = this.#program;
+    const { self, epmdPort, usesDatabase = false, usesTls } = this.#program;
     const at = this.#program.addressOf(name);
     let isNameRefused = false;
     const connect = async (): Promise<void> => {
@@ -316,6 +318,7 @@ export class MissingNodes {
         host: at?.host,
         port: at?.port,
         epmdPort,
+        usesDatabase,
         timeoutMs: TIMEOUT_MS,
         cookie: this.#cookie(() => {}),
         tls: usesTls,

@@ -11,7 +11,7 @@ import type { Env } from '../../platform/index.ts';
 import { isOtherCookie } from '../../wire/handshake/handshake.ts';
 import { type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback, outerAddress } from './machine.ts';
-import { askPortMapper, exchange, listNodes } from './port-mapper.ts';
+import { askPortMapper, exchange, listNodes, type PortMapper } from './port-mapper.ts';
 
 /**
  * The first message of a TLS client (`client_hello`), but too short. Only a server with TLS answers it with
@@ -30,6 +30,8 @@ export interface PeerQuestion {
   /** Address of `port`. @default the part of the peer's name after the `@` */
   readonly host?: string | undefined;
   readonly epmdPort: number;
+  /** Whether nodes learn each other's ports from a database, so that they need no port mapper. */
+  readonly usesDatabase: boolean;
   readonly timeoutMs: number;
   readonly cookie: 'new' | 'generated' | 'chosen';
   readonly tls: boolean;
@@ -112,7 +114,7 @@ async function findHost(
 
 async function findPort(
   env: Env,
-  { peer, port, epmdPort, timeoutMs }: PeerQuestion,
+  { peer, port, epmdPort, usesDatabase, timeoutMs }: PeerQuestion,
   addresses: readonly string[],
   report: Report,
 ): Promise<PeerAddress | undefined> {
@@ -128,6 +130,15 @@ async function findPort(
   const here = isLoopback(host)
     ? ` ${host} means this machine. If ${peer} runs on another one, start it there with the address of that machine in its name.`
     : '';
+  // A node without a row can still be one with another discovery, such as an Erlang node.
+  const knowsPeer = (answer: PortMapper): boolean =>
+    answer.type === 'nodes' && answer.nodes.some(({ name }) => name === aliveOf(peer));
+  if (usesDatabase && !answers.some(knowsPeer)) {
+    reporter(report, 'registration').fails(
+      `the database does not list ${peer}. Correct the name, or start the node with db.discovery(), and the same database and schema.`,
+    );
+    return undefined;
+  }
   for (const answer of answers) {
     if (answer.type !== 'nodes') continue;
     const { at, nodes } = answer;
@@ -223,11 +234,11 @@ async function checkPort(
   }
 }
 
-const refusedAt = (peer: string, { host, port }: PeerAddress): string =>
+export const refusedAt = (peer: string, { host, port }: PeerAddress): string =>
   `${host}, port ${port} refuses connections: ${peer} has ended or listens on another network interface, or a firewall refuses them. ` +
   `Start it with listen: { host: '0.0.0.0' }, or open the port in the firewall (listen: { port } sets a fixed port).`;
 
-const silentAt = ({ host, port }: PeerAddress): string =>
+export const silentAt = ({ host, port }: PeerAddress): string =>
   `${host}, port ${port} does not answer: a firewall drops the packets, or the address is wrong. ` +
   'Open the port in the firewall; the option listen: { port } sets a fixed port.';
 

@@ -1,0 +1,126 @@
+/**
+ * Reads what `beamish doctor` wants to know about a database. Unlike `postgres()`, it never creates or
+ * migrates the schema. Import this file on demand: it loads `pg`.
+ */
+import pg from 'pg';
+import type { Strategy } from '../../discovery/index.ts';
+import { Connections } from '../../postgres/connections.ts';
+import { Database } from '../../postgres/database.ts';
+import { Hosts } from '../../postgres/hosts.ts';
+import { hasVersion, VERSION } from '../../postgres/schema.ts';
+
+export interface Server {
+  readonly version: string;
+  readonly release: number;
+  readonly encoding: string;
+  readonly role: string;
+  readonly isReadOnly: boolean;
+  readonly hasSchema: boolean;
+  readonly mayCreate: boolean;
+}
+
+export interface SchemaVersion {
+  readonly version: number;
+  readonly compatibleWith: number;
+}
+
+export interface ListedNode {
+  readonly name: string;
+  /** 0 if the node accepts no connections. */
+  readonly port: number;
+  readonly creation: number;
+  /** Since its last renewal, on the clock of the server. */
+  readonly ageMs: number;
+}
+
+const CHANGED_TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
+const FUNCTIONS = ['open', 'write', 'renew'];
+
+const SERVER = `
+  SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
+    current_setting('server_version_num')::int / 10000 AS release,
+    current_setting('server_encoding') AS encoding,
+    current_user AS role,
+    current_setting('transaction_read_only')::boolean AS "isReadOnly",
+    coalesce((SELECT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = $1),
+      has_database_privilege(current_database(), 'CREATE')) AS "mayCreate"`;
+
+/** The functions of the form `has_…_privilege(oid)` need no right on the schema. */
+const MISSING_RIGHTS = `
+  WITH s AS (SELECT oid FROM pg_namespace WHERE nspname = $1)
+  SELECT 'USAGE on the schema' AS missing FROM s WHERE NOT has_schema_privilege(oid, 'USAGE')
+  UNION ALL (
+    SELECT string_agg(needed, ', ' ORDER BY n) || ' on ' || relname
+    FROM s JOIN pg_class c ON relnamespace = s.oid,
+      unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) WITH ORDINALITY r (needed, n)
+    WHERE (relname = ANY ($2::text[]) OR (relname = 'beamish_version' AND needed = 'SELECT'))
+      AND NOT has_table_privilege(c.oid, needed)
+    GROUP BY relname ORDER BY relname)
+  UNION ALL
+  SELECT 'EXECUTE on ' || proname FROM s JOIN pg_proc p ON pronamespace = s.oid
+  WHERE proname = ANY ($3::text[]) AND NOT has_function_privilege(p.oid, 'EXECUTE')`;
+
+export class DatabaseReader {
+  /** The version of the schema that this release creates. */
+  readonly knownVersion = VERSION;
+  readonly #database: Database;
+  readonly #connections: Connections;
+  readonly #timeoutMs: number;
+
+  /** @throws OptionsError if the URL or the name of the schema is invalid */
+  constructor(url: string, schema: string | undefined, timeoutMs: number) {
+    this.#database = new Database(url, { schema });
+    this.#timeoutMs = timeoutMs;
+    const pool = () => new pg.Pool({ connectionString: url, max: 1, connectionTimeoutMillis: timeoutMs });
+    this.#connections = new Connections(pool, this.place, timeoutMs);
+  }
+
+  get place(): string {
+    return this.#database.place;
+  }
+
+  /** The strategy of the nodes. Their default names depend on it. */
+  get discovery(): Strategy {
+    return new Hosts(this.#database).discovery();
+  }
+
+  async server(): Promise<Server> {
+    const { schemaName } = this.#database;
+    const [row] = await this.#read<Server>(`${SERVER}, ${hasVersion(schemaName)} AS "hasSchema"`, schemaName);
+    return row!;
+  }
+
+  async missingRights(): Promise<readonly string[]> {
+    const values = [this.#database.schemaName, CHANGED_TABLES, FUNCTIONS];
+    const rows = await this.#read<{ missing: string }>(MISSING_RIGHTS, ...values);
+    return rows.map(({ missing }) => missing);
+  }
+
+  async version(): Promise<SchemaVersion> {
+    const [row = { version: 0, compatibleWith: 0 }] = await this.#read<SchemaVersion>(
+      `SELECT version, compatible_with AS "compatibleWith" FROM ${this.#database.schema}.beamish_version`,
+    );
+    return row;
+  }
+
+  /** The oldest row is the first. */
+  nodes(): Promise<readonly ListedNode[]> {
+    return this.#read<ListedNode>(`
+      SELECT node AS name, coalesce(port, 0) AS port, creation,
+        (1000 * extract(epoch FROM now() - renewed_at))::bigint AS "ageMs"
+      FROM ${this.#database.schema}.hosts ORDER BY id`);
+  }
+
+  close(): Promise<void> {
+    return this.#connections.close();
+  }
+
+  /** The server gives up first, so a lock is reported as a lock and not as a lost connection. */
+  async #read<R>(sql: string, ...values: readonly unknown[]): Promise<R[]> {
+    const limit = [
+      "SELECT set_config('statement_timeout', $1, true)",
+      [Math.ceil(this.#timeoutMs / 2)],
+    ] as const;
+    return (await this.#connections.send([limit, [sql, values]], this.#timeoutMs)) as R[];
+  }
+}

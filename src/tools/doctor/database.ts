@@ -1,0 +1,184 @@
+/** Finds out whether nodes can use a PostgreSQL database, and what is wrong with the nodes that it lists. */
+import type { Strategy } from '../../discovery/index.ts';
+import { messageOf } from '../../errors.ts';
+import { hostOf, isNodeName } from '../../node-name.ts';
+import type { Env } from '../../platform/index.ts';
+import type { DatabaseReader, ListedNode, Server } from './database-reader.ts';
+import { type Report, reporter } from './finding.ts';
+import { explainLookUp, isLoopback } from './machine.ts';
+import { isRefused, refusedAt, silentAt } from './peer.ts';
+
+export interface DatabaseQuestion {
+  readonly url: string;
+  readonly schema: string | undefined;
+  /** Whether the user has asked for this check. If not, the database may have nothing to do with Beamish. */
+  readonly isAsked: boolean;
+}
+
+export interface UsedDatabase {
+  readonly discovery: Strategy | undefined;
+  /** Undefined if they cannot be read. */
+  readonly nodes: readonly ListedNode[] | undefined;
+}
+
+const OLDEST_SERVER = 14;
+/** Nodes renew their rows each second, and discovery ignores older ones. */
+const FRESH_MS = 5_000;
+/** A node that has restarted leaves a row behind, so only younger rows show that two nodes share a name. */
+const RUNNING_MS = 1_500;
+/** How many ports are tried at the same time. */
+const MAX_CONNECTING = 100;
+
+/** Returns undefined if nodes do not use this database. */
+export async function checkDatabase(
+  { url, schema, isAsked }: DatabaseQuestion,
+  timeoutMs: number,
+  report: Report,
+): Promise<UsedDatabase | undefined> {
+  const { ok, fails } = reporter(report, 'database');
+  let reader: DatabaseReader | undefined;
+  try {
+    reader = new (await import('./database-reader.ts')).DatabaseReader(url, schema, timeoutMs);
+    const server = await reader.server();
+    if (!server.hasSchema && !isAsked) {
+      ok(
+        `DATABASE_URL is set, but no node has created the ${reader.place}. To check it, add --schema beamish`,
+      );
+      return undefined;
+    }
+    const isUsable = checkServer(server, reader.place, report) && (await checkSchema(reader, server, report));
+    return { discovery: reader.discovery, nodes: isUsable ? await nodesIn(reader, server) : undefined };
+  } catch (error) {
+    const lacksPg = (error as { readonly code?: unknown }).code === 'ERR_MODULE_NOT_FOUND';
+    if (lacksPg && !isAsked) {
+      ok('DATABASE_URL is set, but not checked, because the package pg is not installed here');
+      return undefined;
+    }
+    const problem = lacksPg ? 'this check needs the package pg. Run: npm install pg' : messageOf(error);
+    fails(isAsked ? problem : `${problem}. If your nodes do not use DATABASE_URL, add --no-database`);
+    return { discovery: reader?.discovery, nodes: undefined };
+  } finally {
+    await reader?.close();
+  }
+}
+
+const nodesIn = async (reader: DatabaseReader, { hasSchema }: Server): Promise<readonly ListedNode[]> =>
+  hasSchema ? await reader.nodes() : [];
+
+function checkServer(
+  { version, release, encoding, role, isReadOnly }: Server,
+  place: string,
+  report: Report,
+): boolean {
+  const { ok, fails } = reporter(report, 'database');
+  if (release < OLDEST_SERVER)
+    fails(`the server is PostgreSQL ${version}. Update it to ${OLDEST_SERVER} or later.`);
+  else if (encoding !== 'UTF8')
+    fails(`the database has the encoding ${encoding}. Create one with ENCODING 'UTF8'.`);
+  else if (isReadOnly)
+    fails(`the ${place} is read-only. Connect to the primary server, with a role that may write.`);
+  else {
+    ok(`${place}, PostgreSQL ${version}, role ${role}`);
+    return true;
+  }
+  return false;
+}
+
+async function checkSchema(reader: DatabaseReader, server: Server, report: Report): Promise<boolean> {
+  const { ok, fails } = reporter(report, 'schema');
+  const { role, hasSchema, mayCreate } = server;
+  const advice = `Let an administrator run the SQL that "npx beamish schema --role ${role}" prints, with --schema if you use that.`;
+  if (!hasSchema) {
+    if (mayCreate) ok('does not exist yet; the first node will create it');
+    else fails(`does not exist, and the role ${role} may not create it. ${advice}`);
+    return mayCreate;
+  }
+  const missing = await reader.missingRights();
+  if (missing.length > 0) {
+    reporter(report, 'rights').fails(`the role ${role} lacks ${missing.join('; ')}. ${advice}`);
+    return false;
+  }
+  const { version, compatibleWith } = await reader.version();
+  const versions = `has version ${version}, and this release of Beamish knows version ${reader.knownVersion}`;
+  const isTooNew = compatibleWith > reader.knownVersion;
+  if (isTooNew) fails(`${versions}. Update Beamish here.`);
+  else if (version >= reader.knownVersion)
+    ok(`has version ${version}, and the role has the rights that a node needs`);
+  else if (mayCreate) ok(`${versions}; the next node that starts will migrate it`);
+  else fails(`${versions}. ${advice}`);
+  return !isTooNew;
+}
+
+/** Reports each node in one line. Returns those that run, and whose port is open. */
+export async function checkListedNodes(
+  env: Env,
+  rows: readonly ListedNode[],
+  timeoutMs: number,
+  report: Report,
+): Promise<readonly ListedNode[]> {
+  const { ok, fails } = reporter(report, 'nodes');
+  const nodes = [...new Map(rows.map((row) => [row.name, row])).values()];
+  if (nodes.length === 0) ok('the database lists no node');
+  const reachable: ListedNode[] = [];
+  for (let first = 0; first < nodes.length; first += MAX_CONNECTING) {
+    const some = nodes.slice(first, first + MAX_CONNECTING);
+    const problems = await Promise.all(
+      some.map((node) => problemOfRow(node, rows) ?? problemOfPort(env, node, timeoutMs)),
+    );
+    for (const [index, node] of some.entries()) {
+      const { name, port } = node;
+      const problem = problems[index];
+      if (problem !== undefined) fails(problem);
+      else if (port === 0) ok(`${name} runs, and accepts no connections`);
+      else {
+        const limit = isLoopback(hostOf(name)) ? ', but only for nodes on this machine' : '';
+        ok(`${name} runs, and its port ${port} is open${limit}`);
+        reachable.push(node);
+      }
+    }
+  }
+  return reachable;
+}
+
+function problemOfRow(
+  { name, port, creation, ageMs }: ListedNode,
+  rows: readonly ListedNode[],
+): string | undefined {
+  if (!isNodeName(name))
+    return `${JSON.stringify(name)} is no name of a node. Delete its row in the table hosts.`;
+  if (ageMs >= FRESH_MS)
+    return (
+      `${name} has not renewed its row for ${Math.round(ageMs / 1_000)} s: it has ended, is frozen, or cannot reach the database. ` +
+      'Look at its log. If it has ended, the next node that runs its entities deletes the row.'
+    );
+  if (rows.some((row) => row.name === name && row.creation !== creation && row.ageMs < RUNNING_MS))
+    return `two nodes are called ${name}, and cannot connect to each other. Give each node its own name.`;
+  const isElsewhere = (row: ListedNode): boolean => row.ageMs < FRESH_MS && !isLoopback(hostOf(row.name));
+  if (port !== 0 && isLoopback(hostOf(name)) && rows.some(isElsewhere)) return loopback(name);
+  return undefined;
+}
+
+async function problemOfPort(
+  env: Env,
+  { name, port }: ListedNode,
+  timeoutMs: number,
+): Promise<string | undefined> {
+  if (port === 0) return undefined;
+  const at = { host: hostOf(name), port };
+  try {
+    await env.resolver.lookup(at.host);
+  } catch (error) {
+    return explainLookUp(error, name, undefined);
+  }
+  try {
+    (await env.streams.connect({ ...at, timeoutMs })).destroy();
+    return undefined;
+  } catch (error) {
+    if (isLoopback(at.host)) return loopback(name);
+    return `${name} renews its row, but ${isRefused(error) ? refusedAt(name, at) : silentAt(at)}`;
+  }
+}
+
+const loopback = (name: string): string =>
+  `${name} has a loopback address in its name, so nodes on other machines cannot connect to it. ` +
+  'Start it without the option name, or with the address of its machine in the name.';
