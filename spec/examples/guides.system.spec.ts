@@ -19,7 +19,7 @@ describeNetns('a program in the documentation', () => {
   beforeAll(async () => {
     user = mkdtempSync(join(tmpdir(), 'beamish-guides-'));
     await unpackInto(user);
-    linkModules(user);
+    linkModules(user, 'pg', '@types/pg');
     await compile(join(user, 'printed'), programs);
   });
   afterAll(() => rmSync(user, { recursive: true, force: true }));

@@ -1,0 +1,67 @@
+/** Runs the manual's strategy for libcluster_postgres. The test sends what version 0.2.0 of that library sends. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { Node, Strategy } from '../../src/index.ts';
+import { blocksOf } from '../support/guides.ts';
+import { needs } from '../support/needs.ts';
+import { Nodes } from '../support/nodes.ts';
+import { linkModules } from '../support/packed.ts';
+import { PostgresServer } from '../support/postgres.ts';
+import { ROOT } from '../support/suites.ts';
+
+/** Without quotes, PostgreSQL would read it in lowercase. */
+const CHANNEL = 'My_cluster';
+
+describe('the strategy for libcluster_postgres', needs('PostgreSQL'), () => {
+  let server: PostgresServer;
+  let nodes: Nodes;
+  let libclusterPostgres: (url: string, channel: string) => Strategy;
+
+  beforeAll(async () => {
+    const blocks = blocksOf(ROOT, ['examples/elixir-cluster/README.md']);
+    const folder = mkdtempSync(join(tmpdir(), 'beamish-strategy-'));
+    const file = join(folder, 'strategy.ts');
+    writeFileSync(file, blocks.find((block) => block.file.endsWith('libcluster-postgres.ts'))!.code);
+    linkModules(folder, 'pg');
+    ({ libclusterPostgres } = await import(file).finally(() => rmSync(folder, { recursive: true })));
+    server = await PostgresServer.create();
+  });
+  afterAll(() => server?.close());
+  beforeEach(async () => {
+    nodes = await Nodes.open();
+  });
+  afterEach(() => nodes.close());
+
+  const start = (): Promise<Node> => nodes.start({ discovery: libclusterPostgres(server.url, CHANNEL) });
+
+  async function notifyUntilConnected(node: Node, other: Node): Promise<void> {
+    const notify = async (): Promise<readonly string[]> => {
+      await server.query(`NOTIFY "${CHANNEL}", '${other.name}'`);
+      return node.nodes();
+    };
+    await expect.poll(notify).toContain(other.name);
+  }
+
+  it('announces the name of its node, and closes its connection when the node stops', async () => {
+    const listener = await server.session();
+    const heard = new Promise((resolve) => listener.once('notification', resolve));
+    await listener.query(`LISTEN "${CHANNEL}"`);
+    const node = await start();
+    expect(await heard).toMatchObject({ channel: CHANNEL, payload: node.name });
+    await Promise.all([listener.end(), node.stop()]);
+    const others =
+      "SELECT FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()";
+    await expect.poll(() => server.query(others)).toEqual([]);
+  });
+
+  it('connects to announced nodes, also after a restart of the database', async () => {
+    const [first, second] = await nodes.pair();
+    const node = await start();
+    await server.query(`NOTIFY "${CHANNEL}"`);
+    await notifyUntilConnected(node, first);
+    await server.restart();
+    await notifyUntilConnected(node, second);
+  });
+});
