@@ -1,13 +1,12 @@
 /** `npm start` runs this program. It starts a second program, shop.ts, and calls a counter there. */
 import { fork } from 'node:child_process';
-import { epmd, startNode } from 'beamish';
+import { startNode } from 'beamish';
+import { discovery } from './cluster.ts';
 import { Counter } from './counter.ts';
 
 fork(new URL('shop.ts', import.meta.url));
 
-// epmd() finds the other programs of this project on this machine. On several machines, use gossip() in its place, and give all of them
-// the same secret as BEAMISH_COOKIE.
-const node = await startNode({ discovery: epmd(), stopOnSignals: true });
+const node = await startNode({ discovery, stopOnSignals: true });
 console.log(`office is process ${process.pid}`);
 await node.joined(); // waits until the other program is connected
 

@@ -55,6 +55,7 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
     COPY,
     'package.json',
     'src',
+    'src/cluster.ts',
     'src/counter.test.ts',
     'src/counter.ts',
     'src/main.ts',
@@ -123,8 +124,15 @@ it('`beamish new` names what is in the way of the folder', async () => {
 
 it('a new project uses the versions of packages with which Beamish is tested', async () => {
   await run('my-app');
-  const { devDependencies } = await readManifest('my-app');
-  expect((await readManifest(ROOT)).devDependencies).toMatchObject(devDependencies);
+  const { dependencies, devDependencies } = await readManifest('my-app');
+  const tested = (await readManifest(ROOT)).devDependencies;
+  expect(tested).toMatchObject({ ...devDependencies, pg: dependencies.pg });
+});
+
+it('`beamish new` says that the project will use DATABASE_URL, and shows or stores no part of it', async () => {
+  const { out } = await run('my-app', { DATABASE_URL: 'postgres://ada:secret@db/shop' });
+  expect(out).toContain('DATABASE_URL is set, so the project creates the schema "beamish"');
+  expect(out + JSON.stringify(await readManifest('my-app'))).not.toContain('secret');
 });
 
 it('`beamish new .` uses the current folder if it contains at most a Git repository', async () => {

@@ -12,7 +12,14 @@ import { UsageError } from './errors.ts';
 
 const PACKAGE = fileURLToPath(PACKAGE_FOLDER);
 const TEMPLATE = join(PACKAGE, 'examples/new');
-const COPIED = ['tsconfig.json', 'src/main.ts', 'src/shop.ts', 'src/counter.ts', 'src/counter.test.ts'];
+const COPIED = [
+  'tsconfig.json',
+  'src/main.ts',
+  'src/shop.ts',
+  'src/cluster.ts',
+  'src/counter.ts',
+  'src/counter.test.ts',
+];
 
 interface Manifest {
   readonly version?: string;
@@ -33,6 +40,7 @@ export const newProject: Command = {
   notes: [
     'FOLDER must be new or empty. For the current folder, write a dot: beamish new .',
     'The project gets the name of the folder.',
+    'If DATABASE_URL is set when the project starts, it uses this PostgreSQL database for its states and for discovery.',
   ],
   async run(input, io) {
     const [given = ''] = input.positionals;
@@ -49,7 +57,7 @@ export const newProject: Command = {
     await mkdir(join(folder, 'src'));
     const manifest = await readManifest(TEMPLATE);
     const beamishFrom = copy === undefined ? `^${version}` : `file:${copy}`;
-    const dependencies = { beamish: beamishFrom };
+    const dependencies = { beamish: beamishFrom, ...manifest.dependencies };
     // For a file, npm would warn about the script `prepare`, which only a build from Git needs.
     const allowScripts = { ...manifest.allowScripts, ...(copy !== undefined && { [beamishFrom]: false }) };
     // Keeps the project apart from others on this machine. See `src/platform/node/project-cluster.ts`.
@@ -74,6 +82,11 @@ export const newProject: Command = {
     io.out(`  ${enter}${manager} install && ${manager} start`);
     io.out('');
     io.out(`It runs until Ctrl+C. Then run its tests: ${manager} test`);
+    io.out(
+      io.variable('DATABASE_URL')
+        ? 'DATABASE_URL is set, so the project creates the schema "beamish" in that database, and keeps its states there.'
+        : 'It keeps its states in the folder data, or in PostgreSQL if you set DATABASE_URL.',
+    );
     io.out('The guides begin in node_modules/beamish/README.md');
     if (copy !== undefined) io.out(`${copy} is the package Beamish. Commit it with your code.`);
     if (pnpmAdvice !== undefined) io.out(pnpmAdvice);
