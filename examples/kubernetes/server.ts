@@ -1,16 +1,20 @@
 /**
- * A node for Kubernetes: it finds the other replicas by DNS, answers probes, and stops without losing a call.
- * `README.md` beside this file explains it.
+ * A node for containers: it keeps its states in PostgreSQL, finds the other replicas there, answers probes, and stops without losing a
+ * call. `README.md` beside this file explains it.
  */
-import { actor, dns, startNode } from 'beamish';
+import { entity, startNode } from 'beamish';
+import { postgres } from 'beamish/postgres';
 
-const Prices = actor('prices', () => ({ priceOf: (product: string) => product.length * 100 }));
+const Product = entity('product', { state: { sold: 0 } }, (self) => ({
+  sell: (count: number) => (self.state.sold += count),
+}));
 
+const db = postgres(process.env.DATABASE_URL);
 const node = await startNode({
-  name: `shop@${process.env.POD_IP}`,
-  discovery: dns({ query: process.env.SERVICE ?? 'shop', basename: 'shop', interval: 1_000 }),
-  admin: { host: '0.0.0.0', port: 9464, checks: { others: () => node.nodes().length > 0 } },
+  entities: [Product],
+  storage: db,
+  discovery: db.discovery(),
+  admin: { host: '0.0.0.0', port: 9464 },
   stopOnSignals: { drain: 20_000 },
 });
-await node.groups.join('prices', node.spawn(Prices));
-console.log(`dashboard: ${node.adminUrl}`);
+console.log(`${node.name} has started, dashboard: ${node.adminUrl}`);

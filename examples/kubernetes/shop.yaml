@@ -1,15 +1,3 @@
-# A headless service: its DNS name has one address for each pod.
-apiVersion: v1
-kind: Service
-metadata:
-  name: shop
-spec:
-  clusterIP: None
-  # Nodes must find each other before they are ready.
-  publishNotReadyAddresses: true
-  selector:
-    app: shop
----
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -43,8 +31,14 @@ spec:
                 secretKeyRef:
                   name: shop
                   key: cookie
+            - name: DATABASE_URL
+              valueFrom:
+                secretKeyRef:
+                  name: shop
+                  key: database-url
           ports:
             - containerPort: 9464
+          # Does not depend on the database: a restart of the pod would not bring that back.
           livenessProbe:
             httpGet:
               path: /live

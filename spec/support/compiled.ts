@@ -32,7 +32,6 @@ const MODULES = [
   'spec/support/ends-by-itself',
   'spec/support/epmd/keeper-process',
   'spec/support/far/program',
-  'spec/support/netns/caller',
   'spec/support/netns/member',
   'spec/support/netns/several',
   'spec/support/netns/silent-dns',
