@@ -40,8 +40,21 @@ interface Load {
   readonly peers?: string;
 }
 
+const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  sqlite: ['sqlite'],
+  batched: ['sqlite'],
+  postgres: ['postgres'],
+  batchedPostgres: ['postgres'],
+};
+
+/** Each storage, and the hand-written program on the same database. */
+const DATABASES = [
+  { kind: 'sqlite', byHand: 'batched', label: 'batched SQL on SQLite' },
+  { kind: 'postgres', byHand: 'batchedPostgres', label: 'batched SQL on PostgreSQL' },
+] as const;
+
 function row(name: string, load: Load, more: Partial<Row> = {}): Row {
-  const needs: Need[] = ['beamish', 'strace', ...(load.kind === 'files' ? [] : ['sqlite' as const])];
+  const needs: Need[] = ['beamish', 'strace', ...(NEEDS[load.kind] ?? [])];
   return {
     name: `durable calls, ${name}`,
     unit: 'calls/s',
@@ -49,7 +62,7 @@ function row(name: string, load: Load, more: Partial<Row> = {}): Row {
     ...more,
     async measure(fleet) {
       const folder = mkdtempSync(join(tmpdir(), 'beamish-durable-'));
-      const args = { callers: 64, ...load, folder, postgres: postgresFolder() };
+      const args = { callers: 64, ...load, folder, bin: postgresFolder() };
       const server = fleet.worker('durable', [], SLOW_DISK);
       try {
         if (!load.isHttp) return await server.ask<number>('direct', args);
@@ -64,17 +77,18 @@ function row(name: string, load: Load, more: Partial<Row> = {}): Row {
   };
 }
 
-function sqliteRows(name: string, keys: number, atLeast: number): Row[] {
-  const batched = row(`${name}, batched SQL`, { kind: 'batched', keys });
-  const goals = [{ against: batched.name, atLeast }];
-  return [batched, row(`${name}, sqlite()`, { kind: 'sqlite', keys }, { goals })];
+function directRows(name: string, keys: number, atLeast: { sqlite: number; postgres: number }): Row[] {
+  return DATABASES.flatMap(({ kind, byHand, label }) => {
+    const batched = row(`${name}, ${label}`, { kind: byHand, keys });
+    const goals = [{ against: batched.name, atLeast: atLeast[kind] }];
+    return [batched, row(`${name}, ${kind}()`, { kind, keys }, { goals })];
+  });
 }
 
 function httpRows(name: string, keys: number, peers: string): Row[] {
   const http = (label: string, kind: string, more?: Partial<Row>, used = keys) =>
     row(`HTTP, ${name}, ${label}`, { kind, keys: used, isHttp: true, peers }, more);
   const bare = http('bare node:http without a storage', 'bare');
-  const batched = http('batched SQL', 'batched');
   const others = PEERS.map(({ kind, label }) => {
     const needs: Need[] = [kind, 'beamish', 'strace', ...(kind === 'dbos' ? ['postgres' as const] : [])];
     const more = { needs, once: true };
@@ -82,21 +96,25 @@ function httpRows(name: string, keys: number, peers: string): Row[] {
       ? http(`${label} with only ${RIVETKIT_KEYS} keys`, kind, more, RIVETKIT_KEYS)
       : http(label, kind, more);
   });
-  const goals = [
-    { against: others.map((other) => other.name), atLeast: 3 },
-    { against: bare.name, atLeast: 0.8 },
-    { against: batched.name },
-  ];
-  return [bare, batched, ...others, http('sqlite()', 'sqlite', { goals, needsOneGoal: true })];
+  const ours = DATABASES.flatMap(({ kind, byHand, label }) => {
+    const batched = http(label, byHand);
+    const goals = [
+      { against: others.map((other) => other.name), atLeast: 3 },
+      { against: bare.name, atLeast: 0.8 },
+      { against: batched.name },
+    ];
+    return [batched, http(`${kind}()`, kind, { goals, needsOneGoal: true })];
+  });
+  return [bare, ...others, ...ours];
 }
 
 const oneCaller = row('one key, files() with one caller', { kind: 'files', keys: 1, callers: 1 });
 
 export const durableRows = (peers = '.'): readonly Row[] => [
-  ...sqliteRows('one key', 1, 0.8),
+  ...directRows('one key', 1, { sqlite: 0.8, postgres: 0.7 }),
   oneCaller,
   row('one key, files()', { kind: 'files', keys: 1 }, { goals: [{ against: oneCaller.name, atLeast: 30 }] }),
-  ...sqliteRows('1,000 keys', 1_000, 0.5),
+  ...directRows('1,000 keys', 1_000, { sqlite: 0.5, postgres: 0.5 }),
   ...httpRows('one key', 1, resolve(peers)),
   ...httpRows('1,000 keys', 1_000, resolve(peers)),
 ];

@@ -2,20 +2,14 @@
  * The counter of `durable.mjs` in other systems, with their default durability and without telemetry. Each
  * function returns the port of the system's own HTTP server, or a function that adds 1 to a key.
  */
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { chownSync, readFileSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createRequire } from 'node:module';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-
-const HOST = '127.0.0.1';
-const STARTS_WITHIN_MS = 60_000;
-/** PostgreSQL refuses to run as root. */
-const NOBODY = 65_534;
+import { startDatabase } from './database.mjs';
+import { freePorts, HOST, retry } from './servers.mjs';
 
 const find = (peers, name) => createRequire(join(peers, 'package.json')).resolve(name);
 const load = (peers, name) => import(pathToFileURL(find(peers, name)));
@@ -24,23 +18,6 @@ const load = (peers, name) => import(pathToFileURL(find(peers, name)));
 function start(file, args, options) {
   const child = spawn(file, args, { stdio: ['ignore', 'ignore', 'inherit'], ...options });
   process.once('exit', () => child.kill());
-}
-
-async function freePorts(count) {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, HOST));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => server.address().port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
-}
-
-async function retry(attempt) {
-  for (const endMs = performance.now() + STARTS_WITHIN_MS; ; await sleep(200))
-    try {
-      return await attempt();
-    } catch (error) {
-      if (performance.now() > endMs) throw error;
-    }
 }
 
 async function post(port, path, body) {
@@ -161,24 +138,9 @@ export async function restate({ folder, peers }) {
 }
 
 /** A workflow with one step, on a PostgreSQL server of its own. DBOS also keeps a record of each call. */
-export async function dbos({ folder, peers, postgres }) {
-  const options = { cwd: folder, ...(process.getuid() === 0 && { uid: NOBODY, gid: NOBODY }) };
-  if (options.uid !== undefined) chownSync(folder, NOBODY, NOBODY);
-  execFileSync(
-    join(postgres, 'initdb'),
-    ['-D', 'data', '-U', 'postgres', '--auth=trust', '--no-sync'],
-    options,
-  );
-  const [port] = await freePorts(1);
-  // With `mmap`, a killed server leaves no files in /dev/shm.
-  const settings = ['-h', HOST, '-p', `${port}`, '-k', '', '-c', 'dynamic_shared_memory_type=mmap'];
-  start(join(postgres, 'postgres'), ['-D', 'data', ...settings], options);
-  const url = `postgres://postgres@${HOST}:${port}/postgres`;
-  const pool = new (await load(peers, 'pg')).default.Pool({ connectionString: url });
-  await retry(() => pool.query('CREATE TABLE counts (key text PRIMARY KEY, count integer)'));
-  // A killed server would leave its segment of System V memory behind. Now Linux frees it when the server ends.
-  const segment = readFileSync(join(folder, 'data/postmaster.pid'), 'utf8').split('\n')[6].match(/\d+$/)[0];
-  execFileSync('ipcrm', ['-m', segment]);
+export async function dbos({ folder, peers, bin }) {
+  const { url, pool } = await startDatabase(bin, folder);
+  await pool.query('CREATE TABLE counts (key text PRIMARY KEY, count integer)');
   const text =
     'INSERT INTO counts VALUES ($1, 1) ON CONFLICT (key) DO UPDATE SET count = counts.count + 1 RETURNING count';
   const add = async (key) => (await pool.query({ name: 'add', text, values: [key] })).rows[0].count;

@@ -4,6 +4,8 @@ import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { entity, files, sqlite, startNode } from '../../dist/index.js';
+import { postgres } from '../../dist/postgres/index.js';
+import { startDatabase } from './database.mjs';
 import * as peers from './durable-peers.mjs';
 import { serve } from './serve.mjs';
 
@@ -14,7 +16,9 @@ const MEASURE_MS = 2_000;
 const COUNTERS = {
   sqlite: ({ folder }) => beamish(sqlite(join(folder, 'states.db'))),
   files: ({ folder }) => beamish(files(folder)),
+  postgres: async ({ bin, folder }) => beamish(postgres((await startDatabase(bin, folder)).url)),
   batched,
+  batchedPostgres,
   bare,
   ...peers,
 };
@@ -74,6 +78,28 @@ function batched({ folder }) {
   };
   return (key) => {
     if (changed.size === 0) committed = new Promise(setImmediate).then(commit);
+    const count = add(key);
+    changed.set(key, count);
+    return committed.then(() => count);
+  };
+}
+
+/** One prepared statement commits all keys that have changed since the last one was sent. */
+async function batchedPostgres({ bin, folder }) {
+  const client = await (await startDatabase(bin, folder)).pool.connect();
+  await client.query('CREATE TABLE counts (key text PRIMARY KEY, count integer)');
+  const text = `INSERT INTO counts SELECT * FROM unnest($1::text[], $2::integer[])
+    ON CONFLICT (key) DO UPDATE SET count = excluded.count`;
+  const add = bare();
+  const changed = new Map();
+  let committed = Promise.resolve();
+  const commit = () => {
+    const values = [[...changed.keys()], [...changed.values()]];
+    changed.clear();
+    return client.query({ name: 'put', text, values });
+  };
+  return (key) => {
+    if (changed.size === 0) committed = committed.then(() => new Promise(setImmediate)).then(commit);
     const count = add(key);
     changed.set(key, count);
     return committed.then(() => count);

@@ -3,6 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { entity, hosts, memory, sqlite, startNode } from '../../dist/index.js';
+import { postgres } from '../../dist/postgres/index.js';
+import { startDatabase } from './database.mjs';
 import { serve } from './serve.mjs';
 
 serve({ overload, alarms, unchanged, idle });
@@ -53,8 +55,11 @@ const cpuMs = () => {
 };
 
 /** The keys set their alarms and stop. Then the wall clock jumps to that time, while another key is called. */
-async function alarms({ kind, count }) {
+async function alarms({ kind, count, bin }) {
   const folder = mkdtempSync(join(tmpdir(), 'beamish-alarms-'));
+  const database = kind === 'postgres' ? await startDatabase(bin, folder) : undefined;
+  const storage =
+    kind === 'memory' ? memory() : { sqlite, postgres }[kind](database?.url ?? join(folder, 'states.db'));
   const now = Date.now;
   const dueMs = now() + 86_400_000;
   const rings = new Uint8Array(count);
@@ -70,7 +75,7 @@ async function alarms({ kind, count }) {
       });
       return { plan: () => self.alarm(dueMs), save: () => self.save() };
     },
-    { storage: kind === 'sqlite' ? sqlite(join(folder, 'states.db')) : memory(), idleTimeout: 1_000 },
+    { storage, idleTimeout: 1_000 },
   );
   const node = await startNode({
     listen: { host: '127.0.0.1' },
@@ -100,6 +105,7 @@ async function alarms({ kind, count }) {
   while (running > 0) await sleep(100);
   const failed = node.inspect().counters['entity.alarm_failed.job'] ?? 0;
   await node.stop();
+  await database?.stop();
   rmSync(folder, { recursive: true });
   return { ms, waitCpuMs, wrong: failed + rings.filter((times) => times !== 1).length };
 }

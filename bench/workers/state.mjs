@@ -3,6 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { entity, files, memory, sqlite, startNode } from '../../dist/index.js';
+import { postgres } from '../../dist/postgres/index.js';
+import { startDatabase } from './database.mjs';
 import { serve } from './serve.mjs';
 
 serve({ reads, feed });
@@ -54,21 +56,26 @@ async function reads() {
   return rates;
 }
 
-/** The bytes are all that the process has given to `write`. */
-function used() {
+/** The bytes are all that the process has given to `write`, or those in the log of the database. */
+async function used(database) {
+  const server = await database?.used();
   const { user, system } = process.cpuUsage();
-  return { us: user + system, bytes: Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))[1]) };
+  const bytes = server?.bytes ?? Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))[1]);
+  return { us: user + system + (server?.us ?? 0), bytes };
 }
 
 /**
  * Returns the cost of an event in a full feed. Each event is a write of its own. There are enough to replace
  * the whole long feed, so that compaction counts too.
  */
-async function feed({ kind, keeps }) {
+async function feed({ kind, keeps, bin }) {
   const [events, turns] = [Math.max(...keeps), 20];
   const folder = mkdtempSync(join(tmpdir(), 'beamish-feed-'));
+  const database = kind === 'postgres' ? await startDatabase(bin, folder) : undefined;
   const entities = keeps.map((keep) => {
-    const storage = { sqlite, files }[kind](join(folder, `${keep}`));
+    const storage = database
+      ? postgres(database.url, { schema: `keep${keep}` })
+      : { sqlite, files }[kind](join(folder, `${keep}`));
     return entity(`chat${keep}`, { state: {}, storage }, (self) => {
       const tokens = self.feed('tokens', { keep });
       return {
@@ -83,12 +90,13 @@ async function feed({ kind, keeps }) {
   for (const Chat of entities) await node.call(Chat('k'), 'push', events);
   for (let turn = -1; turn < turns; turn += 1)
     for (const [at, Chat] of entities.entries()) {
-      const before = used();
+      const before = await used(database);
       for (let count = 0; count < events / turns; count += 1) await node.call(Chat('k'), 'push', 1);
-      for (const [unit, value] of turn < 0 ? [] : Object.entries(used()))
+      for (const [unit, value] of turn < 0 ? [] : Object.entries(await used(database)))
         result[unit + keeps[at]] = (result[unit + keeps[at]] ?? 0) + (value - before[unit]) / events;
     }
   await node.stop();
+  await database?.stop();
   rmSync(folder, { recursive: true });
   return result;
 }
