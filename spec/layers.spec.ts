@@ -125,7 +125,6 @@ const OPTIONAL: Readonly<Record<string, string>> = {
   'testing/arbitrary/library.ts': 'fast-check',
   'platform/node/tracing.ts': '@opentelemetry/api',
   'simulation/replay.ts': 'vitest',
-  'tools/doctor/database-reader.ts': 'pg',
   postgres: 'pg',
 };
 

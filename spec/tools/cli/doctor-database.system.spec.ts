@@ -165,7 +165,7 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
     await server.query(schemaScript('beamish'));
     const session = await server.session();
     await session.query('BEGIN; LOCK beamish.hosts');
-    const { failures } = await ask('--timeout', '1000').finally(() => session.end());
+    const { failures } = await ask('--timeout', '500').finally(() => session.end());
     expect(Object.keys(failures)).toEqual(['database']);
   });
 

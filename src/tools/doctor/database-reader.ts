@@ -2,9 +2,7 @@
  * Reads what `beamish doctor` wants to know about a database. Unlike `postgres()`, it never creates or
  * migrates the schema. Import this file on demand: it loads `pg`.
  */
-import pg from 'pg';
 import type { Strategy } from '../../discovery/index.ts';
-import { Connections } from '../../postgres/connections.ts';
 import { Database } from '../../postgres/database.ts';
 import { Hosts } from '../../postgres/hosts.ts';
 import { hasVersion, VERSION } from '../../postgres/schema.ts';
@@ -32,6 +30,9 @@ export interface ListedNode {
   /** Since its last renewal, on the clock of the server. */
   readonly ageMs: number;
 }
+
+/** The longest timeout that `postgres()` accepts. */
+const LONGEST_MS = 3_600_000;
 
 const CHANGED_TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
 const FUNCTIONS = ['open', 'write', 'renew'];
@@ -64,15 +65,15 @@ export class DatabaseReader {
   /** The version of the schema that this release creates. */
   readonly knownVersion = VERSION;
   readonly #database: Database;
-  readonly #connections: Connections;
-  readonly #timeoutMs: number;
 
   /** @throws OptionsError if the URL or the name of the schema is invalid */
   constructor(url: string, schema: string | undefined, timeoutMs: number) {
-    this.#database = new Database(url, { schema });
-    this.#timeoutMs = timeoutMs;
-    const pool = () => new pg.Pool({ connectionString: url, max: 1, connectionTimeoutMillis: timeoutMs });
-    this.#connections = new Connections(pool, this.place, timeoutMs);
+    const timeout = Math.min(timeoutMs, LONGEST_MS);
+    this.#database = new Database(url, { schema, timeout, connectTimeout: timeout });
+  }
+
+  get schemaName(): string {
+    return this.#database.schemaName;
   }
 
   get place(): string {
@@ -86,18 +87,20 @@ export class DatabaseReader {
 
   async server(): Promise<Server> {
     const { schemaName } = this.#database;
-    const [row] = await this.#read<Server>(`${SERVER}, ${hasVersion(schemaName)} AS "hasSchema"`, schemaName);
+    const [row] = await this.#database.look<Server>(`${SERVER}, ${hasVersion(schemaName)} AS "hasSchema"`, [
+      schemaName,
+    ]);
     return row!;
   }
 
   async missingRights(): Promise<readonly string[]> {
     const values = [this.#database.schemaName, CHANGED_TABLES, FUNCTIONS];
-    const rows = await this.#read<{ missing: string }>(MISSING_RIGHTS, ...values);
+    const rows = await this.#database.look<{ missing: string }>(MISSING_RIGHTS, values);
     return rows.map(({ missing }) => missing);
   }
 
   async version(): Promise<SchemaVersion> {
-    const [row = { version: 0, compatibleWith: 0 }] = await this.#read<SchemaVersion>(
+    const [row = { version: 0, compatibleWith: 0 }] = await this.#database.look<SchemaVersion>(
       `SELECT version, compatible_with AS "compatibleWith" FROM ${this.#database.schema}.beamish_version`,
     );
     return row;
@@ -105,22 +108,13 @@ export class DatabaseReader {
 
   /** The oldest row is the first. */
   nodes(): Promise<readonly ListedNode[]> {
-    return this.#read<ListedNode>(`
+    return this.#database.look<ListedNode>(`
       SELECT node AS name, coalesce(port, 0) AS port, creation,
         (1000 * extract(epoch FROM now() - renewed_at))::bigint AS "ageMs"
       FROM ${this.#database.schema}.hosts ORDER BY id`);
   }
 
   close(): Promise<void> {
-    return this.#connections.close();
-  }
-
-  /** The server gives up first, so a lock is reported as a lock and not as a lost connection. */
-  async #read<R>(sql: string, ...values: readonly unknown[]): Promise<R[]> {
-    const limit = [
-      "SELECT set_config('statement_timeout', $1, true)",
-      [Math.ceil(this.#timeoutMs / 2)],
-    ] as const;
-    return (await this.#connections.send([limit, [sql, values]], this.#timeoutMs)) as R[];
+    return this.#database.close();
   }
 }

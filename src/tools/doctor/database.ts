@@ -87,7 +87,8 @@ function checkServer(
 async function checkSchema(reader: DatabaseReader, server: Server, report: Report): Promise<boolean> {
   const { ok, fails } = reporter(report, 'schema');
   const { role, hasSchema, mayCreate } = server;
-  const advice = `Let an administrator run the SQL that "npx beamish schema --role ${role}" prints, with --schema if you use that.`;
+  const flags = `${reader.schemaName === 'beamish' ? '' : `--schema ${reader.schemaName} `}--role ${role}`;
+  const advice = `Let an administrator run the SQL that "npx beamish schema ${flags}" prints.`;
   if (!hasSchema) {
     if (mayCreate) ok('does not exist yet; the first node will create it');
     else fails(`does not exist, and the role ${role} may not create it. ${advice}`);
@@ -149,7 +150,7 @@ function problemOfRow(
   if (ageMs >= FRESH_MS)
     return (
       `${name} has not renewed its row for ${Math.round(ageMs / 1_000)} s: it has ended, is frozen, or cannot reach the database. ` +
-      'Look at its log. If it has ended, the next node that runs its entities deletes the row.'
+      'Look at its log. If it has ended, other nodes will delete the row.'
     );
   if (rows.some((row) => row.name === name && row.creation !== creation && row.ageMs < RUNNING_MS))
     return `two nodes are called ${name}, and cannot connect to each other. Give each node its own name.`;
