@@ -143,6 +143,7 @@ it('a wrong command line has exit code 2', async () => {
     [['list', 'data'], 'files:FOLDER'],
     [['list', storage, '--overwrite'], 'list has no flag --overwrite'],
     [['list', storage, '--schema', 's'], '--schema needs'],
+    [['remove', 'postgres://host/db', 'a/b', '--ignore', 'a@b'], '--ignore are for'],
     [['copy', storage, storage, '--as', 'b'], 'exactly one ENTITY'],
     [['put', storage, 'a/b', fileWith('{"items":[]}')], 'expected { "state"'],
     [['put', storage, 'a/b', fileWith('{"state":')], 'cannot use'],

@@ -51,8 +51,7 @@ export class Claim {
     if (!(await claims())) {
       // The owner may be an earlier command that was killed.
       await this.#evict(({ node }) => node === NODE, true);
-      if (!(await claims()))
-        return `another program is changing ${entities.join(', ')}, or has begun to host it`;
+      if (!(await claims())) return `another program changes or hosts ${entities.join(', ')}`;
     }
     this.#keep();
     return undefined;

@@ -7,6 +7,7 @@ import { UsageError } from './errors.ts';
 import { importFile } from './load.ts';
 
 export const isPostgresUrl = (text: string): boolean => /^postgres(?:ql)?:\/\//.test(text);
+export const isModule = (text: string): boolean => /\.[cm]?[jt]s$/.test(text) && !text.includes('://');
 
 /** @param table - of the storage in `examples/`, from which the states are read instead of a schema */
 export async function withStorage<T>(
@@ -20,7 +21,7 @@ export async function withStorage<T>(
   if (kind === 'sqlite') return await work(sqlite(rest));
   if (kind === 'copies') return await withClient(input, rest, async (client) => work(await copiesAt(client)));
   if (isPostgresUrl(text)) return await work(await postgresAt(text, input.text('schema'), table));
-  if (/\.[cm]?[jt]s$/.test(text) && !text.includes('://')) return await work(await exportedBy(text));
+  if (isModule(text)) return await work(await exportedBy(text));
   // A mistyped URL or a connection string may have a password.
   const got = /[:=@]/.test(text) ? 'something else' : JSON.stringify(text);
   throw new UsageError(

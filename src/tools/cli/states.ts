@@ -9,7 +9,7 @@ import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { print, printable, table } from './output.ts';
 import { checkNodes } from './states-hosts.ts';
-import { isPostgresUrl, withStorage } from './states-storage.ts';
+import { isModule, isPostgresUrl, withStorage } from './states-storage.ts';
 
 const PROGRESS_MS = 1_000;
 /** Without `--json`, `copy` names at most this many keys of each kind. */
@@ -142,6 +142,10 @@ function checked(name: string, input: Input): Action {
     throw new UsageError('states: --table needs a postgres:// URL as the first storage');
   if (input.text('schema') !== undefined && !storages.slice(hasTable ? 1 : 0).some(isPostgresUrl))
     throw new UsageError('states: --schema needs a postgres:// URL that is not read with --table');
+  const opened = name === 'copy' || name === 'put' || name === 'remove' ? storages.at(-1)! : undefined;
+  const asksNodes = storages.some(isModule) || (opened !== undefined && !isPostgresUrl(opened));
+  if (input.texts('node').length + input.texts('ignore').length > 0 && !asksNodes)
+    throw new UsageError('states: --node and --ignore are for changes of files:, sqlite: and modules');
   return action;
 }
 
