@@ -33,7 +33,8 @@ CREATE TABLE ${schema}.states (
   bytes bytea NOT NULL
 ) WITH (fillfactor = 70);
 COMMENT ON COLUMN ${schema}.states.state IS 'A read-only copy for queries. Beamish loads the column bytes.';
-CREATE INDEX states_entity ON ${schema}.states (entity, id);
+-- The condition is always true. Without it, a plan for a small table may search this whole index for an id.
+CREATE INDEX states_entity ON ${schema}.states (entity, id) WHERE entity >= '';
 CREATE INDEX states_key ON ${schema}.states USING hash (key);
 CREATE INDEX states_alarm ON ${schema}.states (shard, alarm) WHERE alarm IS NOT NULL;
 CREATE TABLE ${schema}.absent (
