@@ -1,4 +1,5 @@
 /** A simulated database that is an arbiter: `memory()` and `ArbiterTable`, behind a network that can fail. */
+import { type AppendingStorage, appending } from '../../src/entity/storage/appended.ts';
 import { ARBITER, type Arbiter } from '../../src/entity/storage/arbiter.ts';
 import { memory, type Storage } from '../../src/index.ts';
 import type { SimCluster } from '../../src/testing/index.ts';
@@ -21,7 +22,8 @@ export class ArbiterDatabase {
 
   /** Returns the storage for one start of a node. */
   for(node: string): Storage {
-    const { states, table } = this;
+    const states: AppendingStorage = this.states;
+    const { table } = this;
     const ask = <T>(method: string, work: () => T | Promise<T>) => this.#ask(node, method, work);
     const arbiter: Arbiter = (host) => ({
       renew: (renewal) =>
@@ -31,8 +33,11 @@ export class ArbiterDatabase {
         }),
       close: (run) => ask('close', () => table.delete(run)).catch(() => {}),
     });
-    const storage: Storage = {
-      open: (key) => ask('open', () => states.open(key)),
+    const storage: AppendingStorage = {
+      open: async (...args) => {
+        const { findReceipt, ...opened } = await ask('open', () => states.open(...args));
+        return { ...opened, findReceipt: findReceipt && ((id) => ask('receipt', () => findReceipt(id))) };
+      },
       save: (...args) =>
         ask('save', () => {
           if (!args[0].startsWith('beamish.')) this.writes += 1;
@@ -43,7 +48,7 @@ export class ArbiterDatabase {
       dueShards: (until) => ask('dueShards', () => states.dueShards!(until)),
       keys: (name) => ask('keys', () => states.keys(name)),
     };
-    return Object.assign(storage, { [ARBITER]: arbiter });
+    return Object.assign(appending(storage), { [ARBITER]: arbiter });
   }
 
   /** How many shards each node owns. */

@@ -22,6 +22,7 @@ async function start(names: readonly string[] = [A, B, C], { finds = true } = {}
     self.onStop((why) => void events.push(`${key} stops: ${why}`));
     return {
       add: () => ++self.state.count,
+      note: () => void events.push(`${key} notes`),
       get: () => self.state.count,
       remindIn: (ms: number) => self.alarm({ in: ms }),
       getSlowly: () => held().then(() => self.state.count),
@@ -271,14 +272,31 @@ describe('a node that was frozen', () => {
     const { cluster, call, db } = lab;
     const key = await lab.keyOn(C);
     db.latencyMs = (node, method) => (node === C && method === 'open' ? 14_000 : 2);
-    void call(C, 'get', key, 60_000).catch(() => {});
+    const read = call(C, 'get', key, 60_000);
     await cluster.advance(100);
     db.latencyMs = () => 2;
     cluster.pause(C);
     await cluster.advance(15_000);
     cluster.resume(C);
-    await cluster.advance(500);
-    expect(lab.setups).toEqual([]);
+    expect(await cluster.run(read)).toBe(0);
+    expect([lab.setups, lab.events]).toEqual([[key], []]);
+  });
+
+  it('starts no handler after a look-up of its idempotency key that has outlasted the lease', async () => {
+    using lab = await start([A]);
+    const { cluster, db } = lab;
+    const account = (idempotencyKey: string) =>
+      cluster.node(A).client(lab.Account('one'), { idempotencyKey, timeout: 60_000 });
+    await cluster.run(account('first').add());
+    db.latencyMs = (_, method) => (method === 'receipt' ? 3_000 : 2);
+    const noted = account('second').note();
+    await cluster.advance(3_100);
+    db.cut.add(A);
+    await cluster.advance(10_000);
+    expect(lab.events).toEqual([]);
+    db.cut.clear();
+    await cluster.run(noted);
+    expect(lab.events).toEqual(['one notes']);
   });
 });
 

@@ -28,15 +28,19 @@ const SEARCHES: readonly SearchOptions[] = [
 ];
 
 describe('three hosts with one key', () => {
-  it('keep their promises in every order of the next steps', { timeout: 600_000 }, () => {
-    for (const options of SEARCHES) {
-      const { problem, states } = search(options);
-      expect(problem).toBeUndefined();
-      const { depth, latencyMs, hasStorage, hasArbiter } = options;
-      const storage = hasArbiter ? 'an arbiter' : hasStorage ? 'a storage' : 'no storage';
-      console.log(`${depth} steps, ${latencyMs} ms, ${storage}: ${states} states`);
-    }
-  });
+  it.each(['without', 'with'])(
+    'keep their promises in every order of the next steps, %s an arbiter',
+    { timeout: 600_000 },
+    (how) => {
+      for (const options of SEARCHES.filter(({ hasArbiter = false }) => hasArbiter === (how === 'with'))) {
+        const { problem, states } = search(options);
+        expect(problem).toBeUndefined();
+        const { depth, latencyMs, hasStorage, hasArbiter } = options;
+        const storage = hasArbiter ? 'an arbiter' : hasStorage ? 'a storage' : 'no storage';
+        console.log(`${depth} steps, ${latencyMs} ms, ${storage}: ${states} states`);
+      }
+    },
+  );
 
   for (const [at, { foundBy, ...bug }] of BUGS.entries())
     it(`break a promise with this bug: ${bug.bug}`, { timeout: 600_000 }, async () => {

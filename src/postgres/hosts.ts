@@ -44,6 +44,7 @@ DECLARE
   numbers smallint[];
   claimed jsonb;
 BEGIN
+  IF current_setting('synchronous_commit') = 'off' THEN SET LOCAL synchronous_commit = on; END IF;
   IF r->'host' IS NOT NULL THEN
     INSERT INTO hosts (run, node, creation, port, entities, number, renewed_at)
     SELECT r->>'run', h.*, 0, now()
@@ -138,7 +139,9 @@ export class Hosts implements Roster {
       close: async (run) => {
         // If this fails, other hosts delete the row.
         if (hasRow)
-          await connection.query(`DELETE FROM ${schema}.hosts WHERE run = $1`, [run], ANSWER_MS).catch(() => {});
+          await connection
+            .query(`DELETE FROM ${schema}.hosts WHERE run = $1`, [run], ANSWER_MS)
+            .catch(() => {});
         await connection.close();
       },
     };

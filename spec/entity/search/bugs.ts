@@ -27,10 +27,10 @@ export const MOVING = [
   'wait 1500',
 ];
 
-/** `a` runs the key. */
+/** With a latency of 5 ms, `b` runs the key. With 500 ms, the coordinator `a` does. */
 export const THREE = ['start a', 'start b', 'start c', 'wait 12000', 'call a', 'call b'];
-/** The coordinator of `b` and `c` has proposed a new owner, and `a` has not released the key yet. */
-export const OUTNUMBERED = [...THREE, 'cut a', 'wait 12000'];
+/** The other side has a new coordinator or a new proposal, and the owner has not released the key yet. */
+export const OUTNUMBERED = [...RUNNING, 'start c', 'wait 12000', 'cut a', 'wait 12000'];
 
 const arbitrated = (depth: number, before: readonly string[], latencyMs = 5) => ({
   depth,
@@ -123,21 +123,21 @@ export const BUGS = [
     file: 'entity/placement/other-hosts.ts',
     find: 'STILL_MS = 2_200',
     replace: 'STILL_MS = 200',
-    foundBy: arbitrated(2, [...THREE, 'lose a', 'reject a']),
+    foundBy: arbitrated(2, [...THREE, 'lose b', 'reject b']),
   },
   {
     bug: 'processes go on after the run of their host has ended',
     file: 'entity/driver.ts',
     find: "keys.stepAll(keys.live(), { type: 'order', why: 'fenced' }, around)",
     replace: '[]',
-    foundBy: arbitrated(2, [...THREE, 'pause a']),
+    foundBy: arbitrated(2, [...THREE, 'pause b']),
   },
   {
     bug: 'the coordinator gives leases although there is an arbiter',
     file: 'entity/placement/host-machine.ts',
     find: ' && holdings.claims === undefined) {',
     replace: ') {',
-    foundBy: arbitrated(2, [...THREE, 'lose a', 'cut a']),
+    foundBy: arbitrated(2, [...THREE, 'lose b', 'cut b']),
   },
   {
     bug: 'the smaller side of a split keeps its shards',

@@ -145,7 +145,12 @@ export class EntityBehaviour implements Behaviour, Life {
       );
     const states = await this.#awaitOpening();
     if (states === undefined) return;
-    if (await this.state.load(states)) await this.#begin();
+    const exists = await this.state.load(states).catch((error: unknown) => {
+      // The host has lost its lease meanwhile. The waiting calls go to the next process.
+      if (error instanceof FencedError && this.order === 'fenced') return false;
+      throw error;
+    });
+    if (exists) await this.#begin();
     // The key was removed. Its setup must not create it again, unless a message asks for the key.
     else if (this.order === undefined) this.leave('removed');
     this.#step({ type: 'opened' });

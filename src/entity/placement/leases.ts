@@ -3,7 +3,7 @@ import { FencedError, messageOf } from '../../errors.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
-import type { AppendingStorage } from '../storage/appended.ts';
+import type { AppendingStorage, FindReceipt } from '../storage/appended.ts';
 import type { Arbiter, Renewal, Session } from '../storage/arbiter.ts';
 import { Arbitration, type ArbitrationEvent } from './arbitration.ts';
 
@@ -106,10 +106,8 @@ export class Leases {
   }
 
   /**
-   * Returns a storage that binds each token to the present run.
-   *
-   * An `open` can arrive after that of the next owner, and take the token from it. If a write followed, that
-   * owner would answer reads with an old state. So `open` returns only while the lease holds.
+   * Returns a storage that binds each token to the present run. A handler follows each read, so reads return
+   * only while the lease holds. Otherwise a late `open` could take the token from the next owner, and write.
    */
   guard(storage: AppendingStorage): AppendingStorage {
     const fenced = (key: string): FencedError =>
@@ -123,9 +121,17 @@ export class Leases {
       ...storage,
       open: async (...args) => {
         const { run } = this.machine;
-        const opened = await storage.open(...args);
-        if (!(await this.leased(run))) throw fenced(args[0]);
-        return { ...opened, token: [run, opened.token] };
+        const leased = async <T>(read: Promise<T>): Promise<T> => {
+          const result = await read;
+          if (!(await this.leased(run))) throw fenced(args[0]);
+          return result;
+        };
+        const { state, token, findReceipt } = await leased(storage.open(...args));
+        const find: FindReceipt = (id) => {
+          const found = findReceipt!(id);
+          return found instanceof Promise ? leased(found) : found;
+        };
+        return { state, token: [run, token], findReceipt: findReceipt && find };
       },
       save: async (key, state, token, details) => storage.save(key, state, tokenOf(key, token), details),
       remove: async (key, token) => storage.remove(key, tokenOf(key, token)),
