@@ -114,16 +114,21 @@ describe('in a split in which all nodes reach the database', () => {
     await expect(cluster.run(call(C, 'get', key))).rejects.toThrow('too few of the nodes');
   });
 
-  it('a handler that hangs on the smaller side does not keep its key', async () => {
-    using lab = await start();
-    const key = await lab.keyOn(C);
-    const slow = lab.call(C, 'addSlowly', key, 60_000).catch(() => 'failed');
-    lab.cluster.partition(C, [A, B]);
-    await lab.cluster.advance(21_000);
-    expect(await lab.cluster.run(lab.call(A, 'get', key))).toBe(0);
-    lab.gate.open();
-    expect(await lab.cluster.run(slow)).toBe('failed');
-  });
+  it.each([false, true])(
+    'a handler that hangs on the smaller side does not keep its key (heals: %s)',
+    async (heals) => {
+      using lab = await start();
+      const key = await lab.keyOn(C);
+      const slow = lab.call(C, 'addSlowly', key, 60_000).catch(() => 'failed');
+      lab.cluster.partition(C, [A, B]);
+      await lab.cluster.advance(16_000);
+      if (heals) lab.cluster.heal();
+      await lab.cluster.advance(6_000);
+      expect(await lab.cluster.run(lab.call(A, 'get', key))).toBe(0);
+      lab.gate.open();
+      expect(await lab.cluster.run(slow)).toBe('failed');
+    },
+  );
 
   it('of two nodes, the one that has started first goes on', async () => {
     using lab = await start([B, A]);
@@ -182,8 +187,10 @@ describe('a node that loses the database', () => {
     using lab = await start([A]);
     await lab.all(A, 'add');
     lab.db.cut.add(A);
-    await lab.cluster.advance(2_000);
-    expect(await lab.all(A, 'get')).toEqual(each(undefined));
+    await lab.cluster.advance(3_500);
+    await expect(lab.cluster.run(lab.call(A, 'get', KEYS[0]!))).rejects.toThrow(
+      'the database does not answer',
+    );
   });
 });
 
@@ -362,6 +369,24 @@ describe('a cluster without faults', () => {
     await cluster.run(load);
     await cluster.stopAll();
     expect(lab.db.table.rows).toEqual([]);
+  });
+
+  it('moves the other keys of a shard while the setup of one key hangs', async () => {
+    using cluster = simulate(1, { record: false });
+    const db = Object.assign(new ArbiterDatabase(), { cluster });
+    const Slow = entity('slow', { state: {} }, async (_self, key) => {
+      if (key === 'hangs') await new Promise(() => {});
+      return { ping: () => 'pong' };
+    });
+    const join = (name: string) => cluster.start(name, { entities: [Slow], storage: db.for(name) });
+    const a = await join(A);
+    a.cast(Slow('hangs'), 'ping');
+    await cluster.advance(5_000);
+    await join(B);
+    await cluster.advance(5_000);
+    void a.stop({ drain: 30_000 });
+    await cluster.advance(10_000);
+    expect(db.owners()).toEqual({ [B]: 1_024 });
   });
 
   it('sends one renewal a second for 50 entities, beside entities with another storage', async () => {

@@ -122,10 +122,13 @@ export class Driver {
     switch (action.type) {
       case 'lease': {
         const keys = this.entities.get(action.entity)!;
-        const doubted = action.wasOver ? doubt(keys, keys.holdings.owned, moment) : [];
+        const { holdings } = keys;
+        const doubted = action.wasOver ? doubt(keys, holdings.owned, moment) : [];
         // An arbiter would never let a key start whose shard this host has lost meanwhile.
         const eventOf = (key: string): KeyEvent =>
-          keys.isStray(key) ? { type: 'order', why: 'partition' } : { type: 'lease' };
+          holdings.claims && !holdings.has(keys.shardOf(key))
+            ? { type: 'order', why: 'partition' }
+            : { type: 'lease' };
         return [...doubted, ...keys.awaitingLease().flatMap((key) => keys.step(key, eventOf(key), moment))];
       }
       case 'check states':

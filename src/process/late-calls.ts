@@ -101,6 +101,8 @@ export class LateCalls {
     const who = name + (isConnecting ? ', whose node is not connected yet,' : '');
     const late = `no answer from ${who} within ${call.timeoutMs} ms`;
     if (call.method === undefined) return late;
+    const paused = target instanceof Process ? target.behaviour?.whyPaused?.() : undefined;
+    if (paused !== undefined) return `call of ${call.method} failed: ${late}; ${paused}`;
     const why = isRouted(target)
       ? this.#system.router!.whyWaiting(target)
       : target instanceof Process && target.state === BUSY && call.owner === target

@@ -56,6 +56,8 @@ export interface Behaviour {
    * @returns a function that removes the listener
    */
   observe?(listener: (event: Tuple) => void): () => void;
+  /** Says why the process may handle no message now, if that is so. */
+  whyPaused?(): string | undefined;
 }
 
 /** A stream that a method of a process has returned, and that has not ended. */

@@ -120,6 +120,11 @@ export class EntityBehaviour implements Behaviour, Life {
     return this.#inner?.readState?.();
   }
 
+  whyPaused(): string | undefined {
+    const { leases } = this.#owner;
+    return leases?.hasLease === false ? `its node runs no handler, because ${leases.problem}` : undefined;
+  }
+
   get methods(): readonly string[] | undefined {
     return this.#inner?.methods;
   }
@@ -150,6 +155,7 @@ export class EntityBehaviour implements Behaviour, Life {
       if (error instanceof FencedError && this.order === 'fenced') return false;
       throw error;
     });
+    if (this.#owner.leases !== undefined) this.#step({ type: 'read' });
     if (exists) await this.#begin();
     // The key was removed. Its setup must not create it again, unless a message asks for the key.
     else if (this.order === undefined) this.leave('removed');

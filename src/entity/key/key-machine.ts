@@ -86,6 +86,8 @@ export type KeyEvent =
   | { readonly type: 'lease over' }
   /** Other hosts may have run the key, and saved newer states. */
   | { readonly type: 'doubted' }
+  /** The storage has answered, and the setup runs. Only entities with an arbiter tell it. */
+  | { readonly type: 'read' }
   | { readonly type: 'opened' }
   /** While the process waited for its turn at the storage, the lease has ended or an order has come. */
   | { readonly type: 'not opened'; readonly states: readonly Envelope[] }
@@ -157,9 +159,14 @@ export class KeyMachine<Process = unknown> {
   /** The host that the last action `send` has not reached yet. */
   private sendsTo: string | undefined = undefined;
   private hasOpened = false;
+  private hasRead = false;
 
   get hasProcess(): boolean {
     return this.phase !== 'absent' && this.phase !== 'sending';
+  }
+
+  get isReading(): boolean {
+    return this.phase === 'opening' && !this.hasRead;
   }
 
   get isExpecting(): boolean {
@@ -211,6 +218,10 @@ export class KeyMachine<Process = unknown> {
         if (around.traits.storage === 'none' || this.isExpecting) return NONE;
         // Only a process that starts finds the copies of the other part, and merges them.
         return around.traits.storage === 'copies' ? this.leave('merge') : [{ type: 'check' }];
+      case 'read':
+        this.assert(event, 'opening');
+        this.hasRead = true;
+        return NONE;
       case 'opened':
         this.assert(event, 'opening');
         this.hasOpened = true;
@@ -273,6 +284,7 @@ export class KeyMachine<Process = unknown> {
       const { states } = this;
       this.states = NONE;
       this.phase = 'opening';
+      this.hasRead = false;
       return [{ type: 'open', states }];
     } else this.phase = 'awaiting lease';
     return NONE;

@@ -47,20 +47,14 @@ export class Keys<Process = unknown> {
     return nowMs < leaseMs && (claims?.held.has(this.shardOf(key)) ?? true);
   }
 
-  isStray(key: string): boolean {
-    const { claims, owned, giving } = this.holdings;
-    const shard = this.shardOf(key);
-    return claims !== undefined && !owned.has(shard) && !giving.has(shard);
-  }
-
   /**
-   * Returns those of the shards that another host must not get yet: a process is opening, or its last save
-   * is awaited by nobody.
+   * Returns those of the shards that another host must not get yet: a process reads the storage, or its last
+   * save is awaited by nobody.
    */
   busy(shards: ReadonlySet<number>): Set<number> {
     const busy = new Set<number>();
-    for (const [key, { phase, hasProcess, heir }] of this.machines) {
-      if (phase !== 'opening' && (!hasProcess || heir !== undefined)) continue;
+    for (const [key, { isReading, hasProcess, heir }] of this.machines) {
+      if (!isReading && (!hasProcess || heir !== undefined)) continue;
       const shard = this.shardOf(key);
       if (shards.has(shard)) busy.add(shard);
     }

@@ -55,7 +55,7 @@ export type ArbitrationAction =
 export interface ArbitrationAround extends Reach {
   readonly nowMs: number;
   readonly wallMs: number;
-  /** Returns those of the shards in which a process may still start a handler, or has no heir. */
+  /** Returns those of the shards that their processes still need. */
   busy(entity: string, shards: ReadonlySet<number>): ReadonlySet<number>;
 }
 
@@ -89,7 +89,9 @@ export class Arbitration {
   /** Since when each renewal has been answered. */
   private contactMs = Number.POSITIVE_INFINITY;
   /** Since when this host is on the smaller side of a split. */
-  private outnumberedMs = Number.POSITIVE_INFINITY;
+  outnumberedMs = Number.POSITIVE_INFINITY;
+  /** After it has given up its shards: until when their processes may save. */
+  private savesUntilMs = Number.POSITIVE_INFINITY;
   private standing: Standing = 'barred';
 
   /** @param id - a text that no other host has or had */
@@ -229,6 +231,12 @@ export class Arbitration {
       this.outnumberedMs = this.isOutnumbered ? Number.POSITIVE_INFINITY : nowMs - HEARD_MS;
       this.compareAgain(nowMs);
     }
+    if (nowMs >= this.savesUntilMs) {
+      this.savesUntilMs = Number.POSITIVE_INFINITY;
+      // A handler that hangs must not keep its shard from the other side.
+      if ([...this.entities.values()].some((holdings) => holdings.unwanted().size > 0))
+        return this.endRun(nowMs);
+    }
     return nowMs - this.outnumberedMs >= OUTNUMBERED_MS ? this.giveUp(nowMs) : [];
   }
 
@@ -239,14 +247,13 @@ export class Arbitration {
   }
 
   private giveUp(nowMs: number): ArbitrationAction[] {
-    const all = [...this.claims()];
-    const owning = all.filter(([, { owned }]) => owned.size > 0);
-    if (owning.length > 0) this.compareAgain(nowMs);
-    // A handler that hangs must not keep its shard from the other side.
-    const isLate = nowMs - this.outnumberedMs >= OUTNUMBERED_MS + SAVE_MS;
-    if (isLate && all.some(([, , { held }]) => held.size > 0)) return this.endRun(nowMs);
-    for (const [, { owned }] of owning) owned.clear();
-    return owning.map(([entity]) => ({ type: 'stop processes', entity }));
+    const owning = [...this.entities].filter(([, { owned }]) => owned.size > 0);
+    return owning.map(([entity, { owned }]) => {
+      owned.clear();
+      this.savesUntilMs = nowMs + SAVE_MS;
+      this.compareAgain(nowMs);
+      return { type: 'stop processes', entity };
+    });
   }
 
   // ---- Renewals ----
@@ -297,8 +304,8 @@ export class Arbitration {
   }
 
   private release({ nowMs, busy }: ArbitrationAround): Change | undefined {
-    const shards = this.select((entity, { owned, giving }, { possible }) => {
-      const unwanted = new Set([...possible].filter((shard) => !owned.has(shard) && !giving.has(shard)));
+    const shards = this.select((entity, holdings) => {
+      const unwanted = holdings.unwanted();
       const staying = unwanted.size === 0 ? unwanted : busy(entity, unwanted);
       if (staying.size > 0) this.comparesMs = nowMs + SOON_MS;
       return [...unwanted].filter((shard) => !staying.has(shard));

@@ -53,6 +53,16 @@ export class Holdings {
     this.standing = hasArbiter ? 'barred' : undefined;
   }
 
+  /** Whether the coordinator has proposed this host for the shard, and no other host has taken it over. */
+  has(shard: number): boolean {
+    return this.owned.has(shard) || this.giving.has(shard);
+  }
+
+  /** The shards that must be released at the arbiter. */
+  unwanted(): Set<number> {
+    return new Set([...this.claims!.possible].filter((shard) => !this.has(shard)));
+  }
+
   report(): EntityReport {
     return {
       shards: this.shards,

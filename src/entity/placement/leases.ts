@@ -6,6 +6,7 @@ import type { ProcessSystem } from '../../process/index.ts';
 import type { AppendingStorage, FindReceipt } from '../storage/appended.ts';
 import type { Arbiter, Renewal, Session } from '../storage/arbiter.ts';
 import { Arbitration, type ArbitrationEvent } from './arbitration.ts';
+import { LOST_MS } from './hearing.ts';
 
 /** If the row is not deleted by then, other hosts delete it. */
 const CLOSE_MS = 2_000;
@@ -76,7 +77,7 @@ export class Leases {
   }
 
   async #renew(renewal: Renewal): Promise<void> {
-    const { logger } = this.#system;
+    const { logger, clock } = this.#system;
     const answer = await this.#session!.renew(renewal).catch((error: unknown) => {
       this.#failure = messageOf(error);
       logger.oncePerMinute('process', 'lease', `cannot renew the lease, so keys pause: ${this.#failure}`);
@@ -89,6 +90,9 @@ export class Leases {
     } else if (answer !== 'failed') this.#failure = undefined;
     this.#step({ type: 'answered', answer });
     this.resume();
+    // A node that has just started is alone for a moment.
+    if (this.hasLease && clock.nowMs() - this.machine.outnumberedMs >= LOST_MS)
+      logger.oncePerMinute('process', 'outnumbered', `this node gets no keys, because ${this.problem}`);
   }
 
   /** Called after each answer, and when the run has ended. */
