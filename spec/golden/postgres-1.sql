@@ -92,6 +92,7 @@ DECLARE
   numbers smallint[];
   claimed jsonb;
 BEGIN
+  IF current_setting('synchronous_commit') = 'off' THEN SET LOCAL synchronous_commit = on; END IF;
   IF r->'host' IS NOT NULL THEN
     INSERT INTO hosts (run, node, creation, port, entities, number, renewed_at)
     SELECT r->>'run', h.*, 0, now()
@@ -152,6 +153,7 @@ BEGIN
       FOR NO KEY UPDATE SKIP LOCKED)
     RETURNING u.n)
   SELECT coalesce(array_agg(done.n), '{}') INTO updated FROM done;
+  IF cardinality(updated) = cardinality(ids) AND array_remove(list_changes, NULL) = '{}' THEN RETURN; END IF;
   FOR w IN
     SELECT * FROM unnest(ids, tokens, afters, numbers, entities, keys, presents, heads, copies, shard_list, alarms, list_changes)
       WITH ORDINALITY u (id, token, after, number, entity, key, present, head, copy, shard, alarm, lists, n)
@@ -287,8 +289,8 @@ WITH (fillfactor='70');
 COMMENT ON COLUMN golden.states.state IS 'A read-only copy for queries. Beamish loads the column bytes.';
 
 COPY golden.absent (entity, key, opened_at, alarm, shard, id, token, number, bytes) FROM stdin;
-room	gone	2026-12-27 11:14:08.954416+00	1798416000000	837	\\xefc61e700ff18a250f7118d10ba1c4a03123123b15393d060ee6781ceed6a62b	0b210d2a-7c43-4e02-a584-0aa3f8c133bb	1	\\xc188b06265616d6973682e656e76656c6f7065a6616273656e74a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a57374617465c70000a6616c61726d7380af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a5666565647390
-\N	\N	2026-12-27 11:14:08.984769+00	\N	\N	\\xc1f405ada2520e94b6c04fab67a74337e683c8700f749d8d1207a277e591c335	7bdf2ab2-9199-4e37-8f20-89ce755c86a5	0	\N
+room	gone	2026-12-27 11:31:02.8499+00	1798416000000	837	\\xefc61e700ff18a250f7118d10ba1c4a03123123b15393d060ee6781ceed6a62b	3d0cb8dd-67a1-4a93-a117-00d61dd4bdb8	1	\\xc188b06265616d6973682e656e76656c6f7065a6616273656e74a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a57374617465c70000a6616c61726d7380af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a5666565647390
+\N	\N	2026-12-27 11:31:02.875543+00	\N	\N	\\xc1f405ada2520e94b6c04fab67a74337e683c8700f749d8d1207a277e591c335	996e282d-92e2-44a1-8136-71e49c4c7abd	0	\N
 \.
 
 COPY golden.beamish_version (version, compatible_with) FROM stdin;
@@ -317,8 +319,8 @@ COPY golden.shards (entity, shard, host) FROM stdin;
 \.
 
 COPY golden.states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes) FROM stdin;
-room	ada	{"count": 5}	2026-12-27 11:14:08.932725+00	4102444800000	170	\\x37442984b99428c2c6929bb3c9044ed77e7c7a35050385fd0b3aaf8bcfd57975	744adfee-ac25-48d3-bb89-262a837526f0	1	\\xc188b06265616d6973682e656e76656c6f706503a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a5737461746581a5636f756e7405a6616c61726d7381a872656d696e646572cf000003bb2cc3d800af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a566656564739283a46e616d65a473616964a5666972737403a677726974657292a231310182a46e616d65a56d6f6f6473a5666972737401
-room	plain	{"count": 1}	2026-12-27 11:14:08.972023+00	\N	791	\\x2d619beb10fc204edfea074fcd676eb3d24b53a09a0c6f3efcc17c2328252863	d5555b6d-5ddc-463c-a87a-cdaa1d3ed009	1	\\xc181a5636f756e7401
+room	ada	{"count": 5}	2026-12-27 11:31:02.829354+00	4102444800000	170	\\x37442984b99428c2c6929bb3c9044ed77e7c7a35050385fd0b3aaf8bcfd57975	ebf3df91-3056-446b-b630-7f6621ea6c5e	1	\\xc188b06265616d6973682e656e76656c6f706503a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a5737461746581a5636f756e7405a6616c61726d7381a872656d696e646572cf000003bb2cc3d800af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a566656564739283a46e616d65a473616964a5666972737403a677726974657292a231310182a46e616d65a56d6f6f6473a5666972737401
+room	plain	{"count": 1}	2026-12-27 11:31:02.87066+00	\N	791	\\x2d619beb10fc204edfea074fcd676eb3d24b53a09a0c6f3efcc17c2328252863	2936de67-7370-487a-82db-04930a9d41e1	1	\\xc181a5636f756e7401
 \.
 
 SELECT pg_catalog.setval('golden.hosts_id_seq', 1, false);
@@ -357,7 +359,7 @@ CREATE INDEX shards_host ON golden.shards USING btree (host);
 
 CREATE INDEX states_alarm ON golden.states USING btree (shard, alarm) WHERE (alarm IS NOT NULL);
 
-CREATE INDEX states_entity ON golden.states USING btree (entity, id);
+CREATE INDEX states_entity ON golden.states USING btree (entity, id) WHERE (entity >= ''::text);
 
 CREATE INDEX states_key ON golden.states USING hash (key);
 

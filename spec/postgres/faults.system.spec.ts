@@ -244,6 +244,16 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     });
   });
 
+  it('does not count the time in which the program was too busy to send a write', async () => {
+    const schema = newSchema();
+    const save = await fill(storageAt(running.server.url, { schema }), ['room/1']);
+    const saved = save('room/1', 'new');
+    const now = performance.now.bind(performance);
+    vi.spyOn(performance, 'now').mockImplementation(() => now() + 61_000);
+    await saved.finally(() => vi.restoreAllMocks());
+    expect(await statesIn(schema)).toEqual(['new']);
+  });
+
   it('refuses the next write after the database has lost an acknowledged one', async () => {
     const schema = newSchema();
     const save = await fill(storageAt(running.server.url, { schema }), roomKeys(2));

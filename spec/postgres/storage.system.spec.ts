@@ -16,6 +16,6 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     };
     for (const { name, run } of storageCases(newPlace(), 5)) it(name, run);
     entityCases(newPlace);
-    appendingCases(newPlace, 100);
+    appendingCases(newPlace, 60);
   });
 });

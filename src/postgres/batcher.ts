@@ -29,7 +29,8 @@ export interface Kind<Q, A> {
 
 interface Waiting<Q, A> {
   readonly request: Q;
-  readonly endMs: number;
+  /** Counts from the first chance to send it. The program may have been busy until then. */
+  endMs: number;
   resolve(answer: A | undefined): void;
   reject(error: unknown): void;
   /** How often its row was locked. */
@@ -42,8 +43,8 @@ const MAX_REQUESTS = 256;
 const MAX_BYTES = 2_000_000;
 /** The server gets this share of the time of a batch with several requests. The rest is for its halves. */
 const SHARE = 1 / 4;
-/** A request is not sent with less than this share of its time. */
-const LAST_SHARE = 1 / 50;
+/** It gets at least this share of the time limit. Otherwise no batch could finish when the queue is long. */
+const LEAST_SHARE = 1 / 20;
 const MAX_PAUSE_MS = 100;
 
 /** Errors that no single request causes: a read-only server, a lack of resources, a missing table. */
@@ -52,7 +53,7 @@ const OF_ALL = /^(25|53|3F|42P01|42883)/;
 export class Batcher<Q extends Request, A extends Answer> {
   readonly #database: Database;
   readonly #kind: Kind<Q, A>;
-  readonly #leastMs: number;
+  readonly #arrived: Waiting<Q, A>[] = [];
   #queue: Waiting<Q, A>[] = [];
   #halves: Waiting<Q, A>[][] = [];
   #running = 0;
@@ -64,7 +65,6 @@ export class Batcher<Q extends Request, A extends Answer> {
   constructor(database: Database, kind: Kind<Q, A>) {
     this.#database = database;
     this.#kind = kind;
-    this.#leastMs = database.timeoutMs * LAST_SHARE;
   }
 
   /** Resolves with the row for this request, if the statement has returned one. */
@@ -72,9 +72,8 @@ export class Batcher<Q extends Request, A extends Answer> {
     this.#unsettled += 1;
     try {
       if (!this.#database.isPrepared) await this.#database.prepare();
-      const endMs = performance.now() + this.#database.timeoutMs;
       return await new Promise((resolve, reject) =>
-        this.#enqueue({ request, endMs, resolve, reject, skips: 0 }),
+        this.#enqueue({ request, endMs: Number.POSITIVE_INFINITY, resolve, reject, skips: 0 }),
       );
     } finally {
       this.#unsettled -= 1;
@@ -94,7 +93,7 @@ export class Batcher<Q extends Request, A extends Answer> {
   }
 
   #enqueue(waiting: Waiting<Q, A>): void {
-    this.#queue.push(waiting);
+    this.#arrived.push(waiting);
     this.#schedule();
   }
 
@@ -104,6 +103,11 @@ export class Batcher<Q extends Request, A extends Answer> {
     this.#isScheduled = true;
     setImmediate(() => {
       this.#isScheduled = false;
+      const endMs = performance.now() + this.#database.timeoutMs;
+      for (const waiting of this.#arrived.splice(0)) {
+        waiting.endMs = Math.min(waiting.endMs, endMs);
+        this.#queue.push(waiting);
+      }
       this.#start();
     });
   }
@@ -138,9 +142,9 @@ export class Batcher<Q extends Request, A extends Answer> {
   /** Rejects the requests whose time is up, and returns the others. */
   #inTime(all: readonly Waiting<Q, A>[]): Waiting<Q, A>[] {
     const { place, timeoutMs } = this.#database;
-    const leastEndMs = performance.now() + this.#leastMs;
+    const nowMs = performance.now();
     return all.filter(({ endMs, skips, reject }) => {
-      if (endMs >= leastEndMs) return true;
+      if (endMs > nowMs) return true;
       if (skips > 0)
         reject(new Failure(place, `another transaction has locked the row for ${timeoutMs} ms`, LOCKED));
       else reject(new Failure(place, `the request has waited ${timeoutMs} ms for the server`, CANCELED));
@@ -150,8 +154,9 @@ export class Batcher<Q extends Request, A extends Answer> {
 
   async #run(batch: readonly Waiting<Q, A>[]): Promise<void> {
     this.#running += 1;
-    const leftMs = Math.min(...batch.map(({ endMs }) => endMs)) - performance.now();
-    const serverMs = batch.length === 1 ? leftMs : Math.max(this.#leastMs, leftMs * SHARE);
+    const leastMs = this.#database.timeoutMs * LEAST_SHARE;
+    const leftMs = Math.max(leastMs, Math.min(...batch.map(({ endMs }) => endMs)) - performance.now());
+    const serverMs = batch.length === 1 ? leftMs : Math.max(leastMs, leftMs * SHARE);
     try {
       const values = this.#kind.values(batch.map(({ request }) => request));
       const answers: A[] = [];

@@ -157,6 +157,7 @@ BEGIN
       FOR NO KEY UPDATE SKIP LOCKED)
     RETURNING u.n)
   SELECT coalesce(array_agg(done.n), '{}') INTO updated FROM done;
+  IF cardinality(updated) = cardinality(ids) AND array_remove(list_changes, NULL) = '{}' THEN RETURN; END IF;
   FOR w IN
     SELECT * FROM unnest(ids, tokens, afters, numbers, entities, keys, presents, heads, copies, shard_list, alarms, list_changes)
       WITH ORDINALITY u (id, token, after, number, entity, key, present, head, copy, shard, alarm, lists, n)
