@@ -5,9 +5,11 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { needs } from '../support/needs.ts';
 import { keepErrorsOf } from '../support/output.ts';
 import { linkModules, npmInstall, type Packed, run, sharedPackage, unpackInto } from '../support/packed.ts';
 import { freePort } from '../support/ports.ts';
+import { PostgresServer } from '../support/postgres.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'beamish-new-'));
 const user = join(folder, 'user');
@@ -63,7 +65,19 @@ it('a project made by an installation with hard links, as by pnpm, gets all file
   expect(stdout.split('\n').filter((line) => line.startsWith('h'))).toEqual([]);
 });
 
-it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
+it('`beamish doctor` works without the package pg, although DATABASE_URL is set', async () => {
+  const variables = ['DATABASE_URL=postgres://127.0.0.1/shop', `ERL_EPMD_PORT=${await freePort()}`];
+  const doctor = [process.execPath, join(installed, 'dist/cli/main.js'), 'doctor', '--no-gossip'];
+  const ask = (...flags: string[]) => run('env', [...variables, ...doctor, '--cookie=c', ...flags], user);
+  expect((await ask()).stdout).toContain('not checked, because the package pg is not installed');
+  await expect(ask('--schema=shop')).rejects.toMatchObject({
+    stdout: expect.stringContaining('Run: npm install pg'),
+    stderr: 'beamish: 1 of 3 checks failed\n',
+  });
+});
+
+it('`npx beamish new my-app` makes a project that runs with and without PostgreSQL, with tests that pass', {
+  ...needs('PostgreSQL'),
   timeout: 600_000,
 }, async () => {
   const parent = join(folder, 'newcomer');
@@ -83,10 +97,10 @@ it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
   const { BEAMISH_COOKIE: _, ...variables } = process.env;
   const env = { ...variables, HOME: parent, ERL_EPMD_PORT: String(await freePort()) };
   const counts: number[] = [];
-  const start = async (end: (npm: number, office: number) => void) => {
+  const start = async (end: (npm: number, office: number) => void, more = {}) => {
     const npm = spawn('npm', ['start'], {
       cwd: app,
-      env,
+      env: { ...env, ...more },
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -113,4 +127,12 @@ it('`npx beamish new my-app` makes a project that runs, with tests that pass', {
   // The second run goes on where the first one has ended.
   expect(counts[0]).toBe(11);
   expect(counts).toEqual([...new Set(counts)].sort((one, other) => one - other));
+
+  const server = await PostgresServer.create();
+  onTestFinished(() => server.close());
+  counts.length = 0;
+  await start((npm) => process.kill(-npm, 'SIGINT'), { DATABASE_URL: server.url, BEAMISH_HOST: '127.0.0.1' });
+  expect(counts[0]).toBe(11);
+  const rows = await server.query("SELECT key, state->'count' AS count FROM beamish.states");
+  expect(rows).toEqual([{ key: 'sales', count: expect.toSatisfy((count) => count >= counts.at(-1)!) }]);
 });

@@ -1,4 +1,5 @@
 /** Finds out whether nodes can use a PostgreSQL database, and what is wrong with the nodes that it lists. */
+import { createRequire } from 'node:module';
 import type { Strategy } from '../../discovery/index.ts';
 import { messageOf } from '../../errors.ts';
 import { hostOf, isNodeName } from '../../node-name.ts';
@@ -36,6 +37,11 @@ export async function checkDatabase(
   report: Report,
 ): Promise<UsedDatabase | undefined> {
   const { ok, fails } = reporter(report, 'database');
+  if (!hasPg()) {
+    if (isAsked) fails('this check needs the package pg. Run: npm install pg');
+    else ok('DATABASE_URL is set, but not checked, because the package pg is not installed here');
+    return isAsked ? { discovery: undefined, nodes: undefined } : undefined;
+  }
   let reader: DatabaseReader | undefined;
   try {
     reader = new (await import('./database-reader.ts')).DatabaseReader(url, schema, timeoutMs);
@@ -49,16 +55,21 @@ export async function checkDatabase(
     const isUsable = checkServer(server, reader.place, report) && (await checkSchema(reader, server, report));
     return { discovery: reader.discovery, nodes: isUsable ? await nodesIn(reader, server) : undefined };
   } catch (error) {
-    const lacksPg = (error as { readonly code?: unknown }).code === 'ERR_MODULE_NOT_FOUND';
-    if (lacksPg && !isAsked) {
-      ok('DATABASE_URL is set, but not checked, because the package pg is not installed here');
-      return undefined;
-    }
-    const problem = lacksPg ? 'this check needs the package pg. Run: npm install pg' : messageOf(error);
+    const problem = messageOf(error);
     fails(isAsked ? problem : `${problem}. If your nodes do not use DATABASE_URL, add --no-database`);
     return { discovery: reader?.discovery, nodes: undefined };
   } finally {
     await reader?.close();
+  }
+}
+
+/** On Node.js 20, an `import()` that fails in a CommonJS module ends the program, even if it is caught. */
+function hasPg(): boolean {
+  try {
+    createRequire(import.meta.url).resolve('pg');
+    return true;
+  } catch {
+    return false;
   }
 }
 
