@@ -26,7 +26,9 @@ describe('with a server', needs('PostgreSQL'), () => {
   let schemas = 0;
   let schema: string;
   beforeAll(async () => {
-    server = await PostgresServer.create({ settings: { synchronous_commit: 'off' } });
+    server = await PostgresServer.create({
+      settings: { synchronous_commit: 'off', default_transaction_isolation: 'serializable' },
+    });
   });
   afterAll(() => server?.close());
   beforeEach(async () => {

@@ -3,6 +3,7 @@ import pg from 'pg';
 import { checkInteger, checkNumber, checkOptions, show, wrongOption } from '../checks.ts';
 import { messageOf, OptionsError } from '../errors.ts';
 import { Connections } from './connections.ts';
+import { type Failure, NOT_SERIALIZABLE } from './failure.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
 import { prepareSchema } from './prepare.ts';
 import { checkName, quoted } from './schema.ts';
@@ -100,16 +101,22 @@ export class Database {
   }
 
   /**
-   * Returns a connection outside the pool, so its statements never wait for others. It sends each statement
-   * once and without settings, and connects again after a failure.
+   * Returns a connection outside the pool, so its statements never wait for others. It sends a setting with
+   * them only if the server's default isolation has failed one. It connects again after a failure.
    */
   ownConnection(): OwnConnection {
     const pool = (): pg.Pool => this.#newPool({ max: 1, min: 0, idleTimeoutMillis: 0 });
     const own = new Connections(pool, this.place, this.#connectMs);
+    const settings: Statement[] = [];
     return {
       query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
         if (!this.#isPrepared) await this.#prepareWith(own);
-        return (await own.send([[sql, values]], timeoutMs)) as R[];
+        const send = () => own.send([...settings, [sql, values]], timeoutMs) as Promise<R[]>;
+        return await send().catch((error: Failure) => {
+          if (error.code !== NOT_SERIALIZABLE || settings.length > 0) throw error;
+          settings.push(ISOLATION);
+          return send();
+        });
       },
       close: () => own.close(),
     };

@@ -14,7 +14,7 @@ import type { Claims, Holdings, Standing } from './holdings.ts';
 import { OtherHosts, type Reach, STILL_MS } from './other-hosts.ts';
 
 /** How long handlers may start after a renewal was sent. */
-const GRANT_MS = 2_000;
+export const GRANT_MS = 2_000;
 /** The pause after a renewal that has failed. */
 const RETRY_MS = 250;
 /** The pause before it tries again to release a busy shard, or to delete a locked row. */

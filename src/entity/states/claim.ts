@@ -4,16 +4,14 @@
  */
 import { FencedError, messageOf } from '../../errors.ts';
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
+import { GRANT_MS } from '../placement/arbitration.ts';
+import { STILL_MS } from '../placement/other-hosts.ts';
 import { shardsOf } from '../placement/shards.ts';
 import type { Arbiter, Change, HostRow, Renewed, Session } from '../storage/arbiter.ts';
 
 /** The name of our rows. They list no entities, so hosts do not count them when they look for a majority. */
 const NODE = 'beamish-states@localhost';
 const RENEW_MS = 1_000;
-/** How long a renewal lets its sender work. */
-const LEASE_MS = 2_000;
-/** A row whose number has stood still for this long has no lease, also if its clock is slower by a tenth. */
-const STILL_MS = 2_200;
 const LOOK_MS = 200;
 /** How long changes wait for an arbiter that does not answer. */
 const PATIENCE_MS = 15_000;
@@ -109,7 +107,7 @@ export class Claim {
     const clock = this.#clock;
     for (const startMs = clock.nowMs(); this.#phase === 'open'; await this.#pause()) {
       const { nowMs, wallMs } = this.#sent;
-      if (Math.max(clock.nowMs() - nowMs, clock.wallMs() - wallMs) < LEASE_MS) return;
+      if (Math.max(clock.nowMs() - nowMs, clock.wallMs() - wallMs) < GRANT_MS) return;
       if (clock.nowMs() - startMs > PATIENCE_MS) throw this.#lost(messageOf(this.#lastError ?? 'no answer'));
     }
     throw this.#lost();
