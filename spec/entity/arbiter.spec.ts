@@ -9,10 +9,14 @@ import { ArbiterDatabase } from './arbiter-database.ts';
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const KEYS = Array.from({ length: 12 }, (_, at) => `key ${at}`);
 
+const ignore = () => {};
+
 async function start(names: readonly string[] = [A, B, C], { finds = true } = {}) {
   const cluster = new SimCluster({ seed: 1, record: false });
   const db = Object.assign(new ArbiterDatabase(), { cluster });
   const events: string[] = [];
+  const log: string[] = [];
+  const note = (...line: unknown[]) => void log.push(JSON.stringify(line));
   const setups: string[] = [];
   const gate = { open: () => {} };
   const held = () => new Promise<void>((resolve) => Object.assign(gate, { open: resolve }));
@@ -37,6 +41,7 @@ async function start(names: readonly string[] = [A, B, C], { finds = true } = {}
     cluster.start(name, {
       entities: [Account, Draft],
       storage: db.for(name),
+      log: { debug: ignore, info: ignore, warn: note, error: note },
       discovery: hosts(finds ? [A, B, C] : [], { interval: 1_000 }),
     });
   for (const name of names) await join(name);
@@ -60,6 +65,7 @@ async function start(names: readonly string[] = [A, B, C], { finds = true } = {}
     cluster,
     db,
     events,
+    log,
     setups,
     gate,
     Account,
@@ -195,6 +201,18 @@ describe('a node that loses the database', () => {
 });
 
 describe('a restart of the database', () => {
+  it('fails the keys that are opening with its error, and logs that once', async () => {
+    using lab = await start([A]);
+    lab.db.isDown = true;
+    const calls = KEYS.map((key) => lab.call(A, 'get', key).catch((error) => error.message));
+    expect(await lab.cluster.run(Promise.all(calls))).toEqual(
+      each(expect.stringContaining('does not answer')),
+    );
+    expect(lab.log.filter((line) => line.includes('account/'))).toEqual([
+      expect.stringContaining('cannot start'),
+    ]);
+  });
+
   it.each([3_000, 40_000])('of %d ms moves no key, ends no process and writes nothing', async (ms) => {
     using lab = await start();
     await lab.all(A, 'add');

@@ -5,7 +5,7 @@
  */
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { ActorBehaviour, type Setup } from '../../actor/behaviour.ts';
-import { EncodeError, FencedError } from '../../errors.ts';
+import { EncodeError, FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { atMost } from '../../platform/wait.ts';
 import {
@@ -150,16 +150,28 @@ export class EntityBehaviour implements Behaviour, Life {
       );
     const states = await this.#awaitOpening();
     if (states === undefined) return;
-    const exists = await this.state.load(states).catch((error: unknown) => {
-      // The host has lost its lease meanwhile. The waiting calls go to the next process.
-      if (error instanceof FencedError && this.order === 'fenced') return false;
-      throw error;
-    });
+    const exists = await this.state.load(states).catch((error: unknown) => this.#notLoaded(error));
+    if (exists === undefined) return;
     if (this.#owner.leases !== undefined) this.#step({ type: 'read' });
     if (exists) await this.#begin();
     // The key was removed. Its setup must not create it again, unless a message asks for the key.
     else if (this.order === undefined) this.leave('removed');
     this.#step({ type: 'opened' });
+  }
+
+  /**
+   * Returns false if the process leaves, so that its calls go to the next one, and undefined if it has ended.
+   */
+  #notLoaded(error: unknown): false | undefined {
+    if (this.#owner.leases === undefined) throw error;
+    if (error instanceof FencedError && this.order === 'fenced') return false;
+    const why = messageOf(error);
+    // An error that names no key is one of the database, and thousands of keys may get it.
+    if (why.includes(this.fullKey)) throw error;
+    const { system } = this.process;
+    system.logger.oncePerMinute('process', 'loads', `${this.fullKey} cannot start: ${why}`);
+    system.end(this.process, reasonOf(error), error);
+    return undefined;
   }
 
   /**
