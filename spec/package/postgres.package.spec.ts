@@ -79,15 +79,9 @@ describe('a project with pg', () => {
   });
 
   it('can pass a Pool in TypeScript, but no Client', async () => {
-    const program = `import { postgres } from 'beamish/postgres';
-      import { Client, Pool } from 'pg';
-      postgres(new Pool());
-      // @ts-expect-error
-      postgres(new Client());`;
-    const files = ['pool.mts', 'pool.cts'];
-    for (const file of files) writeFileSync(join(user, file), program);
+    cpSync(join(user, 'pool.ts'), join(user, 'pool.cts'));
     const settings = ['--noEmit', '--strict', '--module', 'nodenext', '--types', 'node'];
-    await run(join(MODULES, '.bin/tsc'), [...settings, ...files], user);
+    await run(join(MODULES, '.bin/tsc'), [...settings, 'pool.ts', 'pool.cts'], user);
   });
 
   describe('and a server', needs('PostgreSQL'), () => {
