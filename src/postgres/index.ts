@@ -33,7 +33,7 @@ export interface PostgresStorage extends Storage {
  * Keeps states in PostgreSQL 14 or later. The database also decides which node runs a key, so no key runs
  * twice in a network partition. It needs the package `pg`.
  *
- * ```ts
+ * ```js
  * import { startNode } from 'beamish';
  * import { postgres } from 'beamish/postgres';
  *

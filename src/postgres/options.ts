@@ -16,6 +16,8 @@ export interface PostgresOptions {
 
 /** A `Pool` of the package `pg`. */
 export interface PostgresPool {
+  /** Takes a connection from the pool. */
   connect(): Promise<unknown>;
+  /** How many connections are idle. */
   readonly idleCount: number;
 }

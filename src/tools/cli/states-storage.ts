@@ -1,5 +1,6 @@
 /** Makes a storage from an argument of `beamish states`. */
 import { files, type Storage, sqlite } from '../../index.ts';
+import { hasPg } from '../doctor/database.ts';
 import { checkStorage, copiesAt } from '../inspect/states.ts';
 import { withClient } from './client.ts';
 import type { Input } from './command.ts';
@@ -35,13 +36,9 @@ async function postgresAt(
   schema: string | undefined,
   table: string | undefined,
 ): Promise<Storage> {
-  const missing = (error: unknown): never => {
-    if (!/Cannot find (?:package|module) ['"]pg['"]/.test(String(error))) throw error;
-    throw new Error('a postgres:// URL needs the package pg. Run: npm install pg');
-  };
-  if (table !== undefined)
-    return (await import('../../postgres/example-table.ts').catch(missing)).exampleTable(url, table);
-  return (await import('../../postgres/index.ts').catch(missing)).postgres(url, { schema });
+  if (!hasPg()) throw new Error('a postgres:// URL needs the package pg. Run: npm install pg');
+  if (table !== undefined) return (await import('../../postgres/example-table.ts')).exampleTable(url, table);
+  return (await import('../../postgres/index.ts')).postgres(url, { schema });
 }
 
 async function exportedBy(file: string): Promise<Storage> {

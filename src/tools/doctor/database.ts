@@ -64,7 +64,7 @@ export async function checkDatabase(
 }
 
 /** On Node.js 20, an `import()` that fails in a CommonJS module ends the program, even if it is caught. */
-function hasPg(): boolean {
+export function hasPg(): boolean {
   try {
     createRequire(import.meta.url).resolve('pg');
     return true;
