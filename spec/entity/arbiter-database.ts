@@ -18,6 +18,7 @@ export class ArbiterDatabase {
   writes = 0;
   /** For each way of a request. */
   latencyMs = (_node: string, _method: string): number => 2;
+  fails = (_method: string): boolean => false;
   cluster!: SimCluster;
 
   /** Returns the storage for one start of a node. */
@@ -65,10 +66,11 @@ export class ArbiterDatabase {
     const { cluster } = this;
     const wait = (ms: number) => new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, ms));
     await wait(this.latencyMs(node, method));
-    const arrives = !this.isDown && !this.cut.has(node);
+    const isRefused = this.isDown || this.fails(method);
+    const arrives = !isRefused && !this.cut.has(node);
     const [result] = await Promise.allSettled([arrives ? (async () => work())() : undefined]);
     const returns = arrives && !this.deaf.has(node);
-    await wait(returns || this.isDown ? this.latencyMs(node, method) : TIMEOUT_MS);
+    await wait(returns || isRefused ? this.latencyMs(node, method) : TIMEOUT_MS);
     while (cluster.isPaused(node)) await wait(10);
     if (!returns) throw new Error('the database does not answer');
     if (result.status === 'rejected') throw result.reason;

@@ -26,6 +26,12 @@ async function start(names: readonly string[] = [A, B, C], { finds = true } = {}
     self.onStop((why) => void events.push(`${key} stops: ${why}`));
     return {
       add: () => ++self.state.count,
+      async *watch() {
+        for (;;) {
+          await held();
+          yield self.state.count;
+        }
+      },
       note: () => void events.push(`${key} notes`),
       get: () => self.state.count,
       remindIn: (ms: number) => self.alarm({ in: ms }),
@@ -33,9 +39,14 @@ async function start(names: readonly string[] = [A, B, C], { finds = true } = {}
       addSlowly: () => held().then(() => (self.state.count += 100)),
     };
   });
-  const Draft = entity('draft', (self, _key, count: number = 0) => {
+  const Draft = entity('draft', { idleTimeout: 60_000 }, (self, _key, count: number = 0) => {
     self.onSave(() => count);
-    return { add: () => ++count, get: () => count, getSlowly: () => held().then(() => count) };
+    return {
+      add: () => ++count,
+      store: () => self.save().then(() => count),
+      get: () => count,
+      getSlowly: () => held().then(() => count),
+    };
   });
   const join = (name: string) =>
     cluster.start(name, {
@@ -189,6 +200,33 @@ describe('a node that loses the database', () => {
     expect(await lab.all(A, 'add')).toEqual(each(1));
   });
 
+  it('sends no item of a stream until it has a lease again', async () => {
+    using lab = await start([A]);
+    const items = lab.cluster.node(A).client(lab.Account('one'), { timeout: 60_000 }).watch();
+    const seen: number[] = [];
+    void (async () => {
+      for await (const item of items) seen.push(item);
+    })().catch(ignore);
+    await lab.cluster.advance(100);
+    lab.db.cut.add(A);
+    await lab.cluster.advance(3_000);
+    lab.gate.open();
+    await lab.cluster.advance(3_000);
+    expect(seen).toEqual([]);
+    lab.db.cut.clear();
+    await lab.cluster.advance(3_000);
+    expect(seen).toEqual([0]);
+  });
+
+  it('stops without a warning if it has nothing to save', async () => {
+    using lab = await start([A]);
+    await lab.all(A, 'add');
+    lab.db.cut.add(A);
+    await lab.cluster.advance(3_000);
+    await lab.cluster.stop(A);
+    expect(lab.log.filter((line) => line.includes('not saved'))).toEqual([]);
+  });
+
   it('answers no read, although it has the state', async () => {
     using lab = await start([A]);
     await lab.all(A, 'add');
@@ -201,6 +239,18 @@ describe('a node that loses the database', () => {
 });
 
 describe('a restart of the database', () => {
+  it('delays the alarm of a key that cannot open only by seconds', async () => {
+    using lab = await start([A]);
+    const { cluster } = lab;
+    await cluster.run(cluster.node(A).client(lab.Account('one')).remindIn(1_000_000));
+    await cluster.advance(930_000);
+    lab.db.fails = (method) => method === 'open';
+    await cluster.advance(71_000);
+    lab.db.fails = () => false;
+    await cluster.advance(7_000);
+    expect(lab.events).toContain('one rings');
+  });
+
   it('fails the keys that are opening with its error, and logs that once', async () => {
     using lab = await start([A]);
     lab.db.isDown = true;
@@ -272,6 +322,23 @@ describe('a node that was frozen', () => {
     lab.cluster.resume(C);
     await lab.cluster.advance(15_000);
     expect(lab.db.writes).toBe(0);
+  });
+
+  it('hands no old state to the next owner if it reaches the other nodes before the database', async () => {
+    using lab = await start();
+    const { cluster } = lab;
+    const key = await lab.keyOn(C, lab.Draft as never);
+    const call = (from: string, method: string) =>
+      cluster.run(lab.call(from, method, key, 20_000, lab.Draft as never));
+    await call(C, 'add');
+    cluster.pause(C);
+    lab.db.cut.add(C);
+    await cluster.advance(15_000);
+    for (const method of ['add', 'add', 'store']) await call(A, method);
+    await cluster.advance(65_000);
+    cluster.resume(C);
+    await cluster.advance(30_000);
+    expect(await call(A, 'get')).toBe(2);
   });
 
   it('for 8 s keeps its keys', async () => {

@@ -17,10 +17,25 @@ export async function arbitratedReadsAreFresh(seed: number): Promise<void> {
   let slowShare = pick([0, 0.01]);
   db.latencyMs = () => (lag.chance(slowShare) ? lag.between(0, 4_000) : lag.between(1, 20));
   const all = names(random.between(2, 4));
-  const Counter = entity('counter', { state: { count: 0 }, idleTimeout: pick([3_000, 300_000]) }, (self) => ({
+  const idleTimeout = pick([3_000, 300_000]);
+  const WithState = entity('counter', { state: { count: 0 }, idleTimeout }, (self) => ({
     add: () => ++self.state.count,
     get: () => self.state.count,
   }));
+  const WithOnSave = entity(
+    'counter',
+    { idleTimeout, merge: (mine) => mine },
+    (self, _key, count: number = 0) => {
+      self.onSave(() => count);
+      const add = async () => {
+        count += 1;
+        await self.save();
+        return count;
+      };
+      return { add, get: () => count };
+    },
+  );
+  const Counter = seed % 3 === 0 ? (WithOnSave as never) : WithState;
   const start = async (name: string) => {
     const netTickTime = seed % 2 === 0 ? TICK_MS : 60_000;
     await cluster.start(name, {
@@ -51,11 +66,14 @@ export async function arbitratedReadsAreFresh(seed: number): Promise<void> {
       assert(problem === undefined, () => problem!);
     }
   };
+  const resume = () => {
+    for (const name of all) if (cluster.isPaused(name)) cluster.resume(name);
+  };
   const repair = async () => {
     cluster.heal();
     db.isDown = false;
     for (const set of [db.cut, db.deaf]) set.clear();
-    for (const name of all) if (cluster.isPaused(name)) cluster.resume(name);
+    resume();
     for (const name of all) if (!cluster.isAlive(name)) await start(name);
   };
   const others = (name: string) => all.filter((one) => one !== name);
@@ -70,8 +88,10 @@ export async function arbitratedReadsAreFresh(seed: number): Promise<void> {
     (name) => cluster.partitionOneWay(others(name), name),
     (name) => db.cut.add(name),
     (name) => db.deaf.add(name),
+    (name) => [db.cut.add(name), cluster.pause(name)],
     () => Object.assign(db, { isDown: true }),
-    repair,
+    () => cluster.heal(),
+    resume,
     repair,
     repair,
   ];

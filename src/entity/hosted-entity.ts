@@ -378,6 +378,10 @@ export class HostedEntity implements EntityOwner {
     return nextAlarmMs === undefined || nextAlarmMs > this.#links.system.clock.wallMs() + BEAT_MS;
   }
 
+  notLoaded(): void {
+    this.#search.searchSoon();
+  }
+
   /** The storage has an alarm of this key for the next minute. */
   #found(key: string): void {
     if (this.definition.isSingleton) this.#startSingleton();

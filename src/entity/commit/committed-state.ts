@@ -44,7 +44,7 @@ function deepFreeze<T>(value: T): T {
 }
 
 export class CommittedState extends KeyState implements Written {
-  readonly gate = new Gate();
+  readonly gate = new Gate(this.owner.leases);
   readonly handlers: Handlers;
   receipts = new Receipts([], 0, undefined);
   /** `self.state`. */
@@ -194,7 +194,6 @@ export class CommittedState extends KeyState implements Written {
     const hasEvents = this.#feeds.hasChanged;
     let hasChanged = this.#mustWrite || hasEvents || !isEqual(shadow, before);
     const receipt = receiptFor?.(hasChanged || this.#alarmChanges.length > 0);
-    this.#pauseWithoutLease();
     if (this.#existence === 'removed') {
       this.gate.passHeld();
       this.undo();
@@ -217,14 +216,6 @@ export class CommittedState extends KeyState implements Written {
     if (hasChanged || receipt !== undefined) this.#write();
     if (hasEvents) this.gate.pass({ send: this.#feeds.commit() });
     this.gate.passHeld();
-  }
-
-  /** If the run of the host ends instead, the gate fails. */
-  #pauseWithoutLease(): void {
-    const { leases } = this.owner;
-    if (leases === undefined || this.gate.isPaused || leases.hasLease) return;
-    this.gate.isPaused = true;
-    void leases.leased().then((hasLease) => hasLease && this.gate.resume());
   }
 
   /** A commit point of its own, for the answer that a call gets after its handler. */
@@ -387,7 +378,7 @@ export class CommittedState extends KeyState implements Written {
       return await this.#writer.open(true).catch(() => undefined);
     if (!isWritten || !this.life.hasBegun) return undefined;
     if (this.#existence === 'removed') return ONLY_IF_STORED;
-    const isMerge = (why === 'conflict' || why === 'merge') && this.#existence === 'exists';
+    const isMerge = this.mayHaveRival(why) && this.#existence === 'exists';
     return isMerge ? { ...this.take(true)!, isStored: true } : undefined;
   }
 

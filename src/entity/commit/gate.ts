@@ -1,6 +1,7 @@
 /**
- * The output gate of one process: it holds back what would show a change that is not durable yet. All outputs
- * leave in the order in which they have entered the queue. It does no I/O and reads no clock.
+ * The output gate of one process: it holds back what would show a change that is not durable yet, or may be
+ * out of date. All outputs leave in the order in which they have entered the queue. It does no I/O and reads
+ * no clock.
  */
 import { Mailbox } from '../../process/index.ts';
 
@@ -14,6 +15,12 @@ export interface Output {
   readonly isMessage?: boolean;
 }
 
+/** Without a lease from its arbiter, a host cannot know whether another process has overtaken this one. */
+export interface Lease {
+  readonly hasLease: boolean;
+  leased(): Promise<boolean>;
+}
+
 export class Gate {
   /** The number of the last commit point that has changed something. */
   committed = 0;
@@ -21,20 +28,28 @@ export class Gate {
   durable = 0;
   /** Set when no commit point will become durable any more. */
   failure: { readonly reason: unknown } | undefined;
-  /** Set while the host has no lease from its arbiter. Another process may have overtaken this one. */
-  isPaused = false;
   /** The outputs of the running handler since its last commit point. */
   #held: Output[] = [];
   readonly #queue = new Mailbox<{ readonly output: Output; readonly waitsFor: number }>();
+
+  readonly #lease: Lease | undefined;
+  #leased: Promise<void> | undefined;
+
+  constructor(lease?: Lease) {
+    this.#lease = lease;
+  }
 
   get length(): number {
     return this.#queue.length;
   }
 
+  get #isEmpty(): boolean {
+    return this.durable === this.committed && this.#queue.length === 0 && this.failure === undefined;
+  }
+
   /** Whether an output that passes now leaves at once. */
   get isOpen(): boolean {
-    const isEmpty = this.durable === this.committed && this.#queue.length === 0;
-    return isEmpty && this.failure === undefined && !this.isPaused;
+    return this.#isEmpty && this.#lease?.hasLease !== false;
   }
 
   /** For an output that waits for the next commit point of the running handler. */
@@ -47,7 +62,10 @@ export class Gate {
     output.atCommit?.();
     if (this.isOpen) output.send();
     else if (this.failure !== undefined) output.drop?.(this.failure.reason);
-    else this.#queue.push({ output, waitsFor: this.committed });
+    else {
+      if (this.#isEmpty) this.#awaitLease();
+      this.#queue.push({ output, waitsFor: this.committed });
+    }
   }
 
   /** Passes the messages of the running handler, so that its next call cannot overtake them. */
@@ -68,13 +86,18 @@ export class Gate {
 
   written(number: number): void {
     this.durable = number;
-    while (!this.isPaused && this.#queue.length > 0 && this.#queue.at(0).waitsFor <= number)
-      this.#queue.shift().output.send();
+    if (this.#lease?.hasLease === false) this.#awaitLease();
+    else
+      while (this.#queue.length > 0 && this.#queue.at(0).waitsFor <= number)
+        this.#queue.shift().output.send();
   }
 
-  resume(): void {
-    this.isPaused = false;
-    this.written(this.durable);
+  /** If the run of the host ends instead, the gate fails. */
+  #awaitLease(): void {
+    this.#leased ??= this.#lease!.leased().then((hasLease) => {
+      this.#leased = undefined;
+      if (hasLease) this.written(this.durable);
+    });
   }
 
   fail(reason: unknown): void {
@@ -84,6 +107,7 @@ export class Gate {
 
   /** Resolves when all that has passed so far has left, with false if it was dropped. */
   emptied(): Promise<boolean> {
+    if (this.#isEmpty) return Promise.resolve(true);
     return new Promise((resolve) => this.pass({ send: () => resolve(true), drop: () => resolve(false) }));
   }
 }

@@ -33,6 +33,8 @@ export interface EntityOwner extends StateOwner {
   /** When the lease ends, on the clock of this node. No handler may start later. */
   readonly leaseMs: number;
   mayOpen(key: string): boolean;
+  /** Called when the database has failed to open a key. */
+  notLoaded(): void;
   /** Gives an event to the machine of a key. */
   step(key: string, event: KeyEvent): void;
   /** Returns a promise if the storage is busy. A message to the key resolves it early. */
@@ -168,6 +170,7 @@ export class EntityBehaviour implements Behaviour, Life {
     const why = messageOf(error);
     // An error that names no key is one of the database, and thousands of keys may get it.
     if (why.includes(this.fullKey)) throw error;
+    this.#owner.notLoaded();
     const { system } = this.process;
     system.logger.oncePerMinute('process', 'loads', `${this.fullKey} cannot start: ${why}`);
     system.end(this.process, reasonOf(error), error);

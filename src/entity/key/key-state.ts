@@ -114,6 +114,11 @@ export abstract class KeyState {
   /** Runs the handler of an alarm that is due. */
   protected abstract ring(name: string): unknown;
 
+  /** Whether another process may have a state that must be merged with this one. */
+  protected mayHaveRival(why: Leave): boolean {
+    return (why === 'conflict' || why === 'merge') && this.owner.leases === undefined;
+  }
+
   protected feedOwner(): FeedOwner {
     const { random } = this.process.system;
     const makeId = (): string => random.u32().toString(36) + random.u32().toString(36);

@@ -184,7 +184,7 @@ export class SavedState extends KeyState {
     if (storage === undefined || !this.life.hasBegun) return { envelope };
     // If two nodes have run this key, their two states are merged. The storage keeps only one of these
     // states, so this state is returned too.
-    const isMerge = why === 'conflict' || why === 'merge';
+    const isMerge = this.mayHaveRival(why);
     const movesToStranger = (): boolean => this.owner.strangers.has(this.life.heir ?? '');
     try {
       await this.#stored!.settled();
@@ -204,6 +204,8 @@ export class SavedState extends KeyState {
         this.process.system.logger.warn('process', `the state of ${this.fullKey} was not saved: ${problem}`);
       this.#lastProblem = problem;
       if (why === 'idle') return undefined;
+      // The arbiter may have given the key to another host since, whose saves must hold.
+      if (this.owner.leases !== undefined) return { envelope: undefined };
       // Only the next process on this node can use a state that cannot be encoded.
       return { envelope: isUnsendable(error) && why !== 'merge' ? undefined : envelope };
     }

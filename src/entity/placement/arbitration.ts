@@ -76,7 +76,6 @@ export class Arbitration {
   /** Of the last renewal of this run that was answered. */
   private answeredNumber = 0;
   private sent: Sent | undefined;
-  private sentMs = Number.NEGATIVE_INFINITY;
   private answeredMs = Number.NEGATIVE_INFINITY;
   /** No renewal is sent before this time. */
   private pausesUntilMs = Number.NEGATIVE_INFINITY;
@@ -265,7 +264,8 @@ export class Arbitration {
 
   private get evictsMs(): number {
     if (!Number.isFinite(this.contactMs)) return Number.POSITIVE_INFINITY;
-    return Math.max(this.others.expiresMs, this.sentMs + SOON_MS);
+    // If a row stays locked, claims must get their turns too.
+    return Math.max(this.others.expiresMs, this.answeredMs + SOON_MS);
   }
 
   private nextMs(nowMs: number): number {
@@ -286,7 +286,6 @@ export class Arbitration {
     const { run, number, answeredNumber: after, replaces } = this;
     const renewal = { run, number, after, replaces, change };
     this.sent = { renewal, atMs: nowMs, wallMs };
-    this.sentMs = nowMs;
     this.dueMs = nowMs + BEAT_MS;
     return [{ type: 'renew', renewal }];
   }

@@ -87,7 +87,10 @@ export class Leases {
     if (answer === 'refused') {
       this.#failure = 'its row was deleted, or the database has lost writes';
       logger.warn('process', `the lease was refused, so the processes of keys end unsaved: ${this.#failure}`);
-    } else if (answer !== 'failed') this.#failure = undefined;
+    } else if (answer !== 'failed' && this.#failure !== undefined) {
+      this.#failure = undefined;
+      logger.info('process', 'the lease is renewed, so keys go on');
+    }
     this.#step({ type: 'answered', answer });
     this.resume();
     // A node that has just started is alone for a moment.

@@ -45,6 +45,11 @@ export class AlarmSearch {
     for (const { owned } of this.#entities.values()) this.search(owned);
   }
 
+  /** Called when a key could not be read. Its alarm may be due. */
+  searchSoon(): void {
+    this.#nextMs = Math.min(this.#nextMs, this.#system.clock.nowMs() + ASK_AGAIN_MS);
+  }
+
   search(shards: Iterable<number>): void {
     for (const shard of shards) this.#wanted.add(shard);
     if (this.#isSearching || this.#wanted.size === 0) return;
