@@ -616,7 +616,7 @@ export class Runtime {
     if (drainMs > 0) await this.#drain(drainMs);
     for (const pages of this.pages) pages.close();
     this.entities?.stop();
-    await this.entities?.finish();
+    await this.entities?.departure.finish();
     this.groups?.stop();
     this.global?.stop();
     await this.#tree?.stop();
@@ -642,7 +642,7 @@ export class Runtime {
     // Not awaited, because a strategy may take long to stop. The process `discovery` waits for it later.
     void this.discovery?.stop();
     await Promise.all([
-      this.entities.leave(limitMs),
+      this.entities.departure.leave(limitMs),
       ...Array.from(this.pages, (pages) => pages.drain(limitMs)),
     ]);
     const leftMs = Math.max(0, limitMs - (this.env.clock.nowMs() - startedMs));

@@ -6,11 +6,10 @@
 import { actor } from '../actor/actor.ts';
 import { messageOf } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
-import { atMost } from '../platform/wait.ts';
 import { type AnyActor, At, asService, entranceName, type ProcessSystem } from '../process/index.ts';
-import { STOP_MS } from '../process/shutdown.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
+import { Departure } from './departure.ts';
 import { type Action, Driver, type Transfer } from './driver.ts';
 import { type EntityLinks, HostedEntity } from './hosted-entity.ts';
 import type { Definition } from './interface/entity.ts';
@@ -19,7 +18,6 @@ import { type Envelope, ONLY_IF_STORED } from './key/envelope.ts';
 import type { Sending } from './key/key-machine.ts';
 import type { Moment } from './key/keys.ts';
 import { Outbox } from './key/outbox.ts';
-import { listed } from './key/unsendable.ts';
 import type { Report, TableData } from './placement/coordinator.ts';
 import { BEAT_MS, type MissingHost } from './placement/hearing.ts';
 import type { Holdings } from './placement/holdings.ts';
@@ -49,8 +47,6 @@ import { StateCodec } from './storage/state-codec.ts';
 export const ENTITIES = 'beamish_entities';
 const ASK_MS = 20;
 const DISCOVERY_CHECK_MS = 50;
-/** After the limit of a drain, keys with open streams have this time to move. */
-const LAST_MOVES_MS = 3_000;
 
 export interface EntitiesOptions {
   readonly system: ProcessSystem;
@@ -95,11 +91,10 @@ export class Entities {
   readonly #transfers: Transfers;
   readonly #places: Places;
   readonly view: EntityView;
+  readonly departure: Departure;
   /** Nodes that have not answered yet whether they host entities. */
   readonly #asked = new Set<string>();
-  #left: (() => void) | undefined;
   #endUse: (() => void) | undefined;
-  #isDrained = false;
   #isStopped = false;
   #timer: TimerHandle | undefined;
   #asking: TimerHandle | undefined;
@@ -160,7 +155,7 @@ export class Entities {
           redeliver: (to, messages) => this.router.redeliver(to, messages),
           willSend: async (from, name, keys, timeout) =>
             (await this.#call(from, 'willSend', [node, name, keys], timeout)) as readonly Sending[],
-          sent: () => this.#checkLeft(),
+          sent: () => this.departure.checkLeft(),
         }),
       ]),
     );
@@ -217,6 +212,17 @@ export class Entities {
         const owner = this.#routes.ownerOf(entity, key);
         if (owner !== undefined && owner !== node) this.#cast(owner, method, args);
       },
+    });
+    this.departure = new Departure({
+      system,
+      machine: this.#machine,
+      hosted: this.#hosted,
+      routes: this.#routes,
+      outbox: this.#outbox,
+      copies: this.#copies,
+      peers: options.peers,
+      step: (event) => this.#step(event),
+      tellLeft: (peer, table, timeout) => this.#call(peer, 'left', [node, table], timeout),
     });
     this.view = new EntityView({
       system,
@@ -394,12 +400,12 @@ export class Entities {
       }
       case 'order moves':
         void this.#transfers.give(action.orders).then((hasMoved) => {
-          this.#checkLeft();
+          this.departure.checkLeft();
           this.#step({ type: 'moves over', hasMoved });
         });
         break;
       case 'check end':
-        this.#checkLeft();
+        this.departure.checkLeft();
         break;
       case 'table':
         this.#routes.load(action.table);
@@ -518,79 +524,11 @@ export class Entities {
 
   // ---- The end ----
 
-  /**
-   * Resolves when all keys have moved, when no other host can take them, or when `limitMs` is over. Keys with
-   * open streams move last, at the latest then.
-   */
-  async leave(limitMs: number): Promise<void> {
-    if (!this.#machine.isOpen) return;
-    this.#isDrained = true;
-    const { clock } = this.#system;
-    const endMs = clock.nowMs() + limitMs;
-    const moved = new Promise<void>((resolve) => {
-      this.#left = resolve;
-      this.#step({ type: 'leave' });
-    });
-    const left = moved.then(() => this.#copies.leave());
-    await atMost(clock, limitMs, left);
-    const waiting = [...this.#hosted.values()].filter((hosted) => hosted.waitsForStreams);
-    if (this.#left !== undefined && waiting.length > 0) {
-      for (const hosted of this.#hosted.values()) hosted.endsStreams = true;
-      this.#step({ type: 'report' });
-      await atMost(clock, LAST_MOVES_MS, left);
-    }
-    // A late table of the coordinator may still name this node.
-    if (this.#left === undefined && this.#machine.stay.length === 0) this.#routes.drop(this.#system.node);
-    const table = this.#routes.data();
-    // When all nodes have answered, no node sends calls for our keys to this node any more.
-    const timeout = Math.max(ANSWER_MS, endMs - clock.nowMs());
-    const tell = (node: string) => this.#call(node, 'left', [this.#system.node, table], timeout);
-    await Promise.allSettled(this.#options.peers().map(tell));
-  }
-
-  #checkLeft(): void {
-    if (this.#left === undefined) return;
-    let isBusy = !this.#outbox.isEmpty;
-    for (const [name, { holdings, keys }] of this.#hosted) {
-      const { owned, giving, given } = holdings;
-      if (!this.#machine.stay.includes(name)) isBusy ||= owned.size > 0 || keys.machines.size > 0;
-      isBusy ||= giving.size > 0 || given.length > 0;
-    }
-    if (isBusy) return;
-    this.#left();
-    this.#left = undefined;
-  }
-
   stop(): void {
     this.#isStopped = true;
     this.#step({ type: 'stop' });
     this.router.stop();
     for (const timer of [this.#timer, this.#asking, this.#settling]) this.#system.clock.clearTimeout(timer);
-  }
-
-  /** Called after `stop`. Saves the states of the processes that still run here, and ends these processes. */
-  async finish(): Promise<void> {
-    const system = this.#system;
-    if (this.#left !== undefined) this.#reportUnmoved();
-    const running = [...this.#hosted.values()].flatMap((hosted) => hosted.shutDown(this.#isDrained));
-    if (running.length === 0) return;
-    const ended = Promise.all(running.map((process) => system.ended(process.pid)));
-    await system.stopTime.wait(ended, STOP_MS.connections);
-    const unsaved = running.filter(({ alive }) => alive);
-    if (unsaved.length === 0) return;
-    const names = listed(unsaved.map(({ label }) => label));
-    const line = `the state of ${names} was not saved: the running method or the storage took longer than ${STOP_MS.connections / 1_000} s`;
-    system.logger.warn('process', line);
-  }
-
-  /** Called when the time of a drain was too short. */
-  #reportUnmoved(): void {
-    const lost = [...this.#hosted.values()]
-      .filter(({ name, storage }) => storage === undefined && !this.#machine.stay.includes(name))
-      .flatMap((hosted) => hosted.keysWithState());
-    if (lost.length === 0) return;
-    const line = `the state of ${listed(lost)} is lost: it has no storage, and no other node has taken it in time. Give stop() a longer drain time`;
-    this.#system.logger.warn('process', line);
   }
 
   /** Called when the last process has ended. */

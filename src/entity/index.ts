@@ -105,8 +105,9 @@
  * - `commit/`: commit points, undo and the output gate, for entities with the option `state`.
  * - `routing/`: how a call finds the process.
  * - `storage/`: where states are kept.
+ * - `states/`: reads and changes stored states, for `beamish states`.
  *
  * `driver.ts` drives all machines, still without I/O. `host.ts` carries out the actions for the host, and
- * `hosted-entity.ts` those for the keys of one entity.
+ * `hosted-entity.ts` those for the keys of one entity. `departure.ts` ends the host.
  */
 export { Entities } from './host.ts';
