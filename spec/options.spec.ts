@@ -15,7 +15,11 @@ import {
 import { isLongName } from '../src/node-name.ts';
 import type { Env, Log } from '../src/platform/index.ts';
 import { platformEnv } from '../src/platform/node/index.ts';
+import { postgres } from '../src/postgres/index.ts';
 import { defaultHost, resolveAddress, resolveEnv, resolveOptions } from '../src/resolve-options.ts';
+
+/** It never connects. */
+const DB = postgres('postgres://127.0.0.1/shop');
 
 function machine(variables: Record<string, string> = {}): Env {
   const env = platformEnv();
@@ -106,6 +110,9 @@ describe('an OptionsError names the option, what was expected and the value', ()
     [{ discovery: [] }, 'discovery', /got an array of 0/],
     [{ discovery: null }, 'discovery', /got null/],
     [{ discovery: { lan: gossip } }, 'discovery.lan', /such as gossip\(\).*got a function/],
+    [{ discovery: DB }, 'discovery', /expected db\.discovery\(\), got the storage/],
+    [{ discovery: { main: DB } }, 'discovery.main', /expected db\.discovery\(\)/],
+    [{ discovery: { main: { strategy: DB } } }, 'discovery.main', /expected db\.discovery\(\)/],
     [{ actors: One }, 'actors', /expected an array of actors/],
     [{ actors: [{ name: 'x' }] }, 'actors[0]', /expected an actor\(\), got an object/],
     [{ actors: [null] }, 'actors[0]', /got null/],

@@ -354,6 +354,7 @@ function checkDiscovery(
   option: string,
   given: NodeOptions['discovery'] = {},
 ): Readonly<Record<string, Strategy | Topology>> {
+  refuseStorage(option, given);
   const topologies = isStrategy(given) ? { [given.kind]: given } : given;
   if (!isPlain(topologies))
     throw wrongOption(
@@ -364,7 +365,9 @@ function checkDiscovery(
   for (const [name, topology] of Object.entries(topologies)) {
     if (isStrategy(topology)) continue;
     const path = `${option}.${name}`;
-    if (!isStrategy((topology as Topology | undefined)?.strategy))
+    const strategy = (topology as Topology | undefined)?.strategy;
+    refuseStorage(path, strategy ?? topology);
+    if (!isStrategy(strategy))
       throw wrongOption(path, 'a strategy such as gossip() or hosts([...])', show(topology));
     // A topology may be an instance of a class, which `checkOptions` would refuse.
     checkKeys(path, topology, ['strategy', 'connect', 'disconnect', 'listNodes']);
@@ -373,6 +376,12 @@ function checkDiscovery(
         throw wrongOption(`${path}.${key}`, 'a function', show(topology[key]));
   }
   return topologies;
+}
+
+function refuseStorage(option: string, given: unknown): void {
+  const { discovery, save } = (given ?? {}) as Readonly<Record<string, unknown>>;
+  if (typeof discovery === 'function' && typeof save === 'function')
+    throw wrongOption(option, 'db.discovery()', 'the storage db itself');
 }
 
 function isStrategy(value: unknown): value is Strategy {
