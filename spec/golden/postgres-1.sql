@@ -32,7 +32,7 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION golden.open(ids bytea[], with_receipts boolean[]) RETURNS TABLE(n bigint, new_token uuid, head text, event_list json, receipt_list json)
+CREATE FUNCTION golden.open(ids bytea[], with_receipts boolean[]) RETURNS TABLE(n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text)
     LANGUAGE plpgsql
     SET search_path TO 'golden', 'pg_temp'
     SET enable_seqscan TO 'off'
@@ -60,15 +60,58 @@ BEGIN
       END IF;
     END IF;
     n := k.n;
-    SELECT
-      (SELECT json_agg(encode(bytes, 'base64') ORDER BY feed, number) FROM events WHERE id = k.id),
-      (SELECT json_agg(encode(bytes, 'base64') ORDER BY until) FROM receipts WHERE id = k.id AND with_receipts[k.n])
-    INTO event_list, receipt_list;
+    SELECT * INTO event_list, receipt_list, rest FROM read_lists(k.id, NULL, with_receipts[k.n], 32000)
+    WHERE EXISTS (SELECT FROM events WHERE id = k.id)
+      OR with_receipts[k.n] AND EXISTS (SELECT FROM receipts WHERE id = k.id);
     RETURN NEXT;
   END LOOP;
   DELETE FROM absent WHERE id = ANY (ARRAY(
     SELECT id FROM absent WHERE bytes IS NULL AND opened_at < now() - interval '24 hours'
     ORDER BY opened_at LIMIT 64 + cardinality(ids) FOR UPDATE SKIP LOCKED));
+END
+$$;
+
+CREATE FUNCTION golden.read_lists(key_id bytea, start jsonb, with_receipts boolean, max_bytes integer, OUT event_list json, OUT receipt_list json, OUT rest text) RETURNS record
+    LANGUAGE plpgsql STABLE
+    SET search_path TO 'golden', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    SET enable_sort TO 'off'
+    AS $$
+DECLARE
+  r record;
+  total bigint := 0;
+  found_events text[];
+  found_receipts text[];
+BEGIN
+  FOR r IN
+    SELECT feed, number, bytes FROM events WHERE id = key_id AND start->'receipt' IS NULL
+      AND (feed, number) >= (coalesce((start->'feed')::integer, 0), coalesce((start->'number')::bigint, 0))
+    ORDER BY feed, number
+  LOOP
+    IF total + length(r.bytes) > max_bytes AND (total > 0 OR start IS NULL) THEN
+      rest := json_build_object('feed', r.feed, 'number', r.number);
+      EXIT;
+    END IF;
+    total := total + length(r.bytes);
+    found_events := array_append(found_events, encode(r.bytes, 'base64'));
+  END LOOP;
+  FOR r IN
+    SELECT receipt, bytes FROM receipts WHERE id = key_id AND with_receipts AND rest IS NULL
+      AND receipt >= decode(coalesce(start->>'receipt', ''), 'hex')
+    ORDER BY receipt
+  LOOP
+    IF total + length(r.bytes) > max_bytes AND (total > 0 OR start IS NULL) THEN
+      rest := json_build_object('receipt', encode(r.receipt, 'hex'));
+      EXIT;
+    END IF;
+    total := total + length(r.bytes);
+    found_receipts := array_append(found_receipts, encode(r.bytes, 'base64'));
+  END LOOP;
+  event_list := to_json(found_events);
+  receipt_list := to_json(found_receipts);
 END
 $$;
 
@@ -289,8 +332,8 @@ WITH (fillfactor='70');
 COMMENT ON COLUMN golden.states.state IS 'A read-only copy for queries. Beamish loads the column bytes.';
 
 COPY golden.absent (entity, key, opened_at, alarm, shard, id, token, number, bytes) FROM stdin;
-room	gone	2026-12-27 11:31:02.8499+00	1798416000000	837	\\xefc61e700ff18a250f7118d10ba1c4a03123123b15393d060ee6781ceed6a62b	3d0cb8dd-67a1-4a93-a117-00d61dd4bdb8	1	\\xc188b06265616d6973682e656e76656c6f7065a6616273656e74a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a57374617465c70000a6616c61726d7380af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a5666565647390
-\N	\N	2026-12-27 11:31:02.875543+00	\N	\N	\\xc1f405ada2520e94b6c04fab67a74337e683c8700f749d8d1207a277e591c335	996e282d-92e2-44a1-8136-71e49c4c7abd	0	\N
+room	gone	2026-12-27 12:05:03.261653+00	1798416000000	837	\\xefc61e700ff18a250f7118d10ba1c4a03123123b15393d060ee6781ceed6a62b	caad6a13-5a16-406b-a749-050be58ff1e2	1	\\xc188b06265616d6973682e656e76656c6f7065a6616273656e74a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a57374617465c70000a6616c61726d7380af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a5666565647390
+\N	\N	2026-12-27 12:05:03.29049+00	\N	\N	\\xc1f405ada2520e94b6c04fab67a74337e683c8700f749d8d1207a277e591c335	d6447d1a-d381-49a6-bd01-7de035caf259	0	\N
 \.
 
 COPY golden.beamish_version (version, compatible_with) FROM stdin;
@@ -319,8 +362,8 @@ COPY golden.shards (entity, shard, host) FROM stdin;
 \.
 
 COPY golden.states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes) FROM stdin;
-room	ada	{"count": 5}	2026-12-27 11:31:02.829354+00	4102444800000	170	\\x37442984b99428c2c6929bb3c9044ed77e7c7a35050385fd0b3aaf8bcfd57975	ebf3df91-3056-446b-b630-7f6621ea6c5e	1	\\xc188b06265616d6973682e656e76656c6f706503a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a5737461746581a5636f756e7405a6616c61726d7381a872656d696e646572cf000003bb2cc3d800af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a566656564739283a46e616d65a473616964a5666972737403a677726974657292a231310182a46e616d65a56d6f6f6473a5666972737401
-room	plain	{"count": 1}	2026-12-27 11:31:02.87066+00	\N	791	\\x2d619beb10fc204edfea074fcd676eb3d24b53a09a0c6f3efcc17c2328252863	2936de67-7370-487a-82db-04930a9d41e1	1	\\xc181a5636f756e7401
+room	ada	{"count": 5}	2026-12-27 12:05:03.208544+00	4102444800000	170	\\x37442984b99428c2c6929bb3c9044ed77e7c7a35050385fd0b3aaf8bcfd57975	8ac6d4de-f503-4671-adf3-f224bef67a06	1	\\xc188b06265616d6973682e656e76656c6f706503a776657273696f6ecf001fffffffffffffac737461746556657273696f6e01a5737461746581a5636f756e7405a6616c61726d7381a872656d696e646572cf000003bb2cc3d800af7265636569707473556e74696c4d73cf000001a2b9f26400a773617665644d73cf000001a2b4cc0800a566656564739283a46e616d65a473616964a5666972737403a677726974657292a231310182a46e616d65a56d6f6f6473a5666972737401
+room	plain	{"count": 1}	2026-12-27 12:05:03.28863+00	\N	791	\\x2d619beb10fc204edfea074fcd676eb3d24b53a09a0c6f3efcc17c2328252863	32212449-3576-441d-a775-3d3eaaf88b63	1	\\xc181a5636f756e7401
 \.
 
 SELECT pg_catalog.setval('golden.hosts_id_seq', 1, false);

@@ -144,6 +144,7 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       expect(await failuresOf(keys, (key) => storage.open(key))).toEqual({
         'room/1': containing(`the state of room/1 in schema ${schema} of 127.0.0.1`),
       });
+      await expect(storage.open('room/1')).rejects.toThrow('beamish states put --repair');
     });
   });
 

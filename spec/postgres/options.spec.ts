@@ -22,7 +22,8 @@ function errorOf(...args: unknown[]): Error {
 it.each([
   [undefined, 'got undefined. Is DATABASE_URL set?'],
   ['', 'Is DATABASE_URL set?'],
-  ['mysql://shop:s3cret@db.invalid/orders', 'got another string'],
+  ['mysql://shop:s3cret@db.invalid/orders', 'got a URL that begins with mysql://'],
+  ['jdbc:postgresql://db.invalid/orders?password=s3cret', 'begins with jdbc:postgresql://'],
   ['host=db.invalid password=s3cret', 'got another string'],
   ['postgres://shop:12/s3cret@db.invalid/orders', 'encodeURIComponent'],
   ['postgres://shop:a#s3cret@db.invalid/orders', 'encodeURIComponent'],

@@ -12,7 +12,7 @@ import { CANCELED, Failure, LOCKED } from './failure.ts';
 export interface Request {
   /** A batch has each subject at most once. */
   readonly subject: string;
-  /** How many bytes it sends. */
+  /** How many bytes it sends or asks for. It gets the time limit once for each `MAX_BYTES`. */
   readonly size?: number;
 }
 
@@ -103,13 +103,17 @@ export class Batcher<Q extends Request, A extends Answer> {
     this.#isScheduled = true;
     setImmediate(() => {
       this.#isScheduled = false;
-      const endMs = performance.now() + this.#database.timeoutMs;
+      const nowMs = performance.now();
       for (const waiting of this.#arrived.splice(0)) {
-        waiting.endMs = Math.min(waiting.endMs, endMs);
+        waiting.endMs = Math.min(waiting.endMs, nowMs + this.#limitOf(waiting.request));
         this.#queue.push(waiting);
       }
       this.#start();
     });
+  }
+
+  #limitOf({ size = 0 }: Q): number {
+    return this.#database.timeoutMs * Math.max(1, Math.ceil(size / MAX_BYTES));
   }
 
   #start(): void {
@@ -141,10 +145,11 @@ export class Batcher<Q extends Request, A extends Answer> {
 
   /** Rejects the requests whose time is up, and returns the others. */
   #inTime(all: readonly Waiting<Q, A>[]): Waiting<Q, A>[] {
-    const { place, timeoutMs } = this.#database;
+    const { place } = this.#database;
     const nowMs = performance.now();
-    return all.filter(({ endMs, skips, reject }) => {
+    return all.filter(({ request, endMs, skips, reject }) => {
       if (endMs > nowMs) return true;
+      const timeoutMs = this.#limitOf(request);
       if (skips > 0)
         reject(new Failure(place, `another transaction has locked the row for ${timeoutMs} ms`, LOCKED));
       else reject(new Failure(place, `the request has waited ${timeoutMs} ms for the server`, CANCELED));

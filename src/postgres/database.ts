@@ -21,7 +21,12 @@ const MAX_MS = 3_600_000;
 
 /** These hold for one transaction, whatever the defaults of the server and the role are. */
 const ISOLATION: Statement = ["SET transaction_isolation = 'read committed'"];
+/**
+ * `statement_timeout` does not end a statement whose rows nobody receives, so its locks would stay. On other
+ * systems than Linux, the server would log each time that it lacks `tcp_user_timeout`.
+ */
 const SETTINGS = `SELECT set_config('statement_timeout', $1, true),
+  CASE WHEN version() LIKE '%linux%' THEN set_config('tcp_user_timeout', $2, true) END,
   CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END`;
 
 export class Database {
@@ -77,13 +82,19 @@ export class Database {
     waitMs = timeoutMs,
   ): Promise<R[]> {
     if (!this.#isPrepared) await this.prepare();
-    const settings: Statement = [SETTINGS, [Math.max(1, Math.round(timeoutMs))]];
+    const settings: Statement = [
+      SETTINGS,
+      [Math.max(1, Math.round(timeoutMs)), Math.round(waitMs + GRACE_MS)],
+    ];
     return (await this.#pool.send([ISOLATION, settings, [sql, values]], waitMs + GRACE_MS, true)) as R[];
   }
 
   /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */
   async look<R = Row>(sql: string, values: readonly unknown[] = []): Promise<R[]> {
-    const settings: Statement = [SETTINGS, [Math.round(this.timeoutMs)]];
+    const settings: Statement = [
+      SETTINGS,
+      [Math.round(this.timeoutMs), Math.round(this.timeoutMs + GRACE_MS)],
+    ];
     return (await this.#pool.send([settings, [sql, values]], this.timeoutMs + GRACE_MS, true)) as R[];
   }
 
@@ -155,7 +166,9 @@ function configOf(source: unknown): pg.PoolConfig {
   if (source === undefined || source === '')
     throw wrongOption('postgres', expected, `${show(source)}. Is DATABASE_URL set?`);
   if (typeof source !== 'string') throw wrongOption('postgres', expected, show(source));
-  if (!/^postgres(ql)?:\/\//.test(source)) throw wrongOption('postgres', expected, 'another string');
+  const scheme = /^[a-z][a-z\d+.:-]*:\/\//i.exec(source)?.[0];
+  if (scheme !== 'postgres://' && scheme !== 'postgresql://')
+    throw wrongOption('postgres', expected, scheme ? `a URL that begins with ${scheme}` : 'another string');
   if (/^\w+:\/\/[^@/?#]*:[^@]*[/?#][^=]*@/.test(source))
     throw wrongOption('postgres', expected, 'a URL with /, ? or # in its password. Use encodeURIComponent()');
   return { connectionString: source, fallback_application_name: 'beamish' };

@@ -11,8 +11,8 @@ interface Migration {
 const MIGRATIONS: readonly Migration[] = [{ sql: version1, compatibleWith: 1 }];
 export const VERSION = MIGRATIONS.length;
 
-const TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
-const FUNCTIONS = ['open', 'write', 'renew'];
+export const TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
+export const FUNCTIONS = ['read_lists', 'open', 'write', 'renew'];
 
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */
 const LOCK_MS = 100;

@@ -13,6 +13,7 @@ import { FencedError, messageOf } from '../errors.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
 import { columnsOf, copyOf, idOf, type KeyColumns } from './columns.ts';
 import type { Database } from './database.ts';
+import { type Page, Reads, type Stored } from './reads.ts';
 import { binaryArray } from './statement.ts';
 import { UNUSED_HOURS } from './version-1.ts';
 
@@ -33,14 +34,7 @@ interface Open extends Request {
   readonly withReceipts: boolean;
 }
 
-/** Bytes are in Base64. */
-export interface Stored {
-  readonly head: string | null;
-  readonly event_list: readonly string[] | null;
-  readonly receipt_list: readonly string[] | null;
-}
-
-type Opened = Answer & Stored & { readonly new_token: string };
+type Opened = Answer & Omit<Page, 'version'> & { readonly new_token: string };
 
 /** What a write stores. A removal has only `isPresent`. */
 interface Content {
@@ -111,6 +105,7 @@ function valuesOfWrites(writes: readonly Write[]): unknown[] {
 export class States {
   readonly #place: string;
   readonly #codec = new StateCodec();
+  readonly #reads: Reads;
   readonly #opens: Batcher<Open, Opened>;
   readonly #writes: Batcher<Write, Refused>;
   readonly #lookups: Batcher<Lookup, Answer & { readonly bytes: string | null }>;
@@ -118,6 +113,7 @@ export class States {
   constructor(database: Database) {
     const { schema } = database;
     this.#place = database.place;
+    this.#reads = new Reads(database);
     this.#opens = new Batcher(database, {
       sql: `SELECT * FROM ${schema}.open($1, $2)`,
       values: (opens) => [idArray(opens.map((one) => one.subject)), opens.map((one) => one.withReceipts)],
@@ -138,7 +134,13 @@ export class States {
   async open(key: string, toAppend = false): Promise<OpenedToAppend> {
     const id = idOf(key);
     const opened = (await this.#opens.add({ subject: id, withReceipts: !toAppend }))!;
-    const state = this.valueIn(key, opened);
+    const stored =
+      opened.rest === null
+        ? opened
+        : await this.#reads.complete(id, { ...opened, version: `${opened.new_token}/0` }, !toAppend);
+    if (stored === undefined)
+      throw new FencedError(key, `${key} was opened again or deleted while this process loaded it`);
+    const state = this.#valueIn(key, stored);
     const token: Token = {
       id,
       uuid: opened.new_token,
@@ -151,17 +153,25 @@ export class States {
     return { state, token, findReceipt: (one) => (token.hasLists ? this.#findReceipt(id, one) : undefined) };
   }
 
-  /** Returns the stored value that rows contain. */
-  valueIn(key: string, { head, event_list, receipt_list }: Stored): unknown {
+  /** Returns the stored value, and changes no token. */
+  async read(key: string): Promise<unknown> {
+    const stored = await this.#reads.whole(idOf(key));
+    if (stored === undefined)
+      throw new Error(`${key} in ${this.#place} is too large to read while it changes. Stop its hosts first`);
+    return this.#valueIn(key, stored);
+  }
+
+  #valueIn(key: string, { head, event_list, receipt_list }: Stored): unknown {
     try {
       const value = head === null ? undefined : this.#decode(head);
       if (!isAppended(value)) return value;
       const events = (event_list ?? []).map((bytes) => this.#decode(bytes));
       const receipts = (receipt_list ?? []).map((bytes) => this.#decode(bytes) as Receipt);
+      receipts.sort((one, other) => one.untilMs - other.untilMs);
       return { ...value, events, receipts: receipts.filter(({ untilMs }) => untilMs > value.savedMs) };
     } catch (cause) {
       throw new Error(
-        `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or delete its row`,
+        `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or replace it with "npx beamish states put --repair"`,
         { cause },
       );
     }
@@ -189,7 +199,7 @@ export class States {
 
   /** Resolves when the calls that have begun have ended. */
   async idle(): Promise<void> {
-    await Promise.all([this.#opens.idle(), this.#writes.idle(), this.#lookups.idle()]);
+    await Promise.all([this.#opens.idle(), this.#reads.idle(), this.#writes.idle(), this.#lookups.idle()]);
   }
 
   async #write(key: string, token: Token, content: Content): Promise<void> {

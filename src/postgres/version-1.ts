@@ -14,6 +14,8 @@ import { hostTables } from './hosts.ts';
 
 /** How long `absent` keeps a key that was only read. */
 export const UNUSED_HOURS = 24;
+/** How much of the events and receipts of a key comes with its head. */
+export const FIRST_PAGE_BYTES = 32_000;
 
 /** A plan is kept while a table grows, so it must use the index even if the table is empty now. */
 const settings = (schema: string): string => `LANGUAGE plpgsql SET search_path = ${schema}, pg_temp
@@ -94,10 +96,59 @@ CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.absent FOR EACH ROW WHEN (
 EXECUTE FUNCTION ${schema}.delete_lists();
 `;
 
-/** Returns a row for each key that it has opened. `n` is the position in `ids`, and bytes are in Base64. */
+/**
+ * Returns a page of the events of a key, and then of its receipts. `rest` is the `start` of the next page.
+ * Only a page with a `start` can exceed `max_bytes`, with a single entry. It sees the snapshot of its caller.
+ */
+const readLists = (schema: string): string => `
+CREATE FUNCTION ${schema}.read_lists(
+  key_id bytea, start jsonb, with_receipts boolean, max_bytes integer,
+  OUT event_list json, OUT receipt_list json, OUT rest text
+) STABLE ${settings(schema)} SET enable_sort = off AS $$
+DECLARE
+  r record;
+  total bigint := 0;
+  found_events text[];
+  found_receipts text[];
+BEGIN
+  FOR r IN
+    SELECT feed, number, bytes FROM events WHERE id = key_id AND start->'receipt' IS NULL
+      AND (feed, number) >= (coalesce((start->'feed')::integer, 0), coalesce((start->'number')::bigint, 0))
+    ORDER BY feed, number
+  LOOP
+    IF total + length(r.bytes) > max_bytes AND (total > 0 OR start IS NULL) THEN
+      rest := json_build_object('feed', r.feed, 'number', r.number);
+      EXIT;
+    END IF;
+    total := total + length(r.bytes);
+    found_events := array_append(found_events, encode(r.bytes, 'base64'));
+  END LOOP;
+  FOR r IN
+    SELECT receipt, bytes FROM receipts WHERE id = key_id AND with_receipts AND rest IS NULL
+      AND receipt >= decode(coalesce(start->>'receipt', ''), 'hex')
+    ORDER BY receipt
+  LOOP
+    IF total + length(r.bytes) > max_bytes AND (total > 0 OR start IS NULL) THEN
+      rest := json_build_object('receipt', encode(r.receipt, 'hex'));
+      EXIT;
+    END IF;
+    total := total + length(r.bytes);
+    found_receipts := array_append(found_receipts, encode(r.bytes, 'base64'));
+  END LOOP;
+  event_list := to_json(found_events);
+  receipt_list := to_json(found_receipts);
+END
+$$;
+`;
+
+/**
+ * Returns a row for each key that it has opened, with the first page of its lists. `n` is the position in
+ * `ids`, and bytes are in Base64.
+ */
 const open = (schema: string): string => `
 CREATE FUNCTION ${schema}.open(ids bytea[], with_receipts boolean[])
-RETURNS TABLE (n bigint, new_token uuid, head text, event_list json, receipt_list json) ${settings(schema)} AS $$
+RETURNS TABLE (n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text)
+${settings(schema)} AS $$
 DECLARE
   k record;
 BEGIN
@@ -118,10 +169,9 @@ BEGIN
       END IF;
     END IF;
     n := k.n;
-    SELECT
-      (SELECT json_agg(encode(bytes, 'base64') ORDER BY feed, number) FROM events WHERE id = k.id),
-      (SELECT json_agg(encode(bytes, 'base64') ORDER BY until) FROM receipts WHERE id = k.id AND with_receipts[k.n])
-    INTO event_list, receipt_list;
+    SELECT * INTO event_list, receipt_list, rest FROM read_lists(k.id, NULL, with_receipts[k.n], ${FIRST_PAGE_BYTES})
+    WHERE EXISTS (SELECT FROM events WHERE id = k.id)
+      OR with_receipts[k.n] AND EXISTS (SELECT FROM receipts WHERE id = k.id);
     RETURN NEXT;
   END LOOP;
   DELETE FROM absent WHERE id = ANY (ARRAY(
@@ -216,4 +266,4 @@ $$;
 `;
 
 export const version1 = (schema: string): string =>
-  [tables, triggers, open, write, hostTables].map((part) => part(schema)).join('');
+  [tables, triggers, readLists, open, write, hostTables].map((part) => part(schema)).join('');

@@ -1,0 +1,86 @@
+/** Reads the events and receipts of a key in pages, so that a time limit does not limit their size. */
+import { type Answer, Batcher, type Request } from './batcher.ts';
+import type { Database } from './database.ts';
+import { binaryArray } from './statement.ts';
+import { FIRST_PAGE_BYTES } from './version-1.ts';
+
+/** Bytes are in Base64. */
+export interface Stored {
+  readonly head: string | null;
+  readonly event_list: readonly string[] | null;
+  readonly receipt_list: readonly string[] | null;
+}
+
+/** Only the first page has the head. */
+export interface Page extends Stored {
+  /** The token and the number of the key's row. Each open and each write changes it. */
+  readonly version: string | null;
+  /** Where the next page begins, if there is one. */
+  readonly rest: string | null;
+}
+
+interface Read extends Request {
+  readonly size: number;
+  readonly start: string | undefined;
+  readonly withReceipts: boolean;
+}
+
+const PAGE_BYTES = 500_000;
+/** A key that changes between its pages is read again with a larger first page. */
+const FIRST_PAGES = [FIRST_PAGE_BYTES, 4_000_000, 32_000_000, 256_000_000];
+
+export class Reads {
+  readonly #pages: Batcher<Read, Answer & Page>;
+
+  constructor(database: Database) {
+    const { schema } = database;
+    const rows = ['states', 'absent'].map(
+      (table) => `SELECT token, number, bytes FROM ${schema}.${table} WHERE id = k.id`,
+    );
+    this.#pages = new Batcher(database, {
+      sql: `SELECT n, token || '/' || number AS version, lists.*,
+          CASE WHEN start IS NULL THEN encode(bytes, 'base64') END AS head
+        FROM unnest($1::bytea[], $2::text[], $3::boolean[], $4::integer[])
+          WITH ORDINALITY k (id, start, with_receipts, size, n)
+        LEFT JOIN LATERAL (${rows.join(' UNION ALL ')} LIMIT 1) r ON true,
+        ${schema}.read_lists(id, start::jsonb, with_receipts, size) lists`,
+      values: (reads) => [
+        binaryArray(
+          'bytea',
+          reads.map(({ subject }) => Buffer.from(subject, 'base64')),
+        ),
+        reads.map(({ start }) => start),
+        reads.map(({ withReceipts }) => withReceipts),
+        reads.map(({ size }) => size),
+      ],
+    });
+  }
+
+  /** Adds the other pages to the first one. Undefined if the key has changed meanwhile. */
+  async complete(id: string, first: Page, withReceipts: boolean): Promise<Stored | undefined> {
+    const pages = [first];
+    for (let page = first; page.rest !== null; pages.push(page)) {
+      page = (await this.#pages.add({ subject: id, size: PAGE_BYTES, start: page.rest, withReceipts }))!;
+      if (page.version !== first.version) return undefined;
+    }
+    return {
+      head: first.head,
+      event_list: pages.flatMap((page) => page.event_list ?? []),
+      receipt_list: pages.flatMap((page) => page.receipt_list ?? []),
+    };
+  }
+
+  /** Reads a key that a process may be writing. Undefined if it is too large and changes too often. */
+  async whole(id: string): Promise<Stored | undefined> {
+    for (const size of FIRST_PAGES) {
+      const first = (await this.#pages.add({ subject: id, size, start: undefined, withReceipts: true }))!;
+      const stored = await this.complete(id, first, true);
+      if (stored !== undefined) return stored;
+    }
+    return undefined;
+  }
+
+  idle(): Promise<void> {
+    return this.#pages.idle();
+  }
+}
