@@ -36,7 +36,9 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
   const textsOf = ({ findings }: Result, check: string): string[] =>
     findings.filter((one) => one.check === check).map(({ ok, text }) => `${ok ? 'ok' : 'FAIL'} ${text}`);
   const listed = async (): Promise<string[]> =>
-    (await server.query('SELECT node FROM beamish.hosts').catch(() => [])).map(({ node }) => node);
+    (await server.query('SELECT node FROM beamish.hosts ORDER BY id').catch(() => [])).map(
+      ({ node }) => node,
+    );
 
   /** The node has no port mapper. */
   async function start(name: string, options: NodeOptions = {}): Promise<Node> {
@@ -133,6 +135,33 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
     expect(await server.query("SELECT FROM pg_namespace WHERE nspname = 'beamish'")).toEqual([]);
   });
 
+  it('says why no node could create the schema, and fails only if it was asked to check', async () => {
+    await server.query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
+    await server.query('CREATE SCHEMA beamish; CREATE TABLE beamish.events (id int)');
+    await server.query('CREATE DATABASE closed');
+    for (const [url, reason] of [
+      [server.urlOf('closed', 'app'), 'the role app may not create it'],
+      [server.urlOf('latin'), 'the encoding LATIN1'],
+      [server.url, 'already has the table events'],
+    ] as const) {
+      vi.stubEnv('DATABASE_URL', url);
+      const result = await ask('--no-gossip');
+      expect(result.code).toBe(0);
+      expect(textsOf(result, 'database')).toEqual([expect.stringMatching(`^ok .*none could.*${reason}`)]);
+      expect(textsOf(result, 'port mapper')).toHaveLength(1);
+      expect(Object.values((await ask('--database', url)).failures)).toEqual([
+        expect.stringContaining(reason),
+      ]);
+    }
+  });
+
+  it('does not blame the network for a node that has just been killed', async () => {
+    await addRow('killed@127.0.0.1', await freePort(), 0);
+    expect((await ask()).failures).toEqual({
+      nodes: expect.stringMatching(/^killed@127.0.0.1 has stopped renewing its row/),
+    });
+  });
+
   it('names each right that a role lacks', async () => {
     const asApp = async () => (await ask('--database', server.urlOf('postgres', 'app'))).failures;
     expect(await asApp()).toEqual({ schema: expect.stringContaining('npx beamish schema --role app') });
@@ -184,10 +213,14 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
     }
   });
 
-  it('ignores DATABASE_URL with --no-database, or if it names another kind of database', async () => {
+  it('ignores DATABASE_URL with --no-database, and says so if it names another kind of database', async () => {
     expect(textsOf(await ask('--no-gossip', '--no-database'), 'database')).toEqual([]);
     vi.stubEnv('DATABASE_URL', 'mysql://app:hunter2@127.0.0.1/shop');
-    expect(textsOf(await ask('--no-gossip'), 'database')).toEqual([]);
+    const result = await ask('--no-gossip');
+    expect([result.code, textsOf(result, 'port mapper').length]).toEqual([0, 1]);
+    expect(textsOf(result, 'database')).toEqual([
+      'ok DATABASE_URL is set, but not checked, because it does not begin with postgres:// or postgresql://',
+    ]);
     const { code, err } = await ask('--schema', 'shop');
     expect([code, err]).toEqual([
       2,

@@ -1,5 +1,6 @@
 import type { NodeOptions } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
+import { isPostgresUrl } from '../doctor/database.ts';
 import { type DatabaseQuestion, examine, type Finding } from '../doctor/index.ts';
 import { CLIENT_FLAGS, checkNodeName, PORT_RANGE, timeoutOf, tlsOf, withClient } from './client.ts';
 import type { Command, Input, Io } from './command.ts';
@@ -99,11 +100,10 @@ function databaseOf(input: Input, io: Io): DatabaseQuestion | undefined {
     return undefined;
   }
   const url = given ?? io.variable('DATABASE_URL') ?? '';
-  if (/^postgres(?:ql)?:\/\//.test(url)) return { url, schema, isAsked };
   // The value may contain a password, so the error does not show it.
-  if (isAsked)
+  if (isAsked && !isPostgresUrl(url))
     throw new UsageError(
       'doctor: --database or DATABASE_URL must be a URL such as postgres://user:password@host/database',
     );
-  return undefined;
+  return url === '' ? undefined : { url, schema, isAsked };
 }

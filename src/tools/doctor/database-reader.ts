@@ -5,7 +5,7 @@
 import type { Strategy } from '../../discovery/index.ts';
 import { Database } from '../../postgres/database.ts';
 import { Hosts } from '../../postgres/hosts.ts';
-import { hasVersion, VERSION } from '../../postgres/schema.ts';
+import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../postgres/schema.ts';
 
 export interface Server {
   readonly version: string;
@@ -15,6 +15,8 @@ export interface Server {
   readonly isReadOnly: boolean;
   readonly hasSchema: boolean;
   readonly mayCreate: boolean;
+  /** One of the tables in the schema that have the name of one of ours. */
+  readonly takenTable: string | null;
 }
 
 export interface SchemaVersion {
@@ -34,9 +36,6 @@ export interface ListedNode {
 /** The longest timeout that `postgres()` accepts. */
 const LONGEST_MS = 3_600_000;
 
-const CHANGED_TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
-const FUNCTIONS = ['open', 'write', 'renew'];
-
 const SERVER = `
   SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
     current_setting('server_version_num')::int / 10000 AS release,
@@ -44,7 +43,9 @@ const SERVER = `
     current_user AS role,
     current_setting('transaction_read_only')::boolean AS "isReadOnly",
     coalesce((SELECT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = $1),
-      has_database_privilege(current_database(), 'CREATE')) AS "mayCreate"`;
+      has_database_privilege(current_database(), 'CREATE')) AS "mayCreate",
+    (SELECT min(tablename::text) FROM pg_tables WHERE schemaname = $1 AND tablename = ANY ($2::text[]))
+      AS "takenTable"`;
 
 /** The functions of the form `has_…_privilege(oid)` need no right on the schema. */
 const MISSING_RIGHTS = `
@@ -89,12 +90,13 @@ export class DatabaseReader {
     const { schemaName } = this.#database;
     const [row] = await this.#database.look<Server>(`${SERVER}, ${hasVersion(schemaName)} AS "hasSchema"`, [
       schemaName,
+      TABLES,
     ]);
     return row!;
   }
 
   async missingRights(): Promise<readonly string[]> {
-    const values = [this.#database.schemaName, CHANGED_TABLES, FUNCTIONS];
+    const values = [this.#database.schemaName, TABLES, FUNCTIONS];
     const rows = await this.#database.look<{ missing: string }>(MISSING_RIGHTS, values);
     return rows.map(({ missing }) => missing);
   }

@@ -1,11 +1,12 @@
 /** Finds out whether nodes can use a PostgreSQL database, and what is wrong with the nodes that it lists. */
 import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Strategy } from '../../discovery/index.ts';
 import { messageOf } from '../../errors.ts';
 import { hostOf, isNodeName } from '../../node-name.ts';
 import type { Env } from '../../platform/index.ts';
 import type { DatabaseReader, ListedNode, Server } from './database-reader.ts';
-import { type Report, reporter } from './finding.ts';
+import { type Finding, type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback } from './machine.ts';
 import { isRefused, refusedAt, silentAt } from './peer.ts';
 
@@ -20,7 +21,11 @@ export interface UsedDatabase {
   readonly discovery: Strategy | undefined;
   /** Undefined if they cannot be read. */
   readonly nodes: readonly ListedNode[] | undefined;
+  readonly hasStopped?: HasStopped;
 }
+
+/** Watches the row of a node. False in doubt. */
+type HasStopped = (node: ListedNode) => Promise<boolean>;
 
 const OLDEST_SERVER = 14;
 /** Nodes renew their rows each second, and discovery ignores older ones. */
@@ -30,6 +35,8 @@ const RUNNING_MS = 1_500;
 /** How many ports are tried at the same time. */
 const MAX_CONNECTING = 100;
 
+export const isPostgresUrl = (text: string): boolean => /^postgres(?:ql)?:\/\//.test(text);
+
 /** Returns undefined if nodes do not use this database. */
 export async function checkDatabase(
   { url, schema, isAsked }: DatabaseQuestion,
@@ -37,6 +44,10 @@ export async function checkDatabase(
   report: Report,
 ): Promise<UsedDatabase | undefined> {
   const { ok, fails } = reporter(report, 'database');
+  if (!isPostgresUrl(url)) {
+    ok('DATABASE_URL is set, but not checked, because it does not begin with postgres:// or postgresql://');
+    return undefined;
+  }
   if (!hasPg()) {
     if (isAsked) fails('this check needs the package pg. Run: npm install pg');
     else ok('DATABASE_URL is set, but not checked, because the package pg is not installed here');
@@ -44,16 +55,26 @@ export async function checkDatabase(
   }
   let reader: DatabaseReader | undefined;
   try {
-    reader = new (await import('./database-reader.ts')).DatabaseReader(url, schema, timeoutMs);
+    const { DatabaseReader } = await import('./database-reader.ts');
+    const open = (): DatabaseReader => new DatabaseReader(url, schema, timeoutMs);
+    reader = open();
     const server = await reader.server();
-    if (!server.hasSchema && !isAsked) {
+    const findings: Finding[] = [];
+    const isUsed = server.hasSchema || isAsked;
+    const note: Report = isUsed ? report : (finding) => findings.push(finding);
+    const isUsable = checkServer(server, reader.place, note) && (await checkSchema(reader, server, note));
+    if (!isUsed) {
+      const problem = findings.find((finding) => !finding.ok)?.text;
       ok(
-        `DATABASE_URL is set, but no node has created the ${reader.place}. To check it, add --schema beamish`,
+        `DATABASE_URL is set, but no node has created the ${reader.place}` +
+          (problem === undefined
+            ? '. A node with postgres() could create it'
+            : `, and none could. This matters only for postgres(): ${problem}`),
       );
       return undefined;
     }
-    const isUsable = checkServer(server, reader.place, report) && (await checkSchema(reader, server, report));
-    return { discovery: reader.discovery, nodes: isUsable ? await nodesIn(reader, server) : undefined };
+    const nodes = isUsable ? await nodesIn(reader, server) : undefined;
+    return { discovery: reader.discovery, nodes, hasStopped: watcher(open) };
   } catch (error) {
     const problem = messageOf(error);
     fails(isAsked ? problem : `${problem}. If your nodes do not use DATABASE_URL, add --no-database`);
@@ -76,6 +97,17 @@ export function hasPg(): boolean {
 const nodesIn = async (reader: DatabaseReader, { hasSchema }: Server): Promise<readonly ListedNode[]> =>
   hasSchema ? await reader.nodes() : [];
 
+/** The row of a killed node still looks fresh, so this reads the rows again, once for all nodes. */
+function watcher(open: () => DatabaseReader): HasStopped {
+  let later: Promise<readonly ListedNode[] | undefined> | undefined;
+  return async ({ name }) => {
+    later ??= sleep(RUNNING_MS, open())
+      .then((reader) => reader.nodes().finally(() => reader.close()))
+      .catch(() => undefined);
+    return (await later)?.every((row) => row.name !== name || row.ageMs >= RUNNING_MS) ?? false;
+  };
+}
+
 function checkServer(
   { version, release, encoding, role, isReadOnly }: Server,
   place: string,
@@ -97,13 +129,17 @@ function checkServer(
 
 async function checkSchema(reader: DatabaseReader, server: Server, report: Report): Promise<boolean> {
   const { ok, fails } = reporter(report, 'schema');
-  const { role, hasSchema, mayCreate } = server;
+  const { role, hasSchema, mayCreate, takenTable } = server;
   const flags = `${reader.schemaName === 'beamish' ? '' : `--schema ${reader.schemaName} `}--role ${role}`;
   const advice = `Let an administrator run the SQL that "npx beamish schema ${flags}" prints.`;
   if (!hasSchema) {
-    if (mayCreate) ok('does not exist yet; the first node will create it');
-    else fails(`does not exist, and the role ${role} may not create it. ${advice}`);
-    return mayCreate;
+    if (takenTable !== null)
+      fails(
+        `the schema already has the table ${takenTable} of another program. Choose an empty one with the option schema.`,
+      );
+    else if (mayCreate) ok('does not exist yet; the first node will create it');
+    else fails(`the schema does not exist, and the role ${role} may not create it. ${advice}`);
+    return mayCreate && takenTable === null;
   }
   const missing = await reader.missingRights();
   if (missing.length > 0) {
@@ -127,6 +163,7 @@ export async function checkListedNodes(
   rows: readonly ListedNode[],
   timeoutMs: number,
   report: Report,
+  hasStopped?: HasStopped,
 ): Promise<readonly ListedNode[]> {
   const { ok, fails } = reporter(report, 'nodes');
   const nodes = [...new Map(rows.map((row) => [row.name, row])).values()];
@@ -135,7 +172,7 @@ export async function checkListedNodes(
   for (let first = 0; first < nodes.length; first += MAX_CONNECTING) {
     const some = nodes.slice(first, first + MAX_CONNECTING);
     const problems = await Promise.all(
-      some.map((node) => problemOfRow(node, rows) ?? problemOfPort(env, node, timeoutMs)),
+      some.map((node) => problemOfRow(node, rows) ?? problemOfPort(env, node, timeoutMs, hasStopped)),
     );
     for (const [index, node] of some.entries()) {
       const { name, port } = node;
@@ -152,6 +189,9 @@ export async function checkListedNodes(
   return reachable;
 }
 
+const WHY_STILL =
+  'it has ended, is frozen, or cannot reach the database. Look at its log. If it has ended, other nodes will delete the row.';
+
 function problemOfRow(
   { name, port, creation, ageMs }: ListedNode,
   rows: readonly ListedNode[],
@@ -159,10 +199,7 @@ function problemOfRow(
   if (!isNodeName(name))
     return `${JSON.stringify(name)} is no name of a node. Delete its row in the table hosts.`;
   if (ageMs >= FRESH_MS)
-    return (
-      `${name} has not renewed its row for ${Math.round(ageMs / 1_000)} s: it has ended, is frozen, or cannot reach the database. ` +
-      'Look at its log. If it has ended, other nodes will delete the row.'
-    );
+    return `${name} has not renewed its row for ${Math.round(ageMs / 1_000)} s: ${WHY_STILL}`;
   if (rows.some((row) => row.name === name && row.creation !== creation && row.ageMs < RUNNING_MS))
     return `two nodes are called ${name}, and cannot connect to each other. Give each node its own name.`;
   const isElsewhere = (row: ListedNode): boolean => row.ageMs < FRESH_MS && !isLoopback(hostOf(row.name));
@@ -172,9 +209,11 @@ function problemOfRow(
 
 async function problemOfPort(
   env: Env,
-  { name, port }: ListedNode,
+  node: ListedNode,
   timeoutMs: number,
+  hasStopped: HasStopped | undefined,
 ): Promise<string | undefined> {
+  const { name, port } = node;
   if (port === 0) return undefined;
   const at = { host: hostOf(name), port };
   try {
@@ -186,6 +225,7 @@ async function problemOfPort(
     (await env.streams.connect({ ...at, timeoutMs })).destroy();
     return undefined;
   } catch (error) {
+    if (await hasStopped?.(node)) return `${name} has stopped renewing its row: ${WHY_STILL}`;
     if (isLoopback(at.host)) return loopback(name);
     return `${name} renews its row, but ${isRefused(error) ? refusedAt(name, at) : silentAt(at)}`;
   }

@@ -103,7 +103,8 @@ export async function examine(examination: Examination, report: Report): Promise
     await checkPortMapper(env, epmdPort, timeoutMs, report);
   for (const finding of aboutDatabase) report(finding);
   const rows = database?.nodes;
-  const listed = rows === undefined ? [] : await checkListedNodes(env, rows, timeoutMs, report);
+  const listed =
+    rows === undefined ? [] : await checkListedNodes(env, rows, timeoutMs, report, database?.hasStopped);
   const heard =
     gossipOptions === undefined ? [] : await checkGossip(env, { options: gossipOptions, self, peer }, report);
   const others = new Set([...listed, ...heard].map((node) => node.name).filter((other) => other !== self));
