@@ -26,24 +26,39 @@ function setUp(cluster: SimCluster) {
     renew();
     return () => cluster.clock.clearTimeout(timer);
   };
-  return { table, link, host, claim: (run = 'ours') => new Claim(arbiter, cluster.clock, run) };
+  const said: string[] = [];
+  const claim = (run = 'ours') => new Claim(arbiter, cluster.clock, run, (line) => said.push(line));
+  return { table, link, host, claim, said };
 }
 
 it('a live host of the entity is in the way, also without shards, and a host of another entity is not', async () => {
   await using cluster = new SimCluster();
-  const { host, claim, table } = setUp(cluster);
+  const { host, claim, table, said } = setUp(cluster);
   host('cart');
   expect(await cluster.run(claim().take(['till', 'cart']))).toBe('cart@host hosts cart');
   expect(table.owners.size).toBe(0);
   expect(await cluster.run(claim('next').take(['till']))).toBeUndefined();
+  expect(said).toEqual([]);
 });
 
-it('a host is evicted when it has stood still for longer than its lease', async () => {
+it('a host that stalls for 10 s keeps its row, and is in the way when it goes on', async () => {
   await using cluster = new SimCluster();
   const { host, claim, table } = setUp(cluster);
   host('cart', ONE_SHARD)();
   const taken = claim().take(['cart']);
-  await cluster.advance(2_150);
+  await cluster.advance(10_000);
+  expect(table.renew(table.rows[0]!, { run: 'cart', after: 1, number: 2 })).not.toBe('refused');
+  expect(await cluster.run(taken)).toBe('cart@host hosts cart');
+  expect(table.owners.get('cart 7')).toBe('cart');
+});
+
+it('a host is evicted when it has stood still for 11 s, and the wait is explained once', async () => {
+  await using cluster = new SimCluster();
+  const { host, claim, table, said } = setUp(cluster);
+  host('cart', ONE_SHARD)();
+  const taken = claim().take(['cart']);
+  await cluster.advance(10_950);
+  expect(said).toEqual([expect.stringMatching(/^cart@host .* 11 s/)]);
   expect(table.owners.get('cart 7')).toBe('cart');
   expect(await cluster.run(taken)).toBeUndefined();
   expect(table.owners.get('cart 7')).toBe('ours');

@@ -72,9 +72,15 @@ it('copy reports damaged keys and conflicts with exit code 1, and put --repair m
       'till has another state in the target',
       expect.stringMatching(/^cart\/ada has failed: .*damaged/),
     ],
-    err: 'beamish: the copy lacks 2 keys. To replace the states in the target, add --overwrite',
+    err: 'beamish: the copy lacks 2 keys. To replace the states in the target, add --overwrite. To replace a damaged value, run: beamish states put STORAGE ENTITY/KEY FILE --repair',
   });
-  await statesJson('put', from, 'cart/ada', fileWith('{"state":{},"version":2}'), '--repair');
+  const file = fileWith('{"state":{},"version":2,"idempotencyKeys":3}');
+  expect((await runStates('show', from, 'cart/ada')).err).toMatch(/states put .* --repair$/);
+  expect((await runStates('put', from, 'cart/ada', file)).err).toMatch(/use --repair$/);
+  expect(await runStates('put', from, 'cart/ada', file, '--repair')).toMatchObject({
+    code: 0,
+    err: 'beamish: --repair does not restore "idempotencyKeys". The key has 0',
+  });
   expect(await statesJson('copy', from, to, '--overwrite')).toEqual(done(2, 2));
   expect(await statesJson('copy', to, to, 'cart', '--as', 'basket')).toEqual(done(3));
   expect((await runStates('remove', to, 'cart')).err).toContain('add --all');

@@ -16,12 +16,16 @@ import {
   keysWithAlarms,
   type Reader,
 } from '../storage/reader.ts';
-import { Claim } from './claim.ts';
+import { Claim, type OnWait } from './claim.ts';
 import { usersOf } from './users.ts';
 import { envelopeOf, isSame, save } from './values.ts';
 
-/** Throws if a host in another program may run one of the entities with this storage. */
-export type CheckNodes = (storage: Storage, entities: readonly string[]) => Promise<void>;
+/** What the command line adds to `states()`. */
+export interface Hooks {
+  /** Throws if a host in another program may run one of the entities with this storage. */
+  readonly checkNodes?: (storage: Storage, entities: readonly string[]) => Promise<void>;
+  readonly onWait?: OnWait;
+}
 
 /** A key that is ready for one change. */
 export interface OpenKey {
@@ -46,17 +50,17 @@ export class Access {
   readonly #storage: Storage;
   readonly #inspection: Inspection | undefined;
   readonly #reader: Reader | undefined;
-  readonly #checkNodes: CheckNodes | undefined;
+  readonly #hooks: Hooks;
   #entities: readonly string[] = [];
   #claim: Claim | undefined;
 
-  constructor(storage: Storage, checkNodes: CheckNodes | undefined) {
+  constructor(storage: Storage, hooks: Hooks) {
     this.place = storage.place ?? 'the storage';
     this.#given = storage;
     this.#inspection = inspectionOf(storage);
     this.#storage = this.#inspection === undefined ? limited(storage, clock) : storage;
     this.#reader = this.#inspection?.reader();
-    this.#checkNodes = checkNodes;
+    this.#hooks = hooks;
     uses.set(storage, (uses.get(storage) ?? 0) + 1);
   }
 
@@ -107,8 +111,8 @@ export class Access {
     this.#entities = entities;
     await this.reserved();
     const arbiter = arbiterOf(this.#given);
-    if (arbiter === undefined) return await this.#checkNodes?.(this.#given, entities);
-    this.#claim = new Claim(arbiter, clock, randomUUID());
+    if (arbiter === undefined) return await this.#hooks.checkNodes?.(this.#given, entities);
+    this.#claim = new Claim(arbiter, clock, randomUUID(), this.#hooks.onWait);
     const obstacle = await this.#claim.take(entities);
     if (obstacle !== undefined) throw this.#refusal(obstacle);
   }

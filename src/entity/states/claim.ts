@@ -5,7 +5,7 @@
 import { FencedError, messageOf } from '../../errors.ts';
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import { GRANT_MS } from '../placement/arbitration.ts';
-import { STILL_MS } from '../placement/other-hosts.ts';
+import { LOST_MS } from '../placement/hearing.ts';
 import { shardsOf } from '../placement/shards.ts';
 import type { Arbiter, Change, HostRow, Renewed, Session } from '../storage/arbiter.ts';
 
@@ -13,13 +13,19 @@ import type { Arbiter, Change, HostRow, Renewed, Session } from '../storage/arbi
 const NODE = 'beamish-states@localhost';
 const RENEW_MS = 1_000;
 const LOOK_MS = 200;
+/** A row that stands still for so long has missed a renewal. */
+const LATE_MS = 2 * RENEW_MS;
 /** How long changes wait for an arbiter that does not answer. */
 const PATIENCE_MS = 15_000;
+
+/** Gets a sentence that says why a change waits. */
+export type OnWait = (why: string) => void;
 
 export class Claim {
   readonly #session: Session;
   readonly #clock: Clock;
   readonly #run: string;
+  readonly #onWait: OnWait | undefined;
   #number = 0;
   #answered = 0;
   /** When the last renewal that was answered was sent, by both clocks. */
@@ -30,10 +36,11 @@ export class Claim {
   #phase: 'open' | 'lost' | 'released' = 'open';
 
   /** @param run - unique among all programs */
-  constructor(arbiter: Arbiter, clock: Clock, run: string) {
+  constructor(arbiter: Arbiter, clock: Clock, run: string, onWait?: OnWait) {
     this.#session = arbiter({ node: NODE, creation: 0, port: undefined, entities: [] });
     this.#clock = clock;
     this.#run = run;
+    this.#onWait = onWait;
   }
 
   /** Returns who is in the way, as the beginning of a sentence. Undefined if the shards are ours now. */
@@ -56,7 +63,8 @@ export class Claim {
   }
 
   /**
-   * Deletes those of the chosen rows that stand still. Returns one that is alive.
+   * Deletes those of the chosen rows that stand still for `LOST_MS`. Returns one that is alive. Unlike for
+   * hosts, a port that refuses does not shorten the wait: we may be outside the network of the nodes.
    * @param waitsForAll - if false, the first row that is alive ends the wait, and nothing is deleted
    */
   async #evict(isChosen: (row: HostRow) => boolean, waitsForAll = false): Promise<HostRow | undefined> {
@@ -67,10 +75,19 @@ export class Claim {
     const isStill = (row: HostRow): boolean =>
       first.some(({ run, number }) => run === row.run && number === row.number);
     let rows = first;
+    let hasSaid = false;
     while (rows.some(isStill) && (waitsForAll || rows.every(isStill))) {
-      const isLate = this.#clock.nowMs() - sinceMs >= STILL_MS;
-      if (isLate)
+      const stillMs = this.#clock.nowMs() - sinceMs;
+      if (stillMs >= LOST_MS)
         return (await look({ type: 'evict', rows: first.map(({ run, number }) => ({ run, number })) }))[0];
+      if (stillMs >= LATE_MS && !hasSaid) {
+        hasSaid = true;
+        const nodes = rows.filter(isStill).map(({ node }) => node);
+        for (const node of new Set(nodes))
+          this.#onWait?.(
+            `${node} does not renew its lease. Waiting until it does, or counts as ended after ${LOST_MS / 1_000} s`,
+          );
+      }
       await this.#pause();
       rows = await look();
     }

@@ -25,7 +25,7 @@ import type { Envelope } from '../key/envelope.ts';
 import type { Storage } from '../storage/index.ts';
 import { entityOf } from '../storage/reader.ts';
 import { StateCodec } from '../storage/state-codec.ts';
-import { Access, type CheckNodes, forEachKey } from './access.ts';
+import { Access, forEachKey, type Hooks } from './access.ts';
 import { copy } from './copy.ts';
 import { identityOf } from './users.ts';
 import { exists } from './values.ts';
@@ -123,18 +123,19 @@ export interface States {
  * ```
  *
  * Reads of the built-in storages do not disturb running nodes. Changes are refused while a node of this
- * program hosts the entity, and with `postgres()` while any node does. With other storages, stop the nodes
- * of other programs yourself. `copies()` can only be read, in a program with one of its nodes.
+ * program hosts the entity, and with `postgres()` while any node does. There a change waits 11 seconds for a
+ * host that has crashed or is frozen. With other storages, stop the nodes of other programs yourself.
+ * `copies()` can only be read, in a program with one of its nodes.
  *
  * @throws OptionsError if `storage` is no storage
  */
 export function states(storage: Storage): States {
-  return statesIn(checkStorage('storage', storage), undefined);
+  return statesIn(checkStorage('storage', storage), {});
 }
 
-export function statesIn(storage: Storage, checkNodes: CheckNodes | undefined): States {
+export function statesIn(storage: Storage, hooks: Hooks): States {
   const using = async <T>(used: Storage, work: (access: Access) => Promise<T>): Promise<T> => {
-    const access = new Access(used, checkNodes);
+    const access = new Access(used, hooks);
     try {
       return await work(access);
     } finally {

@@ -1,13 +1,12 @@
 /** Makes a storage from an argument of `beamish states`. */
 import { files, type Storage, sqlite } from '../../index.ts';
-import { hasPg } from '../doctor/database.ts';
+import { hasPg, isPostgresUrl } from '../doctor/database.ts';
 import { checkStorage, copiesAt } from '../inspect/states.ts';
 import { withClient } from './client.ts';
 import type { Input } from './command.ts';
 import { UsageError } from './errors.ts';
 import { importFile } from './load.ts';
 
-export const isPostgresUrl = (text: string): boolean => /^postgres(?:ql)?:\/\//.test(text);
 export const isModule = (text: string): boolean => /\.[cm]?[jt]s$/.test(text) && !text.includes('://');
 
 /** @param table - of the storage in `examples/`, from which the states are read instead of a schema */

@@ -3,13 +3,15 @@ import { readFile } from 'node:fs/promises';
 import { buffer as readAll } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import type { CopyReport, States, Storage, StoredState } from '../../index.ts';
+import { plainText } from '../../plain-text.ts';
+import { isPostgresUrl } from '../doctor/database.ts';
 import { entityOf, fromJson, statesIn, toJson } from '../inspect/states.ts';
 import { CLIENT_FLAGS } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { print, printable, table } from './output.ts';
 import { checkNodes } from './states-hosts.ts';
-import { isModule, isPostgresUrl, withStorage } from './states-storage.ts';
+import { isModule, withStorage } from './states-storage.ts';
 
 const PROGRESS_MS = 1_000;
 /** Without `--json`, `copy` names at most this many keys of each kind. */
@@ -92,7 +94,7 @@ export const states: Command = {
   maxArguments: Number.POSITIVE_INFINITY,
   flags: {
     ...OWN_FLAGS,
-    schema: { type: 'string', value: 'NAME', help: 'schema of a postgres:// URL (default: beamish)' },
+    schema: { type: 'string', value: 'NAME', help: 'schema of each postgres:// URL (default: beamish)' },
     node: { type: 'string', value: 'NODE', multiple: true, help: 'also ask the cluster of this node' },
     ignore: { type: 'string', value: 'NODE', multiple: true, help: 'this node does not use the storage' },
     ...CLIENT_FLAGS,
@@ -114,11 +116,29 @@ export const states: Command = {
     const [name = '', text = '', ...args] = input.positionals;
     const action = checked(name, input);
     await withStorage(input, text, input.text('table'), (storage) => {
-      const saved = statesIn(storage, (changed, entities) => checkNodes(input, changed, entities));
-      return action.run({ input, io, storage, saved, args });
+      const saved = statesIn(storage, {
+        checkNodes: (changed, entities) => checkNodes(input, changed, entities),
+        onWait: (why) => io.err(`beamish: ${plainText(why)}`),
+      });
+      return action.run({ input, io, storage, saved, args }).catch((error: unknown) => {
+        const message = withFlags(messageOf(error), action.flags.includes('table') && isPostgresUrl(text));
+        throw message === messageOf(error) ? error : new Error(message);
+      });
     });
   },
 };
+
+const repairAdvice = (message: string): string =>
+  /^cannot read .*(?:damaged|cannot be read)/s.test(message) && !message.includes('--repair')
+    ? '. To replace a damaged value, run: beamish states put STORAGE ENTITY/KEY FILE --repair'
+    : '';
+
+/** The errors of `states()` do not know the flags that help. */
+function withFlags(message: string, mayReadTable: boolean): string {
+  if (mayReadTable && message.startsWith('there is no schema '))
+    return `${message}. To read the table of the example storage, add --table entities`;
+  return message.replace('use the option repair', 'use --repair') + repairAdvice(message);
+}
 
 /** No error repeats an argument, because it may be a URL with a password in the wrong place. */
 function checked(name: string, input: Input): Action {
@@ -204,9 +224,10 @@ async function put({ input, io, saved, args: [key = '', file = ''] }: Context): 
   const given = await readDocument(file);
   await saved.put(key, given.state, { version: given.version as number, repair: input.on('repair') });
   const stored = documentOf((await saved.show(key))!);
+  const doesNot = input.on('repair') ? '--repair does not restore' : 'put does not change';
   for (const field of KEPT_FIELDS)
     if (field in given && !isDeepStrictEqual(given[field], stored[field]))
-      io.err(`beamish: put does not change "${field}". The key has ${JSON.stringify(stored[field])}`);
+      io.err(`beamish: ${doesNot} "${field}". The key has ${JSON.stringify(stored[field])}`);
   const { version } = stored;
   print(input, io, { key, version }, () => [`saved ${printable(key)} with version ${version}`]);
 }
@@ -246,7 +267,8 @@ async function copy({ input, io, saved, args: [to = '', ...entities] }: Context)
   const { conflicts, failed } = report;
   if (conflicts.length + failed.length === 0) return;
   const advice = conflicts.length > 0 ? '. To replace the states in the target, add --overwrite' : '';
-  throw new Error(`the copy lacks ${keysText(conflicts.length + failed.length)}${advice}`);
+  const repair = failed.map(({ error }) => repairAdvice(error)).find(Boolean) ?? '';
+  throw new Error(`the copy lacks ${keysText(conflicts.length + failed.length)}${advice}${repair}`);
 }
 
 function reportLines({ copied, unchanged, conflicts, failed }: CopyReport): string[] {
