@@ -218,6 +218,14 @@ describe('a node that loses the database', () => {
     expect(seen).toEqual([0]);
   });
 
+  it('still answers other nodes while they compare their storages with its own', async () => {
+    using lab = await start([C]);
+    lab.db.latencyMs = (node, method) => (node === B && method === 'open' ? 10_000 : 2);
+    await lab.join(B);
+    await lab.cluster.advance(8_000);
+    expect([lab.notReady(B), Object.keys(lab.db.owners()).sort()]).toEqual(['', [B, C]]);
+  });
+
   it('stops without a warning if it has nothing to save', async () => {
     using lab = await start([A]);
     await lab.all(A, 'add');

@@ -17,7 +17,8 @@ const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
 }));
 const KEYS = Array.from({ length: 20 }, (_, at) => `key ${at}`);
 const ALL_SHARDS = Array.from({ length: 1_024 }, (_, shard) => shard);
-const hostOf = (node: string) => ({ node, creation: 2 ** 32 - 1, port: 1, entities: ["it's"] });
+const NAME = 'it\'s "\0"';
+const hostOf = (node: string) => ({ node, creation: 2 ** 32 - 1, port: 1, entities: [NAME] });
 const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000, interval: 50 });
 
 describe('with a server', needs('PostgreSQL'), () => {
@@ -57,7 +58,7 @@ describe('with a server', needs('PostgreSQL'), () => {
   it('renewals do what their model in the simulations does', async () => {
     const run = fc.constantFrom('a', 'b', 'c');
     const number = fc.integer({ min: 1, max: 6 });
-    const shards = fc.uniqueArray(fc.nat(3)).map((list) => [["it's", list]]);
+    const shards = fc.uniqueArray(fc.nat(3)).map((list) => [[NAME, list]]);
     const change = fc.oneof(
       fc.record({ type: fc.constantFrom('claim', 'claim', 'release'), shards }),
       fc.record({ type: fc.constant('evict'), rows: fc.array(fc.record({ run, number }), { maxLength: 6 }) }),
@@ -104,7 +105,7 @@ describe('with a server', needs('PostgreSQL'), () => {
     await Promise.all(sessions.map(({ run, session }) => session.renew({ run, number: 1, after: 0 })));
     const got = await Promise.all(
       sessions.map(async ({ run, session }, at) => {
-        const shards = [["it's", at % 2 === 0 ? ALL_SHARDS : ALL_SHARDS.toReversed()]] as const;
+        const shards = [[NAME, at % 2 === 0 ? ALL_SHARDS : ALL_SHARDS.toReversed()]] as const;
         const answer = await session.renew({ run, number: 2, after: 1, change: { type: 'claim', shards } });
         return (answer as Renewed).claimed.flatMap(([, list]) => list);
       }),

@@ -292,7 +292,12 @@ export class Entities {
           keys.map((key) => this.#hosted.get(entity)?.keys.machines.get(key)?.sends(to) ?? 'none'),
         waits: (path: readonly string[], to: string) => this.#deadlocks.follow(path, to),
         deadlock: (path: readonly string[]) => this.#deadlocks.found(path),
-        findMark: (entity: string, mark: string) => this.#places.find(entity, mark),
+        findMark: (entity: string, mark: string) => {
+          // Heartbeats must not wait for the storage.
+          const reply = self.deferReply();
+          this.#places.find(entity, mark).then(reply.reply, reply.fail);
+          return reply;
+        },
         storagesDiffer: (text: string) => this.#places.report(text),
         whereis: (entity: string, key: string) => this.#hosted.get(entity)?.processOf(key)?.pid,
         left: (node: string, table: TableData) => {

@@ -4,6 +4,7 @@
  */
 import type { Strategy } from '../discovery/index.ts';
 import type { Arbiter, HostInfo, HostRow, Renewal, Session, ShardLists } from '../entity/storage/arbiter.ts';
+import { fromText, toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { discovery, type Listed, type Listener, type Roster } from './discovery.ts';
 
@@ -88,6 +89,9 @@ interface Answer {
   readonly claimed: ShardLists;
 }
 
+const renamed = (lists: ShardLists, rename: (entity: string) => string): ShardLists =>
+  lists.map(([entity, shards]) => [rename(entity), shards]);
+
 const idOf = (node: string, creation: number): string => `${node} ${creation}`;
 
 /** The nodes of this program that use one database. */
@@ -127,14 +131,20 @@ export class Hosts implements Roster {
     let hasRow = false;
     return {
       renew: async ({ change, ...renewal }: Renewal) => {
-        const request = { ...renewal, ...change, ...(renewal.after === 0 && { host }) };
+        const request = {
+          ...renewal,
+          ...change,
+          ...(change && 'shards' in change && { shards: renamed(change.shards, toText) }),
+          ...(renewal.after === 0 && { host: { ...host, entities: host.entities.map(toText) } }),
+        };
         const sql = `SELECT ${schema}.renew($1) AS answer`;
         const [row] = await connection.query(sql, [JSON.stringify(request)], ANSWER_MS);
         hasRow = true;
         if (row!.answer === null) return 'refused';
         const answer = JSON.parse(row!.answer as string) as Answer;
-        listener(answer.hosts);
-        return answer;
+        const hosts = answer.hosts.map((one) => ({ ...one, entities: one.entities.map(fromText) }));
+        listener(hosts);
+        return { hosts, claimed: renamed(answer.claimed, fromText) };
       },
       close: async (run) => {
         // If this fails, other hosts delete the row.
