@@ -164,6 +164,15 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     },
   );
 
+  it('lets requests wait for a connection that works if the server admits no more', async () => {
+    const { server } = running;
+    await server.query(
+      'CREATE ROLE narrow LOGIN CONNECTION LIMIT 1; GRANT CREATE ON DATABASE postgres TO narrow',
+    );
+    const storage = storageAt(server.urlOf('postgres', 'narrow'), { schema: newSchema() });
+    expect(await failuresOf(roomKeys(1_000), (key) => storage.open(key))).toEqual({});
+  });
+
   it('never deadlocks when nodes open, write and remove the same keys in different orders', async () => {
     const [schema, keys] = [newSchema(), roomKeys(30)];
     const fenced = (error: unknown): void => expect(error).toBeInstanceOf(FencedError);

@@ -7,7 +7,7 @@
  * limit of a request.
  */
 import type { Database } from './database.ts';
-import { CANCELED, Failure, LOCKED } from './failure.ts';
+import { CANCELED, Failure, isFull, LOCKED } from './failure.ts';
 
 export interface Request {
   /** A batch has each subject at most once. */
@@ -33,8 +33,10 @@ interface Waiting<Q, A> {
   endMs: number;
   resolve(answer: A | undefined): void;
   reject(error: unknown): void;
-  /** How often its row was locked. */
+  /** How often it was put back. */
   skips: number;
+  /** Set if it was last put back because the server had no connection for it. */
+  refusal?: Failure | undefined;
 }
 
 /** More statements at a time would make the batches smaller, and leave other kinds no connection. */
@@ -136,8 +138,8 @@ export class Batcher<Q extends Request, A extends Answer> {
     let bytes = 0;
     for (const { request } of this.#queue) {
       bytes += request.size ?? 0;
-      const isFull = subjects.size === MAX_REQUESTS || (bytes > MAX_BYTES && subjects.size > 0);
-      if (isFull || subjects.has(request.subject)) break;
+      const isEnough = subjects.size === MAX_REQUESTS || (bytes > MAX_BYTES && subjects.size > 0);
+      if (isEnough || subjects.has(request.subject)) break;
       subjects.add(request.subject);
     }
     return this.#queue.splice(0, subjects.size);
@@ -147,10 +149,11 @@ export class Batcher<Q extends Request, A extends Answer> {
   #inTime(all: readonly Waiting<Q, A>[]): Waiting<Q, A>[] {
     const { place } = this.#database;
     const nowMs = performance.now();
-    return all.filter(({ request, endMs, skips, reject }) => {
+    return all.filter(({ request, endMs, skips, refusal, reject }) => {
       if (endMs > nowMs) return true;
       const timeoutMs = this.#limitOf(request);
-      if (skips > 0)
+      if (refusal !== undefined) reject(refusal);
+      else if (skips > 0)
         reject(new Failure(place, `another transaction has locked the row for ${timeoutMs} ms`, LOCKED));
       else reject(new Failure(place, `the request has waited ${timeoutMs} ms for the server`, CANCELED));
       return false;
@@ -171,7 +174,9 @@ export class Batcher<Q extends Request, A extends Answer> {
     } catch (error) {
       const isOfOne = error instanceof Failure && error.code !== undefined && !OF_ALL.test(error.code);
       const half = batch.length >> 1;
-      if (isOfOne && half > 0) this.#halves.push(batch.slice(0, half), batch.slice(half));
+      // Another connection of the pool may be free soon.
+      if (isFull(error)) for (const waiting of batch) this.#putBack(waiting, error);
+      else if (isOfOne && half > 0) this.#halves.push(batch.slice(0, half), batch.slice(half));
       else for (const { reject } of batch) reject(error);
     }
     this.#running -= 1;
@@ -179,9 +184,13 @@ export class Batcher<Q extends Request, A extends Answer> {
   }
 
   #answer(waiting: Waiting<Q, A>, answer: A | undefined): void {
-    if (this.#kind.isLocked?.(answer)) {
-      waiting.skips += 1;
-      setTimeout(() => this.#enqueue(waiting), Math.min(MAX_PAUSE_MS, waiting.skips ** 2));
-    } else waiting.resolve(answer);
+    if (this.#kind.isLocked?.(answer)) this.#putBack(waiting);
+    else waiting.resolve(answer);
+  }
+
+  #putBack(waiting: Waiting<Q, A>, refusal?: Failure): void {
+    waiting.skips += 1;
+    waiting.refusal = refusal;
+    setTimeout(() => this.#enqueue(waiting), Math.min(MAX_PAUSE_MS, waiting.skips ** 2));
   }
 }

@@ -27,6 +27,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
+/** Whether the server has refused a new connection, because it has too many. */
+export const isFull = (error: unknown): error is Failure =>
+  error instanceof Failure && (error.cause as { readonly code?: unknown } | undefined)?.code === '53300';
+
 export class Failure extends Error {
   /** The SQLSTATE, if the server has refused the statement. Then nothing of it was committed. */
   readonly code: string | undefined;

@@ -8,7 +8,10 @@ export interface PostgresOptions {
    * The most connections for states. Each node has one more, for its lease. Not with a `Pool`. @default 10
    */
   readonly poolSize?: number | undefined;
-  /** How long a read or write may wait and run, in milliseconds. It holds in the server too. @default 3000 */
+  /**
+   * How long a read or write may wait and run, in milliseconds. It holds in the server too. A write gets it
+   * once for each 2 MB. @default 3000
+   */
   readonly timeout?: number | undefined;
   /** How long it may take to get a connection, in milliseconds. @default 3000 */
   readonly connectTimeout?: number | undefined;

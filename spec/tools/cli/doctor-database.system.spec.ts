@@ -207,9 +207,12 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
       ['postgres://app:hunter2#@127.0.0.1/shop', 'encodeURIComponent'],
     ] as const) {
       vi.stubEnv('DATABASE_URL', url);
-      const result = await ask('shop@127.0.0.1');
+      const result = await ask('shop@127.0.0.1', '--schema', 'beamish');
       expect(result.failures).toEqual({ database: expect.stringContaining(reason) });
-      expect(JSON.stringify(result)).not.toContain('hunter2');
+      // The program may use the variable for something else.
+      const unasked = await ask('--no-gossip');
+      expect([unasked.code, textsOf(unasked, 'database')]).toEqual([0, [expect.stringContaining(reason)]]);
+      expect(JSON.stringify([result, unasked])).not.toContain('hunter2');
     }
   });
 

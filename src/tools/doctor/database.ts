@@ -54,13 +54,14 @@ export async function checkDatabase(
     return isAsked ? { discovery: undefined, nodes: undefined } : undefined;
   }
   let reader: DatabaseReader | undefined;
+  let isUsed = isAsked;
   try {
     const { DatabaseReader } = await import('./database-reader.ts');
     const open = (): DatabaseReader => new DatabaseReader(url, schema, timeoutMs);
     reader = open();
     const server = await reader.server();
     const findings: Finding[] = [];
-    const isUsed = server.hasSchema || isAsked;
+    isUsed ||= server.hasSchema;
     const note: Report = isUsed ? report : (finding) => findings.push(finding);
     const isUsable = checkServer(server, reader.place, note) && (await checkSchema(reader, server, note));
     if (!isUsed) {
@@ -77,7 +78,11 @@ export async function checkDatabase(
     return { discovery: reader.discovery, nodes, hasStopped: watcher(open) };
   } catch (error) {
     const problem = messageOf(error);
-    fails(isAsked ? problem : `${problem}. If your nodes do not use DATABASE_URL, add --no-database`);
+    if (!isUsed) {
+      ok(`DATABASE_URL is set, but cannot be used. This matters only for postgres(): ${problem}`);
+      return undefined;
+    }
+    fails(problem);
     return { discovery: reader?.discovery, nodes: undefined };
   } finally {
     await reader?.close();
