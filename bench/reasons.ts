@@ -53,6 +53,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'SQLite blocks the thread while it syncs, so the CPU time of the calls adds to each sync. Its profile is flat.',
   ],
   [
+    /^durable calls, .*postgres/,
+    'The CPU time of the node and of the server adds to each sync, so a busy machine lowers the ratio. The profile is flat.',
+  ],
+  [
     /^entity calls, on another node/,
     'Both nodes look up the key, and the call passes one more process on its way.',
   ],
