@@ -42,6 +42,7 @@ export class Transfers {
   async give(all: readonly Give[]): Promise<boolean> {
     const orders = await this.#withoutLoss(this.#withoutStreams(all));
     const actions = this.#options.driver.step({ type: 'move', orders }, this.#options.around());
+    this.#options.perform(actions);
     const moves = actions.map((action) => (action.type === 'give' ? this.#transfer(action.group) : false));
     return (await Promise.all(moves)).includes(true);
   }
