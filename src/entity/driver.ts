@@ -4,7 +4,8 @@
  * one decides becomes events of the others here.
  *
  * It does no I/O either. `host.ts` carries out the actions on a real node, and `spec/entity/search/world.ts`
- * in the search through all orders of events.
+ * in the search through all orders of events. They must carry out all actions of each step: any step may
+ * renew a lease.
  */
 import type { KeyEvent } from './key/key-machine.ts';
 import type { ActionOfKey, Keys, Moment } from './key/keys.ts';

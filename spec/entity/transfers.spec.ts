@@ -1,0 +1,32 @@
+import { expect, it } from 'vitest';
+import { type Action, Driver } from '../../src/entity/driver.ts';
+import { Keys } from '../../src/entity/key/keys.ts';
+import { Arbitration } from '../../src/entity/placement/arbitration.ts';
+import { Holdings } from '../../src/entity/placement/holdings.ts';
+import { HostMachine } from '../../src/entity/placement/host-machine.ts';
+import { Transfers } from '../../src/entity/placement/transfers.ts';
+
+// In a simulation, timers are never late. On a busy machine, any step can be the first after a renewal is due.
+it('a renewal that is due when shards begin to move is sent', async () => {
+  const holdings = new Holdings({ shards: 1, version: 1, members: undefined }, true);
+  const arbitration = new Arbitration('run', 0);
+  arbitration.entities.set('room', holdings);
+  const host = new HostMachine({
+    node: 'a',
+    creation: 1,
+    weight: 1,
+    entities: arbitration.entities,
+    nowMs: 0,
+    port: () => 1,
+  });
+  const keys = new Keys('room', holdings, { storage: 'shared', merges: false });
+  const performed: Action[] = [];
+  const transfers = new Transfers({
+    driver: new Driver(host, new Map([['room', keys]]), [arbitration]),
+    hosted: new Map(),
+    around: () => ({ nowMs: 0, wallMs: 0 }),
+    perform: (actions: Action[]) => performed.push(...actions),
+  } as never);
+  await transfers.give([]);
+  expect(performed).toContainEqual(expect.objectContaining({ type: 'renew' }));
+});
