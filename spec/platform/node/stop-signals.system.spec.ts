@@ -64,7 +64,13 @@ function tests(isContainer: boolean): void {
   it('ends the program at once after a second signal', async () => {
     const { send, lines, ended } = await start('stuck', isContainer);
     send('SIGTERM');
-    const again = setInterval(() => send('SIGINT'), 100);
+    const again = setInterval(() => {
+      try {
+        send('SIGINT');
+      } catch {
+        // The program has ended, and its pipes are not closed yet.
+      }
+    }, 100);
     ended.then(() => clearInterval(again));
     expect(await ended).toEqual(by('SIGINT'));
     expect(lines).toEqual(['working']);
