@@ -4,10 +4,9 @@
  */
 import { OptionsError } from '../errors.ts';
 import { Failure, LOCKED } from './failure.ts';
-import { hasVersion, migrationScript, quoted, VERSION } from './schema.ts';
+import { hasVersion, migrationScript, OLDEST_SERVER, quoted, VERSION } from './schema.ts';
 import type { Row } from './statement.ts';
 
-const OLDEST_SERVER = 14;
 const RETRY_MS = 200;
 /** How long a migration may run, and how long it is tried again while others have its locks. */
 const MIGRATION_MS = 10_000;

@@ -10,6 +10,8 @@ interface Migration {
 
 const MIGRATIONS: readonly Migration[] = [{ sql: version1, compatibleWith: 1 }];
 export const VERSION = MIGRATIONS.length;
+/** The oldest major version of PostgreSQL that can run the schema. */
+export const OLDEST_SERVER = 14;
 
 export const TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
 export const FUNCTIONS = ['read_lists', 'open', 'write', 'renew'];

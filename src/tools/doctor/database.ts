@@ -5,6 +5,7 @@ import type { Strategy } from '../../discovery/index.ts';
 import { messageOf } from '../../errors.ts';
 import { hostOf, isNodeName } from '../../node-name.ts';
 import type { Env } from '../../platform/index.ts';
+import { OLDEST_SERVER } from '../../postgres/schema.ts';
 import type { DatabaseReader, ListedNode, Server } from './database-reader.ts';
 import { type Finding, type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback } from './machine.ts';
@@ -27,7 +28,6 @@ export interface UsedDatabase {
 /** Watches the row of a node. False in doubt. */
 type HasStopped = (node: ListedNode) => Promise<boolean>;
 
-const OLDEST_SERVER = 14;
 /** Nodes renew their rows each second, and discovery ignores older ones. */
 const FRESH_MS = 5_000;
 /** A node that has restarted leaves a row behind, so only younger rows show that two nodes share a name. */
