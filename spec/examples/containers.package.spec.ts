@@ -202,7 +202,7 @@ describeNetns('the files for containers in the guides', () => {
     caller.stdin!.end();
     const { calls, sold, errors } = JSON.parse((await lines.next()).value as string);
     expect(errors).toEqual([]);
-    expect(calls).toBeGreaterThanOrEqual(1_000);
+    expect(calls).toBeGreaterThanOrEqual(100_000);
     expect(sold).toBe(calls);
   });
 
@@ -272,7 +272,7 @@ const CALLER = `
   const result = { calls: 0, sold: 0, errors: [] };
   await Promise.all(Array.from({ length: 50 }, async (_, key) => {
     const product = node.client(entityAt('product', String(key)), { timeout: 60_000 });
-    while (isRunning || result.calls < 1_000)
+    while (isRunning || result.calls < 100_000)
       await product.sell(1).then(() => result.calls++, (error) => result.errors.push(String(error)));
     const sold = await product.sell(0);
     result.sold += sold;
