@@ -179,6 +179,19 @@ export interface CallListener {
   saved(process: Process, state: unknown): void;
   /** Code that is no handler has changed an entity with `state`. */
   strayed(text: string): void;
+  task?(event: TaskEvent): void;
+}
+
+/** What a task has done. It may still be lost in a crash, except for `attempt`. */
+export interface TaskEvent {
+  /** The whole key, as in `order/42`. */
+  readonly key: string;
+  readonly task: string;
+  /** `began`, `ended` and `failure` (of an attempt) are about a step. `attempt`: its function is called. */
+  readonly type: 'started' | 'began' | 'attempt' | 'failure' | 'ended' | 'stuck' | 'done' | 'failed';
+  /** The name of the step, without its number. */
+  readonly step?: string | undefined;
+  readonly error?: string | undefined;
 }
 
 /** Explains why a call has no answer. */

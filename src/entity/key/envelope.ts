@@ -24,9 +24,9 @@ export interface Envelope extends SavedAlarms {
   readonly lists?: Lists;
 }
 
-/** The feeds and receipts of an entity with `state`. */
+/** The feeds, receipts and tasks of an entity with `state`. */
 export interface Lists
-  extends Pick<Appended, 'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs'> {
+  extends Pick<Appended, 'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs' | 'tasks'> {
   /** Whether the key does not exist, and has only receipts. */
   readonly isAbsent?: boolean;
 }
@@ -60,9 +60,27 @@ export function open(stored: unknown): Envelope | undefined {
   if (stored === undefined || stored === null) return undefined;
   if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
   if (!isAppended(stored)) return stored as Envelope;
-  const { state, stateVersion, alarms, moreAlarms, feeds, events, receipts, receiptsUntilMs, savedMs } =
-    stored as Appended & SavedAlarms;
-  const lists = { feeds, events, receipts, receiptsUntilMs, savedMs, isAbsent: isAbsent(stored) };
+  const {
+    state,
+    stateVersion,
+    alarms,
+    moreAlarms,
+    feeds,
+    events,
+    receipts,
+    receiptsUntilMs,
+    savedMs,
+    tasks,
+  } = stored as Appended & SavedAlarms;
+  const lists = {
+    feeds,
+    events,
+    receipts,
+    receiptsUntilMs,
+    savedMs,
+    isAbsent: isAbsent(stored),
+    ...(tasks && { tasks }),
+  };
   return { state, version: stateVersion, alarms, ...(moreAlarms && { moreAlarms }), lists };
 }
 

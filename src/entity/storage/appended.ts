@@ -1,9 +1,10 @@
 /**
- * Format 3: the stored value of a key that has feeds or idempotency keys.
+ * Format 3: the stored value of a key that has feeds, idempotency keys, tasks or cron schedules.
  *
  * Any storage can keep it as one value. The built-in storages also *append*: each write replaces the head,
  * and adds only the new events and receipts. They look receipts up one by one, so no process loads them.
  */
+import type { StoredTask } from '../tasks/stored.ts';
 import type { Opened, SaveDetails, Storage } from './index.ts';
 
 /** Marks a stored value that contains more than the state. A value without this mark is the state itself. */
@@ -45,6 +46,7 @@ export interface Head {
   readonly stateVersion: number;
   readonly state: unknown;
   readonly feeds: readonly FeedHead[];
+  readonly tasks?: readonly StoredTask[];
   /** When the last receipt expires, or 0. */
   readonly receiptsUntilMs: number;
   /** The time of the write. Storages delete the receipts that have expired by then. */
