@@ -17,7 +17,7 @@ import {
 import { copyOf } from '../../term/copy.ts';
 import type { Feed, FeedOptions } from '../interface/feed.ts';
 import { firstAlarm } from '../key/alarms.ts';
-import { type Envelope, ONLY_IF_STORED, upgraded, withDefaults } from '../key/envelope.ts';
+import { type Envelope, ONLY_IF_STORED, upgraded, wakeMsOf, withDefaults } from '../key/envelope.ts';
 import type { Leave } from '../key/key-machine.ts';
 import { KeyState, type Life, type StateOwner } from '../key/key-state.ts';
 import { WAKE } from '../key/own-messages.ts';
@@ -28,7 +28,7 @@ import { Gate } from './gate.ts';
 import { Handlers } from './handlers.ts';
 import { Receipts } from './receipts.ts';
 import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shadow.ts';
-import { Writer, type Written, wakeMsOf } from './writer.ts';
+import { Writer, type Written } from './writer.ts';
 
 const LARGE_BYTES = 1_000_000;
 /** The pauses before the calls with idempotency keys are repeated, after the storage has failed. */

@@ -2,8 +2,15 @@
  * One key with `state` in its storage. One write is in flight, and the next one carries all commit points
  * that were made meanwhile. After a write has failed, it writes nothing more.
  */
-import { firstAlarm } from '../key/alarms.ts';
-import { type Envelope, ONLY_IF_STORED, open, pack, type Rules, survivor } from '../key/envelope.ts';
+import {
+  type Envelope,
+  ONLY_IF_STORED,
+  open,
+  pack,
+  type Rules,
+  survivor,
+  wakeMsOf,
+} from '../key/envelope.ts';
 import type { Life, StateOwner } from '../key/key-state.ts';
 import type { AppendingStorage, FindReceipt } from '../storage/appended.ts';
 import type { Gate } from './gate.ts';
@@ -14,10 +21,6 @@ export interface Written {
   written(envelope: Envelope | undefined): void;
   failed(error: unknown): void;
 }
-
-/** A key that does not exist is started when its last receipt has expired, and then removed. */
-export const wakeMsOf = (envelope: Envelope): number | undefined =>
-  envelope.lists?.isAbsent ? envelope.lists.receiptsUntilMs : firstAlarm(envelope);
 
 export class Writer {
   /** Undefined if the storage needs whole values. */

@@ -13,7 +13,16 @@ export interface SavedAlarms {
    * and a second time of the same name. Each name is written as JSON. The first release ignores this field.
    */
   readonly moreAlarms?: readonly (readonly [name: string, atMs: number])[];
+  /** The alarms that repeat. Each name is written as JSON. Only format 3 has them. */
+  readonly schedules?: readonly (readonly [name: string, cron: string, timeZone: string])[];
 }
+
+/** Returns these fields alone. */
+export const alarmsIn = ({ alarms, moreAlarms, schedules }: SavedAlarms): SavedAlarms => ({
+  alarms,
+  ...(moreAlarms && { moreAlarms }),
+  ...(schedules && { schedules }),
+});
 
 export function firstAlarm({ alarms, moreAlarms = [] }: SavedAlarms): number | undefined {
   let first: number | undefined;

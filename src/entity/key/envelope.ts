@@ -5,7 +5,8 @@ import { setOwn } from '../../term/atom-map.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Definition, EntityOptions } from '../interface/entity.ts';
 import { APPENDED_FORMAT, type Appended, isAbsent, isAppended, MARK } from '../storage/appended.ts';
-import { mergeAlarms, type SavedAlarms } from './alarms.ts';
+import { earliest } from '../tasks/stored.ts';
+import { alarmsIn, firstAlarm, mergeAlarms, type SavedAlarms } from './alarms.ts';
 
 export interface Envelope extends SavedAlarms {
   readonly state: unknown;
@@ -37,9 +38,32 @@ export interface Lists
  */
 export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, version: 1, alarms: {} });
 
+/**
+ * When the key needs a process. A key that does not exist is started when its last receipt has expired, and
+ * then removed.
+ */
+export function dueMsOf(envelope: Envelope): number | undefined {
+  const { isAbsent, receiptsUntilMs, tasks } = envelope.lists ?? {};
+  if (isAbsent) return receiptsUntilMs;
+  return earliest(firstAlarm(envelope), ...(tasks?.map(({ wakeMs }) => wakeMs) ?? []));
+}
+
+/**
+ * The `alarm` for the storage. A stuck task is overdue there, so that each new host starts it once: its code
+ * may have the fix.
+ */
+export function wakeMsOf(envelope: Envelope): number | undefined {
+  const stuck = envelope.lists?.tasks?.find(({ status }) => status === 'stuck');
+  return earliest(dueMsOf(envelope), stuck?.stoppedMs);
+}
+
+/** For a value that needs format 3 only because earlier releases would lose its schedules. */
+const NO_LISTS: Lists = { feeds: [], events: [], receipts: [], receiptsUntilMs: 0, savedMs: 0 };
+
 /** `null` gets a mark too, because storages may return `null` for a key without a state. */
-export function pack({ state, version, alarms, moreAlarms, lists }: Envelope): unknown {
-  const more = moreAlarms && { moreAlarms };
+export function pack(envelope: Envelope): unknown {
+  const { state, version, alarms, moreAlarms, schedules, lists = schedules && NO_LISTS } = envelope;
+  const more = (moreAlarms ?? schedules) && alarmsIn(envelope);
   if (lists !== undefined) {
     const { isAbsent, ...rest } = lists;
     const head = {
@@ -81,7 +105,7 @@ export function open(stored: unknown): Envelope | undefined {
     isAbsent: isAbsent(stored),
     ...(tasks && { tasks }),
   };
-  return { state, version: stateVersion, alarms, ...(moreAlarms && { moreAlarms }), lists };
+  return { state, version: stateVersion, ...alarmsIn(stored as Appended & SavedAlarms), lists };
 }
 
 /** Adds the top-level fields of the option `state` that a stored state lacks. It may change the state. */
@@ -214,14 +238,13 @@ function merged(
   const [ours, others] = [upgraded(mine, options, key)!, upgraded(theirs, options, key)!];
   // A process that was replaced has not seen the latest changes of the alarms.
   const current = ours.isFenced ? others : ours;
-  const { alarms, moreAlarms } = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : current;
+  const alarms = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : alarmsIn(current);
   const { lists } = withReceiptsOf(current, current === ours ? others : ours);
   return {
     ...(lists && { lists }),
     state: mergeStates(ours.state, others.state, rules),
     version: ours.version,
-    alarms,
-    ...(moreAlarms && { moreAlarms }),
+    ...alarms,
     // Since one of the two was stored, a third process may have saved a newer state.
     isFenced: (ours.isFenced === true && others.isFenced === true) || !ours.isStored !== !others.isStored,
     isStored: ours.isStored === true && others.isStored === true,

@@ -1,8 +1,7 @@
 /** Checks, compares and saves the stored values of keys. */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain, show } from '../../checks.ts';
-import { wakeMsOf } from '../commit/writer.ts';
-import { type Envelope, open, pack } from '../key/envelope.ts';
+import { type Envelope, open, pack, wakeMsOf } from '../key/envelope.ts';
 import { shardOf, shardsOf } from '../placement/shards.ts';
 import { isAppended, MARK } from '../storage/appended.ts';
 import type { Storage } from '../storage/index.ts';
