@@ -84,18 +84,8 @@ export function open(stored: unknown): Envelope | undefined {
   if (stored === undefined || stored === null) return undefined;
   if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
   if (!isAppended(stored)) return stored as Envelope;
-  const {
-    state,
-    stateVersion,
-    alarms,
-    moreAlarms,
-    feeds,
-    events,
-    receipts,
-    receiptsUntilMs,
-    savedMs,
-    tasks,
-  } = stored as Appended & SavedAlarms;
+  const { state, stateVersion, feeds, events, receipts, receiptsUntilMs, savedMs, tasks } =
+    stored as Appended & SavedAlarms;
   const lists = {
     feeds,
     events,
