@@ -19,7 +19,7 @@ export const Order = entity('order', { state, index: ['status'] }, (self, id) =>
   });
   return {
     place: () => fulfil.status === 'idle' && fulfil.start(),
-    confirm: () => void (self.state.confirmed = true),
+    confirm: () => (self.state.confirmed = true),
     status: () => self.state.status,
   };
 });

@@ -1,0 +1,51 @@
+/** One node of the shop, with its HTTP routes. `README.md` beside this file lists them and the variables. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { epmd, files, startNode } from 'beamish';
+import { fakeProvider } from './fake-provider.ts';
+import { Nightly } from './nightly.ts';
+import { Order } from './order.ts';
+import { Stock } from './stock.ts';
+
+const { PORT = '8080', HOST = '127.0.0.1', DATABASE_URL, PROVIDER_URL } = process.env;
+
+if (!PROVIDER_URL) {
+  const fake = fakeProvider().listen(0, '127.0.0.1');
+  await once(fake, 'listening');
+  process.env.PROVIDER_URL = `http://127.0.0.1:${(fake.address() as AddressInfo).port}`;
+}
+
+// Only this entry point needs the package `pg`.
+const db = DATABASE_URL ? (await import('beamish/postgres')).postgres(DATABASE_URL) : undefined;
+const node = await startNode({
+  entities: [Order, Stock, Nightly],
+  storage: db ?? files('orders'),
+  discovery: db?.discovery() ?? epmd(),
+  stopOnSignals: { drain: 10_000 },
+});
+
+/** With these options, a call outlasts the loss of a node. */
+const PATIENT = { retry: true, timeout: 20_000 };
+
+function route(method: string, url: string): Promise<unknown> | undefined {
+  if (method === 'GET' && url === '/stock') return node.client(Stock('tea'), PATIENT).left();
+  const [, path, id] = /^\/(orders|webhook)\/([\w-]{1,100})$/.exec(url) ?? [];
+  if (id === undefined) return undefined;
+  const order = node.client(Order(id), PATIENT);
+  if (method === 'PUT' && path === 'orders') return order.place();
+  if (method === 'GET' && path === 'orders') return order.status();
+  if (method === 'POST' && path === 'webhook') return order.confirm();
+  return undefined;
+}
+
+createServer(async ({ method, url }, response) => {
+  try {
+    const answer = route(method!, url!);
+    if (answer === undefined) response.writeHead(404).end();
+    else response.end(`${JSON.stringify(await answer)}\n`);
+  } catch (error) {
+    console.error(`${method} ${url}: ${error}`);
+    response.writeHead(503).end();
+  }
+}).listen(Number(PORT), HOST, () => console.log(`Open http://${HOST}:${PORT}/stock (node ${node.name})`));
