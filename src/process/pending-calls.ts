@@ -180,6 +180,22 @@ export interface CallListener {
   /** Code that is no handler has changed an entity with `state`. */
   strayed(text: string): void;
   task?(event: TaskEvent): void;
+  /** Returns true if the node crashes at this point. The caller must then do nothing more. */
+  crashesAt(point: WritePoint, process: Process): boolean;
+}
+
+/** The moment before or after a write of an entity with `state`. */
+export interface WritePoint {
+  /** The whole key, as in `order/42`. */
+  readonly key: string;
+  readonly side: 'before' | 'after';
+  /** The tasks in the written value. */
+  readonly tasks: readonly {
+    readonly name: string;
+    readonly status: string;
+    readonly step?: string;
+    readonly error?: string;
+  }[];
 }
 
 /** What a task has done. It may still be lost in a crash, except for `attempt`. */

@@ -95,7 +95,7 @@ export class SimNetwork {
     this.clock = new VirtualClock();
     this.random = new SeededRandom(seed);
     this.timeline = new Timeline(this.clock, { traces: trace });
-    this.story = new Story(this.timeline, this.clock);
+    this.story = new Story(this.timeline, this.clock, () => this.running);
     this.#defaults = { ...LINK_DEFAULTS, ...checkLinkSettings(settings) };
   }
 

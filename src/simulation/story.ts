@@ -1,6 +1,6 @@
 /**
  * Writes into the timeline what the nodes do for the program: calls of actors and entities with their
- * answers, casts, and saves of entities. `functions/requests.ts` finds the HTTP requests.
+ * answers, casts, saves of entities, and the steps of tasks. `functions/requests.ts` finds the HTTP requests.
  */
 import { isError, messageOf, nameOf } from '../errors.ts';
 import {
@@ -12,7 +12,7 @@ import {
   Process,
   type ProcessSystem,
 } from '../process/index.ts';
-import type { CallListener } from '../process/pending-calls.ts';
+import type { CallListener, TaskEvent, WritePoint } from '../process/pending-calls.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
 import { shortName } from './machine.ts';
@@ -32,7 +32,16 @@ interface StoryNode {
   readonly system: ProcessSystem;
 }
 
+/** `explore` follows the tasks, and crashes nodes at their writes. */
+export interface EntityWatcher {
+  task(event: TaskEvent): void;
+  /** @param member - the name of the node, or of the program that runs it */
+  crashesAt(point: WritePoint, member: string): boolean;
+}
+
 export class Story implements CallListener {
+  watcher: EntityWatcher | undefined;
+  readonly #running: () => string;
   readonly #timeline: Timeline;
   readonly #nodes = new Map<string, StoryNode>();
   /**
@@ -43,7 +52,9 @@ export class Story implements CallListener {
   /** The last call that the test has made, and how many callbacks the clock had run by then. */
   #ofTest: { readonly call: PendingCall; readonly fired: number } | undefined;
 
-  constructor(timeline: Timeline, clock: VirtualClock) {
+  /** @param running - returns the name of the program whose code runs */
+  constructor(timeline: Timeline, clock: VirtualClock, running: () => string) {
+    this.#running = running;
     this.#timeline = timeline;
     this.#clock = clock;
   }
@@ -83,6 +94,17 @@ export class Story implements CallListener {
 
   saved(process: Process, state: unknown): void {
     this.#record(process.pid, 'save', `${process.label}: ${valueText(state)}`);
+  }
+
+  task(event: TaskEvent): void {
+    const { key, task, error } = event;
+    const why = error === undefined ? '' : `: ${errorLine(error)}`;
+    this.#timeline.record(this.#running(), 'task', `${key} ${task}: ${describeTaskEvent(event)}${why}`);
+    this.watcher?.task(event);
+  }
+
+  crashesAt(point: WritePoint, { pid: { node } }: Process): boolean {
+    return this.watcher?.crashesAt(point, this.#nodes.get(node)?.member ?? node) === true;
   }
 
   strayed(text: string): void {
@@ -134,7 +156,15 @@ const valueText = (value: unknown): string =>
 const methodText = (method: string, args: readonly unknown[]): string =>
   `${method}(${cut(args.map(valueText).join(', '), MAX_ARGS)})`;
 
+const errorLine = (text: string): string => cut(text.replace(/\s*\n\s*/g, ' '), MAX_ERROR);
+
 const errorText = (error: unknown): string =>
-  isError(error)
-    ? cut(`${nameOf(error)}: ${messageOf(error)}`.replace(/\s*\n\s*/g, ' '), MAX_ERROR)
-    : valueText(error);
+  isError(error) ? errorLine(`${nameOf(error)}: ${messageOf(error)}`) : valueText(error);
+
+/** Returns `charge began` for a step, and `task done` for the whole task. */
+export function describeTaskEvent({ type, step }: TaskEvent): string {
+  if (type === 'began' || type === 'ended') return `${step} ${type}`;
+  if (type === 'attempt') return `${step} runs`;
+  if (type === 'failure') return `an attempt of ${step} failed`;
+  return step === undefined ? `task ${type}` : `task ${type} at ${step}`;
+}

@@ -9,8 +9,8 @@ export interface TimelineEvent {
   readonly node: string;
   /**
    * One word. For nodes and the network: `start`, `up`, `nodeup`, `nodedown`, `crash`, `partition`, `log`,
-   * `connect`, `datagram`, … For programs: `call`, `call_failed`, `cast`, `save`, `request`, `request_failed`
-   * and `output`.
+   * `connect`, `datagram`, … For programs: `call`, `call_failed`, `cast`, `save`, `task`, `request`,
+   * `request_failed` and `output`.
    */
   readonly event: string;
   /** What happened, as text for people. */
@@ -24,7 +24,7 @@ const MAX_EVENTS = 200_000;
 
 /** What programs do. Other events are about nodes, machines and the network. */
 export const PROGRAM_EVENTS: ReadonlySet<string> = new Set([
-  ...['call', 'call_failed', 'cast', 'save', 'request', 'request_failed', 'output'],
+  ...['call', 'call_failed', 'cast', 'save', 'task', 'request', 'request_failed', 'output'],
 ]);
 
 /** Drops the oldest events, first those of programs, because there can be very many of them. */

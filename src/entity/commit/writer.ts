@@ -86,6 +86,13 @@ export class Writer {
     this.#life.process.system.clock.setImmediate(() => void this.#write());
   }
 
+  /** Only in a simulation. */
+  #crashesAt(side: 'before' | 'after', envelope: Envelope | undefined): boolean {
+    const { process, fullKey: key } = this.#life;
+    const { listener } = process.system.calls.pending;
+    return listener?.crashesAt({ key, side, tasks: envelope?.lists?.tasks ?? [] }, process) === true;
+  }
+
   async #write(): Promise<void> {
     const gate = this.#gate;
     if (gate.failure !== undefined) return;
@@ -94,7 +101,9 @@ export class Writer {
     let envelope: Envelope | undefined;
     try {
       envelope = this.#source.take(!appends);
+      if (this.#crashesAt('before', envelope)) return;
       await (envelope === undefined ? this.remove() : this.#save(envelope, appends));
+      if (this.#crashesAt('after', envelope)) return;
     } catch (error) {
       if (gate.failure === undefined) this.#source.failed(error);
       return;
