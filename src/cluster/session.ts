@@ -1,4 +1,4 @@
-import type { TimerHandle } from '../platform/clock.ts';
+import { type TimerHandle, upkeepOf } from '../platform/clock.ts';
 import type { Stream } from '../platform/streams.ts';
 import { TermDecoder } from '../term/etf/decode.ts';
 import { AtomWriter } from '../wire/control/atom-cache.ts';
@@ -94,7 +94,7 @@ export class Session {
   }
 
   startTicks(): void {
-    this.#tickTimer = this.#settings.clock.setTimeout(() => {
+    this.#tickTimer = upkeepOf(this.#settings.clock).setTimeout(() => {
       const { buffer } = this;
       const decision = this.#ticker.check(
         this.#owner.reads(),

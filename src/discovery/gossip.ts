@@ -13,6 +13,7 @@ import {
   ownLoopbackName,
   sameName,
 } from '../platform/advice.ts';
+import { upkeepOf } from '../platform/clock.ts';
 import type { EventPoint } from '../platform/events.ts';
 import type { DatagramSocket, NetworkInterface, RemoteInfo } from '../platform/index.ts';
 import { loadXState, withXState, type XState } from '../platform/xstate.ts';
@@ -223,7 +224,7 @@ class GossipDriver {
           },
         },
       }),
-      { clock },
+      { clock: upkeepOf(clock) },
     );
   }
 

@@ -1,6 +1,7 @@
 /** Looks for nodes at regular intervals, for `hosts()`, `dns()` and `epmd()`. */
 import { show, wrongOption } from '../checks.ts';
 import { messageOf } from '../errors.ts';
+import { upkeepOf } from '../platform/clock.ts';
 import type { StrategyContext, StrategyHandle } from './strategy.ts';
 
 /** libcluster's strategies poll at the same interval. */
@@ -36,7 +37,7 @@ export function poll(
       );
     }
     // After the stop, the clock of the context starts no timer.
-    env.clock.setTimeout(() => void next(), intervalMs);
+    upkeepOf(env.clock).setTimeout(() => void next(), intervalMs);
   };
   void next();
   return {

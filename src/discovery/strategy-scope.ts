@@ -69,6 +69,7 @@ export class StrategyScope {
         if (this.#timers.delete(handle)) clock.clearTimeout(handle);
       },
       setImmediate: (fn) => clock.setImmediate(() => this.#run(fn)),
+      upkeep: clock.upkeep && { ...clock.upkeep, ...this.#clock(clock.upkeep) },
     };
   }
 

@@ -5,8 +5,15 @@
 
 import { actor } from '../actor/actor.ts';
 import { messageOf } from '../errors.ts';
-import type { TimerHandle } from '../platform/clock.ts';
-import { type AnyActor, At, asService, entranceName, type ProcessSystem } from '../process/index.ts';
+import { type Clock, type TimerHandle, type UpkeepWorker, upkeepOf } from '../platform/clock.ts';
+import {
+  type AnyActor,
+  At,
+  asService,
+  EntityAddress,
+  entranceName,
+  type ProcessSystem,
+} from '../process/index.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Departure } from './departure.ts';
@@ -14,6 +21,7 @@ import { type Action, Driver, type Transfer } from './driver.ts';
 import { type EntityLinks, HostedEntity } from './hosted-entity.ts';
 import type { Definition } from './interface/entity.ts';
 import { type EntitiesSnapshot, EntityView, tooFew } from './interface/entity-view.ts';
+import { TaskView } from './interface/task-view.ts';
 import { type Envelope, ONLY_IF_STORED } from './key/envelope.ts';
 import type { Sending } from './key/key-machine.ts';
 import type { Moment } from './key/keys.ts';
@@ -32,6 +40,7 @@ import { Deadlocks } from './routing/deadlocks.ts';
 import { doorOf } from './routing/door.ts';
 import { Router } from './routing/router.ts';
 import { Routes } from './routing/routes.ts';
+import { Search } from './search/index.ts';
 import { announce } from './states/users.ts';
 import { AlarmSearch } from './storage/alarm-search.ts';
 import type { Arbiter } from './storage/arbiter.ts';
@@ -51,6 +60,8 @@ const DISCOVERY_CHECK_MS = 50;
 export interface EntitiesOptions {
   readonly system: ProcessSystem;
   readonly definitions: readonly Definition[];
+  /** The option `storage` of the node. */
+  readonly storage: Storage | undefined;
   readonly weight: number;
   /** The longest message. A longer state cannot move to another node. */
   readonly frameBytes: number;
@@ -77,6 +88,9 @@ export interface EntitiesOptions {
 export class Entities {
   readonly #options: EntitiesOptions;
   readonly #system: ProcessSystem;
+  /** The clock of heartbeats, leases and the machines. */
+  readonly #upkeep: Clock;
+  readonly #shared = new Map<unknown, ReturnType<EntityLinks['sharedBy']>>();
   readonly #machine: HostMachine;
   readonly #driver: Driver;
   readonly #hosted: ReadonlyMap<string, HostedEntity>;
@@ -91,10 +105,13 @@ export class Entities {
   readonly #transfers: Transfers;
   readonly #places: Places;
   readonly view: EntityView;
+  readonly search: Search;
+  readonly tasks: TaskView;
   readonly departure: Departure;
   /** Nodes that have not answered yet whether they host entities. */
   readonly #asked = new Set<string>();
   #endUse: (() => void) | undefined;
+  #endConsulting: (() => void) | undefined;
   #isStopped = false;
   #timer: TimerHandle | undefined;
   #asking: TimerHandle | undefined;
@@ -106,6 +123,7 @@ export class Entities {
     const { clock, node, creation } = system;
     this.#options = options;
     this.#system = system;
+    this.#upkeep = upkeepOf(clock);
     this.#moves = new Moves(system);
     this.#messenger = new Messenger({
       node,
@@ -130,12 +148,12 @@ export class Entities {
         return hosts.map((peer) => holderOf(peer, this.#hearing.lastBeat(peer)!.creation));
       },
       heardLately: () => this.#hearing.heardLately(),
-      isAnyUnknown: () => this.#hearing.unanswered(clock.nowMs()).length > 0,
-      hasLease: () => clock.nowMs() < this.#machine.leaseMs,
+      isAnyUnknown: () => this.#hearing.unanswered(this.#upkeep.nowMs()).length > 0,
+      hasLease: () => this.#upkeep.nowMs() < this.#machine.leaseMs,
       call: (to, method, args) => this.#call(to, 'copies', [method, args]),
     });
     this.#outbox = new Outbox(options.drained);
-    const shared = new Map<unknown, ReturnType<EntityLinks['sharedBy']>>();
+    const shared = this.#shared;
     const sharedBy: EntityLinks['sharedBy'] = (storage) => {
       if (!shared.has(storage))
         shared.set(storage, { pacer: new Pacer(clock), search: new AlarmSearch(system) });
@@ -156,6 +174,7 @@ export class Entities {
           willSend: async (from, name, keys, timeout) =>
             (await this.#call(from, 'willSend', [node, name, keys], timeout)) as readonly Sending[],
           sent: () => this.departure.checkLeft(),
+          entityKeys: (entity, query) => this.search.entityKeys(entity, query),
         }),
       ]),
     );
@@ -165,7 +184,7 @@ export class Entities {
       creation,
       weight,
       entities,
-      nowMs: clock.nowMs(),
+      nowMs: this.#upkeep.nowMs(),
       port: options.port,
     });
     this.#driver = new Driver(
@@ -183,7 +202,7 @@ export class Entities {
       whereis: async (owner, { entity, key }) =>
         (await this.#call(owner, 'whereis', [entity, key]).catch(() => undefined)) as Pid | undefined,
       needsRoutes: () => this.#askSoon(),
-      hasHosts: () => this.#hearing.view(clock.nowMs(), this.#machine.isHost) !== undefined,
+      hasHosts: () => this.#hearing.view(this.#upkeep.nowMs(), this.#machine.isHost) !== undefined,
     });
     this.#transfers = new Transfers({
       system,
@@ -193,7 +212,7 @@ export class Entities {
       moves: this.#moves,
       around: () => this.#around(),
       perform: (actions) => this.#performAll(actions),
-      call: (to, transfer) => this.#call(to, 'take', [transfer]),
+      call: (to, transfer) => this.#afterReads(() => this.#call(to, 'take', [transfer])),
       compareStorages: (entity, to) =>
         this.#places.compareOnce(entity, to, this.#hearing.lastBeat(to)?.creation),
       changed: () => this.#changed(),
@@ -229,10 +248,28 @@ export class Entities {
       hosted: this.#hosted,
       routes: this.#routes,
       moves: this.#moves,
-      coordinator: () => this.#hearing.view(clock.nowMs(), this.#machine.isOpen)?.coordinator,
+      coordinator: () => this.#hearing.view(this.#upkeep.nowMs(), this.#machine.isOpen)?.coordinator,
       peers: () => options.peers(),
       call: (peer, method, args) => this.#call(peer, method as HostMethod, args),
     });
+    this.search = new Search({
+      system,
+      hosted: this.#hosted,
+      copies: this.#copies,
+      storage: options.storage,
+      ownerOf: async (entity, key, asks) => {
+        if (this.#hosted.get(entity)?.owns(key)) return node;
+        const known = asks ? undefined : this.#routes.ownerOf(entity, key);
+        return known ?? (await this.view.locate(new EntityAddress(entity, key))).node;
+      },
+      peek: (peer, args, timeout) => this.#call(peer, 'peek', args, timeout),
+    });
+    this.tasks = new TaskView(clock, this.#hosted, this.search);
+  }
+
+  /** A search may be opening a key. That must not come after the `open` of the key's next host. */
+  #afterReads<T>(work: () => Promise<T>): Promise<T> {
+    return this.search.scan.ended()?.then(work) ?? work();
   }
 
   #leasesOf(arbiter: Arbiter, entity: string, holdings: Holdings): Leases {
@@ -256,7 +293,7 @@ export class Entities {
   }
 
   #isSilent(node: string): boolean {
-    return this.#hearing.isSilent(node, this.#system.clock.nowMs());
+    return this.#hearing.isSilent(node, this.#upkeep.nowMs());
   }
 
   services(): { readonly name: string; readonly actor: AnyActor; readonly args: readonly [] }[] {
@@ -298,6 +335,11 @@ export class Entities {
           this.#places.find(entity, mark).then(reply.reply, reply.fail);
           return reply;
         },
+        peek: (entity: string, key: string, withEvents: boolean) => {
+          const reply = self.deferReply();
+          this.search.scan.peek(entity, key, withEvents).then(reply.reply, reply.fail);
+          return reply;
+        },
         storagesDiffer: (text: string) => this.#places.report(text),
         whereis: (entity: string, key: string) => this.#hosted.get(entity)?.processOf(key)?.pid,
         left: (node: string, table: TableData) => {
@@ -315,8 +357,8 @@ export class Entities {
   #around(): Around & Moment {
     const { hasDiscovery, peers, missing } = this.#options;
     return {
-      nowMs: this.#system.clock.nowMs(),
-      wallMs: this.#system.clock.wallMs(),
+      nowMs: this.#upkeep.nowMs(),
+      wallMs: this.#upkeep.wallMs(),
       isStopping: this.#system.stopping,
       hasDiscovery,
       peers,
@@ -469,6 +511,7 @@ export class Entities {
 
   start(): void {
     this.#endUse = announce(this.#system, this.#options.definitions);
+    this.#endConsulting = this.#system.clock.upkeep?.consult(this.#worker());
     for (const leases of this.#leases.values()) leases.start();
     if (this.#machine.isHost) this.#open();
   }
@@ -512,7 +555,25 @@ export class Entities {
     this.#step({ type: 'report' });
     clock.clearTimeout(this.#timer);
     // A node that hosts no entities asks for the owners of keys only while messages wait for an owner.
-    this.#timer = isHost || this.router.holds ? clock.setTimeout(() => this.#tick(), BEAT_MS) : undefined;
+    this.#timer =
+      isHost || this.router.holds ? this.#upkeep.setTimeout(() => this.#tick(), BEAT_MS) : undefined;
+  }
+
+  /** Tells a simulation for how long it may leave out `#tick`. */
+  #worker(): UpkeepWorker {
+    const isBusy = (): boolean =>
+      this.router.holds ||
+      this.#moves.isMoving ||
+      this.#deadlocks.isAnyWaiting ||
+      (this.#machine.isLeaving && [...this.#hosted.values()].some(({ holdings }) => holdings.owned.size > 0));
+    return {
+      dropIdleTimers: () => this.#system.calls.pending.dropIdleTimers(),
+      idleMs: () => (isBusy() ? 0 : Math.min(...Array.from(this.#hosted.values(), (one) => one.idleMs()))),
+      lookAhead: async (limitMs) => {
+        const looks = Array.from(this.#shared.values(), ({ search }) => search.lookAhead(limitMs));
+        return Math.min(limitMs, ...(await Promise.all(looks)));
+      },
+    };
   }
 
   nodeUp(node: string): void {
@@ -531,6 +592,7 @@ export class Entities {
 
   stop(): void {
     this.#isStopped = true;
+    this.#endConsulting?.();
     this.#step({ type: 'stop' });
     this.router.stop();
     for (const timer of [this.#timer, this.#asking, this.#settling]) this.#system.clock.clearTimeout(timer);
@@ -548,11 +610,6 @@ export class Entities {
     };
     const leases = Array.from(this.#leases.values(), (one) => one.close());
     await Promise.all([...leases, ...[...this.#hosted.values()].map(close)]);
-  }
-
-  /** Where this node keeps the states of an entity. */
-  storageOf(entity: string): Storage | undefined {
-    return this.#hosted.get(entity)?.storage;
   }
 
   running(entity: string): string[] {

@@ -3,6 +3,7 @@
  * processes, and carries out their actions: it starts and wakes processes, and sends their states.
  */
 import { FencedError } from '../errors.ts';
+import { type Clock, upkeepOf } from '../platform/clock.ts';
 import { backoffMs } from '../platform/wait.ts';
 import { EntityAddress, isBusy, type Process } from '../process/index.ts';
 import { messageToJson } from '../process/json-messages.ts';
@@ -26,6 +27,7 @@ import type { CopyKeeper, Merge } from './storage/copy-keeper.ts';
 import type { RealStorage } from './storage/index.ts';
 import { limited } from './storage/limited.ts';
 import type { Pacer } from './storage/pacer.ts';
+import { commandTask, type TaskCommand, type TaskCommanded } from './tasks/command.ts';
 
 /** If the wall clock moves by more than this against the clock for durations, it has jumped. */
 const JUMP_MS = 500;
@@ -75,10 +77,13 @@ export class HostedEntity implements EntityOwner {
   #restartMs = Number.NEGATIVE_INFINITY;
   #crashes = 0;
   readonly #links: EntityLinks;
+  /** The clock of leases and of the machines. */
+  readonly #upkeep: Clock;
 
   constructor(definition: Definition, links: EntityLinks) {
     this.definition = definition;
     this.#links = links;
+    this.#upkeep = upkeepOf(links.system.clock);
     this.#unsendable = new Unsendable((key) => this.behaviourOf(key), links);
     const { options } = definition;
     const { version = 1, members, onPartition } = options;
@@ -115,6 +120,7 @@ export class HostedEntity implements EntityOwner {
         storage: this.storage,
         owned: this.holdings.owned,
         found: (key) => this.#found(key),
+        awaits: (key) => this.alarms.awaits(key),
       });
     this.alarms = new AlarmStarts({
       clock,
@@ -136,14 +142,17 @@ export class HostedEntity implements EntityOwner {
     return this.holdings.shards;
   }
 
+  /** When the lease ends, on the node's clock. */
   get leaseMs(): number {
     const { leaseMs, leaseWallMs, claims } = this.holdings;
-    const hasSlept = claims !== undefined && this.#links.system.clock.wallMs() >= leaseWallMs;
-    return hasSlept ? Number.NEGATIVE_INFINITY : leaseMs;
+    const hasSlept = claims !== undefined && this.#upkeep.wallMs() >= leaseWallMs;
+    return hasSlept
+      ? Number.NEGATIVE_INFINITY
+      : leaseMs + (this.#links.system.clock.upkeep?.skippedMs() ?? 0);
   }
 
   mayOpen(key: string): boolean {
-    return this.keys.mayOpen(key, this.#links.system.clock.nowMs());
+    return this.keys.mayOpen(key, this.#upkeep.nowMs());
   }
 
   /** False for `copies()`, which keeps states on the nodes themselves. */
@@ -220,9 +229,8 @@ export class HostedEntity implements EntityOwner {
   // ---- The machines ----
 
   step(key: string, event: KeyEvent): void {
-    const { clock, stopping } = this.#links.system;
-    for (const { action } of this.keys.step(key, event, { nowMs: clock.nowMs(), isStopping: stopping }))
-      this.perform(key, action);
+    const moment = { nowMs: this.#upkeep.nowMs(), isStopping: this.#links.system.stopping };
+    for (const { action } of this.keys.step(key, event, moment)) this.perform(key, action);
   }
 
   perform(key: string, action: KeyAction): void {
@@ -254,6 +262,15 @@ export class HostedEntity implements EntityOwner {
   start(key: string, state?: Envelope): Process | undefined {
     this.step(key, { type: 'needed', state });
     return this.processOf(key);
+  }
+
+  /** Starts the key, and resolves when the change is durable. */
+  commandTask(key: string, task: string, command: TaskCommand): Promise<TaskCommanded> {
+    if (this.hasState && this.owns(key) && this.receiver(key) === undefined) this.start(key, ONLY_IF_STORED);
+    const behaviour = this.behaviourOf(key);
+    if (this.hasState && behaviour !== undefined) return commandTask(behaviour, task, command);
+    const why = this.hasState ? 'is not on this node now. Try again' : 'has no option state, so it has no tasks';
+    return Promise.reject(new Error(`${fullKey(this.name, key)} ${why}`));
   }
 
   #startProcess(key: string): void {
@@ -325,6 +342,9 @@ export class HostedEntity implements EntityOwner {
   }
 
   claimed(shards: readonly number[]): void {
+    // Another host may have changed these keys since they were here.
+    const taken = new Set(shards);
+    for (const key of this.alarms.stuck) if (taken.has(this.shardOf(key))) this.alarms.stuck.delete(key);
     if (this.storage !== undefined) this.#search.search(shards);
     this.#startSingleton();
   }
@@ -337,10 +357,26 @@ export class HostedEntity implements EntityOwner {
     this.#search.tick(nowMs);
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
-    void this.mail.askForLate(nowMs);
+    void this.mail.askForLate(this.#upkeep.nowMs());
     this.pacer.walk('message', this.#stopIdle(nowMs));
     const warning = (this.definition.options.storage as Partial<RealStorage> | undefined)?.takeWarning?.();
     if (warning !== undefined) this.#links.system.logger.warn('process', warning);
+  }
+
+  /** For a simulation: how long `tick` has nothing to do, apart from searches of the storage. */
+  idleMs(): number {
+    const { isSingleton, options } = this.definition;
+    const { owned, giving } = this.holdings;
+    const nowMs = this.#links.system.clock.nowMs();
+    if (giving.size > 0 || this.leases?.problem !== undefined || this.keys.isAnyWaiting) return 0;
+    if (owned.size > 0 && (nowMs >= this.leaseMs || (isSingleton && !this.processOf('')))) return 0;
+    let { idleMs } = this.alarms;
+    for (const behaviour of this.behaviours()) {
+      const leftMs = behaviour.usedMs + (options.idleTimeout ?? Number.POSITIVE_INFINITY) - nowMs;
+      if (leftMs < idleMs && !behaviour.process.extras?.streams?.size && this.#mayStop(behaviour))
+        idleMs = leftMs;
+    }
+    return idleMs;
   }
 
   #startSingleton(): void {

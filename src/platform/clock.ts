@@ -22,4 +22,32 @@ export interface Clock {
    * passed, and cannot be cancelled.
    */
   setImmediate(fn: () => void): void;
+  /** Calls `fn` when no microtask is left, before any timer or I/O. Without it, `setImmediate` serves. @internal */
+  readonly afterMicrotasks?: ((fn: () => void) => void) | undefined;
+  /** Only a simulation has it. Use `upkeepOf`. @internal */
+  readonly upkeep?: UpkeepClock | undefined;
 }
+
+/**
+ * The clock for what a node repeats for ever: heartbeats, ticks, gossip and leases. It stands still, on all
+ * nodes at once, while a simulation skips idle time (`simulation/idle-time.ts`). @internal
+ */
+export interface UpkeepClock extends Clock {
+  /** How far it is behind the node's clock. */
+  skippedMs(): number;
+  /** The simulation asks `worker` before each skip, until the returned function is called. */
+  consult(worker: UpkeepWorker): () => void;
+}
+
+/** Code whose periodic timer also does work that the program can notice. @internal */
+export interface UpkeepWorker {
+  /** Cancels timers that would do nothing. */
+  dropIdleTimers(): void;
+  /** For how long it has no such work, as far as it knows without I/O. */
+  idleMs(): number;
+  /** The same for work that only a storage knows. It looks at most `limitMs` ahead, and never rejects. */
+  lookAhead(limitMs: number): Promise<number>;
+}
+
+/** @internal */
+export const upkeepOf = (clock: Clock): Clock => clock.upkeep ?? clock;

@@ -343,6 +343,15 @@ export class PendingCalls {
     }
   }
 
+  /** Cancels the timers for which no call waits. */
+  dropIdleTimers(): void {
+    for (const queue of this.#queues.values()) {
+      if (queue.first !== undefined) continue;
+      this.#clock.clearTimeout(queue.timer);
+      this.#dropQueue(queue);
+    }
+  }
+
   /** Call it when no call is pending. */
   stop(): void {
     for (const queue of this.#queues.values()) this.#clock.clearTimeout(queue.timer);
@@ -425,6 +434,10 @@ export class PendingCalls {
       this.#startTimer(queue, this.#askLate(queue, queue.first, nowMs));
       return;
     }
+    this.#dropQueue(queue);
+  }
+
+  #dropQueue(queue: TimeoutQueue): void {
     this.#queues.delete(queue.timeoutMs);
     if (this.#lastQueue === queue) this.#lastQueue = undefined;
   }

@@ -26,6 +26,7 @@ import {
   replaceFunctions,
   tellOfStandstill,
 } from './functions/index.ts';
+import { IdleTime } from './idle-time.ts';
 import type { LinkSettings } from './links.ts';
 import { fullName } from './machine.ts';
 import { Member, type SimNodeOptions } from './member.ts';
@@ -69,9 +70,16 @@ export interface SimClusterOptions extends SimNetworkOptions {
    * `onGetState`. With more than 100 nodes, the report has only the events. @default true
    */
   readonly record?: boolean;
+  /**
+   * Skips time in which the nodes would only exchange heartbeats, so that days of waiting take a moment.
+   * Timers, alarms and clocks stay exact. Nothing is skipped while a fault lasts, on a network with `loss` or
+   * `garble`, or for 90 s after a node or a link has changed. Set it to false to count heartbeats.
+   * @default true
+   */
+  readonly skipIdle?: boolean;
 }
 
-const KNOWN = ['encodeLocal', 'escapes', 'record', 'replay', ...NETWORK_OPTIONS];
+const KNOWN = ['encodeLocal', 'escapes', 'record', 'replay', 'skipIdle', ...NETWORK_OPTIONS];
 
 type Names = string | readonly string[];
 
@@ -117,6 +125,9 @@ export class SimCluster {
   readonly #mappers = new Map<string, SimEpmd>();
   readonly #always = new Set<Predicate>();
   readonly #recorder: Recorder;
+  readonly #idle: IdleTime;
+  /** How often `nowMs` was read. */
+  #timeReads = 0;
   readonly #closed: () => void;
   readonly #cache = new Map<unknown, { readonly version: number; readonly answer: unknown }>();
 
@@ -127,6 +138,7 @@ export class SimCluster {
       escapes = 'virtual',
       record = true,
       replay,
+      skipIdle = true,
       ...network
     } = checkOptions('', options, KNOWN);
     checkOneOf('escapes', escapes, ['virtual', 'error', 'record', 'ignore']);
@@ -136,6 +148,8 @@ export class SimCluster {
     showIfItFails(this.replay);
     this.#encodeLocal = checkBoolean('encodeLocal', encodeLocal);
     this.#recorder = new Recorder(this.#members, this.network, checkBoolean('record', record));
+    this.#idle = new IdleTime(this.#members, this.network);
+    if (checkBoolean('skipIdle', skipIdle)) this.clock.beforeUpkeep = () => this.#idle.trySkip();
     if (escapes !== 'ignore') this.#watch(escapes);
     // The listener must not keep the cluster in memory if the test forgets to dispose it.
     const self = new WeakRef(this);
@@ -200,6 +214,7 @@ export class SimCluster {
 
   /** Virtual milliseconds since the start of the simulation. */
   get nowMs(): number {
+    this.#timeReads += 1;
     return this.network.clock.nowMs();
   }
 
@@ -356,6 +371,7 @@ export class SimCluster {
     if (!(Number.isFinite(rate) && rate > 0)) throw wrongOption('rate', 'a number above 0', show(rate));
     this.timeline.record(fullName(name), 'clock_skew', `${offsetMs} ms, rate ${rate}`);
     this.#known(name).skew({ offsetMs, rate });
+    this.network.changed();
   }
 
   /** Stops every running node, the last started first. `await using` does the same. */
@@ -457,6 +473,7 @@ export class SimCluster {
     const mapper = this.#mappers.get(host);
     if (!mapper?.isAlive) throw new OptionsError('host', `no separate port mapper is running on ${host}`);
     mapper.kill();
+    this.network.changed();
   }
 
   /** Sets the DNS records of a name. The host part of a node's name needs no records: it always resolves. */
@@ -610,7 +627,10 @@ export class SimCluster {
     let reason = '';
     const holds = (): boolean => {
       this.#checkAlways();
+      const reads = this.#timeReads;
       reason = this.whileUnchanged('busy', () => this.#describeBusy()) || findReason(predicate, this);
+      // A predicate that reads the time may begin to hold without any event.
+      if (this.#timeReads !== reads) this.#idle.postpone();
       return reason === '';
     };
     if (await this.clock.runUntil(holds, { withinMs })) return;

@@ -86,6 +86,8 @@ export class SimNetwork {
    */
   readonly #streams = new Map<string, OpenStream[]>();
   #version = 0;
+  /** When a node, a link or a DNS record has last changed, or a connection was broken. @internal */
+  changedMs = 0;
   #running: SimProcess | undefined;
 
   /** @throws OptionsError for unknown or invalid options */
@@ -128,6 +130,12 @@ export class SimNetwork {
   /** @internal */
   changed(): void {
     this.#version += 1;
+    this.changedMs = this.clock.nowMs();
+  }
+
+  /** Whether all links lose or garble packets, unless they have settings of their own. @internal */
+  get isLossy(): boolean {
+    return this.#defaults.loss > 0 || this.#defaults.garble > 0;
   }
 
   /** All machines, in the order in which they were first used. */
@@ -156,11 +164,13 @@ export class SimNetwork {
   /** Sets the A records of a name. */
   setAddresses(name: string, addresses: readonly string[]): void {
     this.#addresses.set(name, addresses);
+    this.changed();
   }
 
   /** Sets the SRV records of a name. */
   setServices(name: string, records: readonly ServiceRecord[]): void {
     this.#services.set(name, records);
+    this.changed();
   }
 
   /**
@@ -254,13 +264,14 @@ export class SimNetwork {
   breakStreams(name: string, other: string, only?: string): number {
     const broken = this.#openStreams(name, other);
     for (const stream of broken) stream.breakEnds(only);
+    this.changed();
     return broken.length;
   }
 
   /** @internal */
   opened(stream: OpenStream, name: string, other: string): void {
     this.#streams.set(pairOf(name, other), [...this.#openStreams(name, other), stream]);
-    this.changed();
+    this.#version += 1;
   }
 
   /** Counts the open streams between two nodes, without streams to port mappers. */

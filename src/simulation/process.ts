@@ -1,4 +1,4 @@
-import type { Clock } from '../platform/clock.ts';
+import type { Clock, UpkeepWorker } from '../platform/clock.ts';
 import type { Guest } from './functions/index.ts';
 import type { Machine } from './machine.ts';
 import { EPOCH_MS, type VirtualClock } from './virtual-clock.ts';
@@ -27,6 +27,8 @@ export class SimProcess {
   readonly isNode: boolean;
   readonly machine: Machine;
   readonly clock: Clock;
+  /** Who must agree before the simulation skips idle time. */
+  readonly upkeepWorkers = new Set<UpkeepWorker>();
   readonly #trueClock: VirtualClock;
   readonly #endListeners = new Set<(silently: boolean) => void>();
   readonly #entered: (process: SimProcess) => void;
@@ -61,7 +63,7 @@ export class SimProcess {
     this.machine = machine;
     this.#trueClock = clock;
     this.#entered = entered;
-    this.clock = {
+    const own: Clock = {
       wallMs: () => EPOCH_MS + this.#ownMs() + this.#offsetMs,
       nowMs: () => this.#ownMs(),
       setTimeout: (fn, delayMs) => this.#schedule(fn, delayMs),
@@ -75,6 +77,20 @@ export class SimProcess {
         if (this.#isAlive) clock.setImmediate(() => this.run(fn));
       },
     };
+    this.clock = {
+      ...own,
+      upkeep: {
+        ...own,
+        wallMs: () => own.wallMs() - clock.skippedMs,
+        nowMs: () => own.nowMs() - clock.skippedMs,
+        setTimeout: (fn, delayMs) => this.#schedule(fn, delayMs, 'setUpkeepTimeout'),
+        skippedMs: () => clock.skippedMs,
+        consult: (worker) => {
+          this.upkeepWorkers.add(worker);
+          return () => void this.upkeepWorkers.delete(worker);
+        },
+      },
+    };
     machine.processes.push(this);
   }
 
@@ -84,14 +100,18 @@ export class SimProcess {
       : this.#sinceOwnMs + (this.#trueClock.nowMs() - this.#sinceMs) * this.#rate;
   }
 
-  #schedule(fn: () => void, delayMs: number): Timer | undefined {
+  #schedule(
+    fn: () => void,
+    delayMs: number,
+    set: 'setTimeout' | 'setUpkeepTimeout' = 'setTimeout',
+  ): Timer | undefined {
     if (!this.#isAlive) return undefined;
     const timer: Timer = { handle: undefined, isCancelled: false };
     // A timer that became due during a pause can still be cancelled before it runs.
     const fire = (): void => {
       if (!timer.isCancelled) fn();
     };
-    timer.handle = this.#trueClock.setTimeout(() => this.run(fire), Math.max(delayMs || 1, 1) / this.#rate);
+    timer.handle = this.#trueClock[set](() => this.run(fire), Math.max(delayMs || 1, 1) / this.#rate);
     return timer;
   }
 
@@ -101,6 +121,10 @@ export class SimProcess {
     this.#sinceMs = this.#trueClock.nowMs();
     this.#rate = rate;
     this.#offsetMs = offsetMs;
+  }
+
+  get skewed(): Required<ClockSkew> {
+    return { offsetMs: this.clock.wallMs() - this.#trueClock.wallMs(), rate: this.#rate };
   }
 
   get isAlive(): boolean {
@@ -170,6 +194,7 @@ export class SimProcess {
     this.#isAlive = false;
     this.#endedSilently = silently;
     this.#backlog.length = 0;
+    this.upkeepWorkers.clear();
     const listeners = [...this.#endListeners];
     this.#endListeners.clear();
     for (const listener of listeners) listener(silently);

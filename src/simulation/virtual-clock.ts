@@ -5,6 +5,7 @@ import type { Clock, TimerHandle } from '../platform/clock.ts';
 import { provideXState } from '../platform/xstate.ts';
 import { outside } from './functions/guest.ts';
 import { RealWork } from './functions/real-work.ts';
+import { first, pop, push, type Timer } from './timer-heap.ts';
 
 provideXState(xstate);
 
@@ -15,12 +16,9 @@ const MAX_CALLBACKS_PER_INSTANT = 1_000_000;
 /** After this many callbacks the real event loop gets a turn, so that signals and test timeouts work. */
 const CALLBACKS_PER_REAL_TURN = 250;
 
-interface Timer {
-  readonly atMs: number;
-  /** Timers for the same time fire in the order in which they were set. */
-  readonly order: number;
-  readonly fn: () => void;
-  cancelled: boolean;
+/** Its `atMs` and `setMs` do not count skipped time. */
+interface UpkeepTimer extends Timer {
+  readonly setMs: number;
 }
 
 interface Waiter {
@@ -63,15 +61,21 @@ export interface ClockWatch {
  */
 export class VirtualClock implements Clock {
   readonly #timers: Timer[] = [];
+  readonly #upkeepTimers: UpkeepTimer[] = [];
   readonly #immediates: (() => void)[] = [];
   readonly #waiters: Waiter[] = [];
   #nowMs = 0;
+  #skippedMs = 0;
+  #limitMs = 0;
+  #waits = 0;
   #order = 0;
   #running = false;
   #atThisInstant = 0;
   #fired = 0;
   /** @internal */
   watch: ClockWatch | undefined;
+  /** Called before time moves to a timer of `setUpkeepTimeout`. It may call `skip`. @internal */
+  beforeUpkeep: (() => void) | undefined;
   /** @internal */
   readonly work = new RealWork();
   #endReleased: (() => void) | undefined;
@@ -114,6 +118,42 @@ export class VirtualClock implements Clock {
     const timer: Timer = { atMs: Math.max(atMs, this.#nowMs), order: this.#order++, fn, cancelled: false };
     push(this.#timers, timer);
     return timer;
+  }
+
+  /** Like `setTimeout`, but the delay does not count skipped time. @internal */
+  setUpkeepTimeout(fn: () => void, delayMs: number): TimerHandle {
+    const setMs = this.#nowMs - this.#skippedMs;
+    const atMs = setMs + Math.max(delayMs || 1, 1);
+    const timer: UpkeepTimer = { atMs, setMs, order: this.#order++, fn, cancelled: false };
+    push(this.#upkeepTimers, timer);
+    return timer;
+  }
+
+  /** The sum of all skips. @internal */
+  get skippedMs(): number {
+    return this.#skippedMs;
+  }
+
+  /** How many waits have begun or ended. The code of a test runs between the two. @internal */
+  get waits(): number {
+    return this.#waits;
+  }
+
+  /** During `beforeUpkeep`: the time until the next other timer, or the end of a wait. @internal */
+  get freeMs(): number {
+    return Math.min(first(this.#timers)?.atMs ?? Number.POSITIVE_INFINITY, this.#limitMs) - this.#nowMs;
+  }
+
+  /** How long the oldest timer of `setUpkeepTimeout` has waited. @internal */
+  get longestUpkeepMs(): number {
+    const nowMs = this.#nowMs - this.#skippedMs;
+    return this.#upkeepTimers.reduce((ms, one) => (one.cancelled ? ms : Math.max(ms, nowMs - one.setMs)), 0);
+  }
+
+  /** Moves time on by at most `freeMs`, and postpones the timers of `setUpkeepTimeout`. @internal */
+  skip(ms: number): void {
+    this.#nowMs += ms;
+    this.#skippedMs += ms;
   }
 
   /** Cancels a timer. Has no effect if its function was called already. */
@@ -164,6 +204,7 @@ export class VirtualClock implements Clock {
   ): Promise<boolean> {
     await new Promise<void>((resolve, reject) => {
       this.#waiters.push({ isDone, untilMs: this.#nowMs + withinMs, resolve, reject });
+      this.#waits += 1;
       this.#endTestCode();
       if (!this.#running) void this.#run();
     });
@@ -263,14 +304,22 @@ export class VirtualClock implements Clock {
    * ends it.
    */
   #dueTimer(): (() => void) | undefined {
-    while (this.#timers[0]?.cancelled) pop(this.#timers);
-    const next = this.#timers[0];
     let limitMs = Number.POSITIVE_INFINITY;
     for (const { untilMs } of this.#waiters) if (untilMs < limitMs) limitMs = untilMs;
-    if (next !== undefined && next.atMs <= limitMs) {
-      pop(this.#timers);
-      if (next.atMs > this.#nowMs) this.#atThisInstant = 0;
-      this.#nowMs = next.atMs;
+    this.#limitMs = limitMs;
+    if (this.#isUpkeepNext()) {
+      this.beforeUpkeep?.();
+      if (this.#immediates.length > 0) return this.#immediates.shift();
+    }
+    const isUpkeep = this.#isUpkeepNext();
+    const timers = isUpkeep ? this.#upkeepTimers : this.#timers;
+    const next = first(timers);
+    // Rounding must not move time back.
+    const atMs = Math.max(this.#nowMs, (next?.atMs ?? 0) + (isUpkeep ? this.#skippedMs : 0));
+    if (next !== undefined && atMs <= limitMs) {
+      pop(timers);
+      if (atMs > this.#nowMs) this.#atThisInstant = 0;
+      this.#nowMs = atMs;
       return next.fn;
     }
     if (limitMs === Number.POSITIVE_INFINITY) {
@@ -285,6 +334,14 @@ export class VirtualClock implements Clock {
     this.#atThisInstant = 0;
     for (const waiter of this.#waiters.filter(({ untilMs }) => untilMs <= limitMs)) this.#resolve(waiter);
     return undefined;
+  }
+
+  #isUpkeepNext(): boolean {
+    const upkeep = first(this.#upkeepTimers);
+    const other = first(this.#timers);
+    if (upkeep === undefined || other === undefined) return upkeep !== undefined;
+    const atMs = upkeep.atMs + this.#skippedMs;
+    return atMs < other.atMs || (atMs === other.atMs && upkeep.order < other.order);
   }
 
   /** Rejects all waits: after an error in simulated code, no part of the test should continue. @internal */
@@ -322,6 +379,7 @@ export class VirtualClock implements Clock {
   #remove(waiter: Waiter): void {
     const at = this.#waiters.indexOf(waiter);
     if (at >= 0) this.#waiters.splice(at, 1);
+    this.#waits += 1;
   }
 }
 
@@ -346,34 +404,4 @@ function realTurn(): Promise<void> {
   return new Promise((resolve) => {
     realImmediate(resolve);
   });
-}
-
-// ---- a binary heap with the earliest timer first
-
-const isBefore = (a: Timer, b: Timer): boolean => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
-
-function push(heap: Timer[], timer: Timer): void {
-  let at = heap.push(timer) - 1;
-  while (at > 0) {
-    const parent = (at - 1) >> 1;
-    if (!isBefore(timer, heap[parent]!)) break;
-    heap[at] = heap[parent]!;
-    at = parent;
-  }
-  heap[at] = timer;
-}
-
-function pop(heap: Timer[]): void {
-  const last = heap.pop();
-  if (last === undefined || heap.length === 0) return;
-  let at = 0;
-  for (;;) {
-    let child = 2 * at + 1;
-    if (child >= heap.length) break;
-    if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++;
-    if (!isBefore(heap[child]!, last)) break;
-    heap[at] = heap[child]!;
-    at = child;
-  }
-  heap[at] = last;
 }

@@ -15,6 +15,8 @@ interface Host {
 export class AlarmStarts {
   /** The next alarm of keys that have run here, in milliseconds since 1970. Some may have moved since. */
   readonly times = new Map<string, number>();
+  /** Keys without a process whose alarm in the storage stands for a task that is stuck with this code. */
+  readonly stuck = new Set<string>();
   readonly failing: FailingAlarms;
   readonly #host: Host;
   /** The keys whose start waits in the pacer. */
@@ -27,6 +29,7 @@ export class AlarmStarts {
   }
 
   set(key: string, atMs: number | undefined): void {
+    if (this.stuck.size > 0) this.stuck.delete(key);
     if (atMs === undefined) this.times.delete(key);
     else this.times.set(key, atMs);
   }
@@ -51,12 +54,24 @@ export class AlarmStarts {
   }
 
   start(key: string): void {
-    if (this.#starting.has(key) || !this.#isNeeded(key)) return;
+    if (this.#starting.has(key) || this.stuck.has(key) || !this.#isNeeded(key)) return;
     this.#starting.add(key);
     this.#host.pacer.add('start', () => {
       this.#starting.delete(key);
       if (this.#isNeeded(key)) this.#host.start(key);
     });
+  }
+
+  /** How long `tick` has no key to start. */
+  get idleMs(): number {
+    let firstMs = Number.POSITIVE_INFINITY;
+    for (const [key, atMs] of this.times) if (atMs < firstMs && this.#isNeeded(key)) firstMs = atMs;
+    return firstMs - BEAT_MS - this.#host.clock.wallMs();
+  }
+
+  /** Whether only a search of the storage would start this key for its alarm. */
+  awaits(key: string): boolean {
+    return !this.times.has(key) && this.#isNeeded(key);
   }
 
   #isNeeded(key: string): boolean {

@@ -77,6 +77,10 @@ export class Keys<Process = unknown> {
     return keys;
   }
 
+  get isAnyWaiting(): boolean {
+    return this.waiting.size > 0;
+  }
+
   awaitingLease(): string[] {
     return [...this.waiting].filter((key) => this.machines.get(key)!.phase === 'awaiting lease');
   }

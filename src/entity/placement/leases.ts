@@ -1,6 +1,6 @@
 /** Carries the renewals of one `Arbitration` to its storage, and keeps its timer. */
 import { FencedError, messageOf } from '../../errors.ts';
-import type { TimerHandle } from '../../platform/clock.ts';
+import { type Clock, type TimerHandle, upkeepOf } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { AppendingStorage, FindReceipt } from '../storage/appended.ts';
@@ -14,6 +14,7 @@ const CLOSE_MS = 2_000;
 export class Leases {
   readonly machine: Arbitration;
   readonly #system: ProcessSystem;
+  readonly #clock: Clock;
   #session: Session | undefined;
   readonly #arbiter: Arbiter;
   readonly #step: (event: ArbitrationEvent) => void;
@@ -29,9 +30,10 @@ export class Leases {
     arbiter: Arbiter,
     step: (machine: Arbitration, event: ArbitrationEvent) => void,
   ) {
-    const { random, clock } = system;
+    const { random } = system;
+    this.#clock = upkeepOf(system.clock);
     const id = Array.from({ length: 3 }, () => random.u32().toString(36)).join('');
-    this.machine = new Arbitration(id, clock.nowMs());
+    this.machine = new Arbitration(id, this.#clock.nowMs());
     this.#system = system;
     this.#arbiter = arbiter;
     this.#step = (event) => step(this.machine, event);
@@ -48,7 +50,7 @@ export class Leases {
   }
 
   get hasLease(): boolean {
-    const { clock } = this.#system;
+    const clock = this.#clock;
     const { leaseMs, leaseWallMs } = this.machine.entities.values().next().value!;
     return !this.#isClosed && clock.nowMs() < leaseMs && clock.wallMs() < leaseWallMs;
   }
@@ -62,7 +64,7 @@ export class Leases {
   }
 
   wake(): void {
-    const { clock } = this.#system;
+    const clock = this.#clock;
     const atMs = this.machine.wakeMs;
     clock.clearTimeout(this.#timer);
     if (this.#isClosed || !Number.isFinite(atMs)) return;
@@ -77,7 +79,7 @@ export class Leases {
   }
 
   async #renew(renewal: Renewal): Promise<void> {
-    const { logger, clock } = this.#system;
+    const { logger } = this.#system;
     const answer = await this.#session!.renew(renewal).catch((error: unknown) => {
       this.#failure = messageOf(error);
       logger.oncePerMinute('process', 'lease', `cannot renew the lease, so keys pause: ${this.#failure}`);
@@ -94,7 +96,7 @@ export class Leases {
     this.#step({ type: 'answered', answer });
     this.resume();
     // A node that has just started is alone for a moment.
-    if (this.hasLease && clock.nowMs() - this.machine.outnumberedMs >= LOST_MS)
+    if (this.hasLease && this.#clock.nowMs() - this.machine.outnumberedMs >= LOST_MS)
       logger.oncePerMinute('process', 'outnumbered', `this node gets no keys, because ${this.problem}`);
   }
 
@@ -148,7 +150,7 @@ export class Leases {
   /** Frees all shards. Called when the last process has ended. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#system.clock.clearTimeout(this.#timer);
+    this.#clock.clearTimeout(this.#timer);
     this.resume();
     const closed = this.#renewing.then(() => this.#session!.close(this.machine.run));
     await atMost(this.#system.clock, CLOSE_MS, closed);

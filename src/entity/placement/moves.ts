@@ -107,6 +107,10 @@ export class Moves {
     }
   }
 
+  get isMoving(): boolean {
+    return this.#current.size > 0;
+  }
+
   /** The latest moves, the oldest first. */
   recent(): readonly EntityMove[] {
     return this.#current.size === 0

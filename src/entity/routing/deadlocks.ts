@@ -35,6 +35,11 @@ export class Deadlocks {
     this.#waiting = this.#findCalls();
   }
 
+  /** Whether an entity waits for the answer of a call. */
+  get isAnyWaiting(): boolean {
+    return this.#findCalls().size > 0;
+  }
+
   #findCalls(): ReadonlyMap<string, readonly PendingCall[]> {
     const found = new Map<string, PendingCall[]>();
     const add = (from: string | undefined, call: PendingCall): void => {

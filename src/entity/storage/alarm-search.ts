@@ -20,6 +20,8 @@ export interface Searcher {
   readonly owned: ReadonlySet<number>;
   /** `key` is empty for a singleton. It may belong to a shard of another host. */
   found(key: string): void;
+  /** Whether the key depends on `found` for its alarm. */
+  awaits(key: string): boolean;
 }
 
 export class AlarmSearch {
@@ -75,19 +77,67 @@ export class AlarmSearch {
   }
 
   async #searchIn(shards: ReadonlySet<number>): Promise<void> {
+    const { clock } = this.#system;
+    await this.#someDue(
+      shards,
+      () => clock.wallMs() + ASK_MS,
+      (searcher, key) => {
+        searcher.found(key);
+        return false;
+      },
+    );
+  }
+
+  /** Calls `visit` with the keys that have an alarm up to `until()`, until it returns true. */
+  async #someDue(
+    shards: ReadonlySet<number>,
+    until: () => number,
+    visit: (searcher: Searcher, key: string) => boolean,
+  ): Promise<boolean> {
     const { storage } = this.#entities.values().next().value!;
     const { clock } = this.#system;
-    const until = (): number => clock.wallMs() + ASK_MS;
     let found = 0;
     // A call after the end of the node would open the storage again.
-    if (this.#system.stopping) return;
+    if (this.#system.stopping) return false;
     for (const shard of (await storage.dueShards?.(until())) ?? shards) {
-      if (this.#system.stopping) return;
+      if (this.#system.stopping) return false;
       for (const key of shards.has(shard) ? await storage.due(shard, until()) : []) {
         const [entity = ''] = key.split('/', 1);
-        this.#entities.get(entity)?.found(key.slice(entity.length + 1));
+        const searcher = this.#entities.get(entity);
+        if (searcher !== undefined && visit(searcher, key.slice(entity.length + 1))) return true;
         if (++found % KEYS_PER_TURN === 0) await new Promise<void>((resolve) => clock.setImmediate(resolve));
       }
     }
+    return false;
+  }
+
+  /**
+   * For a simulation: how long no search is needed, up to `limitMs`. A storage says which alarms are due at a
+   * time, but not when the first one is, so this is a binary search.
+   */
+  async lookAhead(limitMs: number): Promise<number> {
+    const shards = new Set([...this.#entities.values()].flatMap(({ owned }) => [...owned]));
+    if (shards.size === 0) return limitMs;
+    const startMs = Math.floor(this.#system.clock.wallMs());
+    const hasAlarm = (withinMs: number): Promise<boolean> =>
+      this.#someDue(
+        shards,
+        () => startMs + withinMs,
+        (searcher, key) => searcher.awaits(key),
+      );
+    let [clearMs, foundMs] = [0, Math.ceil(limitMs) + ASK_MS];
+    try {
+      if (!(await hasAlarm(foundMs))) return limitMs;
+      while (foundMs - clearMs > ASK_MS / 2) {
+        const middleMs = Math.floor((clearMs + foundMs) / 2);
+        if (await hasAlarm(middleMs)) foundMs = middleMs;
+        else clearMs = middleMs;
+      }
+    } catch {
+      // The next search reports the error.
+      return 0;
+    }
+    // A search at this time finds the alarm, and at least a quarter of a minute remains to load its key.
+    return Math.min(limitMs, foundMs - 0.75 * ASK_MS);
   }
 }
