@@ -36,7 +36,19 @@ export interface NodeView {
   entityKeys(name: string, after: string, limit: number, search: string): Promise<unknown>;
   /** `key` is empty for a singleton. */
   locate(name: string, key: string): Promise<unknown>;
+  /** See `TaskView`. */
+  tasks(): {
+    list(entity: string, statuses: Status[], after: string | undefined, limit: number): Promise<unknown>;
+    timelines(entity: string, key: string, limit: number): Promise<unknown>;
+    command(entity: string, key: string, task: string, command: Command): Promise<unknown>;
+    counts(): Promise<unknown>;
+  };
 }
+
+const STATUSES = ['running', 'waiting', 'stuck', 'failed'] as const;
+const COMMANDS = ['retry', 'cancel', 'end'] as const;
+type Status = (typeof STATUSES)[number];
+type Command = (typeof COMMANDS)[number];
 
 /**
  * The functions of the module `beamish`, which every other node may call with `rpc`, as the command line
@@ -49,6 +61,7 @@ export function beamishModule(view: NodeView) {
     entityKeys: (name: unknown, after: unknown, limit: unknown, search: unknown = '') =>
       view.entityKeys(String(name), String(after), Number(limit), String(search)),
     locate: (name: unknown, key: unknown) => view.locate(String(name), String(key)),
+    ...taskFunctions(view),
     ...processFunctions(view),
     /** The node stops after this call has been answered. */
     stop: (drainMs: unknown = 0) => {
@@ -56,6 +69,25 @@ export function beamishModule(view: NodeView) {
       view.processes.clock.setImmediate(() => view.stop(drainMs));
       return atom('ok');
     },
+  };
+}
+
+/** Each function answers only for entities that this node hosts. */
+function taskFunctions(view: NodeView) {
+  const text = (value: unknown): string => (typeof value === 'string' ? value : badarg());
+  const count = (value: unknown): number =>
+    Number.isSafeInteger(value) && (value as number) >= 0 ? (value as number) : badarg();
+  const oneOf = <T>(known: readonly T[], value: unknown): T => known.find((one) => one === value) ?? badarg();
+  return {
+    tasks: (entity: unknown, statuses: unknown, limit: unknown, after?: unknown) => {
+      const wanted = Array.isArray(statuses) ? statuses.map((one) => oneOf(STATUSES, one)) : badarg();
+      return view.tasks().list(text(entity), wanted, after === undefined ? after : text(after), count(limit));
+    },
+    taskTimelines: (entity: unknown, key: unknown, limit: unknown) =>
+      view.tasks().timelines(text(entity), text(key), count(limit)),
+    commandTask: (entity: unknown, key: unknown, task: unknown, command: unknown) =>
+      view.tasks().command(text(entity), text(key), text(task), oneOf(COMMANDS, command)),
+    taskCounts: () => view.tasks().counts(),
   };
 }
 

@@ -14,6 +14,8 @@ const NAMED_KEYS = 10;
 export interface EntityNumbers {
   /** Whether it was made with `singleton()`. */
   readonly isSingleton: boolean;
+  /** Whether it has the option `state`, and so can have tasks. Absent if not. */
+  readonly hasState?: true;
   /**
    * How many shards this node owns. A shard is a group of keys. An entity has 1,024 shards, a singleton has
    * one shard.
@@ -285,6 +287,7 @@ function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
     if (hosted.owns(key) && !hosted.behaviourOf(key)?.state.hasAlarms) keysWithAlarms += 1;
   return {
     isSingleton: hosted.definition.isSingleton,
+    ...(hosted.definition.options.state !== undefined && { hasState: true }),
     shards: hosted.holdings.owned.size,
     movingShards: hosted.holdings.giving.size,
     runningKeys,

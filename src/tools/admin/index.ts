@@ -52,7 +52,7 @@ export async function startAdmin(
       const lines = reasons.map((reason) => `${plainText(reason).replaceAll('\n', ' ')}\n`);
       return { status: 503, body: lines.join('') };
     },
-    '/metrics': () => ({ status: 200, type: OPEN_METRICS, body: metrics.text() }),
+    '/metrics': async () => ({ status: 200, type: OPEN_METRICS, body: await metrics.text() }),
     ...dashboard.pages,
   };
   try {

@@ -1,6 +1,7 @@
 /** The page `/metrics`, in the OpenMetrics format. `METRICS` lists each metric with its description. */
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Connection } from '../../cluster/connection.ts';
+import type { TaskCounts } from '../../entity/interface/task-view.ts';
 import type { EntityNumbers } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
 import type { Runtime } from '../../runtime.ts';
@@ -48,6 +49,19 @@ const countedPerEntity =
     for (const [counter, count] of Object.entries(telemetry.counters()))
       if (counter.startsWith(prefix)) counts.set(counter.slice(prefix.length), count);
     return [...counts].map(([entity, value]) => ({ labels: { entity }, value }));
+  };
+
+/** Reads the counters `entity.<prefix>_<value>.<entity>` of the entities that can have tasks. */
+const countedForTasks =
+  (prefix: string, label: string, values: readonly string[]): Metric['read'] =>
+  ({ telemetry, entities }) => {
+    const counters = telemetry.counters();
+    return entities.tasks.entities.flatMap((entity) =>
+      values.map((value) => ({
+        labels: { entity, [label]: value },
+        value: counters[`entity.${prefix}_${value}.${entity}`] ?? 0,
+      })),
+    );
   };
 
 /** Every metric of a node. `examples/monitoring/README.md` has the same table. */
@@ -185,6 +199,27 @@ export const METRICS: readonly Metric[] = [
     read: countedPerEntity('resent'),
   },
   {
+    name: 'beamish_entity_tasks',
+    type: 'gauge',
+    help: 'Tasks in the shards of this node, by entity and status: running, waiting or stuck.',
+    read: (_runtime, { tasks }) =>
+      tasks.flatMap(({ entity, ...counts }) =>
+        Object.entries(counts).map(([status, value]) => ({ labels: { entity, status }, value })),
+      ),
+  },
+  {
+    name: 'beamish_entity_task_events',
+    type: 'counter',
+    help: 'Runs of tasks, by entity and event: started, done, failed or stuck.',
+    read: countedForTasks('task', 'event', ['started', 'done', 'failed', 'stuck']),
+  },
+  {
+    name: 'beamish_entity_steps',
+    type: 'counter',
+    help: 'Attempts of steps, by entity and outcome: done or failed.',
+    read: countedForTasks('step', 'outcome', ['done', 'failed']),
+  },
+  {
     name: 'beamish_event_loop_delay_seconds',
     type: 'gauge',
     help: 'How late timers ran since the last request of these metrics, by quantile.',
@@ -239,6 +274,7 @@ export class Metrics {
   failedCalls = 0;
   /** The entities of this node. Counting their keys takes time, so this is done once for each page. */
   hosted: Readonly<Record<string, EntityNumbers>> = {};
+  tasks: readonly TaskCounts[] = [];
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -277,7 +313,8 @@ export class Metrics {
     return samples;
   }
 
-  text(): string {
+  async text(): Promise<string> {
+    this.tasks = await this.#runtime.entities.tasks.counts();
     this.hosted = this.#runtime.entities.view.snapshot().hosted;
     const lines: string[] = [];
     for (const { name, type, help, read } of METRICS) {

@@ -4,13 +4,14 @@ import { withNode } from './client.ts';
 import type { Input } from './command.ts';
 import { UsageError } from './errors.ts';
 
+export const givenOrLocal = async (input: Input): Promise<string> =>
+  input.positionals[0] ?? (await localNode(input));
+
 /**
- * @throws UsageError if the user has named no node, and the command cannot use a node of this machine
+ * @throws UsageError if the command cannot use a node of this machine
  * @throws ConnectionError if the port mapper does not answer
  */
-export async function givenOrLocal(input: Input): Promise<string> {
-  const [given] = input.positionals;
-  if (given !== undefined) return given;
+export async function localNode(input: Input): Promise<string> {
   const found = await withNode(input, 'any@127.0.0.1', async (node) => {
     const registered = await node.names().catch((error: unknown) => {
       if (isRefused(error)) return [];

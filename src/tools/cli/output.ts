@@ -48,12 +48,13 @@ const QUANTITY = /^[\d.]+ (?:B|[KMG]iB|ms)$/;
 
 export function table(heading: readonly string[], rows: readonly (readonly (string | number)[])[]): string[] {
   const widths = heading.map((title, i) =>
-    Math.max(title.length, ...rows.map((row) => plainText(`${row[i]}`).length)),
+    rows.reduce((width, row) => Math.max(width, plainText(`${row[i]}`).length), title.length),
   );
-  const isNumber = (i: number): boolean =>
-    rows.some((row) => typeof row[i] === 'number' || QUANTITY.test(`${row[i]}`));
+  const isNumber = heading.map((_, i) =>
+    rows.some((row) => typeof row[i] === 'number' || QUANTITY.test(`${row[i]}`)),
+  );
   const cells = [heading, ...rows].map((row) =>
-    row.map((cell, i) => (isNumber(i) ? `${cell}`.padStart(widths[i]!) : `${cell}`)),
+    row.map((cell, i) => (isNumber[i] ? `${cell}`.padStart(widths[i]!) : `${cell}`)),
   );
   return columns(cells);
 }

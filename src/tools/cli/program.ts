@@ -20,6 +20,7 @@ import { send } from './send.ts';
 import { start } from './start.ts';
 import { states } from './states.ts';
 import { drain, stop } from './stop.ts';
+import { tasks } from './tasks.ts';
 import { top } from './top.ts';
 import { trace } from './trace.ts';
 import { tree } from './tree.ts';
@@ -35,6 +36,7 @@ export const COMMANDS: readonly Command[] = [
   names,
   groups,
   entities,
+  tasks,
   states,
   nodes,
   ping,

@@ -19,7 +19,7 @@ const ANSWER_CHARACTERS = 100_000;
 /** What a request of the page contains. Each value still has to be checked. */
 export type Wish = Readonly<Record<string, unknown>>;
 
-type Action = (wish: Wish) => Promise<object>;
+export type Action = (wish: Wish) => Promise<object>;
 
 /**
  * What the page can change in the cluster. An action throws an `OptionsError` if the request is wrong, and

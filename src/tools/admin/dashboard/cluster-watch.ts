@@ -28,6 +28,7 @@ import { NodeWatch } from './node-watch.ts';
 import { pastOf } from './past.ts';
 import { PoolWatch } from './pool-watch.ts';
 import { isSlow, MailboxGrowth, problemsOf } from './problems.ts';
+import { sumTasks } from './tasks.ts';
 
 const PAUSE_MS = 1_000;
 /** A cluster of 100 nodes has 4,950 links. A picture of all of them would show nothing. */
@@ -331,6 +332,7 @@ export class ClusterWatch {
       clock.nowMs(),
       watches.flatMap(({ name, summary }) => (summary?.pools ?? []).map((pool) => ({ ...pool, node: name }))),
     );
+    const tasks = sumTasks(watches.flatMap((watch) => watch.tasks));
     return {
       atMs,
       past,
@@ -343,10 +345,11 @@ export class ClusterWatch {
       absent,
       strangers: select(({ kind }) => kind === 'stranger'),
       left: this.#left.read().filter(({ name }) => !absent.some((other) => other.name === name)),
-      problems: problemsOf({ nodes, links, absent, growing, pools }),
+      problems: problemsOf({ nodes, links, absent, growing, pools, tasks }),
       mailboxes: [...longest].sort((a, b) => b.mailbox - a.mailbox).slice(0, SHOWN_MAILBOXES),
       pools: [...pools].sort((a, b) => b.waiting - a.waiting || b.busy - a.busy).slice(0, SHOWN_POOLS),
       poolCount: pools.length,
+      tasks,
       events: this.#takeEvents(watches),
     };
   }

@@ -1,6 +1,7 @@
 import type { EntitiesSnapshot, EntityPlace } from '../../../index.ts';
 import { addressOf } from '../../inspect/actions.ts';
 import type { Inspector } from '../../inspect/index.ts';
+import { ClusterTasks } from '../../inspect/tasks.ts';
 import { entityList } from './lists.ts';
 import type { EntityList, FoundKey, FoundKeys, KeyList } from './messages.ts';
 
@@ -103,10 +104,18 @@ export class EntityQuestions {
       : names.map((name) => ({ entity: name, part: text }));
   }
 
+  async tasks(): Promise<ClusterTasks> {
+    return await ClusterTasks.at(this.#inspector, await this.#peer());
+  }
+
   async #ask<T>(fn: string, ...args: readonly unknown[]): Promise<T> {
     const { node, timeoutMs } = this.#inspector;
+    return await node.rpc<T>(await this.#peer(), 'beamish', fn, args, { timeout: timeoutMs });
+  }
+
+  async #peer(): Promise<string> {
     const peer = (await this.#members()).find((name) => !this.#inspector.isErlang(name));
     if (peer === undefined) throw new Error('this cluster has only Erlang nodes, which have no entities');
-    return await node.rpc<T>(peer, 'beamish', fn, args, { timeout: timeoutMs });
+    return peer;
   }
 }

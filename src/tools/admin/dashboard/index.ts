@@ -35,6 +35,7 @@ import type {
   RecordView,
 } from './messages.ts';
 import { findProcesses, linesOf } from './process-lines.ts';
+import { taskActions, taskQuestions } from './tasks.ts';
 
 const TIMEOUT_MS = 5_000;
 /** To search processes or to make a tree of them, we read at most this many of each node. */
@@ -115,6 +116,7 @@ export class Dashboard {
       findAbsent: async (cluster) => (await this.#missingNodes()).find(cluster),
     });
     this.#entities = new EntityQuestions(this.#inspector, () => this.#watch.members());
+    const tasks = () => this.#entities.tasks();
     const questions: Readonly<Record<string, Question>> = {
       processes: (query) => this.#processes(query),
       process: (query) => this.#process(query),
@@ -126,6 +128,7 @@ export class Dashboard {
       keys: (query) => this.#entities.keys(query.get('entity') ?? '', query.get('after') ?? ''),
       'exact-keys': (query) => this.#entities.exact(query.get('search') ?? ''),
       'found-keys': (query) => this.#entities.search(query.get('search') ?? ''),
+      ...taskQuestions(tasks, env.clock),
     };
     this.pages = {
       '/': this.#guarded(dashboardPage),
@@ -140,6 +143,16 @@ export class Dashboard {
       ),
       ...Object.fromEntries(
         Object.entries(actionsOf(this.#inspector, log)).map(([name, act]) => [
+          `POST /api/${name}`,
+          this.#changing(async (wish) => {
+            // A call of an entity's key names no node.
+            if (wish.node !== '') await this.#watch.checkMember(wish.node);
+            return await act(wish);
+          }),
+        ]),
+      ),
+      ...Object.fromEntries(
+        Object.entries(taskActions(tasks, log)).map(([name, act]) => [
           `POST /api/${name}`,
           this.#changing(act),
         ]),
@@ -188,10 +201,7 @@ export class Dashboard {
           `the body of a request may have at most ${MAX_BODY_BYTES} bytes, and the request must have the header content-length`,
         );
       try {
-        const wish = wishOf(body);
-        // A call of an entity's key names no node.
-        if (wish.node !== '') await this.#watch.checkMember(wish.node);
-        return jsonAnswer(200, await act(wish));
+        return jsonAnswer(200, await act(wishOf(body)));
       } catch (error) {
         return problem(error instanceof OptionsError ? 400 : 502, messageOf(error));
       }

@@ -13,6 +13,15 @@ import type {
   PoolRow,
   ProcessDetails,
 } from '../../inspect/index.ts';
+import type {
+  RetryReport,
+  StepRow,
+  TaskCounts,
+  TaskId,
+  TaskPage,
+  TaskRow,
+  Timeline,
+} from '../../inspect/tasks.ts';
 import type { NodeCondition } from './recorded-run.ts';
 
 export interface NodeState {
@@ -74,6 +83,8 @@ export interface Problem {
   readonly process?: { readonly node: string; readonly pid: string };
   /** The node that is missing. */
   readonly missing?: string;
+  /** Whether it is about stuck tasks. */
+  readonly isOfTasks?: boolean;
   /** If this stands for many problems of the same kind: these problems, or the first of them. */
   readonly more?: readonly Problem[];
 }
@@ -132,6 +143,8 @@ export interface Snapshot {
   /** Those with the longest queues come first. */
   readonly pools: readonly PoolState[];
   readonly poolCount: number;
+  /** Of the entities that have tasks now. Undefined in a recorded simulation. */
+  readonly tasks?: readonly TaskCounts[];
   /** What has happened since the previous snapshot. */
   readonly events: readonly ClusterEvent[];
 }
@@ -326,6 +339,25 @@ export interface EntityList {
   /** The latest move is the first. */
   readonly moves: readonly EntityMove[];
   readonly entities: readonly EntityRow[];
+}
+
+export type { RetryReport, StepRow, TaskCounts, TaskId, TaskRow };
+
+export interface TaskList extends TaskPage {
+  /** The time of the server, because the clock of the browser may differ. */
+  readonly atMs: number;
+  /** Where this page begins. */
+  readonly after: string;
+  /** All that can have tasks. */
+  readonly entities: readonly string[];
+}
+
+export interface TaskDetails extends Timeline {
+  readonly atMs: number;
+}
+
+export interface TaskAnswer {
+  readonly outcome: string;
 }
 
 export interface FoundKey {

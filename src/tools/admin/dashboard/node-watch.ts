@@ -4,6 +4,7 @@ import type { Clock } from '../../../platform/clock.ts';
 import { delay } from '../../../platform/wait.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector, LinkRow, LogLine, Summary } from '../../inspect/index.ts';
+import type { TaskCounts } from '../../inspect/tasks.ts';
 import type { ErlangPast } from './erlang-past.ts';
 import type { PastNode } from './past.ts';
 
@@ -28,6 +29,9 @@ const LONGEST_READING_PAUSE_MS = 4_000;
  * The question about links comes even less often, because each node then measures its links to all others.
  */
 const LINK_PAUSE_MS_PER_NODE = 100;
+
+/** Counting tasks asks the storage. */
+const TASK_PAUSE_MS = 3_000;
 
 const NO_ANSWER = 'Its program hangs, or its machine or the network has failed.';
 
@@ -72,6 +76,7 @@ export class NodeWatch {
   past: PastNode | undefined;
   links: readonly Traffic[] = [];
   mailboxes: readonly ClusterProcess[] = [];
+  tasks: readonly TaskCounts[] = [];
   /** Why the latest question has no answer. */
   error: string | undefined;
 
@@ -86,6 +91,12 @@ export class NodeWatch {
     void this.#repeat(
       () => this.#ask(),
       () => Math.max(pauseMs(), nodeCount() * PAUSE_MS_PER_NODE, this.#readingPauseMs),
+    );
+    void this.#repeat(
+      async () => {
+        if (isSeen() && this.summary !== undefined && !inspector.isErlang(name)) await this.#countTasks();
+      },
+      () => (this.tasks.length === 0 ? pauseMs() : TASK_PAUSE_MS),
     );
   }
 
@@ -186,6 +197,14 @@ export class NodeWatch {
     const bytesPerSecond = Math.round(this.bytesPerSecond);
     const atMs = this.#clock.nowMs();
     this.#erlangPast.add({ atMs, runQueue, waiting, bytesPerSecond, processes, memoryBytes });
+  }
+
+  async #countTasks(): Promise<void> {
+    const { node, timeoutMs: timeout } = this.#inspector;
+    // Nodes with an older release do not know this question.
+    this.tasks = await node
+      .rpc<TaskCounts[]>(this.name, 'beamish', 'taskCounts', [], { timeout })
+      .catch(() => []);
   }
 
   #setLinks(links: readonly LinkRow[]): void {

@@ -3,7 +3,7 @@
 import { isUnnamed } from '../../../node-name.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import { sizeText } from '../../inspect/size-text.ts';
-import type { Absent, LinkState, NodeState, PoolState, Problem, Snapshot } from './messages.ts';
+import type { Absent, LinkState, NodeState, PoolState, Problem, Snapshot, TaskCounts } from './messages.ts';
 
 /** A mailbox is a problem from this length on, if it grows. */
 const LONG_MAILBOX = 100;
@@ -65,13 +65,15 @@ export function problemsOf({
   absent,
   growing,
   pools,
-}: Pick<Snapshot, 'nodes' | 'links' | 'absent' | 'pools'> & {
+  tasks = [],
+}: Pick<Snapshot, 'nodes' | 'links' | 'absent' | 'pools' | 'tasks'> & {
   readonly growing: readonly GrowingMailbox[];
 }): readonly Problem[] {
   return [
     ...shorten(nodes.flatMap((node) => nodeProblem(node) ?? [])),
     ...shorten(absent.map(absentProblem)),
     ...shorten([...growing].sort((a, b) => b.perSecond - a.perSecond).map(mailboxProblem)),
+    ...shorten(tasks.filter(({ stuck }) => stuck > 0).map(stuckProblem)),
     ...shorten(pools.filter(({ recentCrashes }) => recentCrashes >= MANY_CRASHES).map(crashProblem)),
     ...shorten(pools.filter(isQueueGrowing).map(queueProblem)),
     ...shorten(links.filter(({ unsentBytes }) => unsentBytes > UNSENT_BYTES).map(linkProblem)),
@@ -141,6 +143,14 @@ function mailboxProblem({ process, perSecond }: GrowingMailbox): Problem {
     title: `The mailbox of ${name ?? actor} grows`,
     text: `${count(mailbox)} messages wait on ${node}, ${count(Math.ceil(perSecond))} more each second. They arrive faster than it handles them.`,
     process: { node, pid },
+  };
+}
+
+function stuckProblem({ entity, stuck }: TaskCounts): Problem {
+  return {
+    title: stuck === 1 ? `A task of ${entity} is stuck` : `${count(stuck)} tasks of ${entity} are stuck`,
+    text: 'A stuck task waits for a retry, or for new code.',
+    isOfTasks: true,
   };
 }
 

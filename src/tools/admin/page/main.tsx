@@ -18,9 +18,10 @@ import { Processes } from './processes.tsx';
 import { Run } from './run.ts';
 import { RunHeader, RunOverview, useRun } from './run-overview.tsx';
 import { Search } from './search.tsx';
+import { Tasks } from './tasks.tsx';
 import { clockText, plural } from './text.ts';
 
-const VIEWS = ['Overview', 'Processes', 'Names', 'Groups', 'Entities', 'Pools', 'Calls'] as const;
+const VIEWS = ['Overview', 'Processes', 'Names', 'Groups', 'Entities', 'Tasks', 'Pools', 'Calls'] as const;
 type View = (typeof VIEWS)[number];
 /** These views also show what the search has found. */
 const LISTS: readonly View[] = ['Processes', 'Names', 'Groups'];
@@ -86,15 +87,17 @@ function App() {
             Beamish
           </h1>
           <nav class="tabs" aria-label="Views">
-            {VIEWS.filter((name) => run === undefined || !['Pools', 'Calls'].includes(name)).map((name) => (
-              <a
-                key={name}
-                href={`#${name.toLowerCase()}`}
-                aria-current={search === '' && name === view ? 'page' : undefined}
-              >
-                {name}
-              </a>
-            ))}
+            {VIEWS.filter((name) => run === undefined || !['Tasks', 'Pools', 'Calls'].includes(name)).map(
+              (name) => (
+                <a
+                  key={name}
+                  href={`#${name.toLowerCase()}`}
+                  aria-current={search === '' && name === view ? 'page' : undefined}
+                >
+                  {name}
+                </a>
+              ),
+            )}
           </nav>
           <Search text={text} change={find} />
           {run === undefined ? (
@@ -137,6 +140,7 @@ function App() {
           />
         )}
         {shows('Entities') && <Entities open={open} />}
+        {shows('Tasks') && <Tasks counts={snapshot?.tasks ?? []} canWrite={canWrite} open={open} />}
         {shows('Pools') && <Pools snapshot={snapshot} />}
         {shows('Calls') && <Methods find={find} />}
       </main>

@@ -233,6 +233,11 @@ export function Problems({ snapshot, open, ask, title = 'What is wrong now', fin
                 Show all checks
               </button>
             )}
+            {problem.isOfTasks && (
+              <button type="button" class="button" onClick={() => location.assign('#tasks')}>
+                Show the tasks
+              </button>
+            )}
             {problem.more !== undefined && (
               <button type="button" class="button" onClick={() => setWhole(true)}>
                 Show them

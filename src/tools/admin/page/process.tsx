@@ -1,9 +1,10 @@
 /** The panel with the details of one process. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { ProcessView, RestartAnswer } from '../dashboard/messages.ts';
 import { Call, type Change, Changes } from './changes.tsx';
-import { change, isRecorded, usePolled } from './data.ts';
+import { change, usePolled } from './data.ts';
 import { Followed } from './followed.tsx';
+import { Panel } from './panel.tsx';
 import { States } from './states.tsx';
 import { countText, LONG_MAILBOX, plural, sizeText } from './text.ts';
 import { Value } from './value.tsx';
@@ -27,9 +28,6 @@ interface PanelProps {
 }
 
 export function ProcessPanel({ id, open, canWrite }: PanelProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  // In the report of a simulation, the dialog is not modal, so that the timeline can still be used.
-  useEffect(() => (isRecorded() ? dialog.current?.show() : dialog.current?.showModal()), []);
   const { data, error } = usePolled<ProcessView>('process', { node: id.node, pid: id.pid });
   const process =
     data !== undefined &&
@@ -38,31 +36,20 @@ export function ProcessPanel({ id, open, canWrite }: PanelProps) {
       ? data
       : undefined;
   const place = [process?.pid ?? id.pid, process?.node ?? id.node];
-  const close = (): void => dialog.current?.close();
   return (
-    // biome-ignore lint/a11y/useKeyWithClickEvents: a click beside the dialog does the same as the key Escape
-    <dialog
-      ref={dialog}
-      aria-labelledby="process"
-      onClose={() => open(undefined)}
-      onClick={(event) => event.target === dialog.current && close()}
+    <Panel
+      id="process"
+      title={process?.name ?? process?.actor ?? id.pid}
+      subtitle={
+        process?.asleep === undefined ? place.filter((part) => part !== '').join(' on ') : 'no process'
+      }
+      error={error}
+      closed={() => open(undefined)}
     >
-      <header>
-        <div>
-          <h2 id="process">{process?.name ?? process?.actor ?? id.pid}</h2>
-          <p class="soft">
-            {process?.asleep === undefined ? place.filter((part) => part !== '').join(' on ') : 'no process'}
-          </p>
-        </div>
-        <button type="button" class="button" onClick={close}>
-          Close
-        </button>
-      </header>
-      {error !== undefined && <p class="error">{error}</p>}
       {process !== undefined && (
         <Details key={`${id.node} ${id.pid}`} id={id} process={process} open={open} canWrite={canWrite} />
       )}
-    </dialog>
+    </Panel>
   );
 }
 

@@ -1,0 +1,78 @@
+/** What the page can ask and change about tasks. As states, results and arguments never reach a log line. */
+import { checkBoolean, checkInteger, checkOneOf, checkText, show } from '../../../checks.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import { addressText, outcomeText } from '../../inspect/task-text.ts';
+import { type ClusterTasks, STATUSES, type TaskCommand, UNFINISHED } from '../../inspect/tasks.ts';
+import type { Action, Wish } from './actions.ts';
+import type { TaskAnswer, TaskCounts, TaskDetails, TaskList } from './messages.ts';
+
+const PAGE_KEYS = 50;
+const MAX_STEPS = 10_000;
+const VERBS = { retry: 'retries', cancel: 'cancels', end: 'ends' } as const;
+
+export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) {
+  return {
+    tasks: async (query: URLSearchParams): Promise<TaskList> => {
+      const [status, after] = [query.get('status'), query.get('after') ?? ''];
+      const cluster = await tasks();
+      const page = await cluster.list({
+        entity: query.get('entity') || undefined,
+        statuses: status ? [checkOneOf('status', status, STATUSES)] : UNFINISHED,
+        after: after || undefined,
+        limit: PAGE_KEYS,
+      });
+      return { ...page, after, entities: cluster.entities, atMs: clock.wallMs() };
+    },
+    task: async (query: URLSearchParams): Promise<TaskDetails> => {
+      const limit = checkInteger('limit', Number(query.get('limit')), 0, MAX_STEPS);
+      const [found] = await (await tasks()).timelines(query.get('key') ?? '', query.get('task') ?? '', limit);
+      return { ...found!, atMs: clock.wallMs() };
+    },
+  };
+}
+
+/** @param log - gets one line before each change */
+export function taskActions(
+  tasks: () => Promise<ClusterTasks>,
+  log: (line: string) => void,
+): Readonly<Record<string, Action>> {
+  const entityOf = ({ entity }: Wish): string =>
+    checkText('entity', entity as string, 'the name of an entity');
+  const send = async (wish: Wish, command: TaskCommand): Promise<TaskAnswer> => {
+    const id = {
+      entity: entityOf(wish),
+      key: wish.key === '' ? '' : checkText('key', wish.key as string, 'a key'),
+      task: checkText('task', wish.task as string, 'the name of a task'),
+    };
+    log(`${VERBS[command]} the task ${show(id.task)} of ${addressText(id)}`);
+    const result = await (await tasks()).command(id, command);
+    const outcome = `The task ${outcomeText(command, result)}.`;
+    if (!result.isApplied) throw new Error(outcome);
+    return { outcome };
+  };
+  return {
+    'retry-task': (wish) => send(wish, 'retry'),
+    'cancel-task': (wish) => send(wish, checkBoolean('force', wish.force as boolean) ? 'end' : 'cancel'),
+    'retry-tasks': async (wish) => {
+      const entity = entityOf(wish);
+      log(`retries all stuck tasks of ${entity}`);
+      return await (await tasks()).retryStuck(entity, undefined);
+    },
+  };
+}
+
+/** Adds up what the nodes have counted, and leaves out entities without tasks. */
+export function sumTasks(counts: readonly TaskCounts[]): TaskCounts[] {
+  const sums = new Map<string, TaskCounts>();
+  for (const one of counts) {
+    const { running = 0, waiting = 0, stuck = 0 } = sums.get(one.entity) ?? {};
+    if (one.running + one.waiting + one.stuck === 0) continue;
+    sums.set(one.entity, {
+      entity: one.entity,
+      running: running + one.running,
+      waiting: waiting + one.waiting,
+      stuck: stuck + one.stuck,
+    });
+  }
+  return [...sums.values()].sort((one, other) => (one.entity < other.entity ? -1 : 1));
+}

@@ -1,0 +1,216 @@
+/** The view with the tasks of all entities. */
+import { useState } from 'preact/hooks';
+import { addressText, nextText, statusText } from '../../inspect/task-text.ts';
+import type { RetryReport, TaskCounts, TaskList, TaskRow } from '../dashboard/messages.ts';
+import { type Change, Changes } from './changes.tsx';
+import { change, usePolled } from './data.ts';
+import type { OpenProcess } from './process.tsx';
+import { TaskPanel } from './task.tsx';
+import { countText, plural } from './text.ts';
+
+const STATUSES = {
+  '': 'Not ended, stuck first',
+  stuck: 'Stuck',
+  running: 'Running',
+  waiting: 'Waiting',
+  failed: 'Failed',
+} as const;
+const COUNTED = ['stuck', 'running', 'waiting'] as const;
+
+interface Filter {
+  readonly entity: string;
+  readonly status: string;
+  /** Where each page so far begins. The last one is shown. */
+  readonly pages: readonly string[];
+}
+
+interface Props {
+  readonly counts: readonly TaskCounts[];
+  readonly canWrite: boolean;
+  readonly open: OpenProcess;
+}
+
+export function Tasks({ counts, canWrite, open }: Props) {
+  const [{ entity, status, pages }, setFilter] = useState<Filter>({ entity: '', status: '', pages: [''] });
+  const filter = (entity: string, status: string): void => setFilter({ entity, status, pages: [''] });
+  const turn = (pages: readonly string[]): void => setFilter({ entity, status, pages });
+  const [chosen, choose] = useState<TaskRow | undefined>();
+  const { data, error } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
+  if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
+  if (data.entities.length === 0)
+    return (
+      <p class="card empty">
+        No entity of this cluster can have tasks. Give one the option state, and define a task with
+        self.task().
+      </p>
+    );
+  const { next, tasks, failed } = data;
+  return (
+    <>
+      {counts.length > 0 && <Counts counts={counts} filter={filter} />}
+      <section class="card" aria-label="Tasks">
+        <div class="tools">
+          <label>
+            Entity
+            <select value={entity} onChange={(event) => filter(event.currentTarget.value, status)}>
+              <option value="">All entities</option>
+              {data.entities.map((name) => (
+                <option key={name} value={name}>
+                  {name}
+                </option>
+              ))}
+            </select>
+          </label>
+          <label>
+            Status
+            <select value={status} onChange={(event) => filter(entity, event.currentTarget.value)}>
+              {Object.entries(STATUSES).map(([value, text]) => (
+                <option key={value} value={value}>
+                  {text}
+                </option>
+              ))}
+            </select>
+          </label>
+          {canWrite && entity !== '' && ['', 'stuck'].includes(status) && (
+            <Changes key={entity} changes={[retryAll(entity)]} />
+          )}
+        </div>
+        {error !== undefined && <p class="error">{error}</p>}
+        {failed.map((one) => (
+          <p key={one.entity} class="error">
+            Cannot list the tasks of {one.entity}: {one.error}
+          </p>
+        ))}
+        {tasks.length > 0 && <Rows list={data} choose={choose} />}
+        {tasks.length + failed.length === 0 && <p class="empty">No such tasks.</p>}
+        {(pages.length > 1 || next !== undefined) && (
+          <nav class="pages" aria-label="Pages">
+            <button
+              type="button"
+              class="button"
+              disabled={pages.length === 1}
+              onClick={() => turn(pages.slice(0, -1))}
+            >
+              Previous
+            </button>
+            <span class="soft">Page {countText(pages.length)}</span>
+            <button
+              type="button"
+              class="button"
+              // Until the answer arrives, `next` is that of the page before.
+              disabled={next === undefined || data.after !== pages.at(-1)}
+              onClick={() => turn([...pages, next!])}
+            >
+              Next
+            </button>
+          </nav>
+        )}
+      </section>
+      {chosen !== undefined && (
+        <TaskPanel id={chosen} close={() => choose(undefined)} open={open} canWrite={canWrite} />
+      )}
+    </>
+  );
+}
+
+const retryAll = (entity: string): Change => ({
+  label: 'Retry all stuck',
+  warning: `Each stuck task of ${entity} goes on, also those on other pages. The steps that have failed run again.`,
+  run: async () => {
+    const { retried, failed } = await change<RetryReport>('retry-tasks', { entity });
+    const text = `Retried ${plural(retried, 'task')}.`;
+    if (failed.length === 0) return text;
+    throw new Error(
+      `${text} ${plural(failed.length, 'retry', 'retries')} failed. The first: ${failed[0]!.error}`,
+    );
+  },
+});
+
+function Counts(props: {
+  readonly counts: readonly TaskCounts[];
+  readonly filter: (entity: string, status: string) => void;
+}) {
+  const { counts, filter } = props;
+  return (
+    <section class="card scroll">
+      <table aria-label="Numbers of tasks">
+        <thead>
+          <tr>
+            <th>Entity</th>
+            {COUNTED.map((status) => (
+              <th key={status} class="number">
+                {STATUSES[status]}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {counts.map((one) => (
+            <tr key={one.entity}>
+              <td>
+                <button type="button" class="link" onClick={() => filter(one.entity, '')}>
+                  {one.entity}
+                </button>
+              </td>
+              {COUNTED.map((status) => (
+                <td key={status} class={`number ${status === 'stuck' && one.stuck > 0 ? 'bad' : ''}`}>
+                  {countText(one[status])}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
+function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row: TaskRow) => void }) {
+  return (
+    <div class="scroll">
+      <table class="tasks" aria-label="Tasks">
+        <thead>
+          <tr>
+            <th>Key</th>
+            <th class="wide">Task</th>
+            <th>Status</th>
+            <th class="wide">Step</th>
+            <th class="number wider">Failed attempts</th>
+            <th class="wider">Next</th>
+            <th class="wide">Last error</th>
+          </tr>
+        </thead>
+        <tbody>
+          {list.tasks.map((row) => (
+            <tr key={JSON.stringify([row.entity, row.key, row.task])}>
+              <td>
+                <button type="button" class="link" onClick={() => choose(row)}>
+                  {addressText(row)}
+                </button>
+                <p class="narrow clipped">
+                  {row.task}
+                  {row.step !== undefined && ` at ${row.step}`}
+                  {row.error !== undefined && `: ${row.error}`}
+                </p>
+              </td>
+              <td class="wide">
+                <p class="one-line">{row.task}</p>
+              </td>
+              <td class={row.status === 'stuck' ? 'bad' : row.error === undefined ? '' : 'warn'}>
+                {statusText(row)}
+              </td>
+              <td class="wide">
+                <p class="one-line">{row.step}</p>
+              </td>
+              <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
+              <td class="wider">{nextText(row, list.atMs)}</td>
+              <td class="wide">
+                <p class="clipped">{row.error}</p>
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}

@@ -1,0 +1,201 @@
+/** `beamish tasks`: reads its command line. `../inspect/tasks.ts` asks the cluster. */
+import { Inspector } from '../inspect/index.ts';
+import { addressText, hasEnded, outcomeText } from '../inspect/task-text.ts';
+import { ClusterTasks, cursorOf, type ListedStatus, STATUSES, UNFINISHED } from '../inspect/tasks.ts';
+import { CLIENT_FLAGS, withClient } from './client.ts';
+import type { Command, Flag, Input, Io } from './command.ts';
+import { messageOf, UsageError } from './errors.ts';
+import { localNode } from './identify.ts';
+import { print, printable } from './output.ts';
+import { listLines, retryLines, timelineLines } from './tasks-view.ts';
+
+const DEFAULT_LIMIT = 50;
+const LIMIT_RANGE = { min: 1, max: 100_000 } as const;
+const PROGRESS_MS = 1_000;
+/** A key may contain an @ too, but it has a / before it. */
+const NODE_NAME = /^[^@/]+@/;
+
+const OWN_FLAGS = {
+  status: {
+    type: 'string',
+    value: 'S',
+    multiple: true,
+    help: 'list: only stuck, running, waiting or failed tasks; may be repeated (default: all but failed)',
+  },
+  limit: {
+    type: 'string',
+    value: 'N',
+    help: `list: at most this many keys; show: this many of the latest steps (default: ${DEFAULT_LIMIT})`,
+  },
+  after: { type: 'string', value: 'PLACE', help: 'list: go on where the previous page has ended' },
+  all: { type: 'boolean', help: 'retry: all stuck tasks of an ENTITY' },
+  force: { type: 'boolean', short: 'f', help: 'cancel: end the run at once, so that it cannot compensate' },
+} as const satisfies Record<string, Flag>;
+
+interface Context {
+  readonly input: Input;
+  readonly io: Io;
+  readonly cluster: ClusterTasks;
+  /** The arguments after the node. */
+  readonly args: readonly string[];
+}
+
+interface Action {
+  readonly synopsis: string;
+  readonly summary: string;
+  /** The fewest and the most arguments after the node. */
+  readonly count: readonly [number, number];
+  readonly flags: readonly (keyof typeof OWN_FLAGS)[];
+  run(context: Context): Promise<void>;
+}
+
+const ONE_TASK = { synopsis: '[NODE] ENTITY/KEY [TASK]', count: [1, 2] } as const;
+
+const ACTIONS: Readonly<Record<string, Action>> = {
+  list: {
+    synopsis: '[NODE] [ENTITY]',
+    summary: 'lists tasks, the stuck ones first',
+    count: [0, 1],
+    flags: ['status', 'limit', 'after'],
+    run: list,
+  },
+  show: { ...ONE_TASK, summary: 'prints the steps, with their results', flags: ['limit'], run: show },
+  retry: {
+    ...ONE_TASK,
+    summary: 'continues a stuck task, or starts the next attempt of a step now',
+    flags: ['all'],
+    run: (context) => (context.input.on('all') ? retryAll(context) : change(context, 'retry')),
+  },
+  cancel: {
+    ...ONE_TASK,
+    summary: 'cancels the task. Its body goes on, so it can compensate',
+    flags: ['force'],
+    run: (context) => change(context, context.input.on('force') ? 'end' : 'cancel'),
+  },
+};
+
+export const tasks: Command = {
+  name: 'tasks',
+  summary: 'Lists the tasks of entities, shows their steps, and retries or cancels them.',
+  synopsis: '[ACTION] [NODE] […]',
+  words: Object.keys(ACTIONS),
+  minArguments: 0,
+  maxArguments: 4,
+  flags: { ...OWN_FLAGS, ...CLIENT_FLAGS },
+  notes: [
+    ...Object.entries(ACTIONS).map(
+      ([name, { synopsis, summary }]) => `  ${`${name} ${synopsis}`.padEnd(33)}${summary}`,
+    ),
+    '',
+    'Without ACTION, the command lists, or shows an ENTITY/KEY. Both read the storage, and start no key.',
+    'NODE may be any Beamish node of the cluster. The key of a singleton is its name.',
+    'TASK may be left out if the key has only one task that has not ended.',
+    'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
+  ],
+  async run(input, io) {
+    const args = [...input.positionals];
+    const given = Object.hasOwn(ACTIONS, args[0] ?? '') ? args.shift() : undefined;
+    const named = NODE_NAME.test(args[0] ?? '') ? args.shift() : undefined;
+    const action = checked(given ?? (args[0]?.includes('/') ? 'show' : 'list'), args, input);
+    const peer = named ?? (await localNode(input));
+    await withClient(input, peer, async ({ node, timeoutMs }) => {
+      const inspector = new Inspector(node, timeoutMs);
+      await inspector.summary(peer);
+      if (inspector.isErlang(peer))
+        throw new Error(`${peer} is an Erlang node, which has no tasks. Give the name of a Beamish node`);
+      const cluster = await ClusterTasks.at(inspector, peer);
+      for (const silent of cluster.silent) io.err(`beamish: ${silent.node}: ${silent.error}`);
+      await action.run({ input, io, cluster, args });
+    });
+  },
+};
+
+function checked(name: string, args: readonly string[], input: Input): Action {
+  const action = ACTIONS[name]!;
+  const [fewest, most] = action.count;
+  const hasKey = args[0]?.includes('/');
+  if (args.length < fewest || args.length > most || (name === 'list' && hasKey))
+    throw new UsageError(
+      `tasks: usage: beamish tasks ${name} ${action.synopsis} [flags]; the actions are ${Object.keys(ACTIONS).join(', ')}`,
+    );
+  for (const flag of Object.keys(OWN_FLAGS) as (keyof typeof OWN_FLAGS)[])
+    if (
+      (input.on(flag) || input.text(flag) !== undefined || input.texts(flag).length > 0) &&
+      !action.flags.includes(flag)
+    )
+      throw new UsageError(`tasks: ${name} has no flag --${flag}`);
+  if (input.on('all') && hasKey)
+    throw new UsageError('tasks: --all needs an ENTITY without a KEY: beamish tasks retry order --all');
+  limitOf(input);
+  statusesOf(input);
+  afterOf(input);
+  return action;
+}
+
+const limitOf = (input: Input): number => input.integer('limit', LIMIT_RANGE) ?? DEFAULT_LIMIT;
+
+function statusesOf(input: Input): readonly ListedStatus[] {
+  const given = input.texts('status').flatMap((text) => text.split(','));
+  const wrong = given.find((text) => !STATUSES.includes(text as ListedStatus));
+  if (wrong !== undefined)
+    throw new UsageError(`tasks: --status needs one of ${STATUSES.join(', ')}, got ${JSON.stringify(wrong)}`);
+  return given.length === 0 ? UNFINISHED : STATUSES.filter((status) => given.includes(status));
+}
+
+function afterOf(input: Input): string | undefined {
+  const after = input.text('after');
+  try {
+    if (after !== undefined) cursorOf(after);
+    return after;
+  } catch (error) {
+    throw new UsageError(`tasks: --${messageOf(error)}`);
+  }
+}
+
+async function list({ input, io, cluster, args: [entity] }: Context): Promise<void> {
+  const statuses = statusesOf(input);
+  const page = await cluster.list({ entity, statuses, after: afterOf(input), limit: limitOf(input) });
+  print(input, io, page, () => listLines(io, page, statuses));
+  if (page.failed.length === 0) return;
+  const lines = page.failed.map(({ entity, error }) => `cannot list the tasks of ${entity}: ${error}`);
+  const isLate = page.failed.some(({ error }) => error.includes('has not answered'));
+  throw new Error(`${lines.join('; ')}${isLate ? '. To wait longer, add --timeout' : ''}`);
+}
+
+async function show({ input, io, cluster, args: [address = '', task] }: Context): Promise<void> {
+  const timelines = await cluster.timelines(address, task, limitOf(input));
+  print(input, io, timelines, () => timelines.flatMap((one) => ['', ...timelineLines(io, one)]).slice(1));
+}
+
+async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Promise<void> {
+  const { input, io, cluster, args } = context;
+  const [address = '', name] = args;
+  if (command === 'retry' && cluster.hasKeys(address))
+    throw new UsageError(
+      `tasks: to retry all stuck tasks of ${address}, add --all. Or name a key: ${address}/42`,
+    );
+  const all = await cluster.timelines(address, name, 0);
+  const unfinished = all.filter((one) => !hasEnded(one));
+  if (unfinished.length > 1)
+    throw new UsageError(
+      `tasks: ${address} has several tasks. Name one of them: ${unfinished.map(({ task }) => task).join(', ')}`,
+    );
+  const { entity, key, task } = unfinished[0] ?? all[0]!;
+  const result = await cluster.command({ entity, key, task }, command);
+  const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(command, result)}`;
+  const mayForce = command === 'cancel' && unfinished.length > 0 && !hasEnded(result);
+  if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
+  print(input, io, { entity, key, task, status: result.status }, () => [line]);
+}
+
+async function retryAll({ input, io, cluster, args: [entity = '', task] }: Context): Promise<void> {
+  let shownMs = performance.now();
+  const report = await cluster.retryStuck(entity, task, ({ retried, failed }) => {
+    if (performance.now() - shownMs < PROGRESS_MS) return;
+    shownMs = performance.now();
+    io.err(`${retried} retried, ${failed.length} failed`);
+  });
+  print(input, io, report, retryLines);
+  if (report.failed.length > 0)
+    throw new Error(`${report.failed.length} of the retries failed. Run it again`);
+}

@@ -1,0 +1,45 @@
+/** The words for tasks that the command line and the page of the dashboard share. */
+import type { CommandResult, StepRow, TaskCommand, TaskRow } from '../../entity/interface/task-view.ts';
+
+const UNITS = [
+  [86_400_000, 'd'],
+  [3_600_000, 'h'],
+  [60_000, 'min'],
+  [1_000, 's'],
+] as const;
+
+export const addressText = ({ entity, key }: Pick<TaskRow, 'entity' | 'key'>): string =>
+  key === '' ? entity : `${entity}/${key}`;
+
+export const hasEnded = ({ status }: Pick<CommandResult, 'status'>): boolean =>
+  status === 'done' || status === 'failed';
+
+export const statusText = (row: TaskRow): string =>
+  row.isCancelled && !hasEnded(row) ? `${row.status}, cancelled` : row.status;
+
+export function durationText(ms: number): string {
+  const [unitMs, unit] = UNITS.find(([unitMs]) => ms >= unitMs) ?? [1, 'ms'];
+  return `${Number((Math.max(0, ms) / unitMs).toFixed(ms < 10 * unitMs ? 1 : 0))} ${unit}`;
+}
+
+/** Says what happens next by itself, such as `attempt in 12 s`. Empty if nothing does. */
+export function nextText({ kind, dueAt }: Pick<TaskRow, 'kind' | 'dueAt'>, nowMs: number): string {
+  if (dueAt === undefined || !Number.isFinite(dueAt)) return '';
+  const what = kind === 'step' ? 'attempt' : kind === 'sleep' ? 'wake-up' : 'timeout';
+  const ms = dueAt - nowMs;
+  return ms >= 0 ? `${what} in ${durationText(ms)}` : `${what} due ${durationText(-ms)} ago`;
+}
+
+/** How long a step has taken. Empty for an update, and for a step that has not ended. */
+export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string =>
+  endedAt === undefined || kind === 'update' || status === 'skipped' ? '' : durationText(endedAt - startedAt);
+
+/** Says what a command has done, or why it has done nothing. The subject is the task. */
+export function outcomeText(command: TaskCommand, { isApplied, status }: CommandResult): string {
+  if (isApplied) return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its status is ${status}`;
+  if (status === 'idle') return 'was never started';
+  if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;
+  return command === 'retry'
+    ? `is ${status}, and has no failed step to retry`
+    : `was cancelled already, and is ${status}`;
+}

@@ -1,0 +1,280 @@
+/**
+ * Finds, retries and cancels the tasks of a cluster, for `beamish tasks` and the dashboard.
+ *
+ * Any Beamish node says who hosts an entity and who owns a key, also a node of an older release. Any host
+ * reads the tasks of all keys from the storage. Only the owner of a key changes one.
+ */
+import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from '../../entity/interface/entity-view.ts';
+import type {
+  CommandResult,
+  ListedStatus,
+  StepRow,
+  TaskCommand,
+  TaskCounts,
+  TaskRow,
+  Timeline,
+} from '../../entity/interface/task-view.ts';
+import { CallTimeoutError, messageOf, OptionsError } from '../../errors.ts';
+import { addressOf } from '../../process/index.ts';
+import { type Inspector, isUndefined } from './index.ts';
+import { addressText } from './task-text.ts';
+
+export type { ListedStatus, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
+
+export const STATUSES: readonly ListedStatus[] = ['stuck', 'running', 'waiting', 'failed'];
+export const UNFINISHED: readonly ListedStatus[] = ['stuck', 'running', 'waiting'];
+
+/** The most keys in one answer of a host. */
+const PAGE_KEYS = 1_000;
+/** `retryStuck` has this many commands on their way. */
+const PARALLEL = 16;
+/** How often a command looks for the owner of a key that moves. */
+const SEARCHES = 3;
+
+export interface TaskQuery {
+  /** Undefined: all entities. */
+  readonly entity: string | undefined;
+  readonly statuses: readonly ListedStatus[];
+  /** `next` of the previous page. */
+  readonly after: string | undefined;
+  /** Counts keys, so that the tasks of a key with the same status are on one page. */
+  readonly limit: number;
+}
+
+export interface TaskPage {
+  /** The stuck ones come first. */
+  readonly tasks: readonly TaskRow[];
+  /** Undefined on the last page. */
+  readonly next: string | undefined;
+  /** Entities that cannot be read. */
+  readonly failed: readonly { readonly entity: string; readonly error: string }[];
+}
+
+export interface TaskId {
+  readonly entity: string;
+  readonly key: string;
+  readonly task: string;
+}
+
+export interface RetryReport {
+  readonly retried: number;
+  /** Tasks that had ended, or had gone on by themselves. */
+  readonly unchanged: number;
+  readonly failed: readonly (TaskId & { readonly error: string })[];
+}
+
+/** A place in the list, which has the stuck tasks of all entities and then the others. */
+interface Cursor {
+  readonly part: 'stuck' | 'other';
+  readonly entity: string;
+  readonly key: string;
+}
+
+interface Hosts {
+  readonly isSingleton: boolean;
+  /** Those on which the entity has the option `state`. */
+  readonly nodes: string[];
+}
+
+/** An object serves one command or request, because it asks only once who hosts what. */
+export class ClusterTasks {
+  readonly #inspector: Inspector;
+  readonly #peer: string;
+  readonly #hosts = new Map<string, Hosts>();
+  /** Nodes that have not said what they host. */
+  readonly silent: readonly { readonly node: string; readonly error: string }[];
+
+  /** @param peer - a Beamish node of the cluster */
+  static async at(inspector: Inspector, peer: string): Promise<ClusterTasks> {
+    const { node, timeoutMs: timeout } = inspector;
+    const answers = await node.rpc<NodeAnswer<EntitiesSnapshot>[]>(peer, 'beamish', 'entities', [], {
+      timeout,
+    });
+    return new ClusterTasks(inspector, peer, answers);
+  }
+
+  private constructor(inspector: Inspector, peer: string, answers: readonly NodeAnswer<EntitiesSnapshot>[]) {
+    this.#inspector = inspector;
+    this.#peer = peer;
+    this.silent = answers.flatMap(({ node, error }) => (error === undefined ? [] : { node, error }));
+    for (const { node, answer } of answers)
+      for (const [entity, { isSingleton, hasState }] of Object.entries(answer?.hosted ?? {})) {
+        const { nodes = [] } = this.#hosts.get(entity) ?? {};
+        if (hasState) nodes[node === peer ? 'unshift' : 'push'](node);
+        this.#hosts.set(entity, { isSingleton, nodes });
+      }
+  }
+
+  /** The entities that can have tasks. */
+  get entities(): string[] {
+    return [...this.#hosts].flatMap(([entity, { nodes }]) => (nodes.length > 0 ? entity : [])).sort();
+  }
+
+  /** Whether the text names an entity that is no singleton. */
+  hasKeys(entity: string): boolean {
+    return this.#hosts.get(entity)?.isSingleton === false;
+  }
+
+  #hostsOf(entity: string): Hosts {
+    const hosts = this.#hosts.get(entity);
+    if (hosts !== undefined && hosts.nodes.length > 0) return hosts;
+    const why =
+      hosts === undefined
+        ? `no connected node has ${entity} in its option entities`
+        : `${entity} has no tasks, because it has the option state on none of its hosts`;
+    throw new Error(`${why}; entities that can have tasks: ${this.entities.join(', ') || 'none'}`);
+  }
+
+  async list({ entity, statuses, after, limit }: TaskQuery): Promise<TaskPage> {
+    if (entity !== undefined) this.#hostsOf(entity);
+    const from = after === undefined ? undefined : cursorOf(after);
+    const found: (Cursor & { readonly rows: readonly TaskRow[] })[] = [];
+    const failed = new Map<string, string>();
+    for (const part of from?.part === 'other' ? (['other'] as const) : (['stuck', 'other'] as const)) {
+      const wanted = statuses.filter((status) => (status === 'stuck') === (part === 'stuck'));
+      const start = from?.part === part ? from : undefined;
+      for (const name of entity === undefined ? this.entities : [entity]) {
+        if (wanted.length === 0 || found.length > limit || failed.has(name)) continue;
+        if (start !== undefined && name < start.entity) continue;
+        const last = name === start?.entity ? start.key : undefined;
+        try {
+          for await (const page of this.#pages(name, wanted, last, limit + 1 - found.length))
+            for (const rows of page) found.push({ part, entity: name, key: rows[0]!.key, rows });
+        } catch (error) {
+          failed.set(name, messageOf(error));
+        }
+      }
+    }
+    return {
+      tasks: found.slice(0, limit).flatMap(({ rows }) => rows),
+      next: found.length > limit ? cursorText(found[limit - 1]!) : undefined,
+      failed: Array.from(failed, ([entity, error]) => ({ entity, error })),
+    };
+  }
+
+  /** Each page has one list of tasks for each key. */
+  async *#pages(entity: string, statuses: readonly ListedStatus[], first: string | undefined, most: number) {
+    // Nothing comes after the only key of a singleton.
+    for (let [after, left] = [first, most]; left > 0 && after !== ''; left -= PAGE_KEYS) {
+      const limit = Math.min(left, PAGE_KEYS);
+      const args = [statuses, limit, ...(after === undefined ? [] : [after])];
+      const page = await this.#read<TaskRow[][]>(entity, 'tasks', args);
+      yield page;
+      if (page.length < limit) return;
+      after = page.at(-1)![0]!.key;
+    }
+  }
+
+  /**
+   * Returns the tasks of a key with their latest `limit` steps.
+   * @param address - `order/42`, or the name of a singleton
+   * @param task - undefined for all
+   * @throws Error if there is none
+   */
+  async timelines(address: string, task: string | undefined, limit: number): Promise<Timeline[]> {
+    const { entity, key } = addressOf(address);
+    const { isSingleton } = this.#hostsOf(entity);
+    if (isSingleton && key !== '') throw new Error(`${entity} is a singleton, so leave out /${key}`);
+    if (!isSingleton && key === '') throw new Error(`${entity} has keys. Name one, such as ${entity}/42`);
+    const all = await this.#read<Timeline[]>(entity, 'taskTimelines', [key, limit]);
+    const found = all.filter((one) => task === undefined || one.task === task);
+    if (found.length > 0) return found;
+    throw new Error(
+      all.length === 0
+        ? `${address} has no tasks`
+        : `${address} has no task ${task}; its tasks: ${all.map((one) => one.task).join(', ')}`,
+    );
+  }
+
+  /** Resolves when the change is durable. */
+  async command({ entity, key, task }: TaskId, command: TaskCommand): Promise<CommandResult> {
+    const { nodes } = this.#hostsOf(entity);
+    const cannot = (why: string): Error =>
+      new Error(`${addressText({ entity, key })} was not changed: ${why}`);
+    for (let search = 0; search < SEARCHES; search += 1) {
+      const { node, unavailable } = await this.#ask<EntityPlace>(this.#peer, 'locate', [entity, key]);
+      if (node === undefined || unavailable !== undefined) throw cannot(`${unavailable}`);
+      if (!nodes.includes(node)) throw cannot(`its owner ${node} runs older code without tasks. Update it`);
+      const args = [entity, key, task, command];
+      const result = await this.#ask<CommandResult | undefined>(node, 'commandTask', args).catch((cause) => {
+        const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
+        throw new Error(text, { cause });
+      });
+      if (result !== undefined) return result;
+    }
+    throw cannot('it moves to another node. Try again');
+  }
+
+  /**
+   * Retries each stuck task once, also if it is stuck again at once. One that fails does not stop the others.
+   * @param task - undefined for all
+   */
+  async retryStuck(
+    entity: string,
+    task: string | undefined,
+    onProgress: (report: RetryReport) => void = () => {},
+  ): Promise<RetryReport> {
+    const report = { retried: 0, unchanged: 0, failed: [] as RetryReport['failed'][number][] };
+    for await (const page of this.#pages(entity, ['stuck'], undefined, Number.POSITIVE_INFINITY)) {
+      const queue = page.flat().filter((row) => task === undefined || row.task === task);
+      const work = async (): Promise<void> => {
+        for (let row = queue.shift(); row !== undefined; row = queue.shift()) {
+          const id = { entity, key: row.key, task: row.task };
+          await this.command(id, 'retry').then(
+            ({ isApplied }) => (report[isApplied ? 'retried' : 'unchanged'] += 1),
+            (error) => report.failed.push({ ...id, error: messageOf(error) }),
+          );
+          onProgress(report);
+        }
+      };
+      await Promise.all(Array.from({ length: PARALLEL }, work));
+    }
+    return report;
+  }
+
+  /** Asks one host after the other. A slow storage is not asked twice. */
+  async #read<T>(entity: string, fn: string, args: readonly unknown[]): Promise<T> {
+    let failure: unknown;
+    for (const node of this.#hostsOf(entity).nodes) {
+      try {
+        return await this.#ask<T>(node, fn, [entity, ...args]);
+      } catch (error) {
+        failure ??= error;
+        if ((error as Error).cause instanceof CallTimeoutError) break;
+      }
+    }
+    throw failure;
+  }
+
+  async #ask<T>(peer: string, fn: string, args: readonly unknown[]): Promise<T> {
+    const { node, timeoutMs } = this.#inspector;
+    try {
+      return await node.rpc<T>(peer, 'beamish', fn, args, { timeout: timeoutMs });
+    } catch (cause) {
+      if (isUndefined(cause)) throw new Error(`${peer} runs a version of Beamish without tasks. Update it`);
+      if (!(cause instanceof CallTimeoutError)) throw cause;
+      throw new Error(`${peer} has not answered within ${timeoutMs} ms`, { cause });
+    }
+  }
+}
+
+/** The text needs no quotes in a shell. */
+function cursorText({ part, entity, key }: Cursor): string {
+  const escaped = (text: string): string =>
+    encodeURIComponent(text).replace(/[!'()*~]/g, (sign) => `%${sign.charCodeAt(0).toString(16)}`);
+  return `${part}:${escaped(entity)}/${escaped(key)}`;
+}
+
+/** @throws OptionsError */
+export function cursorOf(text: string): Cursor {
+  const [, part, entity = '', key = ''] = /^(stuck|other):([^/]+)\/(.*)$/s.exec(text) ?? [];
+  try {
+    if (part === 'stuck' || part === 'other')
+      return { part, entity: decodeURIComponent(entity), key: decodeURIComponent(key) };
+  } catch {}
+  const got = JSON.stringify(text);
+  throw new OptionsError(
+    'after',
+    `after needs the value from the previous page, such as stuck:order/42, got ${got}`,
+  );
+}
