@@ -42,6 +42,7 @@ export {
   type EntityOptions,
   entity,
   entityAt,
+  type KeyQuery,
   type Singleton,
   type StateOptions,
   singleton,
@@ -51,6 +52,7 @@ export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/interfac
 export type { Presence } from './entity/interface/presence.ts';
 export type { EntitySelf } from './entity/interface/self.ts';
 export type { StateSelf } from './entity/interface/state-self.ts';
+export type { AddedOptions, RetryOptions, StepContext, Task, TaskContext } from './entity/interface/task.ts';
 export type { EntityMove } from './entity/placement/moves.ts';
 export {
   type CopyOptions,
@@ -88,6 +90,7 @@ export {
   NotSpawnableError,
   OptionsError,
   ReplyError,
+  TaskCancelledError,
 } from './errors.ts';
 export type { FeedPosition, FeedProgress } from './inbox.ts';
 export type { ConnectOptions, NodeSnapshot, NodesKind } from './node.ts';

@@ -458,6 +458,7 @@ export class Runtime {
     return new Entities({
       system: this.processes,
       definitions: entities,
+      storage: this.options.storage,
       weight: entityWeight,
       frameBytes: this.options.limits.frameBytes,
       peers: () =>

@@ -111,12 +111,16 @@ const envelope = fields({
   version: number,
   alarms: recordOf(alarmMs),
   moreAlarms: optional(listOf(positions(string, alarmMs))),
+  schedules: optional(listOf(positions(string, string, string))),
   lists: optional(
     fields({
       feeds: listOf(fields({ name: string, first: number })),
       events: listOf(positions(number, number)),
       receipts: listOf(fields({ id: string, untilMs: number })),
       receiptsUntilMs: number,
+      tasks: optional(
+        listOf(fields({ name: string, run: string, status: string, steps: listOf(fields({})) })),
+      ),
     }),
   ),
 });
@@ -177,6 +181,10 @@ const METHODS = {
         failingAlarms,
       }),
     ),
+  ),
+  peek: method(
+    [string, string, boolean],
+    optional(fields({ envelope: optional(envelope), failure: optional(string) })),
   ),
   keysHere: method(
     [string, string, number, optional(string)],

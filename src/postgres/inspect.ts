@@ -1,5 +1,5 @@
 /** Reads states without changing a token or creating the schema, and deletes rows that cannot be read. */
-import type { Inspection, KeyQuery } from '../entity/storage/reader.ts';
+import type { Inspection, KeyFilter } from '../entity/storage/reader.ts';
 import { OptionsError } from '../errors.ts';
 import { fullKeyOf, idOf, type KeyColumns, toText } from './columns.ts';
 import type { Database } from './database.ts';
@@ -19,7 +19,7 @@ export function inspectionIn(database: Database, states: States): Inspection {
       throw new OptionsError('storage', `there is no ${database.place}. Check the URL and the schema`);
   };
 
-  const keys = async ({ entity, withAbsent }: KeyQuery): Promise<string[]> => {
+  const keys = async ({ entity, withAbsent }: KeyFilter): Promise<string[]> => {
     await checkSchema();
     const pages = ['states', ...(withAbsent ? ['absent'] : [])].map(
       (table) => `(SELECT id, entity, key FROM ${schema}.${table}

@@ -12,7 +12,10 @@ import {
   wakeMsOf,
 } from '../key/envelope.ts';
 import type { Life, StateOwner } from '../key/key-state.ts';
+import { fieldsOf } from '../search/fields.ts';
+import { type Peeks, peeksOf } from '../search/peeks.ts';
 import type { AppendingStorage, FindReceipt } from '../storage/appended.ts';
+import { indexOf } from '../storage/reader.ts';
 import type { Gate } from './gate.ts';
 
 export interface Written {
@@ -32,6 +35,7 @@ export class Writer {
   readonly #storage: AppendingStorage;
   readonly #gate: Gate;
   readonly #source: Written;
+  readonly #peeks: Peeks | undefined;
   #token: unknown;
   #isWriting = false;
 
@@ -41,17 +45,21 @@ export class Writer {
     this.#storage = owner.storage!;
     this.#gate = gate;
     this.#source = source;
+    this.#peeks = peeksOf(owner);
   }
 
   /** Each call makes the earlier token invalid. */
   async open(isWhole: boolean): Promise<Envelope | undefined> {
-    const { fullKey } = this.#life;
+    const { key, fullKey, process } = this.#life;
+    const peek = this.#peeks?.ended(key);
+    if (peek !== undefined) await peek;
     const toAppend = !isWhole && this.#owner.appends;
     const opened = await (toAppend ? this.#storage.open(fullKey, true) : this.#storage.open(fullKey));
     this.#token = opened.token;
     this.findReceipt = toAppend ? opened.findReceipt : undefined;
     const stored = open(opened.state);
     this.isStored = stored !== undefined;
+    this.#peeks?.opened(process, stored, this.#owner.definition.options.version ?? 1);
     return stored;
   }
 
@@ -67,14 +75,20 @@ export class Writer {
   async remove(): Promise<void> {
     await this.#storage.remove(this.#life.fullKey, this.#token);
     this.isStored = false;
+    this.#peeks?.written(this.#life.process, undefined);
   }
 
   #save(envelope: Envelope, appends: boolean): Promise<void> {
     const { key, fullKey } = this.#life;
+    const { definition } = this.#owner;
+    const { index, storage, version = 1 } = definition.options;
+    // An older state comes from another host. Its `upgrade` may fail, which must not lose it.
+    const isIndexed = index !== undefined && envelope.version === version && indexOf(storage) !== undefined;
     const details = {
       shard: this.#owner.shardOf(key),
       alarm: wakeMsOf(envelope),
       ...(appends && { appends }),
+      ...(isIndexed && { entry: fieldsOf(definition).entryOf(key, envelope) }),
     };
     return this.#storage.save(fullKey, pack(envelope), this.#token, details);
   }
@@ -111,6 +125,7 @@ export class Writer {
     if (gate.failure !== undefined) return;
     this.isStored = envelope !== undefined;
     this.#isWriting = false;
+    this.#peeks?.written(this.#life.process, envelope);
     this.#source.written(envelope);
     if (gate.committed > committed) this.request();
     gate.written(committed);

@@ -24,6 +24,7 @@ import {
 } from '../../process/index.ts';
 import { copyOf } from '../../term/copy.ts';
 import { capture } from '../commit/shadow.ts';
+import { checkIndex } from '../search/checks.ts';
 import { REAL, type RealStorage, type Storage } from '../storage/index.ts';
 import type { EntitySelf } from './self.ts';
 import type { StateSelf } from './state-self.ts';
@@ -76,12 +77,18 @@ export interface EntityOptions<State = any> {
 }
 
 /** Options of an entity with `state`. They stand before its function. */
-export interface StateOptions<State extends object> extends Omit<EntityOptions, 'merge' | 'upgrade'> {
+export interface StateOptions<State extends object, Field extends keyof State = never>
+  extends Omit<EntityOptions, 'merge' | 'upgrade'> {
   /**
    * The state of a new key: an object of plain data. It also fills in the top-level fields that a stored
    * state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`.
    */
   readonly state: State;
+  /**
+   * The top-level fields of `state` by which `entityKeys()` can find keys, at most 32. They hold strings,
+   * numbers, bigints, booleans, dates or null. You can add a field at any time. Not for singletons.
+   */
+  readonly index?: readonly Field[];
   /** For how many milliseconds each key remembers the `idempotencyKey` of a call. @default 86_400_000 */
   readonly idempotencyTtl?: number;
   /** Unites the two states of a key that ran in both parts of a split cluster: see `EntityOptions`. */
@@ -95,22 +102,31 @@ export interface Definition {
   readonly name: string;
   readonly isSingleton: boolean;
   readonly program: ((self: EntitySelf, ...rest: readonly unknown[]) => unknown) | AnyActor;
-  readonly options: EntityOptions & Partial<Pick<StateOptions<object>, 'state' | 'idempotencyTtl'>>;
+  readonly options: EntityOptions &
+    Partial<Pick<StateOptions<object>, 'state' | 'idempotencyTtl'>> & { readonly index?: readonly string[] };
   readonly usesJson: boolean;
 }
 
 const DEFINITION: unique symbol = Symbol.for('beamish.entity') as never;
 
-/** An entity. Call it with a key to get the address of that key's process: `Room('42')`. */
-export interface Entity<Name extends string, Handlers> {
+declare const INDEXED: unique symbol;
+
+/**
+ * An entity. Call it with a key to get the address of that key's process: `Room('42')`. `Indexed` has the
+ * fields of its option `index`.
+ */
+export interface Entity<Name extends string, Handlers, Indexed = unknown> {
   (key: string): EntityAddress<Actor<Name, readonly [], Handlers>>;
   /**
    * Returns the same entity with other options, for tests:
    * `startNode({ entities: [Stock.with({ storage: memory() })] })`. Options that are not given stay.
    * `Stock('tea')` reaches it too, because both have the same name.
    */
-  with(options: EntityOptions & Pick<StateOptions<object>, 'idempotencyTtl'>): Entity<Name, Handlers>;
+  with(
+    options: EntityOptions & Pick<StateOptions<object>, 'idempotencyTtl'>,
+  ): Entity<Name, Handlers, Indexed>;
   readonly [DEFINITION]: Definition;
+  readonly [INDEXED]?: Indexed;
 }
 
 /** An entity that exists once. Call it to get its address: `Queue()`. */
@@ -126,6 +142,46 @@ export interface AnyEntity {
   (key: never): unknown;
   readonly [DEFINITION]: Definition;
 }
+
+/** The options of `entityKeys()`. `E` is the type of the entity, as in `KeyQuery<typeof Order>`. */
+export interface KeyQuery<E extends AnyEntity = AnyEntity> {
+  /**
+   * The values that a key's state must have, in fields of the entity's option `index`. They are compared
+   * without conversion, so `1` is not `'1'`. Dates are compared by their time, and `null` also finds
+   * `undefined`. A state counts as its process would see it: after `upgrade`, and with the defaults of
+   * `state`.
+   */
+  readonly where?: WhereOf<E> | undefined;
+  /** How many keys are returned at most. A shorter page is the last one. @default Infinity */
+  readonly limit?: number | undefined;
+  /** The last key of the previous page, `keys.at(-1)`. It need not match or exist any more. */
+  readonly after?: string | undefined;
+}
+
+type Comparable = string | number | bigint | boolean | Date | null;
+
+/** The fields of a state that can be indexed. */
+type IndexField<State> = keyof State &
+  string &
+  {
+    [Field in keyof State]-?: [
+      Extract<State[Field], Comparable> | (unknown extends State[Field] ? 1 : never),
+    ] extends [never]
+      ? never
+      : Field;
+  }[keyof State];
+
+type WhereOf<E> = typeof INDEXED extends keyof E
+  ? [keyof NonNullable<E[typeof INDEXED]>] extends [never]
+    ? Readonly<Record<string, never>>
+    : Values<NonNullable<E[typeof INDEXED]>>
+  : Readonly<Record<string, Comparable>>;
+
+type Values<Indexed> = {
+  readonly [Field in keyof Indexed]?:
+    | (unknown extends Indexed[Field] ? Comparable : Extract<Indexed[Field], Comparable>)
+    | (undefined extends Indexed[Field] ? null : never);
+};
 
 type HandlersOf<Made> = Awaited<Made> extends object ? Awaited<Made> : object;
 
@@ -163,11 +219,16 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * @param setup - gets `self` and the key. It returns the methods, as the `setup` of `actor()` does
  * @throws OptionsError if the name is empty, or an option is wrong
  */
-export function entity<const Name extends string, State extends object, Made>(
+export function entity<
+  const Name extends string,
+  State extends object,
+  Made,
+  Field extends IndexField<State> = never,
+>(
   name: Name,
-  options: StateOptions<State>,
+  options: StateOptions<State, Field>,
   setup: (self: StateSelf<State>, key: string) => Made,
-): Entity<Name, HandlersOf<Made>>;
+): Entity<Name, HandlersOf<Made>, Pick<State, Field>>;
 /**
  * Defines an entity without `state`. It keeps what is no plain data with `self.onSave()` and `self.save()`.
  *
@@ -195,11 +256,16 @@ export function entity<const Name extends string, A extends AnyActor>(
   options?: EntityOptions,
 ): Entity<Name, MethodsOf<A>>;
 /** The first form once more, because the compiler explains a mistake by the last one. */
-export function entity<const Name extends string, State extends object, Made>(
+export function entity<
+  const Name extends string,
+  State extends object,
+  Made,
+  Field extends IndexField<State> = never,
+>(
   name: Name,
-  options: StateOptions<State>,
+  options: StateOptions<State, Field>,
   setup: (self: StateSelf<State>, key: string) => Made,
-): Entity<Name, HandlersOf<Made>>;
+): Entity<Name, HandlersOf<Made>, Pick<State, Field>>;
 export function entity(name: string, second: unknown, third?: unknown): never {
   return addressing(define(name, ...inOrder(second, third), false)) as never;
 }
@@ -349,8 +415,9 @@ function define(
       show(name),
     );
   const { storage, idleTimeout, mailbox, merge, onPartition, members, version, upgrade, values } =
-    checkOptions('', options, ['state', ...KNOWN]);
-  const { state, idempotencyTtl } = options;
+    checkOptions('', options, ['state', 'index', ...KNOWN]);
+  const { state, index, idempotencyTtl } = options;
+  checkIndex(options, isSingleton);
   if (storage !== undefined) checkStorage('storage', storage);
   if (idempotencyTtl !== undefined && state === undefined)
     throw wrongOption(
@@ -383,7 +450,7 @@ function define(
     name,
     isSingleton,
     program,
-    options: { ...options, state: copyOf(state), idleTimeout: idle },
+    options: { ...options, state: copyOf(state), idleTimeout: idle, ...(index && { index: [...index] }) },
     usesJson,
   };
 }

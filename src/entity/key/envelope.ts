@@ -98,6 +98,9 @@ export function open(stored: unknown): Envelope | undefined {
   return { state, version: stateVersion, ...alarmsIn(stored as Appended & SavedAlarms), lists };
 }
 
+export const exists = (envelope: Envelope | undefined): envelope is Envelope =>
+  envelope !== undefined && !envelope.lists?.isAbsent;
+
 /** Adds the top-level fields of the option `state` that a stored state lacks. It may change the state. */
 export function withDefaults<T>(stored: T | undefined, { state }: Definition['options']): T & object {
   if (stored === undefined) return copyOf(state) as T & object;

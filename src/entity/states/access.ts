@@ -12,7 +12,7 @@ import {
   type Inspection,
   inspectionOf,
   isOf,
-  type KeyQuery,
+  type KeyFilter,
   keysWithAlarms,
   type Reader,
 } from '../storage/reader.ts';
@@ -70,12 +70,12 @@ export class Access {
   }
 
   /** Returns sorted whole keys. A user's storage lists a singleton only if it has an alarm. */
-  async keys(query: KeyQuery): Promise<string[]> {
+  async keys(query: KeyFilter): Promise<string[]> {
     const keys = await (this.#reader?.keys(query) ?? this.#listedKeys(query));
     return keys.filter((key) => !isPlaceMark(key)).sort();
   }
 
-  async #listedKeys({ entity, withAbsent }: KeyQuery): Promise<string[]> {
+  async #listedKeys({ entity, withAbsent }: KeyFilter): Promise<string[]> {
     if (entity === undefined)
       throw new OptionsError('entity', `${this.place} cannot list its entities, so name the entity`);
     const keys = (await this.#storage.keys(entity)).map((key) => `${entity}/${key}`);

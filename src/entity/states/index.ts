@@ -21,14 +21,13 @@ import {
 import { messageOf, OptionsError } from '../../errors.ts';
 import { checkStorage } from '../interface/entity.ts';
 import { entriesOf } from '../key/alarms.ts';
-import type { Envelope } from '../key/envelope.ts';
+import { type Envelope, exists } from '../key/envelope.ts';
 import type { Storage } from '../storage/index.ts';
 import { entityOf } from '../storage/reader.ts';
 import { StateCodec } from '../storage/state-codec.ts';
 import { Access, forEachKey, type Hooks } from './access.ts';
 import { copy } from './copy.ts';
 import { identityOf } from './users.ts';
-import { exists } from './values.ts';
 
 /** What a storage has of one key. */
 export interface StoredState {

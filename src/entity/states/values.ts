@@ -34,9 +34,6 @@ export function envelopeOf(stored: unknown): Envelope | undefined {
   return { ...head, lists: { ...lists, events, receipts } };
 }
 
-export const exists = (envelope: Envelope | undefined): envelope is Envelope =>
-  envelope !== undefined && !envelope.lists?.isAbsent;
-
 /** A user's storage may leave out our fields that are undefined, and change the order of all fields. */
 function contentOf({ lists, ...head }: Envelope): unknown {
   const receipts = lists?.receipts.map(({ value, ...receipt }) => [receipt, value]);

@@ -6,6 +6,7 @@
  */
 import type { StoredTask } from '../tasks/stored.ts';
 import type { Opened, SaveDetails, Storage } from './index.ts';
+import type { IndexEntry } from './term-index.ts';
 
 /** Marks a stored value that contains more than the state. A value without this mark is the state itself. */
 export const MARK = 'beamish.envelope';
@@ -81,6 +82,8 @@ export interface OpenedToAppend extends Opened {
 export interface AppendDetails extends SaveDetails {
   /** Whether the value has only the events and receipts that the storage lacks. */
   readonly appends?: boolean;
+  /** Only for an entity with the option `index`, in a storage that has an index. */
+  readonly entry?: IndexEntry;
 }
 
 export interface AppendingStorage extends Storage {

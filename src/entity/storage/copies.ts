@@ -71,6 +71,8 @@ export function copies(count = 2): Storage {
   return inspectable(storage, { reader: () => reader, whyReadOnly: COPIES_ARE_READ_ONLY });
 }
 
+export const isCopies = (storage: Storage): boolean => ON_NODE in storage;
+
 /** Returns the storage that an entity uses on one node. @param merge - unites two stored values */
 export function storageOn(
   storage: Storage | undefined,

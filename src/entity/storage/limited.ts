@@ -3,7 +3,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { waitFor } from '../../platform/wait.ts';
 import type { AppendingStorage, FindReceipt } from './appended.ts';
 
-const STORAGE_MS = 30_000;
+export const STORAGE_MS = 30_000;
 
 /** The last `save` or `remove` of a key that the storage has not finished. */
 interface Write {

@@ -1,10 +1,14 @@
 /**
- * How `../states/` looks into a built-in storage. Unlike `open`, a reader makes no token invalid, and creates
- * nothing.
+ * How `../states/` and `../search/` look into a built-in storage. Unlike `open`, a reader makes no token
+ * invalid, and creates nothing.
  */
 import type { Storage } from './index.ts';
+import type { TermIndex } from './term-index.ts';
 
-export interface KeyQuery {
+/** The value of one key cannot be read, though the storage works. */
+export class DamagedError extends Error {}
+
+export interface KeyFilter {
   /** Undefined means all entities. */
   readonly entity: string | undefined;
   /** Whether removed keys count that still have idempotency keys. */
@@ -15,7 +19,7 @@ export interface KeyQuery {
 
 export interface Reader {
   /** Returns whole keys in any order, also those of singletons and of values that cannot be read. */
-  keys(query: KeyQuery): Promise<readonly string[]>;
+  keys(query: KeyFilter): Promise<readonly string[]>;
   /** Returns the whole value, as `open` does. */
   read(key: string): Promise<unknown>;
   close?(): Promise<void>;
@@ -27,6 +31,7 @@ export interface Inspection {
   discard?(key: string): Promise<void>;
   /** Why tools cannot change this storage. */
   readonly whyReadOnly?: string;
+  readonly index?: TermIndex;
 }
 
 const INSPECTION = Symbol.for('beamish.storage.inspection');
@@ -39,6 +44,9 @@ export function inspectable<S extends Storage>(storage: S, inspection: Inspectio
 export function inspectionOf(storage: Storage): Inspection | undefined {
   return Object.getOwnPropertyDescriptor(storage, INSPECTION)?.value;
 }
+
+export const indexOf = (storage: Storage | undefined): TermIndex | undefined =>
+  storage && inspectionOf(storage)?.index;
 
 export const entityOf = (key: string): string => key.split('/', 1)[0]!;
 

@@ -3,7 +3,7 @@ import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { OptionsError } from '../../../errors.ts';
 import { isJournal, valueIn } from '../journal.ts';
-import { entityOf, type Inspection, type KeyQuery } from '../reader.ts';
+import { entityOf, type Inspection, type KeyFilter } from '../reader.ts';
 import type { StateCodec } from '../state-codec.ts';
 import { collect, isDone, list, readIfThere } from './disk.ts';
 import { takeFence } from './fence.ts';
@@ -20,7 +20,7 @@ export function inspectionOfFiles(root: string, codec: StateCodec): Inspection {
       throw new OptionsError('storage', `there is no folder ${root}. Give the folder of files()`);
   };
 
-  const keys = async (query: KeyQuery): Promise<string[]> => {
+  const keys = async (query: KeyFilter): Promise<string[]> => {
     await checkRoot();
     const found: string[][] = [];
     for (const folder of FOLDERS.map((name) => join(root, name)))
@@ -67,7 +67,7 @@ async function keyAt(
   folder: string,
   entityName: string,
   name: string,
-  { withAbsent, unknown }: KeyQuery,
+  { withAbsent, unknown }: KeyFilter,
 ): Promise<string | undefined> {
   const path = join(folder, entityName, name);
   const [entity, key] = [textOf(entityName), textOf(name)];

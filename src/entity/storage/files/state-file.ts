@@ -10,11 +10,13 @@
  * If the name of the file is a hash, the line ends with the key, in quotes. Programs compare this line to
  * notice that somebody has replaced the file.
  */
+
 import { createHash, randomBytes } from 'node:crypto';
 import { open } from 'node:fs/promises';
 import { APPENDED_FORMAT } from '../appended.ts';
 import type { SaveDetails } from '../index.ts';
 import { detailsIn, isOfAbsentKey } from '../journal.ts';
+import { DamagedError } from '../reader.ts';
 import { isCode } from './disk.ts';
 import { completeWrites, ID_BYTES } from './frames.ts';
 import { isHashed } from './names.ts';
@@ -122,7 +124,7 @@ export async function readLine(file: string): Promise<string | undefined> {
 }
 
 export function damaged(file: string, why: string, cause?: unknown): Error {
-  return new Error(
+  return new DamagedError(
     `${file} is damaged: ${why}. Restore it from a backup, or delete it to start this key without a saved state`,
     { cause },
   );
