@@ -82,8 +82,9 @@ export class Member {
 
   protected nodeStarted(env: SimEnv, node: Node): void {
     if (!env.isAlive) return;
+    env.guest.hasNode = true;
     this.network.timeline.record(this.name, 'up', `creation ${node.creation}`);
-    this.network.story.follow(this.name, runtimeOf(node).processes);
+    this.network.story.follow(this.name, runtimeOf(node).processes, env);
     node.on('nodeup', (peer, { creation }) => this.#record(env, 'nodeup', peer, `creation ${creation}`));
     node.on('nodedown', (peer, reason) => this.#record(env, 'nodedown', peer, reason));
     // The node may have connected to other nodes before these listeners were added.

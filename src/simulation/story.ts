@@ -19,6 +19,8 @@ import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
+export type { TaskEvent, WritePoint };
+
 /** Characters of one argument, an answer or a state. */
 const MAX_VALUE = 100;
 /** The start of a longer value is not shown as JSON, because reading all of it would take too long. */
@@ -34,8 +36,8 @@ interface StoryNode {
 
 /** `explore` follows the tasks, and crashes nodes at their writes. */
 export interface EntityWatcher {
-  task(event: TaskEvent): void;
   /** @param member - the name of the node, or of the program that runs it */
+  task(event: TaskEvent, member: string): void;
   crashesAt(point: WritePoint, member: string): boolean;
 }
 
@@ -43,6 +45,7 @@ export class Story implements CallListener {
   watcher: EntityWatcher | undefined;
   readonly #running: () => string;
   readonly #timeline: Timeline;
+  readonly #lives = new WeakMap<ProcessSystem, { readonly isAlive: boolean }>();
   readonly #nodes = new Map<string, StoryNode>();
   /**
    * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
@@ -65,7 +68,8 @@ export class Story implements CallListener {
     return last?.fired === this.#clock.fired && !last.call.settled ? this.#calls.get(last.call) : undefined;
   }
 
-  follow(member: string, system: ProcessSystem): void {
+  follow(member: string, system: ProcessSystem, life: { readonly isAlive: boolean }): void {
+    this.#lives.set(system, life);
     this.#nodes.set(system.node, { member, system });
     system.calls.pending.listener = this;
   }
@@ -100,11 +104,13 @@ export class Story implements CallListener {
     const { key, task, error } = event;
     const why = error === undefined ? '' : `: ${errorLine(error)}`;
     this.#timeline.record(this.#running(), 'task', `${key} ${task}: ${describeTaskEvent(event)}${why}`);
-    this.watcher?.task(event);
+    this.watcher?.task(event, this.#running());
   }
 
-  crashesAt(point: WritePoint, { pid: { node } }: Process): boolean {
-    return this.watcher?.crashesAt(point, this.#nodes.get(node)?.member ?? node) === true;
+  crashesAt(point: WritePoint, { system }: Process): boolean {
+    const isHeld = this.watcher?.crashesAt(point, this.#nodes.get(system.node)!.member) === true;
+    // A storage of the test may answer a node that has crashed, which would then begin its next step.
+    return isHeld || !this.#lives.get(system)!.isAlive;
   }
 
   strayed(text: string): void {

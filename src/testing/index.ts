@@ -10,7 +10,8 @@
  * - `oneProcessPerKey`, `SimStorage` and `CallOrder` check what is promised about entities.
  * - `faultPlan` and `checkConvergence` test a cluster with random faults, and shrink a failing plan to a few
  *   steps.
- * - `explore` tests ordinary programs with random faults under many seeds, on all cores.
+ * - `explore` tests ordinary programs with random faults under many seeds, on all cores, and tasks with a
+ *   crash before and after each write. `remote` makes a fake service for it.
  * - `linearizable` checks the answers that concurrent clients got.
  * - `storageCases` tests a storage backend of your own.
  * - `SimNetwork` and `simEnv` simulate only the network and the operating system, to test code that needs no
@@ -59,13 +60,10 @@ export {
   SimStorage,
   type SimStorageOptions,
 } from './entities.ts';
-export {
-  type Exploration,
-  ExploreError,
-  type ExploreOptions,
-  explore,
-} from './explore/index.ts';
-export type { ExploredProgram } from './explore/run.ts';
+export type { Explored } from './explore/crash-points.ts';
+export { ExploreError } from './explore/failure.ts';
+export { type ExploreOptions, explore } from './explore/index.ts';
+export type { EntityExploration, Exploration, ExploredProgram } from './explore/worlds.ts';
 export {
   LinearizableError,
   type LinearizableOptions,
@@ -84,4 +82,5 @@ export {
   randomPlan,
   shrinkPlan,
 } from './plan.ts';
+export { remote } from './remote.ts';
 export { type StorageCase, storageCases } from './storage-cases.ts';

@@ -44,6 +44,8 @@ export interface Guest {
   readonly sharedClock: SharedClock;
   /** What an operating system gives to a program. Undefined for a node that was started without one. */
   readonly process: GuestProcess | undefined;
+  /** Whether it has started a node. Its HTTP requests then never end after a crash, as its steps must not. */
+  hasNode?: boolean;
   isAlive(): boolean;
   /** Runs a callback now, or after a pause of the program. Drops it if the program has ended. */
   run(fn: () => void): void;

@@ -358,7 +358,7 @@ function poolOf(guest: Guest): number {
 }
 
 const DISPATCHER = /^Symbol\(undici\.globalDispatcher\.\d+\)$/;
-type Dispatcher = new () => object;
+type Dispatcher = new () => { dispatch(options: unknown, handler: Record<string, unknown>): unknown };
 
 function dispatcherClass(fetch: Call['real']): Dispatcher {
   const find = () =>
@@ -366,6 +366,25 @@ function dispatcherClass(fetch: Call['real']): Dispatcher {
   // Node.js makes that object when `fetch` is first called.
   if (find() === undefined) void outside(() => fetch(['data:,']));
   return ((globalThis as never)[find()!] as object).constructor as Dispatcher;
+}
+
+/** How a dispatcher tells `fetch` that a request has ended, in older and in newer releases of Node.js. */
+const ENDINGS = ['onError', 'onComplete', 'onResponseError', 'onResponseEnd'];
+
+/** A crash closes the sockets. That must not wake the code that waits for a response or its body. */
+function newDispatcher(guest: Guest, fetch: Call['real']): object {
+  const dispatcher = new (dispatcherClass(fetch))();
+  const { dispatch } = dispatcher;
+  dispatcher.dispatch = (options, handler) => {
+    for (const name of ENDINGS) {
+      const tell = handler[name];
+      if (typeof tell !== 'function') continue;
+      handler[name] = (...args: unknown[]) =>
+        guest.hasNode && !guest.isAlive() ? undefined : Reflect.apply(tell, handler, args);
+    }
+    return dispatch.call(dispatcher, options, handler);
+  };
+  return dispatcher;
 }
 
 const dispatchers = new WeakMap<Guest, object>();
@@ -378,7 +397,7 @@ export const FETCH: Replacement = {
   simulated({ guest, args: [input, init], real }) {
     let dispatcher = dispatchers.get(guest);
     if (dispatcher === undefined) {
-      dispatcher = new (dispatcherClass(real))();
+      dispatcher = newDispatcher(guest, real);
       dispatchers.set(guest, dispatcher);
     }
     const response = real([input, { dispatcher, ...(init as object) }]) as Promise<Response>;

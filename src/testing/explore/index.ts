@@ -1,50 +1,34 @@
 /**
- * Searches for faults that break ordinary programs.
+ * Searches for faults that break ordinary programs, or entities and their tasks (`worlds.ts`).
  *
  * Each run has another seed, from which its faults follow (`random-faults.ts`). `run.ts` does one run,
- * `processes.ts` shares the runs between the cores. The first run that fails ends the search. Then this file
- * leaves out faults as long as the run still fails.
+ * `processes.ts` shares the runs between the cores. Random faults seldom hit the moment of a write, so
+ * `crash-points.ts` tries each write, with the help of `watch.ts`. The first run that fails ends the search,
+ * and `failure.ts` explains it.
  */
-import {
-  checkBoolean,
-  checkFunction,
-  checkInteger,
-  checkMs,
-  checkOptions,
-  checkText,
-  show,
-  wrongOption,
-} from '../../checks.ts';
-import { messageOf } from '../../errors.ts';
-import type { SimCluster, SimClusterOptions } from '../../simulation/cluster.ts';
-import { callersFile, replayCommand, replayedFaults, replayedSeed } from '../../simulation/replay.ts';
+import { checkBoolean, checkInteger, checkMs, checkOptions, checkText } from '../../checks.ts';
+import { messageOf, OptionsError } from '../../errors.ts';
+import type { SimClusterOptions } from '../../simulation/cluster.ts';
+import { callersFile, replayedFaults, replayedSeed } from '../../simulation/replay.ts';
 import { SeededRandom } from '../../simulation/seeded-random.ts';
-import { describePlan } from '../check.ts';
-import { checkPlanOptions, type FaultKind, type FaultPlan } from '../plan.ts';
+import { checkPlanOptions, type FaultKind } from '../plan.ts';
+import { CrashPoints, describeExplored, type Explored } from './crash-points.ts';
+import { differenceOf, Explainer } from './failure.ts';
 import { allCores, endShare, nameCall, SharedRuns } from './processes.ts';
 import { Progress } from './progress.ts';
-import { EXPLORED_FAULTS, randomFaults, shrinkFaults } from './random-faults.ts';
-import { CLIENT, type ExploredPrograms, type Outcome, run, type Script } from './run.ts';
-
-/** What `explore` tests. */
-export interface Exploration<Result> {
-  /**
-   * The programs, by their names. They start one after the other. A function is called before each run, to
-   * make what the programs share, such as an empty database.
-   */
-  readonly programs: ExploredPrograms | (() => ExploredPrograms | Promise<ExploredPrograms>);
-  /** Uses the programs while faults happen. An error that it throws fails the run. */
-  readonly client: () => Result | Promise<Result>;
-  /**
-   * Runs after the faults, with the result of the client. It can use the programs, too. An error that it
-   * throws fails the run.
-   */
-  readonly check?: (result: Result, cluster: SimCluster) => unknown;
-}
+import { EXPLORED_FAULTS, randomFaults } from './random-faults.ts';
+import { type Plan, run, type Script } from './run.ts';
+import {
+  CLIENT,
+  type EntityExploration,
+  type Exploration,
+  worldOfEntities,
+  worldsOfPrograms,
+} from './worlds.ts';
 
 /** Options of `explore`. */
 export interface ExploreOptions {
-  /** Number of runs. @default 1_000 */
+  /** Number of runs with random faults. @default 1_000 for programs, 20 for entities */
   readonly seeds?: number;
   /** Which kinds of faults happen. @default all but `stop`, `heal`, `resume` and `clockSkew` */
   readonly faults?: readonly FaultKind[];
@@ -55,8 +39,18 @@ export interface ExploreOptions {
    * 30_000
    */
   readonly recoverMs?: number;
-  /** Longest virtual time for the client, and for the check. @default 600_000 */
+  /**
+   * Longest virtual time for the client, then for the tasks to end, and for the check. A task that still
+   * waits after it does not fail the run. @default 600_000 for programs, 40 days for entities
+   */
   readonly withinMs?: number;
+  /**
+   * Whether a node crashes before and after each write of an entity with `state`, each time in a run of its
+   * own. @default true for entities, for programs that run a task, and with `deploy`
+   */
+  readonly crashPoints?: boolean;
+  /** Whether a stuck task counts as ended. Otherwise it fails the run. @default false */
+  readonly allowStuck?: boolean;
   /** Number of processes that work at the same time. @default the number of cores */
   readonly processes?: number;
   /** Options of the simulated clusters. */
@@ -65,48 +59,74 @@ export interface ExploreOptions {
   readonly report?: string | undefined;
 }
 
-const KNOWN = ['seeds', 'faults', 'weather', 'recoverMs', 'withinMs', 'processes', 'cluster', 'report'];
+const KNOWN: readonly (keyof ExploreOptions)[] = [
+  'seeds',
+  'faults',
+  'weather',
+  'recoverMs',
+  'withinMs',
+  'crashPoints',
+  'allowStuck',
+  'processes',
+  'cluster',
+  'report',
+];
+const FOR_PROGRAMS = { seeds: 1_000, withinMs: 600_000 };
+/** The time is enough for a task that waits a month. */
+const FOR_ENTITIES = { seeds: 20, withinMs: 40 * 86_400_000 };
 /** Each run with such a number is done twice, to see whether it is the same. */
 const TWICE_EVERY = 50;
 /** Other processes start only if the runs would take longer than this, in real time. */
 const ALONE_MS = 3_000;
-/** Runs that may be spent on leaving out faults. */
-const MAX_SHRINKS = 100;
-const SHOWN_LINES = 40;
 
-/** A run of `explore` that has failed. The `cause` is the error of the run. */
-export class ExploreError extends Error {
-  /** The name of the class. It stays the same in all versions. */
-  readonly code = 'ExploreError';
-  /** The seed and the faults of the run. */
-  readonly plan: FaultPlan;
-  /** Shell command that repeats exactly this run. */
-  readonly replay: string;
-  /** All events of the run, one per line. */
-  readonly timeline: string;
-
-  constructor(what: string, plan: FaultPlan, replay: string, timeline: string, cause?: unknown) {
-    super(
-      [
-        `seed ${plan.seed}: ${what}`,
-        plan.steps.length > 0 ? `the faults:\n${describePlan(plan)}` : 'without any fault',
-        `replay: ${replay}`,
-        'the last events:',
-        ...timeline.split('\n').slice(-SHOWN_LINES),
-      ].join('\n'),
-      { cause },
-    );
-    this.name = 'ExploreError';
-    this.plan = plan;
-    this.replay = replay;
-    this.timeline = timeline;
-  }
-}
-
+/**
+ * Tests entities and their tasks. A node crashes before and after each write, each time in a run of its own,
+ * and starts again. With `deploy`, the next release also replaces the nodes after each write. Runs with
+ * random faults follow. It ends with the first run that fails: a task is stuck, the client or the check
+ * throws an error, or a seed gives two different runs.
+ *
+ * ```ts
+ * import assert from 'node:assert/strict';
+ * import { entity } from 'beamish';
+ * import { explore, remote } from 'beamish/testing';
+ *
+ * await explore(
+ *   () => {
+ *     const charges = new Set<string>();
+ *     const bank = remote({ charge: (key: string) => void charges.add(key) });
+ *     const Trial = entity('trial', { state: {} }, (self) => {
+ *       const trial = self.task('trial', async ({ step, sleep }) => {
+ *         await sleep('free hour', 3_600_000);
+ *         await step('charge', ({ idempotencyKey }) => bank.charge(idempotencyKey));
+ *       });
+ *       return { begin: () => trial.start() };
+ *     });
+ *     return {
+ *       entities: [Trial],
+ *       client: (node) => node.client(Trial('ada'), { retry: true, timeout: 600_000 }).begin(),
+ *       check: () => assert.equal(charges.size, 1),
+ *     };
+ *   },
+ *   { seeds: 1 },
+ * );
+ * ```
+ *
+ * A task may be stuck on a node that a deploy has not replaced yet, if it goes on within `recoverMs` after
+ * the deploy.
+ *
+ * @param setup - called before each run, so that each run has fakes of its own
+ * @returns the steps and crash points that it has reached. It also prints them
+ * @throws ExploreError with the seed and the crash point; OptionsError for invalid options
+ */
+export function explore<Result>(
+  setup: () => EntityExploration<Result> | Promise<EntityExploration<Result>>,
+  options?: ExploreOptions,
+): Promise<Explored>;
 /**
  * Runs programs in simulated clusters while their network and their machines fail, each time with other
  * faults, on all cores. It ends with the first run that fails: a program ends with an error and nothing
- * starts it again, the client or the check throws an error, or a seed gives two different runs.
+ * starts it again, the client or the check throws an error, or a seed gives two different runs. If the
+ * programs run tasks, it also tries their crash points, and a stuck task fails the run.
  *
  * ```ts
  * import { createServer } from 'node:http';
@@ -129,44 +149,82 @@ export class ExploreError extends Error {
  *
  * @throws ExploreError with the fewest faults that it found for the failure; OptionsError for invalid options
  */
+export function explore<Result>(exploration: Exploration<Result>, options?: ExploreOptions): Promise<void>;
 export async function explore<Result>(
-  exploration: Exploration<Result>,
+  given: Exploration<Result> | (() => EntityExploration<Result> | Promise<EntityExploration<Result>>),
   options: ExploreOptions = {},
-): Promise<void> {
+): Promise<unknown> {
   const file = callersFile();
+  checkOptions('', options, KNOWN);
+  if (typeof given === 'function') {
+    const world = async () => worldOfEntities(await given());
+    return await search(world, { ...options, crashPoints: options.crashPoints ?? true }, FOR_ENTITIES, file);
+  }
+  if (typeof given === 'object' && given !== null && 'entities' in given)
+    throw new OptionsError(
+      'entities',
+      'give explore a function that returns them: explore(() => ({ entities, client }))',
+    );
+  const world = worldsOfPrograms(given);
+  await search(world, { ...(given.deploy && { crashPoints: true }), ...options }, FOR_PROGRAMS, file);
+  return undefined;
+}
+
+async function search(
+  world: Script['world'],
+  options: ExploreOptions,
+  defaults: typeof FOR_PROGRAMS,
+  file: string | undefined,
+): Promise<Explored> {
   const naming = nameCall();
-  const { seeds = 1_000, processes = allCores() } = checkOptions('', options, KNOWN);
+  const { seeds = defaults.seeds, processes = allCores(), crashPoints, report } = options;
+  const { recoverMs = 30_000, withinMs = defaults.withinMs, cluster = {}, allowStuck = false } = options;
   checkInteger('seeds', seeds, 1, 1_000_000);
   checkInteger('processes', processes, 1, 1_000);
-  const script = scriptOf(exploration, options);
+  if (crashPoints !== undefined) checkBoolean('crashPoints', crashPoints);
+  if (report !== undefined) checkText('report', report, 'the name of a file');
+  const script: Script = {
+    world,
+    cluster,
+    withinMs: checkMs('withinMs', withinMs),
+    recoverMs: checkMs('recoverMs', recoverMs),
+    allowStuck: checkBoolean('allowStuck', allowStuck),
+  };
   const { faults } = checkPlanOptions({ faults: options.faults ?? EXPLORED_FAULTS });
   const weather = checkBoolean('weather', options.weather ?? true);
   const planOf = (seed: number) => (programs: readonly string[]) =>
     randomFaults(new SeededRandom(seed).fork('explore'), programs, CLIENT, faults, weather);
   const tryRun = (seed: number) => run(script, seed, planOf(seed));
-  const search = new Search(script, options.report, file);
+  const explainer = new Explainer(script, report, file);
+  const points = new CrashPoints(script);
 
   const replayed = replayedSeed();
   if (replayed !== undefined) {
-    const given = replayedFaults() as Pick<FaultPlan, 'link' | 'steps'> | undefined;
-    const { plan, failure, timeline } = await run(
-      { ...script, report: options.report },
-      replayed,
-      given === undefined ? planOf(replayed) : (nodes) => ({ ...given, nodes }),
-    );
-    if (failure !== undefined) throw search.errorFor(plan, failure.error, timeline);
-    return;
+    const given = replayedFaults() as Omit<Plan, 'seed' | 'nodes'> | undefined;
+    const planFor =
+      given === undefined ? planOf(replayed) : (nodes: readonly string[]) => ({ ...given, nodes });
+    const outcome = await run({ ...script, report }, replayed, planFor);
+    if (outcome.failure !== undefined) throw explainer.errorFor(outcome);
+    return points.explored;
   }
 
   const call = await naming;
   const shared = SharedRuns.join(call, seeds);
-  if (shared === 'other') return;
+  if (shared === 'other') return points.explored;
   const runs = shared ?? SharedRuns.create(seeds);
   const progress = new Progress(seeds);
-  const startMs = performance.now();
   const { exitCode } = process;
   let others: Awaited<ReturnType<SharedRuns['startOthers']>> | undefined;
+  /** Only the first process tries them, once. */
+  const tryCrashPoints = async (): Promise<void> => {
+    if (shared !== undefined || explainer.reached !== undefined) return;
+    const failed = await points.search(seeds, progress);
+    explainer.reached = describeExplored(points.explored);
+    if (failed !== undefined) throw await explainer.explain(failed, '', progress);
+  };
   try {
+    if (crashPoints === true) await tryCrashPoints();
+    const startMs = performance.now();
     for (let at = runs.take(); at !== undefined; at = runs.take()) {
       const seed = at + 1;
       const first = await tryRun(seed);
@@ -176,6 +234,7 @@ export async function explore<Result>(
           : undefined;
       const failure = difference ?? first.failure?.error;
       if (failure !== undefined) runs.fail({ seed, message: messageOf(failure) });
+      if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
       if (shared !== undefined) continue;
       progress.show(runs.begun, failure === undefined ? 0 : 1);
       const isLong = (performance.now() - startMs) * (seeds / runs.begun - 1) > ALONE_MS;
@@ -183,11 +242,12 @@ export async function explore<Result>(
     }
     if (shared !== undefined) {
       endShare(exitCode);
-      return;
+      return points.explored;
     }
     if (runs.failed === undefined) await others?.finish();
     const { failed } = runs;
-    if (failed !== undefined) throw await search.explain(failed, await tryRun(failed.seed), progress);
+    if (failed !== undefined)
+      throw await explainer.explain(await tryRun(failed.seed), failed.message, progress);
   } finally {
     if (shared === undefined) {
       others?.stop();
@@ -195,89 +255,6 @@ export async function explore<Result>(
       progress.end();
     }
   }
-}
-
-function scriptOf<Result>(exploration: Exploration<Result>, options: ExploreOptions): Script {
-  const {
-    programs,
-    client,
-    check = () => {},
-  } = checkOptions('', exploration, ['programs', 'client', 'check']);
-  if (typeof programs !== 'function' && (typeof programs !== 'object' || Object.keys(programs).length === 0))
-    throw wrongOption('programs', 'programs by their names', show(programs));
-  checkFunction('client', client);
-  checkFunction('check', check);
-  const { recoverMs = 30_000, withinMs = 600_000, cluster = {}, report } = options;
-  if (report !== undefined) checkText('report', report, 'the name of a file');
-  return {
-    programs: typeof programs === 'function' ? programs : () => programs,
-    client,
-    check: check as Script['check'],
-    cluster,
-    clientMs: checkMs('withinMs', withinMs),
-    recoverMs: checkMs('recoverMs', recoverMs),
-  };
-}
-
-/** Describes the first line in which two timelines of one seed differ. */
-function differenceOf(one: string, other: string): string | undefined {
-  const lines = other.split('\n');
-  const own = one.split('\n');
-  const at =
-    own.length >= lines.length
-      ? own.findIndex((line, i) => line !== lines[i])
-      : lines.findIndex((line, i) => line !== own[i]);
-  if (at < 0) return undefined;
-  return `two runs of this seed differ in line ${at + 1} of the timeline, so something in the programs is not simulated or stays from run to run:\n  ${own[at] ?? 'the end'}\n  ${lines[at] ?? 'the end'}`;
-}
-
-/** Looks for the fewest faults with which a run fails. */
-class Search {
-  readonly #script: Script;
-  readonly #report: string | undefined;
-  readonly #file: string | undefined;
-
-  constructor(script: Script, report: string | undefined, file: string | undefined) {
-    this.#script = script;
-    this.#report = report;
-    this.#file = file;
-  }
-
-  async explain(
-    { seed, message }: { readonly seed: number; readonly message: string },
-    first: Outcome & { readonly plan: FaultPlan },
-    progress: Progress,
-  ): Promise<ExploreError> {
-    const again = await run(this.#script, seed, () => first.plan);
-    const difference = differenceOf(first.timeline, again.timeline);
-    if (difference !== undefined) return this.errorFor(first.plan, difference, first.timeline);
-    if (first.failure === undefined)
-      return this.errorFor(
-        first.plan,
-        `failed only once, so the run depends on runs before it: ${message}`,
-        first.timeline,
-      );
-    let { plan, failure, timeline } = first;
-    let left = MAX_SHRINKS;
-    const simpler = async (): Promise<boolean> => {
-      for (const variant of shrinkFaults(plan)) {
-        if (left-- <= 0) return false;
-        progress.line(`seed ${seed} fails, also with ${plan.steps.length} faults`);
-        const outcome = await run(this.#script, seed, () => variant);
-        if (outcome.failure === undefined) continue;
-        ({ plan, failure, timeline } = outcome);
-        return true;
-      }
-      return false;
-    };
-    while (await simpler());
-    if (this.#report !== undefined) await run({ ...this.#script, report: this.#report }, seed, () => plan);
-    return this.errorFor(plan, failure!.error, timeline);
-  }
-
-  errorFor(plan: FaultPlan, error: unknown, timeline: string): ExploreError {
-    const { seed, link, steps } = plan;
-    const what = typeof error === 'string' ? error : messageOf(error);
-    return new ExploreError(what, plan, replayCommand(seed, this.#file, { link, steps }), timeline, error);
-  }
+  if (explainer.reached !== undefined) progress.tell(explainer.reached);
+  return points.explored;
 }

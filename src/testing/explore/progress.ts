@@ -37,4 +37,9 @@ export class Progress {
   end(): void {
     if (this.#isOpen) process.stderr.write('\n');
   }
+
+  /** Call it after `end`. */
+  tell(text: string): void {
+    process.stderr.write(`explore: ${text}\n`);
+  }
 }

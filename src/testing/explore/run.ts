@@ -1,92 +1,56 @@
-/** One run of `explore`: programs, a client, faults, and the check at the end. */
-import { messageOf, OptionsError } from '../../errors.ts';
+/** One run of `explore`: a world, its client, faults or a crash point, and the check at the end. */
+import { messageOf } from '../../errors.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
 import { onStandstill } from '../../simulation/functions/index.ts';
 import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
-import { fullName } from '../../simulation/machine.ts';
-import type { ProgramOptions, ProgramSource } from '../../simulation/program.ts';
 import { ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
+import { describePoint, type Point, Watch, type Write } from './watch.ts';
+import { CLIENT, type World } from './worlds.ts';
 
-/** A program: the path of its main module, or a function that starts it; with options if needed. */
-export type ExploredProgram = ProgramSource | readonly [source: ProgramSource, options: ProgramOptions];
-
-export type ExploredPrograms = Readonly<Record<string, ExploredProgram>>;
-
-export const CLIENT = 'client@client.sim';
+/** A node that has crashed at a crash point starts again after this time. */
+const RESTART_MS = 1_000;
+/** The pause of a rolling deploy between two nodes. Old and new code share the keys meanwhile. */
+const ROLLING_MS = 5_000;
 
 /** What happens in each run, with checked options. */
 export interface Script {
-  readonly programs: () => ExploredPrograms | Promise<ExploredPrograms>;
-  readonly client: () => unknown;
-  readonly check: (result: unknown, cluster: SimCluster) => unknown;
+  readonly world: () => Promise<World>;
   readonly cluster: Omit<SimClusterOptions, 'seed'>;
-  readonly clientMs: number;
+  readonly withinMs: number;
   readonly recoverMs: number;
+  readonly allowStuck: boolean;
   /** Writes the page of the run into this file. */
   readonly report?: string | undefined;
 }
 
+export interface Plan extends FaultPlan {
+  readonly point?: Point | undefined;
+}
+
 export interface Outcome {
-  /** Why the run has failed. */
-  readonly failure: { readonly error: unknown } | undefined;
+  readonly plan: Plan;
+  /** Why the run has failed. `hint` may help to understand the error. */
+  readonly failure: { readonly error: unknown; readonly hint?: string | undefined } | undefined;
   readonly timeline: string;
+  /** Describes the point of the plan, if the run has come to it. */
+  readonly crashPoint: string | undefined;
+  readonly hasDeploy: boolean;
+  readonly seen: Pick<Watch, 'writes' | 'steps' | 'hasTasks'>;
 }
 
 /** @param planFor - returns the faults for the names of the programs */
 export async function run(
   script: Script,
   seed: number,
-  planFor: (programs: readonly string[]) => Omit<FaultPlan, 'seed'>,
-): Promise<Outcome & { readonly plan: FaultPlan }> {
-  const programs = await programsOf(script);
-  const names = Object.keys(programs).map(fullName);
-  const plan = { ...planFor(names), seed };
-  const cluster = new SimCluster({ record: script.report !== undefined, ...script.cluster, seed });
-  cluster.tellsOfReport = false;
-  let failure: Outcome['failure'];
-  const fail = (error: unknown): void => {
-    failure ??= { error };
-  };
-  cluster.network.programFailed = (name, why) => fail(new Error(`${name} ended: ${why}`));
-  const wait = async (withinMs: number, isDone = (): boolean => false): Promise<void> => {
-    await cluster.clock.runUntil(() => failure !== undefined || isDone(), { withinMs });
-    if (failure !== undefined) throw failure.error;
-  };
-  let client: Promise<void> | undefined;
-  try {
-    for (const [name, program] of Object.entries(programs)) await start(cluster, name, program);
-    const all = [...names, CLIENT];
-    if (Object.keys(plan.link).length > 0) cluster.link(all, all, plan.link);
-    let isDone = false;
-    let result: unknown;
-    client = cluster.as(CLIENT, script.client, { withinMs: script.clientMs }).then((value) => {
-      isDone = true;
-      result = value;
-    }, fail);
-    for (const step of plan.steps) {
-      inject(cluster, plan, step, (name) => ignoreFailure(cluster.restart(name)));
-      await wait(step.thenMs);
-    }
-    endFaults(cluster, plan, all, script.cluster);
-    await wait(script.clientMs, () => isDone);
-    await wait(script.recoverMs);
-    await cluster.as(CLIENT, () => script.check(result, cluster), { withinMs: script.clientMs });
-  } catch (error) {
-    // If a program has ended, that is why the rest has failed.
-    fail(error);
-  }
-  if (failure !== undefined)
-    cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
-  const timeline = cluster.timeline.toString();
-  if (script.report !== undefined) cluster.report(script.report);
-  cluster.dispose();
-  await client;
-  return { plan, failure, timeline };
+  planFor: (programs: readonly string[]) => Omit<Plan, 'seed'>,
+): Promise<Outcome> {
+  const world = await worldOf(script);
+  return await new Run(script, world, { ...planFor(world.names), seed }).outcome();
 }
 
 /** Node.js would end without an error if nothing is left that can settle the promise. */
-async function programsOf(script: Script): Promise<ExploredPrograms> {
+async function worldOf(script: Script): Promise<World> {
   let forget = (): void => {};
   const stuck = new Promise<never>((_, reject) => {
     forget = onStandstill(() =>
@@ -94,23 +58,149 @@ async function programsOf(script: Script): Promise<ExploredPrograms> {
     );
   });
   try {
-    return await Promise.race([script.programs(), stuck]);
+    return await Promise.race([script.world(), stuck]);
   } finally {
     forget();
   }
 }
 
-async function start(cluster: SimCluster, name: string, program: ExploredProgram): Promise<void> {
-  const [source, options] = isPair(program) ? program : [program, {}];
-  try {
-    await cluster.program(name, source, options);
-  } catch (error) {
-    if (error instanceof OptionsError || options.restartAfterMs === undefined) throw error;
+class Run {
+  readonly #script: Script;
+  readonly #world: World;
+  readonly #plan: Plan;
+  readonly #cluster: SimCluster;
+  readonly #watch: Watch;
+  #failure: Outcome['failure'];
+  /**
+   * `disturbing`: nodes are down or being replaced, or tasks that were stuck meanwhile have not gone on yet.
+   */
+  #point: 'ahead' | 'disturbing' | 'over' = 'ahead';
+  #crashPoint: string | undefined;
+
+  constructor(script: Script, world: World, plan: Plan) {
+    this.#script = script;
+    this.#world = world;
+    this.#plan = plan;
+    const cluster = new SimCluster({
+      record: script.report !== undefined,
+      ...script.cluster,
+      seed: plan.seed,
+    });
+    this.#cluster = cluster;
+    this.#watch = new Watch(plan.point, script.allowStuck ? undefined : this.#fail);
+    cluster.tellsOfReport = false;
+    cluster.network.story.watcher = this.#watch;
+    cluster.network.programFailed = (name, why) => this.#fail(new Error(`${name} ended: ${why}`));
+  }
+
+  /** Only the first error counts. If a program has ended, that is why the rest has failed. */
+  readonly #fail = (error: unknown, hint?: string): void => {
+    this.#failure ??= { error, hint };
+  };
+
+  async outcome(): Promise<Outcome> {
+    const cluster = this.#cluster;
+    await this.#play().catch(this.#fail);
+    const failure = this.#failure;
+    if (failure !== undefined)
+      cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
+    const timeline = cluster.timeline.toString();
+    if (this.#script.report !== undefined) cluster.report(this.#script.report);
+    cluster.dispose();
+    // The client or a deploy may still wait.
+    cluster.clock.fail(new Error('the run has ended'));
+    const { writes, steps, hasTasks } = this.#watch;
+    return {
+      plan: this.#plan,
+      failure,
+      timeline,
+      crashPoint: this.#crashPoint,
+      hasDeploy: this.#world.deployed.length > 0,
+      seen: { writes, steps, hasTasks },
+    };
+  }
+
+  async #play(): Promise<void> {
+    const [cluster, world, plan, watch] = [this.#cluster, this.#world, this.#plan, this.#watch];
+    const { withinMs, recoverMs } = this.#script;
+    await world.start(cluster);
+    const all = [...world.names, CLIENT];
+    if (Object.keys(plan.link).length > 0) cluster.link(all, all, plan.link);
+    watch.members = world.names;
+    let client: { readonly result: unknown } | undefined;
+    world.client(cluster, withinMs).then(
+      (result) => {
+        client = { result };
+      },
+      (error) => this.#fail(error, hintForClient(error)),
+    );
+    for (const step of plan.steps) {
+      inject(cluster, plan, step, (name) => ignoreFailure(cluster.restart(name)));
+      await this.#wait(step.thenMs);
+    }
+    endFaults(cluster, plan, all, this.#script.cluster);
+    await this.#wait(withinMs, () => client !== undefined);
+    const isSettled = (): boolean => watch.isSettled && this.#point !== 'disturbing';
+    const untilMs = cluster.nowMs + withinMs;
+    // While the cluster recovers, a message that was on its way may start another task.
+    do {
+      await this.#wait(untilMs - cluster.nowMs, isSettled);
+      await this.#wait(recoverMs);
+    } while (!isSettled() && cluster.nowMs < untilMs);
+    watch.members = [];
+    await this.#wait(Number.POSITIVE_INFINITY, () => this.#point !== 'disturbing');
+    await world
+      .check(cluster, client?.result, withinMs)
+      .catch((error) => this.#fail(error, watch.describeOpen()));
+  }
+
+  /** The crash point takes effect here: after the callback that has reached it, before any other. */
+  async #wait(withinMs: number, isDone = (): boolean => false): Promise<void> {
+    const { clock } = this.#cluster;
+    const untilMs = clock.nowMs() + withinMs;
+    const isAtPoint = (): boolean => this.#point === 'ahead' && this.#watch.reached !== undefined;
+    await clock.runUntil(() => this.#failure !== undefined || isAtPoint() || isDone(), { withinMs });
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (!isAtPoint()) return;
+    this.#disturb(this.#plan.point!.fault, this.#watch.reached!).catch(this.#fail);
+    await this.#wait(untilMs - clock.nowMs(), isDone);
+  }
+
+  async #disturb(fault: Point['fault'], write: Write): Promise<void> {
+    const [cluster, world, { outdated }] = [this.#cluster, this.#world, this.#watch];
+    this.#point = 'disturbing';
+    this.#crashPoint = describePoint(fault, write);
+    cluster.timeline.record('network', 'crash_point', this.#crashPoint);
+    if (fault === 'rollingDeploy' || fault === 'crashAndDeploy')
+      for (const name of world.deployed) outdated.add(name);
+    const writerFirst = [...new Set([write.member, ...outdated])];
+    const start = (name: string): Promise<unknown> =>
+      outdated.delete(name) ? world.startNext(cluster, name) : cluster.restart(name);
+    if (fault === 'rollingDeploy')
+      for (const name of writerFirst.filter((one) => outdated.has(one))) {
+        if (cluster.isAlive(name)) await cluster.stop(name);
+        await start(name);
+        await cluster.advance(ROLLING_MS);
+      }
+    else {
+      for (const name of writerFirst) if (cluster.isAlive(name)) cluster.crash(name, { silently: false });
+      await cluster.advance(RESTART_MS);
+      for (const name of writerFirst) await start(name);
+    }
+    const stuck = (): Error | undefined => this.#watch.findStuck();
+    const { recoverMs: withinMs, allowStuck } = this.#script;
+    const goesOn = await cluster.clock.runUntil(() => stuck() === undefined, { withinMs });
+    if (!goesOn && !allowStuck) this.#fail(stuck());
+    this.#point = 'over';
   }
 }
 
-const isPair = (program: ExploredProgram): program is readonly [ProgramSource, ProgramOptions] =>
-  Array.isArray(program);
+function hintForClient(error: unknown): string | undefined {
+  const { code } = (error ?? {}) as { readonly code?: unknown };
+  return code === 'CallTimeoutError' || code === 'ExitError'
+    ? 'a call of an entity with `state` outlasts crashes and partitions with the options { retry: true, timeout: 600_000 }'
+    : undefined;
+}
 
 function endFaults(
   cluster: SimCluster,

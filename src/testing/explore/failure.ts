@@ -1,0 +1,122 @@
+/** Turns a run that has failed into an error, with the fewest faults that it finds for the failure. */
+import { messageOf } from '../../errors.ts';
+import { replayCommand } from '../../simulation/replay.ts';
+import { describePlan } from '../check.ts';
+import type { FaultPlan } from '../plan.ts';
+import type { Progress } from './progress.ts';
+import { shrinkFaults } from './random-faults.ts';
+import { type Outcome, run, type Script } from './run.ts';
+
+/** Runs that may be spent on leaving out faults. */
+const MAX_SHRINKS = 100;
+const SHOWN_LINES = 40;
+
+/** A run of `explore` that has failed. The `cause` is the error of the run. */
+export class ExploreError extends Error {
+  /** The name of the class. It stays the same in all versions. */
+  readonly code = 'ExploreError';
+  /** The seed and the faults of the run. */
+  readonly plan: FaultPlan;
+  /** Shell command that repeats exactly this run. */
+  readonly replay: string;
+  /** All events of the run, one per line. */
+  readonly timeline: string;
+  /**
+   * The crash point of the run, if it had one:
+   * `a@a.sim crashes before the write of order/1 (charge ended, webhook began)`.
+   */
+  readonly crashPoint: string | undefined;
+
+  constructor(
+    what: string,
+    plan: FaultPlan,
+    replay: string,
+    timeline: string,
+    cause?: unknown,
+    {
+      crashPoint,
+      reached,
+    }: { readonly crashPoint?: string | undefined; readonly reached?: string | undefined } = {},
+  ) {
+    const faults = plan.steps.length > 0 ? `the faults:\n${describePlan(plan)}` : 'without any fault';
+    super(
+      [
+        `seed ${plan.seed}: ${what}`,
+        crashPoint === undefined ? faults : `the crash point: ${crashPoint}`,
+        `replay: ${replay}`,
+        ...(reached === undefined ? [] : [reached]),
+        'the last events:',
+        ...timeline.split('\n').slice(-SHOWN_LINES),
+      ].join('\n'),
+      { cause },
+    );
+    this.name = 'ExploreError';
+    this.plan = plan;
+    this.replay = replay;
+    this.timeline = timeline;
+    this.crashPoint = crashPoint;
+  }
+}
+
+/** Describes the first line in which two timelines of one seed differ. */
+export function differenceOf(one: string, other: string): string | undefined {
+  const lines = other.split('\n');
+  const own = one.split('\n');
+  const at =
+    own.length >= lines.length
+      ? own.findIndex((line, i) => line !== lines[i])
+      : lines.findIndex((line, i) => line !== own[i]);
+  if (at < 0) return undefined;
+  return `two runs of this seed differ in line ${at + 1} of the timeline, so something in the programs is not simulated or stays from run to run:\n  ${own[at] ?? 'the end'}\n  ${lines[at] ?? 'the end'}`;
+}
+
+export class Explainer {
+  /** Says which steps and crash points the search has reached. */
+  reached: string | undefined;
+  readonly #script: Script;
+  readonly #report: string | undefined;
+  readonly #file: string | undefined;
+
+  constructor(script: Script, report: string | undefined, file: string | undefined) {
+    this.#script = script;
+    this.#report = report;
+    this.#file = file;
+  }
+
+  /** @param message - how the run has failed at first, perhaps in another process */
+  async explain(first: Outcome, message: string, progress: Progress): Promise<ExploreError> {
+    const { seed } = first.plan;
+    const again = await run(this.#script, seed, () => first.plan);
+    const difference = differenceOf(first.timeline, again.timeline);
+    if (difference !== undefined) return this.errorFor({ ...first, failure: { error: difference } });
+    if (first.failure === undefined) {
+      const error = `failed only once, so the run depends on runs before it: ${message}`;
+      return this.errorFor({ ...first, failure: { error } });
+    }
+    let simplest = first;
+    let left = MAX_SHRINKS;
+    const simpler = async (): Promise<boolean> => {
+      for (const variant of shrinkFaults(simplest.plan)) {
+        if (left-- <= 0) return false;
+        progress.line(`seed ${seed} fails, also with ${simplest.plan.steps.length} faults`);
+        const outcome = await run(this.#script, seed, () => variant);
+        if (outcome.failure === undefined) continue;
+        simplest = outcome;
+        return true;
+      }
+      return false;
+    };
+    while (await simpler());
+    if (this.#report !== undefined)
+      await run({ ...this.#script, report: this.#report }, seed, () => simplest.plan);
+    return this.errorFor(simplest);
+  }
+
+  errorFor({ plan, failure, timeline, crashPoint }: Outcome): ExploreError {
+    const { seed, link, steps, point } = plan;
+    const { error, hint } = failure!;
+    const what = `${typeof error === 'string' ? error : messageOf(error)}${hint ? `\nhint: ${hint}` : ''}`;
+    const replay = replayCommand(seed, this.#file, { link, steps, point });
+    return new ExploreError(what, plan, replay, timeline, error, { crashPoint, reached: this.reached });
+  }
+}
