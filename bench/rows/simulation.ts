@@ -10,6 +10,8 @@ const MEMBERS = 1_000;
 const MEMBERS_AT_MOST_S = 30;
 const SERVICE_RUNS = 60;
 const SERVICE_RUNS_AT_LEAST = 5;
+const DAY_MS = 86_400_000;
+const DAYS_AT_MOST_S = 1;
 
 const SIMULATED = `simulated cluster of ${NODES}`;
 
@@ -29,9 +31,31 @@ function pace(name: string, everyMs: number, goals: Row['goals'] = []): Row {
   };
 }
 
+/** Measures in a new process, because a test also runs before V8 has compiled the code. */
+function waiting(days: number, nodes: number): Row {
+  return {
+    name: `${days} simulated days of a task that waits, ${nodes} ${nodes === 1 ? 'node' : 'nodes'}`,
+    unit: 's of processor time',
+    needs: ['beamish'],
+    goals: [{ atMost: DAYS_AT_MOST_S }],
+    once: true,
+    async measure(fleet) {
+      const worker = fleet.worker('simulation');
+      try {
+        return (await worker.ask<number>('days', { nodes, virtualMs: days * DAY_MS })) / 1_000;
+      } finally {
+        await worker.end();
+      }
+    },
+  };
+}
+
 export const simulationRows: readonly Row[] = [
   pace(`${SIMULATED}, idle`, 0, [{ atLeast: FASTER_AT_LEAST }]),
   pace(`${SIMULATED}, one call per node and second`, 1_000),
+  waiting(3, 1),
+  waiting(3, 3),
+  waiting(30, 3),
   {
     name: 'HTTP service with a database under a seed',
     unit: 'runs/s of processor time',

@@ -1,4 +1,4 @@
-import { actor, at } from '../../dist/index.js';
+import { actor, at, entity, memory } from '../../dist/index.js';
 import {
   checkConvergence,
   converged,
@@ -8,7 +8,7 @@ import {
 } from '../../dist/testing/index.js';
 import { serve, timed } from './serve.mjs';
 
-serve({ cluster, plans, membership });
+serve({ cluster, days, plans, membership });
 
 const Adder = actor('adder', () => ({ add: (n) => n + 1 }));
 
@@ -17,7 +17,7 @@ const Adder = actor('adder', () => ({ add: (n) => n + 1 }));
  * measurement check that the cluster works.
  */
 async function cluster({ nodes, virtualMs, everyMs }) {
-  const simulated = new SimCluster({ seed: 42 });
+  const simulated = new SimCluster({ seed: 42, skipIdle: false });
   try {
     return await simulate(simulated, nodes, virtualMs, everyMs);
   } finally {
@@ -55,6 +55,34 @@ async function simulate(simulated, nodes, virtualMs, everyMs) {
   if (calls !== wanted) throw new Error(`only ${calls} of ${wanted} calls were answered`);
   if (converged(simulated) !== true) throw new Error('the nodes are not all connected any more');
   return ms;
+}
+
+/** Returns the processor time, in milliseconds, of a whole test in which a task sleeps. */
+async function days({ nodes, virtualMs }) {
+  const Order = entity('order', { state: { sleptMs: 0 } }, (self) => {
+    const task = self.task('wait', async ({ sleep, update }, startMs) => {
+      await sleep('wait', virtualMs);
+      await update('note', (state) => {
+        state.sleptMs = Date.now() - startMs;
+      });
+    });
+    return { place: () => task.start(Date.now()), sleptMs: () => self.state.sleptMs };
+  });
+  const before = process.cpuUsage();
+  const simulated = new SimCluster({ seed: 42 });
+  try {
+    const options = { entities: [Order], storage: memory() };
+    for (let i = 0; i < nodes; i++) await simulated.start(`n${i}@n${i}.sim`, options);
+    const [node] = simulated.nodes();
+    await simulated.run(node.call(Order('1'), 'place'));
+    await simulated.advance(virtualMs + 1_000);
+    const sleptMs = await simulated.run(node.call(Order('1'), 'sleptMs'));
+    if (!(Math.abs(sleptMs - virtualMs) < 100)) throw new Error(`the task has slept for ${sleptMs} ms`);
+    const { user, system } = process.cpuUsage(before);
+    return (user + system) / 1_000;
+  } finally {
+    simulated.dispose();
+  }
 }
 
 async function plans({ count, nodes, steps }) {

@@ -10,6 +10,7 @@
 import { BeamishError, ConnectionError, HandshakeError, messageOf } from '../errors.ts';
 import { isNodeName } from '../node-name.ts';
 import { otherCookie, reportOtherCookie, unresolvableHost } from '../platform/advice.ts';
+import { type Clock, upkeepOf } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
@@ -57,6 +58,7 @@ const REPORTED_FAILURES = 5;
 export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #queue: ConnectQueue;
+  readonly #clock: Clock;
   readonly #strategies: SupervisedStrategy[];
   readonly #topologies: ReadonlyMap<string, Topology>;
   /** For each node: the kind of problem that the log has last reported for it. */
@@ -77,6 +79,7 @@ export class Discovery {
   constructor(options: DiscoveryOptions) {
     this.#options = options;
     const { self, topologies, env, telemetry, logger, connectedNodes, names } = options;
+    this.#clock = upkeepOf(env.clock);
     const limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#maxReported = limits.connectQueueNames;
     this.#queue = new ConnectQueue(limits, (min, max) => env.random.between(min, max));
@@ -110,7 +113,7 @@ export class Discovery {
         gone: (nodeName) => void this.#gone(nodeName, topology),
         ignored: (nodeName, reason) => {
           this.#ignored.delete(nodeName);
-          this.#ignored.set(nodeName, { reason, atMs: env.clock.nowMs() });
+          this.#ignored.set(nodeName, { reason, atMs: this.#clock.nowMs() });
           if (this.#ignored.size > MAX_IGNORED) this.#ignored.delete(this.#ignored.keys().next().value!);
         },
       });
@@ -121,7 +124,7 @@ export class Discovery {
   /** @throws OptionsError if a strategy throws it. Then all strategies are stopped */
   async start(): Promise<void> {
     this.#running = true;
-    this.#startedAtMs = this.#options.env.clock.nowMs();
+    this.#startedAtMs = this.#clock.nowMs();
     try {
       for (const strategy of this.#strategies) await strategy.start();
     } catch (error) {
@@ -139,8 +142,8 @@ export class Discovery {
 
   /** Discovery reconnects when a strategy finds the node again. */
   nodeDown(nodeName: string, reason: string): void {
-    const { env, telemetry } = this.#options;
-    const nowMs = env.clock.nowMs();
+    const { telemetry } = this.#options;
+    const nowMs = this.#clock.nowMs();
     this.#queue.down(nodeName, nowMs);
     const made = this.#made.get(nodeName);
     if (made !== undefined) {
@@ -159,7 +162,7 @@ export class Discovery {
   }
 
   get isSettled(): boolean {
-    return this.#hasFound || this.#options.env.clock.nowMs() - this.#startedAtMs >= SETTLED_MS;
+    return this.#hasFound || this.#clock.nowMs() - this.#startedAtMs >= SETTLED_MS;
   }
 
   get state(): { readonly held: number; readonly trying: number } {
@@ -175,7 +178,7 @@ export class Discovery {
    * `?@address` if only the address of its machine is known.
    */
   missingReasons(): { readonly name: string; readonly reason: string | undefined }[] {
-    const nowMs = this.#options.env.clock.nowMs();
+    const nowMs = this.#clock.nowMs();
     const ignored = [...this.#ignored]
       .filter(([, { atMs }]) => nowMs - atMs < GONE_MS)
       .map(([name, { reason }]) => ({ name, reason }));
@@ -214,7 +217,7 @@ export class Discovery {
   }
 
   #found(nodeName: string, topology: string, whereabouts: Whereabouts | undefined): void {
-    const { self, env, telemetry, logger } = this.#options;
+    const { self, telemetry, logger } = this.#options;
     if (!this.#running || nodeName === self.name) return;
     if (!isNodeName(nodeName)) {
       telemetry.count('discovery.ignored.name');
@@ -225,7 +228,7 @@ export class Discovery {
       );
       return;
     }
-    const offer = this.#queue.offer(nodeName, env.clock.nowMs(), { topology, whereabouts });
+    const offer = this.#queue.offer(nodeName, this.#clock.nowMs(), { topology, whereabouts });
     switch (offer) {
       case 'ready':
         this.#connectSoon();
@@ -249,7 +252,7 @@ export class Discovery {
 
   /** Disconnects a node that a strategy no longer wants, unless another topology has made the connection. */
   async #gone(nodeName: string, topology: string): Promise<void> {
-    const { disconnect, connected, telemetry, logger, env } = this.#options;
+    const { disconnect, connected, telemetry, logger } = this.#options;
     if (!this.#running) return;
     this.#queue.forget(nodeName);
     const made = this.#made.get(nodeName);
@@ -259,13 +262,13 @@ export class Discovery {
       if (connected(nodeName)) disconnect(nodeName);
       return;
     }
-    const startedAtMs = env.clock.nowMs();
+    const startedAtMs = this.#clock.nowMs();
     const emit = (event: string, reason: string): void =>
       telemetry.emit(event, () => ({
         topology,
         peer: nodeName,
         reason,
-        durationMs: env.clock.nowMs() - startedAtMs,
+        durationMs: this.#clock.nowMs() - startedAtMs,
       }));
     try {
       await own.disconnect(nodeName);
@@ -288,7 +291,7 @@ export class Discovery {
   #connectSoon(): void {
     if (this.#isSoon) return;
     this.#isSoon = true;
-    this.#options.env.clock.setImmediate(() => {
+    this.#clock.setImmediate(() => {
       this.#isSoon = false;
       this.#connectNext();
     });
@@ -296,13 +299,13 @@ export class Discovery {
 
   #connectNext(): void {
     if (!this.#running) return;
-    for (const nodeName of this.#queue.take(this.#options.env.clock.nowMs())) void this.#attempt(nodeName);
+    for (const nodeName of this.#queue.take(this.#clock.nowMs())) void this.#attempt(nodeName);
     this.#clearTimer();
     this.#wakeAt(this.#queue.wakeAtMs());
   }
 
   #wakeAt(atMs: number | undefined): void {
-    const { clock } = this.#options.env;
+    const clock = this.#clock;
     if (atMs === undefined || (this.#timer !== undefined && this.#timer.atMs <= atMs)) return;
     this.#clearTimer();
     const handle = clock.setTimeout(
@@ -316,12 +319,12 @@ export class Discovery {
   }
 
   #clearTimer(): void {
-    if (this.#timer !== undefined) this.#options.env.clock.clearTimeout(this.#timer.handle);
+    if (this.#timer !== undefined) this.#clock.clearTimeout(this.#timer.handle);
     this.#timer = undefined;
   }
 
   async #attempt(nodeName: string): Promise<void> {
-    const { connected, env, telemetry } = this.#options;
+    const { connected, telemetry } = this.#options;
     const topology = this.#queue.originOf(nodeName)?.topology ?? '';
     // The node may have connected to this node while its name was in the queue.
     if (this.#connected(nodeName, topology)) {
@@ -329,7 +332,7 @@ export class Discovery {
       this.#reportUp(nodeName);
       return;
     }
-    const startedAtMs = env.clock.nowMs();
+    const startedAtMs = this.#clock.nowMs();
     let problem: unknown;
     let ok = false;
     try {
@@ -338,7 +341,7 @@ export class Discovery {
     } catch (error) {
       problem = error;
     }
-    const nowMs = env.clock.nowMs();
+    const nowMs = this.#clock.nowMs();
     const durationMs = nowMs - startedAtMs;
     if (ok || this.#connected(nodeName, topology)) {
       this.#queue.succeeded(nodeName, nowMs);

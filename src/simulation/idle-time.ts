@@ -116,20 +116,24 @@ export class IdleTime {
       [...this.#members.values()].every(({ state }) => state !== 'starting' && state !== 'stopping') &&
       // A strategy with a long interval must have looked for nodes since the change.
       clock.longestUpkeepMs < clock.nowMs() - network.changedMs &&
-      this.#areConnectionsMutual()
+      this.#areConnectionsFinal()
     );
   }
 
-  /** With a long `netTickTime`, a node may not have noticed yet that a connection is dead. */
-  #areConnectionsMutual(): boolean {
-    const nodes = new Map(
-      [...this.#members.values()].flatMap(({ node }) => (node ? [[node.name, node]] : [])),
-    );
-    return [...nodes.values()].every((node) =>
-      [...runtimeOf(node).connections.all()].every(({ peerName }) => {
-        const peer = nodes.get(peerName);
-        return peer && runtimeOf(peer).connections.up(node.name)?.peer.creation === node.creation;
-      }),
-    );
+  /**
+   * With a long `netTickTime`, a node may not have noticed yet that a connection is dead. And discovery's
+   * next attempt to connect to a running node may succeed.
+   */
+  #areConnectionsFinal(): boolean {
+    const nodes = [...this.#members.values()].flatMap(({ node }) => node ?? []);
+    const runtimes = new Map(nodes.map((node) => [node.name, runtimeOf(node)]));
+    return nodes.every((node) => {
+      const { connections, discovery } = runtimeOf(node);
+      const isMutual = ({ peerName }: { readonly peerName: string }): boolean =>
+        runtimes.get(peerName)?.connections.up(node.name)?.peer.creation === node.creation;
+      return (
+        [...connections.all()].every(isMutual) && !discovery?.missing().some(({ name }) => runtimes.has(name))
+      );
+    });
   }
 }

@@ -71,7 +71,7 @@ export class AlarmStarts {
 
   /** Whether only a search of the storage would start this key for its alarm. */
   awaits(key: string): boolean {
-    return !this.times.has(key) && this.#isNeeded(key);
+    return !this.times.has(key) && !this.stuck.has(key) && this.#isNeeded(key);
   }
 
   #isNeeded(key: string): boolean {
