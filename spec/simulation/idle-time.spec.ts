@@ -223,13 +223,18 @@ describe('idle time', () => {
             },
           };
         },
-        client: ignore,
+        async client() {
+          for (let hour = 0; hour < 72; hour += 3) {
+            await new Promise((resolve) => setTimeout(resolve, 3 * HOUR));
+            await (await fetch('http://shop.sim/')).text();
+          }
+        },
         async check(_result, cluster) {
           expect(await (await fetch('http://shop.sim/')).text()).toBe('0');
           callbacks.push(cluster.clock.fired);
         },
       },
-      { seeds: 2, processes: 1, recoverMs: 4 * DAY },
+      { seeds: 2, processes: 1, withinMs: 4 * DAY, recoverMs: DAY },
     );
     expect(callbacks.length).toBeGreaterThanOrEqual(2);
     expect(Math.max(...callbacks)).toBeLessThan(FEW_CALLBACKS);

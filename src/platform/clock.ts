@@ -22,7 +22,10 @@ export interface Clock {
    * passed, and cannot be cancelled.
    */
   setImmediate(fn: () => void): void;
-  /** Calls `fn` when no microtask is left, before any timer or I/O. Without it, `setImmediate` serves. @internal */
+  /**
+   * Calls `fn` when no microtask is left, before any timer or I/O. Without it, `setImmediate` serves.
+   * @internal
+   */
   readonly afterMicrotasks?: ((fn: () => void) => void) | undefined;
   /** Only a simulation has it. Use `upkeepOf`. @internal */
   readonly upkeep?: UpkeepClock | undefined;
@@ -30,7 +33,7 @@ export interface Clock {
 
 /**
  * The clock for what a node repeats for ever: heartbeats, ticks, gossip and leases. It stands still, on all
- * nodes at once, while a simulation skips idle time (`simulation/idle-time.ts`). @internal
+ * nodes at once, while a simulation skips idle time (`simulation/idle-time.ts`).
  */
 export interface UpkeepClock extends Clock {
   /** How far it is behind the node's clock. */
@@ -39,7 +42,7 @@ export interface UpkeepClock extends Clock {
   consult(worker: UpkeepWorker): () => void;
 }
 
-/** Code whose periodic timer also does work that the program can notice. @internal */
+/** Code whose periodic timer also does work that the program can notice. */
 export interface UpkeepWorker {
   /** Cancels timers that would do nothing. */
   dropIdleTimers(): void;
@@ -49,5 +52,5 @@ export interface UpkeepWorker {
   lookAhead(limitMs: number): Promise<number>;
 }
 
-/** @internal */
+/** Outside of a simulation, this is `clock` itself. */
 export const upkeepOf = (clock: Clock): Clock => clock.upkeep ?? clock;

@@ -133,6 +133,11 @@ export class SimNetwork {
     this.changedMs = this.clock.nowMs();
   }
 
+  /** A stream has opened or closed, as for any HTTP request. @internal */
+  streamsChanged(): void {
+    this.#version += 1;
+  }
+
   /** Whether all links lose or garble packets, unless they have settings of their own. @internal */
   get isLossy(): boolean {
     return this.#defaults.loss > 0 || this.#defaults.garble > 0;
@@ -271,7 +276,7 @@ export class SimNetwork {
   /** @internal */
   opened(stream: OpenStream, name: string, other: string): void {
     this.#streams.set(pairOf(name, other), [...this.#openStreams(name, other), stream]);
-    this.#version += 1;
+    this.streamsChanged();
   }
 
   /** Counts the open streams between two nodes, without streams to port mappers. */

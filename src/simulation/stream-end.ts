@@ -425,7 +425,7 @@ class SimStream implements Stream {
   #close(): void {
     this.#isClosed = true;
     this.#forgetEnd();
-    this.#network.changed();
+    this.#network.streamsChanged();
     const { clock, name } = this.#process;
     clock.clearTimeout(this.#grace);
     this.#network.timeline.trace(name, 'closed', () => `the stream with ${this.#peerName}`);
