@@ -32,6 +32,7 @@ export type ErrorCode =
   | 'ExitError'
   | 'NotSpawnableError'
   | 'ReplyError'
+  | 'TaskCancelledError'
   | 'moved';
 
 /** The base class of all errors that Beamish throws. Compare `code`, or use `instanceof`. */
@@ -254,6 +255,11 @@ export class ReplyError extends BeamishError {
   }
 }
 
+/** The wait of a task has ended by `cancel()`. The body may catch it, and compensate with further steps. */
+export class TaskCancelledError extends BeamishError {
+  readonly code = 'TaskCancelledError';
+}
+
 export const ERROR_CLASSES = {
   OptionsError,
   EncodeError,
@@ -267,10 +273,10 @@ export const ERROR_CLASSES = {
   ExitError,
   NotSpawnableError,
   ReplyError,
-} as const satisfies Record<Exclude<ErrorCode, 'moved'>, unknown>;
+} as const satisfies Record<Exclude<ErrorCode, 'moved' | 'TaskCancelledError'>, unknown>;
 
 recognise(BeamishError, 'BeamishError');
-for (const [name, type] of Object.entries({ ...ERROR_CLASSES, MovedError })) {
+for (const [name, type] of Object.entries({ ...ERROR_CLASSES, MovedError, TaskCancelledError })) {
   recognise(type, name);
   // We set the name explicitly, because bundlers rename classes.
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });

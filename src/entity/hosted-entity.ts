@@ -45,6 +45,7 @@ export interface EntityLinks extends MailLinks {
   sharedBy(storage: unknown): { readonly pacer: Pacer; readonly search: AlarmSearch };
   /** Returns the leases of the entity's arbiter. */
   leasesOf(arbiter: Arbiter, entity: string, holdings: Holdings): Leases;
+  readonly entityKeys: EntityOwner['entityKeys'];
   redeliver(to: EntityAddress, messages: readonly unknown[]): void;
 }
 
@@ -171,6 +172,8 @@ export class HostedEntity implements EntityOwner {
 
   readonly logError = (text: string): void => this.#links.system.logger.error('process', text);
 
+  readonly entityKeys: EntityOwner['entityKeys'] = (entity, query) => this.#links.entityKeys(entity, query);
+
   shardOf(key: string): number {
     return this.keys.shardOf(key);
   }
@@ -269,7 +272,9 @@ export class HostedEntity implements EntityOwner {
     if (this.hasState && this.owns(key) && this.receiver(key) === undefined) this.start(key, ONLY_IF_STORED);
     const behaviour = this.behaviourOf(key);
     if (this.hasState && behaviour !== undefined) return commandTask(behaviour, task, command);
-    const why = this.hasState ? 'is not on this node now. Try again' : 'has no option state, so it has no tasks';
+    const why = this.hasState
+      ? 'is not on this node now. Try again'
+      : 'has no option state, so it has no tasks';
     return Promise.reject(new Error(`${fullKey(this.name, key)} ${why}`));
   }
 

@@ -10,6 +10,16 @@ export interface TracedHandler {
   readonly method: string;
 }
 
+/** One attempt of a step of a task. */
+export interface TracedStep {
+  readonly node: string;
+  readonly entity: string;
+  readonly key: string;
+  readonly task: string;
+  readonly step: string;
+  readonly attempt: number;
+}
+
 /**
  * Continues the caller's trace in the handler of a call. `platform/node/tracing.ts` does it with
  * OpenTelemetry.
@@ -22,6 +32,8 @@ export interface Tracing {
    * settled.
    */
   handle(parent: TraceContext, handler: TracedHandler, run: () => unknown): unknown;
+  /** Calls `run` in a new span. @param parent - from `toText`. Without it, the span begins a trace */
+  step(parent: string | undefined, step: TracedStep, run: () => Promise<unknown>): Promise<unknown>;
   /** Calls `run` in the span of a context. */
   within<T>(context: TraceContext, run: () => T): T;
   /** Calls `run` outside of all spans. */

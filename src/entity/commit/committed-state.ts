@@ -1,7 +1,7 @@
 /**
- * What an entity with `state` owns: the state, feeds, alarms and receipts. It makes their commit points,
- * undoes their changes, and tells the `Writer` what to store. `handlers.ts` says when. `index.ts` has the
- * rules.
+ * What an entity with `state` owns: the state, feeds, alarms, receipts and tasks. It makes their commit
+ * points, undoes their changes, and tells the `Writer` what to store. `handlers.ts` says when. `index.ts` has
+ * the rules.
  */
 import { isPlain, show } from '../../checks.ts';
 import { type BeamishError, FencedError, messageOf } from '../../errors.ts';
@@ -16,13 +16,15 @@ import {
 } from '../../process/index.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Feed, FeedOptions } from '../interface/feed.ts';
-import { firstAlarm } from '../key/alarms.ts';
-import { type Envelope, ONLY_IF_STORED, upgraded, wakeMsOf, withDefaults } from '../key/envelope.ts';
+import { type AlarmTime, firstAlarm } from '../key/alarms.ts';
+import { dueMsOf, type Envelope, ONLY_IF_STORED, upgraded, withDefaults } from '../key/envelope.ts';
 import type { Leave } from '../key/key-machine.ts';
 import { KeyState, type Life, type StateOwner } from '../key/key-state.ts';
 import { WAKE } from '../key/own-messages.ts';
 import { BEAT_MS } from '../placement/hearing.ts';
 import type { Receipt } from '../storage/appended.ts';
+import { Tasks } from '../tasks/index.ts';
+import { earliest } from '../tasks/stored.ts';
 import { Feeds, takeFeed } from './feeds.ts';
 import { Gate } from './gate.ts';
 import { Handlers } from './handlers.ts';
@@ -43,17 +45,27 @@ function deepFreeze<T>(value: T): T {
   return value;
 }
 
+/** A moment in a handler. */
+export interface Savepoint {
+  readonly shadow: Shadow;
+  /** Whether the state has changed since. */
+  isDirty(): boolean;
+  undo(): void;
+}
+
 export class CommittedState extends KeyState implements Written {
   readonly gate = new Gate(this.owner.leases);
   readonly handlers: Handlers;
   receipts = new Receipts([], 0, undefined);
   /** `self.state`. */
   value: object = {};
+  feeds!: Feeds;
+  /** Undefined unless the code or the storage has one. */
+  tasks: Tasks | undefined;
   hasFailedToLoad = false;
   readonly #writer: Writer;
   /** Of the last commit point. */
   #shadow!: Shadow;
-  #feeds!: Feeds;
   #loaded: Envelope | undefined;
   /** As of the last commit point. `new`: nothing has changed yet. `removed`: the process is about to end. */
   #existence: 'new' | 'exists' | 'removed' = 'new';
@@ -72,7 +84,7 @@ export class CommittedState extends KeyState implements Written {
     this.handlers = new Handlers(life, owner.definition.program, this);
   }
 
-  get #nowMs(): number {
+  get nowMs(): number {
     return this.process.system.clock.wallMs();
   }
 
@@ -102,13 +114,13 @@ export class CommittedState extends KeyState implements Written {
     const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
     this.receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
     const change = (what: string, run: () => void): void => this.handlers.change(what, run);
-    this.#feeds = new Feeds({ ...this.feedOwner(), change }, feeds, events);
-    this.#wakeMs = stored && wakeMsOf(stored);
+    this.feeds = new Feeds({ ...this.feedOwner(), change }, feeds, events);
+    this.#wakeMs = stored && dueMsOf(stored);
     this.#loaded = isAbsent ? undefined : stored;
     if (this.#loaded !== undefined) this.#existence = 'exists';
     if (this.#loaded !== undefined || !states.includes(ONLY_IF_STORED)) return true;
     this.forgetFailures();
-    if (isAbsent && receiptsUntilMs <= this.#nowMs) await this.#writer.remove();
+    if (isAbsent && receiptsUntilMs <= this.nowMs) await this.#writer.remove();
     return false;
   }
 
@@ -128,6 +140,7 @@ export class CommittedState extends KeyState implements Written {
     this.#warnIfLarge();
     this.#mustWrite = loaded !== undefined && loaded.version !== (options.version ?? 1);
     if (loaded !== undefined && firstAlarm(loaded) !== undefined) this.makeAlarms().load(loaded);
+    if (loaded?.lists?.tasks !== undefined) this.tasks = new Tasks(this.life, this.owner, this, loaded.lists);
     this.forgetFailures();
     return this.handlers.runSetup(setup);
   }
@@ -141,14 +154,19 @@ export class CommittedState extends KeyState implements Written {
   feed<T>(name: string, options: FeedOptions | undefined): Feed<T> {
     const takeOver = () =>
       takeFeed(this.value as Record<string, unknown>, name, this.owner.definition.options.state!);
-    return this.#feeds.named(name, options, this.handlers.isInSetup ? takeOver : undefined);
+    return this.feeds.named(name, options, this.handlers.isInSetup ? takeOver : undefined);
   }
 
-  alarm(name: string, atMs: number | undefined): Promise<void> {
+  task(...definition: Parameters<Tasks['define']>): ReturnType<Tasks['define']> {
+    this.tasks ??= new Tasks(this.life, this.owner, this);
+    return this.tasks.define(...definition);
+  }
+
+  alarm(name: string, at: AlarmTime | undefined): Promise<void> {
     return this.handlers.changeOrCommit(() => {
       const isSetup = this.handlers.isInSetup;
-      if (atMs !== undefined) this.keep();
-      this.#alarmChanges.push(() => this.setAlarm(name, atMs, isSetup));
+      if (at !== undefined) this.keep();
+      this.#alarmChanges.push(() => this.setAlarm(name, at, isSetup));
     });
   }
 
@@ -158,6 +176,7 @@ export class CommittedState extends KeyState implements Written {
       if (this.handlers.isInSetup && this.#existence === 'new') return;
       this.#removal = 'wanted';
       this.#alarmChanges = [() => this.alarms?.clear()];
+      this.tasks?.remove();
     });
   }
 
@@ -191,9 +210,9 @@ export class CommittedState extends KeyState implements Written {
   commit(receiptFor?: (hasChanged: boolean) => Receipt | undefined): void {
     const before = this.#shadow;
     const shadow = this.isDirty ? capture(this.value, before, 'self.state') : before;
-    const hasEvents = this.#feeds.hasChanged;
-    let hasChanged = this.#mustWrite || hasEvents || !isEqual(shadow, before);
-    const receipt = receiptFor?.(hasChanged || this.#alarmChanges.length > 0);
+    const { tasks } = this;
+    let hasChanged = this.#mustWrite || this.feeds.hasChanged || !isEqual(shadow, before);
+    const receipt = receiptFor?.(hasChanged || this.#alarmChanges.length > 0 || !!tasks?.changes.length);
     if (this.#existence === 'removed') {
       this.gate.passHeld();
       this.undo();
@@ -202,6 +221,7 @@ export class CommittedState extends KeyState implements Written {
     this.#shadow = shadow;
     this.#mustWrite = false;
     if (this.#alarmChanges.length > 0 && this.#changeAlarms()) hasChanged = true;
+    if (tasks?.commit()) hasChanged = true;
     if (this.#removal === 'wanted') {
       hasChanged = this.#existence === 'exists';
       this.#existence = 'removed';
@@ -214,13 +234,14 @@ export class CommittedState extends KeyState implements Written {
     this.#removal = undefined;
     if (receipt !== undefined) this.receipts.add(receipt);
     if (hasChanged || receipt !== undefined) this.#write();
-    if (hasEvents) this.gate.pass({ send: this.#feeds.commit() });
+    if (this.feeds.hasChanged) this.gate.pass({ send: this.feeds.commit() });
     this.gate.passHeld();
+    tasks?.committed();
   }
 
   /** A commit point of its own, for the answer that a call gets after its handler. */
   addReceipt(receipt: Receipt): void {
-    if (this.#existence === 'removed' && this.receipts.untilMs <= this.#nowMs) return;
+    if (this.#existence === 'removed' && this.receipts.untilMs <= this.nowMs) return;
     this.receipts.add(receipt);
     this.#write();
   }
@@ -239,13 +260,33 @@ export class CommittedState extends KeyState implements Written {
     return text() !== before;
   }
 
+  /** @throws EncodeError if the state cannot be stored */
+  savepoint(last?: Savepoint): Savepoint {
+    const shadow = capture(this.value, last?.shadow ?? this.#shadow, 'self.state');
+    const [undoFeeds, alarms, removal] = [this.feeds.savepoint(), [...this.#alarmChanges], this.#removal];
+    const [held, tasks] = [this.gate.held, this.tasks!.changes.length];
+    return {
+      shadow,
+      isDirty: () => this.value !== shadow.object || !isSame(shadow),
+      undo: () => {
+        this.value = restore(shadow) as object;
+        undoFeeds();
+        this.#alarmChanges = alarms;
+        this.#removal = removal;
+        this.tasks!.changes.length = tasks;
+        this.gate.undo(held);
+      },
+    };
+  }
+
   undo(): void {
     if (this.isDirty) {
       this.value = restore(this.#shadow) as object;
       this.#shadow = capture(this.value, this.#shadow, 'self.state');
     }
-    this.#feeds.undo();
+    this.feeds.undo();
     this.#alarmChanges = [];
+    this.tasks?.changes.splice(0);
     this.#removal = undefined;
     this.gate.undo();
   }
@@ -278,7 +319,7 @@ export class CommittedState extends KeyState implements Written {
   // ---- For the `Writer` ----
 
   take(isWhole: boolean): Envelope | undefined {
-    const savedMs = this.#nowMs;
+    const savedMs = this.nowMs;
     const { version = 1 } = this.owner.definition.options;
     const receiptsUntilMs = this.receipts.untilMs > savedMs ? this.receipts.untilMs : 0;
     const lists = { receipts: this.receipts.toWrite(savedMs), receiptsUntilMs, savedMs };
@@ -287,15 +328,15 @@ export class CommittedState extends KeyState implements Written {
       return receiptsUntilMs === 0 ? undefined : { state: undefined, version, alarms: {}, lists: absent };
     }
     const envelope = { state: this.committed(), version, ...(this.alarms?.saved() ?? { alarms: {} }) };
-    const wakeMs = firstAlarm(envelope);
-    if (wakeMs !== undefined) this.#wakeMs = Math.min(wakeMs, this.#wakeMs ?? wakeMs);
-    if (receiptsUntilMs === 0 && !this.#feeds.hasEvents) return envelope;
-    return { ...envelope, lists: { ...lists, ...this.#feeds.stored(isWhole) } };
+    const tasks = this.tasks?.stored();
+    this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope), this.tasks?.wakeMs);
+    if (receiptsUntilMs === 0 && !this.feeds.hasEvents && tasks === undefined) return envelope;
+    return { ...envelope, lists: { ...lists, ...this.feeds.stored(isWhole), ...(tasks && { tasks }) } };
   }
 
   written(envelope: Envelope | undefined): void {
     this.receipts.written(envelope?.lists?.receipts ?? []);
-    this.#wakeMs = envelope && wakeMsOf(envelope);
+    this.#wakeMs = envelope && dueMsOf(envelope);
     this.owner.alarms.set(this.key, this.#wakeMs);
     this.process.system.calls.pending.listener?.saved(this.process, envelope?.state);
   }
@@ -340,7 +381,23 @@ export class CommittedState extends KeyState implements Written {
   }
 
   get isWorking(): boolean {
-    return !this.gate.isOpen && this.gate.failure === undefined;
+    return (!this.gate.isOpen || this.tasks?.isWorking === true) && this.gate.failure === undefined;
+  }
+
+  override get nextAlarmMs(): number | undefined {
+    return earliest(super.nextAlarmMs, this.tasks?.wakeMs);
+  }
+
+  override restartTimers(): void {
+    super.restartTimers();
+    this.tasks?.restartTimer();
+  }
+
+  /** A task goes on in a new process, unless the setup is what has failed. */
+  override crashed(reason: unknown): boolean {
+    const wasRinging = super.crashed(reason);
+    if (this.tasks?.hasHadTurn && !wasRinging) this.owner.alarms.set(this.key, this.#wakeMs);
+    return wasRinging;
   }
 
   get isRemoved(): boolean {
@@ -366,13 +423,17 @@ export class CommittedState extends KeyState implements Written {
     onStop: () => Promise<void>,
     why: Leave,
   ): Promise<Envelope | undefined> {
+    if (this.gate.failure === undefined) await this.tasks?.leave();
+    else this.tasks?.close();
     await onStop();
     const isWritten = await this.gate.emptied();
     this.handlers.close();
+    this.tasks?.close();
     // A start would remove an absent key only after that time.
     const lateMs = this.#existence === 'exists' ? 0 : BEAT_MS;
     const wakeMs = this.#writer.isStored && this.#wakeMs !== undefined ? this.#wakeMs + lateMs : undefined;
     this.owner.alarms.set(this.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs);
+    if (isWritten && this.tasks?.isStuck) this.owner.alarms.stuck.add(this.key);
     if (!isWritten) await this.#pause();
     if (this.owner.strangers.has(this.life.heir ?? ''))
       return await this.#writer.open(true).catch(() => undefined);
@@ -400,5 +461,6 @@ export class CommittedState extends KeyState implements Written {
   ended(): void {
     this.gate.fail(this.process.exit!.reason);
     this.handlers.close();
+    this.tasks?.close();
   }
 }

@@ -2,10 +2,11 @@
  * The feeds of an entity with `state`. They keep their events beside the state, and a write adds the new
  * ones.
  */
-import { checkText, isPlain, wrongOption } from '../../checks.ts';
+import { checkText, isPlain, show, wrongOption } from '../../checks.ts';
 import { copyOf } from '../../term/copy.ts';
 import { EventFeed, type FeedOptions, type FeedOwner, type FeedState, keepIn } from '../interface/feed.ts';
 import type { FeedHead, StoredEvent, Writer } from '../storage/appended.ts';
+import { isTaskFeed } from '../tasks/stored.ts';
 import { storable } from './shadow.ts';
 
 export interface FeedsOwner extends FeedOwner {
@@ -34,6 +35,16 @@ class AppendedFeed<T> extends EventFeed<T> {
   override push(event: T): void {
     const copy = storable(event, 'event');
     this.#owner.change(`has pushed to its feed "${this.name}"`, () => this.add(copy));
+  }
+
+  /** For a commit point. The event must never change. */
+  append(event: T): void {
+    this.add(event);
+  }
+
+  /** For a commit point. */
+  clear(): void {
+    for (; this.events.length > 0; this.first += 1) this.events.shift();
   }
 
   override eventAt(number: number): T {
@@ -111,6 +122,7 @@ export class Feeds {
     takeOver?: () => FeedState<unknown> | undefined,
   ): EventFeed<T> {
     storable(checkText('name', name, 'the name of the feed, as in self.feed("messages")'), 'name');
+    if (isTaskFeed(name)) throw wrongOption('name', 'a name that Beamish does not use for tasks', show(name));
     const keep = keepIn(options);
     let feed = this.#all.find((one) => one.name === name);
     if (feed === undefined) {
@@ -122,6 +134,25 @@ export class Feeds {
     }
     if (!feed.isDeclared || options.keep !== undefined) feed.setKeep(keep);
     return feed as EventFeed<T>;
+  }
+
+  /** Adds an event to the feed of a task, which keeps all until `clear`. */
+  append(name: string, event: unknown): void {
+    if (!this.#all.some((feed) => feed.name === name))
+      this.#all.push(new AppendedFeed(this.#owner, name, undefined));
+    this.#all.find((feed) => feed.name === name)!.append(event);
+  }
+
+  clear(name: string): void {
+    this.#all.find((feed) => feed.name === name)?.clear();
+  }
+
+  /** Returns a function that takes back the later events. */
+  savepoint(): () => void {
+    const numbers = this.#all.map(({ last }) => last);
+    return () => {
+      for (const [at, feed] of this.#all.entries()) feed.dropAfter(numbers[at] ?? feed.committed);
+    };
   }
 
   get hasChanged(): boolean {

@@ -80,8 +80,13 @@ export class Gate {
     if (this.#held.length > 0) for (const output of this.#held.splice(0)) this.pass(output);
   }
 
-  undo(): void {
-    for (const output of this.#held.splice(0)) output.drop?.(undefined);
+  /** How many outputs wait for the next commit point. */
+  get held(): number {
+    return this.#held.length;
+  }
+
+  undo(from = 0): void {
+    for (const output of this.#held.splice(from)) output.drop?.(undefined);
   }
 
   written(number: number): void {

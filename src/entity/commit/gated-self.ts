@@ -57,6 +57,7 @@ export class GatedSelf extends StateSelf {
   /** An outgoing call does not wait for the commit point of its own handler, which may need its answer. */
   #call(begin: () => Promise<unknown>): Promise<never> {
     const { gate, handlers } = this.#entity;
+    if (handlers.refusesAtOnce('makes a call')) return iterable(new Promise(() => {})) as Promise<never>;
     const scope = currentScope();
     const answer = new Promise<unknown>((resolve, reject) => {
       const failed = (error: unknown): void => {

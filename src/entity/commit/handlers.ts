@@ -32,11 +32,33 @@ export interface Handler {
   readonly begun?: ((hasChanged: boolean) => Receipt | undefined) | undefined;
   /** Whether `commit` never waits for it. */
   readonly admitsCommits?: boolean;
+  /** Whether it is the turn of a task, which has only one commit point. */
+  readonly isTurn?: boolean;
 }
 
-/** Marks the code of streams. */
-const BESIDE = {};
 const origins = new AsyncLocalStorage<object>();
+
+/** Marks code that is never a part of a handler: a stream, or the function of a step. */
+export class Beside {
+  /** Why its commits are refused. */
+  givenUp: Error | undefined;
+
+  run<T>(code: () => T): T {
+    return origins.run(this, code);
+  }
+
+  get isCurrent(): boolean {
+    return origins.getStore() === this;
+  }
+}
+
+/** Marks code that must not use the entity at all: the body of a task. */
+export abstract class Outsider extends Beside {
+  /** Told of each use. Returns whether it must have no effect. */
+  abstract refuses(what: string, advice: string): boolean;
+}
+
+const STREAMS = new Beside();
 /** Whether the handlers of an entity are marked, by its setup. */
 const marking = new WeakMap<object, { isOn: boolean }>();
 
@@ -46,7 +68,7 @@ const LATE_MS = 5_000;
 /** With more outputs at the gate, the next handler waits for the storage. Meanwhile, the mailbox fills. */
 const MAX_OUTPUTS = 20_000;
 
-export const beside = <T>(run: () => T): T => origins.run(BESIDE, run);
+export const beside = <T>(run: () => T): T => STREAMS.run(run);
 
 export class Handlers {
   readonly #life: Life;
@@ -64,6 +86,7 @@ export class Handlers {
   #late: TimerHandle | undefined;
   #isServing = false;
   #isClosed = false;
+  #hasTasks = false;
 
   constructor(life: Life, setup: object, state: CommittedState) {
     this.#life = life;
@@ -83,7 +106,8 @@ export class Handlers {
     if (!this.#isAwaiting) return this.#running !== undefined;
     const origin = origins.getStore();
     return (
-      origin !== BESIDE && (!this.#isMarked || origin === this.#running || this.#joined?.has(origin) === true)
+      !(origin instanceof Beside) &&
+      (!this.#isMarked || origin === this.#running || this.#joined?.has(origin) === true)
     );
   }
 
@@ -91,9 +115,34 @@ export class Handlers {
   maySeeChanges(): boolean {
     if (!this.#isAwaiting) return true;
     const origin = origins.getStore();
-    if (origin === BESIDE) return false;
+    if (origin instanceof Beside) return false;
     if (origin !== this.#running) this.#joined = (this.#joined ?? new Set()).add(origin);
     return true;
+  }
+
+  /** Called for an entity with tasks. */
+  watchOrigins(): void {
+    this.#marking.isOn = true;
+    this.#hasTasks = true;
+  }
+
+  /** Runs code as a part of the running handler. */
+  inside<T>(code: () => T): T {
+    return origins.run(this.#running!, code);
+  }
+
+  /** Whether this use of the entity comes from the body of a task, which is stuck then. */
+  refuses(what: string, advice = 'Write update(name, (state) => …)'): boolean {
+    const origin = this.#hasTasks ? origins.getStore() : undefined;
+    return origin instanceof Outsider && origin.refuses(what, advice);
+  }
+
+  /** As `refuses`, for what does not wait for the commit point. @throws Error in the update of a task */
+  refusesAtOnce(what: string): boolean {
+    const advice = 'Write await step(name, () => …)';
+    if (this.#running?.isTurn && origins.getStore() === this.#running)
+      throw new Error(`it ${what}. ${advice}`);
+    return this.refuses(what, advice);
   }
 
   runSetup(setup: () => unknown): unknown {
@@ -199,7 +248,8 @@ export class Handlers {
   // ---- For `self` ----
 
   output(output: Output): void {
-    if (this.isInHandler) this.#state.gate.hold(output);
+    if (this.refuses('sends a message or an answer')) output.drop?.(undefined);
+    else if (this.isInHandler) this.#state.gate.hold(output);
     else if (!this.#isClosed) {
       this.#marking.isOn = true;
       this.#state.gate.pass(output);
@@ -208,6 +258,7 @@ export class Handlers {
 
   /** For a change that only a handler may make. */
   change(what: string, change: () => void): void {
+    if (this.refuses(what)) return;
     if (this.#running !== undefined && this.maySeeChanges()) change();
     else if (!this.#isClosed) {
       this.#stray(what);
@@ -224,6 +275,7 @@ export class Handlers {
 
   /** For a method of `self` that works in a handler and beside it. */
   changeOrCommit(change: () => void): Promise<void> {
+    if (this.refuses('sets an alarm or removes the key')) return Promise.resolve();
     if (!this.isInHandler) return this.commit(change);
     this.#checkNotRemoved();
     change();
@@ -242,7 +294,7 @@ export class Handlers {
   }
 
   save(): Promise<void> {
-    if (!this.isInHandler) return this.commit(() => {});
+    if (!this.isInHandler || this.#running!.isTurn) return this.commit(() => {});
     try {
       this.#checkNotRemoved();
       this.#state.keep();
@@ -257,6 +309,7 @@ export class Handlers {
   }
 
   commit<T>(change: () => T): Promise<T> {
+    if (this.refusesAtOnce('calls self.commit() or self.save()')) return new Promise(() => {});
     const { process } = this.#life;
     const state = this.#state;
     const scope = currentScope();
@@ -264,9 +317,15 @@ export class Handlers {
     this.#marking.isOn = true;
     const promise = new Promise<T>((resolve, reject) => {
       // The end of a process is no fault of the code that has not awaited this.
-      const drop = (): void => {
+      const drop = (): void => refuse(state.lostError());
+      const refuse = (error: Error): void => {
         queueMicrotask(() => void promise.catch(() => {}));
-        reject(state.lostError());
+        reject(error);
+      };
+      const isRefused = (): boolean => {
+        const reason = origin instanceof Beside ? origin.givenUp : undefined;
+        if (reason !== undefined) refuse(reason);
+        return reason !== undefined;
       };
       const work = (): T[] => {
         const result = change();
@@ -281,7 +340,7 @@ export class Handlers {
         state.gate.pass({ send: () => resolve(result!), drop });
       };
       const request: Output = {
-        send: () => scope.run(() => this.run(work, { returned: commit, thrown: reject })),
+        send: () => isRefused() || scope.run(() => this.run(work, { returned: commit, thrown: reject })),
         drop,
       };
       /** The running handler may await this call. It would never end if this waited for it. */
@@ -289,6 +348,7 @@ export class Handlers {
         const at = this.#waiting.indexOf(request);
         if (at < 0 || this.#running !== handler) return;
         this.#waiting.splice(at, 1);
+        if (isRefused()) return;
         try {
           // If the function throws, only its own changes are undone.
           state.keep();
@@ -304,7 +364,7 @@ export class Handlers {
       this.#waiting.push(request);
       if (handler === undefined) this.#serve();
       else if (origin === handler || handler.admitsCommits) queueMicrotask(joinRunning);
-      else if (!this.#isMarked && origin !== BESIDE)
+      else if (!this.#isMarked && !(origin instanceof Beside))
         process.system.clock.setTimeout(joinRunning, UNMARKED_MS);
       else this.#late ??= process.system.clock.setTimeout(() => this.#warnOfDeadlock(), LATE_MS);
     });

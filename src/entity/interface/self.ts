@@ -2,6 +2,9 @@ import { ActorSelf } from '../../actor/actor-self.ts';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkMs, checkOptions, show, wrongOption } from '../../checks.ts';
 import type { Process } from '../../process/index.ts';
+import type { AlarmTime } from '../key/alarms.ts';
+import { checkSchedule, type Schedule } from '../key/cron.ts';
+import type { AnyEntity, KeyQuery } from './entity.ts';
 import type { Feed, FeedOptions, FeedState } from './feed.ts';
 import { type Presence, Visitors } from './presence.ts';
 
@@ -14,8 +17,9 @@ interface EntityProcess {
   onSave?(read: () => unknown): void;
   save(): Promise<void>;
   remove(): Promise<void>;
-  alarm(name: string, atMs: number | undefined): Promise<void>;
+  alarm(name: string, at: AlarmTime | undefined): Promise<void>;
   usesTimer(): void;
+  entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
   onAlarm(handler: AlarmHandler): void;
   beginHandler?(): void;
 }
@@ -112,6 +116,11 @@ export class EntitySelf<State = unknown> extends ActorSelf {
     return this.#entity.feed(savedOrName as never, options);
   }
 
+  /** Returns the keys of an entity that have a saved state, as `node.entityKeys()` does. */
+  entityKeys<E extends AnyEntity>(entity: E, options?: KeyQuery<NoInfer<E>>): Promise<readonly string[]> {
+    return this.#entity.entityKeys(entity, options as never);
+  }
+
   /**
    * Makes a list of who is here. A method returns `enter(user)`, and the user is in the list as long as the
    * caller reads that stream. The list is not saved: after a move, the callers enter again by themselves.
@@ -143,18 +152,29 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * Without `storage`, an alarm is kept only when the process moves because a node joins or stops. So without
    * `storage`, a process that has an alarm does not stop when it is idle.
    *
-   * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now. Undefined
-   *   removes the alarm.
+   * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now.
+   *   `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` repeats, by default in UTC. Setting the same
+   *   schedule again changes nothing, and missed times ring once. Undefined removes the alarm.
    * @param name - any text. One key can have several alarms, each with its own name
    * @throws OptionsError if `at` is no valid time
    */
-  async alarm(at: Date | number | { readonly in: number } | undefined, name = 'alarm'): Promise<void> {
+  async alarm(
+    at:
+      | Date
+      | number
+      | { readonly in: number }
+      | { readonly cron: string; readonly timeZone?: string }
+      | undefined,
+    name = 'alarm',
+  ): Promise<void> {
     await this.#entity.alarm(String(name), this.timeOf(at));
   }
 
   /** @internal */
-  protected timeOf(at: Parameters<EntitySelf['alarm']>[0]): number | undefined {
+  protected timeOf(at: Parameters<EntitySelf['alarm']>[0]): AlarmTime | undefined {
     if (at === undefined) return undefined;
+    if (typeof at === 'object' && at !== null && Object.hasOwn(at, 'cron'))
+      return checkSchedule(at as Schedule, this.#process.system.clock.wallMs());
     if (typeof at === 'object' && at !== null && Object.hasOwn(at, 'in')) {
       const { in: delayMs } = checkOptions('at', at as { readonly in: number }, ['in']);
       checkMs('at.in', delayMs);
@@ -163,7 +183,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
     if ((at instanceof Date || typeof at === 'number') && Number.isFinite(Number(at))) return Number(at);
     throw wrongOption(
       'at',
-      'a valid Date, milliseconds since 1970, { in: milliseconds } or undefined',
+      'a valid Date, milliseconds since 1970, { in: milliseconds }, { cron } or undefined',
       show(at),
     );
   }

@@ -5,6 +5,7 @@ import { OptionsError } from '../../errors.ts';
 import type { Process } from '../../process/index.ts';
 import type { CommittedState } from '../commit/committed-state.ts';
 import { EntitySelf } from './self.ts';
+import type { RetryOptions, Task, TaskContext } from './task.ts';
 
 /**
  * The `self` of an entity with the option `state`. What it sends leaves only when the changes before it are
@@ -25,6 +26,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    */
   get state(): State {
     const entity = this.#entity;
+    if (entity.handlers.refuses('uses self.state')) return entity.committed() as State;
     return (entity.handlers.maySeeChanges() || !entity.isDirty ? entity.value : entity.frozen()) as State;
   }
 
@@ -59,6 +61,45 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
         'an async function',
       );
     return this.#entity.handlers.commit(checkFunction('change', change));
+  }
+
+  /**
+   * Defines a task: a durable workflow, which goes on by itself after crashes, moves and deploys. Call this
+   * in the setup, and `start()` of the result in a handler.
+   *
+   * ```ts
+   * import { entity, memory, startNode } from 'beamish';
+   *
+   * const Order = entity('order', { state: { isPaid: false, status: 'new' } }, (self) => {
+   *   const fulfil = self.task('fulfil', async ({ step, update, until }) => {
+   *     if (!(await until('payment', (order) => order.isPaid, { timeout: 86_400_000 }))) return;
+   *     await step('ship', ({ idempotencyKey }) => idempotencyKey);
+   *     update('shipped', (order) => (order.status = 'shipped'));
+   *   });
+   *   return { place: () => fulfil.start(), status: () => fulfil.status };
+   * });
+   *
+   * const node = await startNode({ entities: [Order], storage: memory() });
+   * await node.call(Order('42'), 'place');
+   * console.log(await node.call(Order('42'), 'status')); // waiting
+   * await node.stop();
+   * ```
+   *
+   * A new process runs the body again, with the recorded results. So the body uses the entity only in
+   * `update`, and awaits only `step`, `sleep` and `until`. Otherwise the task is stuck. An entity with tasks
+   * uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the program slower.
+   *
+   * @param body - also gets the arguments of `start()`. If it throws a `ReplyError`, the run has failed.
+   *   Other errors make it stuck
+   * @param options - the defaults of its steps
+   * @throws OptionsError if the name is taken, or an option is wrong
+   */
+  task<Args extends readonly unknown[] = []>(
+    name: string,
+    body: (context: TaskContext<State>, ...args: Args) => unknown,
+    options?: RetryOptions,
+  ): Task<Args> {
+    return this.#entity.task(name, body as never, options) as unknown as Task<Args>;
   }
 
   /** An entity has either `state` or `onSave`. @throws OptionsError */

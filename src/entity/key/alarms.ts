@@ -4,6 +4,10 @@
  * called when the wall clock has jumped.
  */
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
+import { nextTime, type Schedule } from './cron.ts';
+
+/** Milliseconds since 1970, or all times of a schedule. */
+export type AlarmTime = number | Schedule;
 
 export interface SavedAlarms {
   /** The time of each alarm, in milliseconds since 1970. */
@@ -37,14 +41,18 @@ export function entriesOf({ alarms, moreAlarms = [] }: SavedAlarms): Entry[] {
   return [...Object.entries(alarms), ...moreAlarms.map(([name, atMs]): Entry => [JSON.parse(name), atMs])];
 }
 
-function toSaved(entries: readonly Entry[]): SavedAlarms {
+function toSaved(entries: readonly Entry[], schedules: NonNullable<SavedAlarms['schedules']>): SavedAlarms {
   const alarms = new Map<string, number>();
   const moreAlarms: Entry[] = [];
   for (const [name, atMs] of entries)
     if (alarms.has(name) || name === '__proto__' || !name.isWellFormed())
       moreAlarms.push([JSON.stringify(name), atMs]);
     else alarms.set(name, atMs);
-  return { alarms: Object.fromEntries(alarms), ...(moreAlarms.length > 0 && { moreAlarms }) };
+  return {
+    alarms: Object.fromEntries(alarms),
+    ...(moreAlarms.length > 0 && { moreAlarms }),
+    ...(schedules.length > 0 && { schedules }),
+  };
 }
 
 /**
@@ -57,7 +65,12 @@ export function mergeAlarms(mine: SavedAlarms, theirs: SavedAlarms): SavedAlarms
   const [ourMs, otherMs] = [new Map(ours.toReversed()), new Map(others.toReversed())];
   const isOurs = (name: string): boolean =>
     !otherMs.has(name) || (ourMs.has(name) && ourMs.get(name)! >= otherMs.get(name)!);
-  return toSaved([...ours.filter(([name]) => isOurs(name)), ...others.filter(([name]) => !isOurs(name))]);
+  const schedulesOf = ({ schedules = [] }: SavedAlarms, areOurs: boolean) =>
+    schedules.filter(([name]) => isOurs(JSON.parse(name)) === areOurs);
+  return toSaved(
+    [...ours.filter(([name]) => isOurs(name)), ...others.filter(([name]) => !isOurs(name))],
+    [...schedulesOf(mine, true), ...schedulesOf(theirs, false)],
+  );
 }
 
 export interface AlarmsOwner {
@@ -81,6 +94,7 @@ export class Alarms {
    * that a crash does not lose them, even if the handler has already set the next alarm of the same name.
    */
   readonly #due = new Map<string, number>();
+  readonly #schedules = new Map<string, Schedule>();
   /** The alarm whose handler runs. */
   #ringing: string | undefined;
   #timer: TimerHandle | undefined;
@@ -113,7 +127,8 @@ export class Alarms {
     return this.#next.size + this.#due.size;
   }
 
-  load({ alarms, moreAlarms = [] }: SavedAlarms): void {
+  load({ alarms, moreAlarms = [], schedules = [] }: SavedAlarms): void {
+    for (const [name, cron, timeZone] of schedules) this.#schedules.set(JSON.parse(name), { cron, timeZone });
     const nowMs = this.#clock.wallMs();
     const more = moreAlarms.map(([name, atMs]) => [JSON.parse(name) as string, atMs] as const);
     for (const [name, atMs] of [...more, ...Object.entries(alarms)])
@@ -122,14 +137,27 @@ export class Alarms {
   }
 
   saved(): SavedAlarms {
-    return toSaved([...this.#next, ...this.#due]);
+    const schedules = Array.from(
+      this.#schedules,
+      ([name, { cron, timeZone }]) => [JSON.stringify(name), cron, timeZone] as const,
+    );
+    return toSaved([...this.#next, ...this.#due], schedules);
+  }
+
+  /** Whether the alarm already has this schedule. */
+  follows(name: string, at: AlarmTime | undefined): boolean {
+    const own = this.#schedules.get(name);
+    return typeof at === 'object' && own?.cron === at.cron && own.timeZone === at.timeZone;
   }
 
   /**
    * Replaces the alarm of this name, even if it is due. But its own handler and the setup only plan the next
    * one: the handler may still fail, and the setup also runs when the process starts for that alarm.
    */
-  set(name: string, atMs: number | undefined, isSetup: boolean): void {
+  set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
+    const atMs = typeof at === 'object' ? nextTime(at, this.#clock.wallMs()) : at;
+    if (typeof at === 'object') this.#schedules.set(name, at);
+    else this.#schedules.delete(name);
     const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
     if (!isNext) this.#due.delete(name);
     if (atMs === undefined) this.#next.delete(name);
@@ -151,7 +179,12 @@ export class Alarms {
     return true;
   }
 
+  /** The times of a schedule that have passed meanwhile are left out. */
   done(name: string): void {
+    const schedule = this.#schedules.get(name);
+    const nextMs = schedule && nextTime(schedule, Math.max(this.#clock.wallMs(), this.#due.get(name) ?? 0));
+    if (nextMs === undefined) this.#schedules.delete(name);
+    else this.#next.set(name, nextMs);
     this.#ringing = undefined;
     this.#due.delete(name);
     this.restart();
@@ -164,6 +197,7 @@ export class Alarms {
   }
 
   clear(): void {
+    this.#schedules.clear();
     this.#next.clear();
     this.#due.clear();
     this.#ringing = undefined;

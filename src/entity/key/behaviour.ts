@@ -234,6 +234,8 @@ export class EntityBehaviour implements Behaviour, Life {
     if (this.order !== undefined) return this.#leave(message, this.order);
     if (message === WAKE) return undefined;
     if (nowMs >= this.#owner.leaseMs) return this.#handleAfterPause(message);
+    const turns = saved === undefined ? (state as CommittedState).tasks?.takeTurns() : undefined;
+    if (turns !== undefined) return this.#handleAfter(turns, message);
     saved?.beginHandler();
     if (message instanceof Due) return message.run();
     const result = this.#inner!.handle(message);
@@ -245,6 +247,16 @@ export class EntityBehaviour implements Behaviour, Life {
   beginsHandler(): boolean {
     this.usedMs = this.process.system.clock.nowMs();
     return this.usedMs < this.#owner.leaseMs;
+  }
+
+  /** If the process ends in a turn of its tasks, the call fails with it. */
+  async #handleAfter(turns: Promise<void>, message: unknown): Promise<unknown> {
+    const { process } = this;
+    if (message instanceof PendingCall) process.current = message;
+    await turns;
+    if (!process.alive) return undefined;
+    process.current = undefined;
+    return this.handle(message);
   }
 
   async #handleAfterPause(message: unknown): Promise<unknown> {

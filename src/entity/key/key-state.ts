@@ -3,14 +3,14 @@
  */
 import type { FencedError } from '../../errors.ts';
 import { describeReason, describeThrown, type Process, reasonOf } from '../../process/index.ts';
-import type { Definition } from '../interface/entity.ts';
+import type { AnyEntity, Definition, KeyQuery } from '../interface/entity.ts';
 import type { FeedOwner } from '../interface/feed.ts';
 import type { AlarmHandler } from '../interface/self.ts';
 import type { Leases } from '../placement/leases.ts';
 import type { AppendingStorage } from '../storage/appended.ts';
 import type { Pacer } from '../storage/pacer.ts';
 import type { AlarmStarts } from './alarm-starts.ts';
-import { Alarms } from './alarms.ts';
+import { Alarms, type AlarmTime } from './alarms.ts';
 import type { Envelope } from './envelope.ts';
 import type { Leave } from './key-machine.ts';
 import { Due } from './own-messages.ts';
@@ -35,6 +35,7 @@ export interface StateOwner {
   /** Knows the next alarm of each key, and starts a process at that time if none runs. */
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
+  entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
 }
 
 /** What the state needs from its process. */
@@ -129,6 +130,10 @@ export abstract class KeyState {
     this.owner.usesTimer();
   }
 
+  entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]> {
+    return this.owner.entityKeys(entity, query);
+  }
+
   onAlarm(handler: AlarmHandler): void {
     this.#onAlarm = handler;
   }
@@ -178,12 +183,13 @@ export abstract class KeyState {
     return this.alarms;
   }
 
-  protected setAlarm(name: string, atMs: number | undefined, isSetup: boolean): void {
+  protected setAlarm(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
     const alarms = this.makeAlarms();
+    if (alarms.follows(name, at)) return;
     // The setup and the handler run again after a failure. They must not shorten the pause.
     if (!isSetup && name !== alarms.attempted)
       this.owner.alarms.failing.forget(this.key, (one) => one === name);
-    alarms.set(name, atMs, isSetup);
+    alarms.set(name, at, isSetup);
   }
 
   protected callAlarmHandler(name: string): unknown {

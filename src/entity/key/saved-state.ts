@@ -8,7 +8,7 @@ import type { Keeper, Kept } from '../../process/types.ts';
 import { EventFeed, type Feed, type FeedOptions, type FeedState, Feeds } from '../interface/feed.ts';
 import type { Storage } from '../storage/index.ts';
 import { type StateCodec, whyUnsendable } from '../storage/state-codec.ts';
-import { Delays, firstAlarm } from './alarms.ts';
+import { type AlarmTime, Delays, firstAlarm } from './alarms.ts';
 import { type Envelope, ONLY_IF_STORED, survivor, upgraded } from './envelope.ts';
 import type { Leave } from './key-machine.ts';
 import { KeyState } from './key-state.ts';
@@ -54,9 +54,9 @@ export class SavedState extends KeyState {
       { key: this.fullKey, options: definition.options, report: logError },
       stored,
     );
-    if (this.#saved?.lists?.feeds.length)
+    if (this.#saved?.lists?.feeds.length || this.#saved?.lists?.tasks)
       throw new Error(
-        `${this.fullKey} was stored with feeds by an entity with the option state, and the code here has none: update this node`,
+        `${this.fullKey} was stored with feeds or tasks by an entity with the option state, and the code here has none: update this node`,
       );
     if (this.#saved === ONLY_IF_STORED) {
       this.forgetFailures();
@@ -343,10 +343,11 @@ export class SavedState extends KeyState {
     }
   }
 
-  alarm(name: string, atMs: number | undefined): Promise<void> {
+  alarm(name: string, at: AlarmTime | undefined): Promise<void> {
     const isSetup = this.#isInHandler && this.#handlers === SETUP;
-    return this.#change(atMs === undefined ? 'update' : 'create', async () => {
-      this.setAlarm(name, atMs, isSetup);
+    return this.#change(at === undefined ? 'update' : 'create', async () => {
+      if (isSetup && this.alarms?.follows(name, at)) return;
+      this.setAlarm(name, at, isSetup);
       await this.#save();
     });
   }

@@ -40,4 +40,9 @@ export const clock: Clock = {
   setImmediate: (fn: () => void): void => {
     setImmediate(fn);
   },
+  // Only Node.js documents that it empties the whole queue of microtasks before the next tick.
+  afterMicrotasks:
+    (process.versions.bun ?? process.versions.deno)
+      ? undefined
+      : (fn) => queueMicrotask(() => process.nextTick(fn)),
 };

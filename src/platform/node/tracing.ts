@@ -5,7 +5,7 @@
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { isError, messageOf, nameOf } from '../../errors.ts';
 import { isPromise } from '../listeners.ts';
-import type { TraceContext, TracedHandler, Tracing } from '../tracing.ts';
+import type { TraceContext, TracedHandler, TracedStep, Tracing } from '../tracing.ts';
 
 type Context = OpenTelemetry.Context;
 
@@ -61,7 +61,6 @@ class OpenTelemetryTracing implements Tracing {
   }
 
   handle(parent: TraceContext, { node, actor, method }: TracedHandler, run: () => unknown): unknown {
-    const { context, trace, SpanKind, SpanStatusCode } = this.#api;
     const name = `${actor}/${method}`;
     const attributes = {
       'rpc.system.name': 'beamish',
@@ -69,7 +68,31 @@ class OpenTelemetryTracing implements Tracing {
       ...(this.#optIn !== 'rpc' && { 'rpc.system': 'beamish', 'rpc.service': actor }),
       'beamish.node': node,
     };
-    const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER, attributes }, parent as Context);
+    return this.#inSpan(parent, name, { kind: this.#api.SpanKind.SERVER, attributes }, run);
+  }
+
+  step(parent: string | undefined, traced: TracedStep, run: () => Promise<unknown>): Promise<unknown> {
+    const { node, entity, key, task, step, attempt } = traced;
+    const attributes = {
+      'beamish.node': node,
+      'beamish.entity': entity,
+      'beamish.key': key,
+      'beamish.task': task,
+      'beamish.step': step,
+      'beamish.attempt': attempt,
+    };
+    const context = (parent === undefined ? undefined : this.fromText(parent)) ?? this.#root;
+    return this.#inSpan(context, `${entity}/${task}/${step}`, { attributes }, run) as Promise<unknown>;
+  }
+
+  #inSpan(
+    parent: TraceContext,
+    name: string,
+    options: OpenTelemetry.SpanOptions,
+    run: () => unknown,
+  ): unknown {
+    const { context, trace, SpanStatusCode } = this.#api;
+    const span = this.#tracer.startSpan(name, options, parent as Context);
     const end = (value: unknown): unknown => {
       span.end();
       return value;

@@ -1,0 +1,137 @@
+import { describe, expect, it } from 'vitest';
+import { type Any, MINUTE, type Program, SECOND, world } from './world.ts';
+
+/** Runs steps of these names, waits for `go` at the name `wait`, and goes on. */
+const steps =
+  (names: string[], options: Record<string, object> = {}): Program =>
+  async ({ step, until, effect }) => {
+    for (const name of names)
+      await (name === 'wait'
+        ? until('wait', (state: Any) => state.go)
+        : step(name, effect(name), options[name]));
+  };
+
+async function deployed(next: Program | undefined) {
+  const w = await world(steps(['a', 'b', 'wait', 'z']));
+  await w.call('start');
+  await w.advance(SECOND);
+  await w.deploy(next);
+  await w.call('set', 'go', true);
+  await w.advance(SECOND);
+  return w;
+}
+
+describe('a deploy while a run waits', () => {
+  it.each([
+    ['adds a step after its place', steps(['a', 'b', 'wait', 'new', 'z']), ['a', 'b', 'new', 'z']],
+    ['swaps two steps', steps(['b', 'a', 'wait', 'z']), ['a', 'b', 'z']],
+    [
+      'adds a step that it skips',
+      steps(['a', 'new', 'b', 'wait', 'z'], { new: { oldRuns: 'skip' } }),
+      ['a', 'b', 'z'],
+    ],
+    [
+      'adds a step that it runs',
+      steps(['a', 'new', 'b', 'wait', 'z'], { new: { oldRuns: 'run' } }),
+      ['a', 'b', 'new', 'z'],
+    ],
+    [
+      'adds a step to skip after its place',
+      steps(['a', 'b', 'wait', 'new'], { new: { oldRuns: 'skip' } }),
+      ['a', 'b', 'new'],
+    ],
+  ])('%s', async (_, program, done) => {
+    using w = await deployed(program);
+    expect([(await w.look()).status, w.done]).toEqual(['done', done]);
+  });
+
+  it.each([
+    [
+      'adds a step without a word',
+      steps(['a', 'new', 'b', 'wait']),
+      /new step "new".*recorded step "b".*oldRuns/,
+    ],
+    ['renames a step', steps(['a', 'c', 'wait', 'z']), /new step "c".*recorded step "b"/],
+    ['removes a step', steps(['a', 'wait', 'z']), /new step "z".*recorded step "b"/],
+    ['removes the end', steps(['a']), /ends, but has not reached the recorded step "b"/],
+    ['makes a sleep of a step', ({ sleep }: Any) => sleep('a', 1), /"a" was recorded by step\(\)/],
+    ['removes the task', undefined, /no task "main"/],
+  ])('%s: it is stuck, and the old code continues it without a call', async (_, program, message) => {
+    using w = await deployed(program);
+    expect((await w.stored()).lists.tasks[0]).toMatchObject({
+      status: 'stuck',
+      error: expect.stringMatching(message),
+    });
+    expect(w.done).toEqual(['a', 'b']);
+    await w.deploy(steps(['a', 'b', 'wait', 'z']));
+    await w.advance(5 * SECOND);
+    expect(w.done).toEqual(['a', 'b', 'z']);
+  });
+
+  it('adds a step to one branch, and the other one waits until the body has caught up', async () => {
+    const program =
+      (isNew: boolean): Program =>
+      ({ step, sleep, until, effect }) =>
+        Promise.all([
+          sleep('pause', 2 * SECOND).then(() => step('late', effect('late'))),
+          Promise.resolve(isNew && step('new', effect('new', 5 * SECOND), { oldRuns: 'run' }))
+            .then(() => step('a', effect('a')))
+            .then(() => until('wait', (state: Any) => state.go)),
+        ]);
+    using w = await world(program(false));
+    await w.call('start');
+    await w.advance(100);
+    await w.deploy(program(true));
+    await w.advance(10 * SECOND);
+    await w.deploy(program(true));
+    await w.call('set', 'go', true);
+    expect([(await w.look()).status, w.done]).toEqual(['done', ['a', 'new', 'late']]);
+  });
+});
+
+describe('a deploy while a step runs', () => {
+  it('that renames it makes the task stuck, and does not charge twice', async () => {
+    using w = await world(({ step, effect }) => step('charge', effect('charge', SECOND)));
+    await w.call('start');
+    await w.advance(10);
+    await w.deploy(({ step, effect }) => step('bill', effect('charge')));
+    await w.advance(5 * SECOND);
+    expect([(await w.look()).status, w.done]).toEqual(['stuck', ['charge']]);
+  });
+
+  it.each([
+    ['lets a quick one end', 500, ['1', 'whole']],
+    [
+      'repeats a slow one with the same attempt, and drops what it returns after the abort',
+      9_000,
+      ['1', '1', 'whole'],
+    ],
+  ])('%s', async (_, ms, expected) => {
+    const log: string[] = [];
+    const program: Program = async ({ step, pause }) => {
+      const work = ({ attempt, signal }: Any) => {
+        log.push(`${attempt}`);
+        const part = new Promise((resolve) => signal.addEventListener('abort', () => resolve('part')));
+        return Promise.race([part, pause(ms).then(() => 'whole')]);
+      };
+      log.push(await step('work', work, { retries: 0 }).catch(() => 'caught'));
+    };
+    using w = await world(program);
+    await w.call('start');
+    await w.advance(10);
+    await w.deploy(program, 'stop');
+    await w.advance(20 * SECOND);
+    expect(log).toEqual(expected);
+  });
+});
+
+it('a task without attempts left gets one more from each new node, and no process meanwhile', async () => {
+  let attempts = 0;
+  const program: Program = ({ step }) => step('a', () => Promise.reject(++attempts), { retries: 1 });
+  using w = await world(program);
+  await w.call('start');
+  await w.advance(5 * SECOND);
+  await w.deploy(program);
+  await w.advance(15 * MINUTE);
+  expect([attempts, w.counts.starts]).toEqual([3, 2]);
+});

@@ -1,0 +1,106 @@
+/** What users see of tasks. `../tasks/` runs them. */
+
+/** How often, and for how long, the function of a step is tried. */
+export interface RetryOptions {
+  /** How often a failed attempt is repeated. After the last one, the task is stuck. @default 10 */
+  readonly retries?: number | undefined;
+  /** The milliseconds before the first retry. They double with each further one. @default 1_000 */
+  readonly backoff?: number | undefined;
+  /** The most milliseconds between two attempts. @default 60_000, or `backoff` if that is longer */
+  readonly maxBackoff?: number | undefined;
+  /** After this many milliseconds, an attempt has failed, and its `signal` is aborted. @default Infinity */
+  readonly timeout?: number | undefined;
+}
+
+/** For a step that a deploy has added. */
+export interface AddedOptions {
+  /**
+   * What a run does that has already passed this place: `'skip'` the step, whose result is then undefined, or
+   * `'run'` it now. Without it, such a run is stuck.
+   */
+  readonly oldRuns?: 'skip' | 'run' | undefined;
+}
+
+/** What the function of a step gets. */
+export interface StepContext {
+  /** Counts from 1. An attempt that a crash or a deploy has interrupted is repeated with the same number. */
+  readonly attempt: number;
+  /** Is aborted by `cancel()`, at the `timeout`, and when the process or the run ends. */
+  readonly signal: AbortSignal;
+  /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */
+  readonly idempotencyKey: string;
+}
+
+/**
+ * What the body of a task gets. Each call is recorded under its name, and a repeated name is numbered. A new
+ * process runs the body again, and gets the recorded results.
+ */
+export interface TaskContext<State> {
+  /**
+   * Runs a function with side effects at least once, when all before it is durable. It may read `self.state`,
+   * and changes the entity with `self.commit()`. Its result must be plain data.
+   *
+   * @throws ReplyError if the function throws one. Other errors are retried, and never reach the body
+   * @throws TaskCancelledError after `cancel()`
+   */
+  step<T>(
+    name: string,
+    run: (context: StepContext) => T | PromiseLike<T>,
+    options?: RetryOptions & { readonly oldRuns?: 'run' | undefined },
+  ): Promise<T>;
+  /** The result is undefined in a run that skips the step. */
+  step<T>(
+    name: string,
+    run: (context: StepContext) => T | PromiseLike<T>,
+    options: RetryOptions & AddedOptions,
+  ): Promise<T | undefined>;
+  /**
+   * Runs a synchronous function once, as a handler, and returns a copy of its result. The body reads and
+   * changes the entity only here. Use it for the time and for random numbers, too.
+   *
+   * @throws ReplyError if the function throws one. Its changes are undone
+   */
+  update<T>(name: string, change: (state: State) => T, options?: { readonly oldRuns?: 'run' | undefined }): T;
+  /** The result is undefined in a run that skips the update. */
+  update<T>(name: string, change: (state: State) => T, options: AddedOptions): T | undefined;
+  /** Waits for this many milliseconds. It needs no process meanwhile. @throws TaskCancelledError */
+  sleep(name: string, ms: number, options?: AddedOptions): Promise<void>;
+  /**
+   * Waits until a condition on the state holds, and needs no process meanwhile. The condition is checked at
+   * once and at each commit point. Resolves with false after `timeout` milliseconds, and in a run that skips
+   * it.
+   *
+   * @throws TaskCancelledError after `cancel()`
+   */
+  until(
+    name: string,
+    condition: (state: State) => unknown,
+    options?: AddedOptions & { readonly timeout?: number | undefined },
+  ): Promise<boolean>;
+}
+
+/** A task of one key, from `self.task()`. Its changes belong to the commit point of the running handler. */
+export interface Task<Args extends readonly unknown[] = []> {
+  /**
+   * Begins a run. While one is running, waiting or stuck, it changes nothing and returns false.
+   * @throws EncodeError if an argument is no plain data
+   */
+  start(...args: Args): boolean;
+  /**
+   * Aborts the `signal` of the running steps, and lets them end. Then the waits of the body throw a
+   * `TaskCancelledError`, once: later steps run, so that it can compensate. Returns false if there is no run,
+   * or it was cancelled before.
+   */
+  cancel(): boolean;
+  /**
+   * - `idle`: it was never started.
+   * - `running`: a step runs, or is about to.
+   * - `waiting`: for a time, a condition or a retry.
+   * - `stuck`: it goes on after `beamish tasks retry`, or with new code.
+   * - `done`: the body has returned.
+   * - `failed`: the body has thrown a `ReplyError` or a `TaskCancelledError`.
+   */
+  readonly status: 'idle' | 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
+  /** Why it is stuck, or has failed. */
+  readonly error: string | undefined;
+}
