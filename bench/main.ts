@@ -52,6 +52,7 @@ import { rpcRows } from './rows/rpc.ts';
 import { simulationRows } from './rows/simulation.ts';
 import { socketRows } from './rows/socket.ts';
 import { stateRows } from './rows/state.ts';
+import { taskRows } from './rows/tasks.ts';
 import { HangError, withinLimit } from './watchdog.ts';
 
 const ETF = 'codec';
@@ -92,6 +93,7 @@ const ROWS: readonly Row[] = [
   ...entityLoadRows,
   ...stateRows,
   ...durableRows(options.peers),
+  ...taskRows(options.peers),
   ...liveRows,
   ...meshRows,
   ...simulationRows,

@@ -144,10 +144,13 @@ export async function dbos({ folder, peers, bin }) {
   const text =
     'INSERT INTO counts VALUES ($1, 1) ON CONFLICT (key) DO UPDATE SET count = counts.count + 1 RETURNING count';
   const add = async (key) => (await pool.query({ name: 'add', text, values: [key] })).rows[0].count;
+  return await launchDbos(peers, url, (DBOS) => (key) => DBOS.runStep(() => add(key), { name: 'add' }));
+}
+
+/** Returns the workflow that `define` makes. */
+export async function launchDbos(peers, url, define) {
   const { DBOS } = await load(peers, '@dbos-inc/dbos-sdk');
-  const workflow = DBOS.registerWorkflow((key) => DBOS.runStep(() => add(key), { name: 'add' }), {
-    name: 'call',
-  });
+  const workflow = DBOS.registerWorkflow(define(DBOS), { name: 'call' });
   DBOS.setConfig({
     name: 'bench',
     systemDatabaseUrl: url,
