@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { copies, files, states } from '../../../src/index.ts';
+import { copies, entity, files, states } from '../../../src/index.ts';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 import { ADA, Cart, done, fill, RICH, shop, Till } from '../../entity/states/cases.ts';
@@ -59,6 +59,27 @@ it('put takes what show has printed, also from PowerShell, and changes no value'
   }
   const { err } = await runStates('put', storage, 'cart/ada', fileWith('{"state":1,"alarms":[]}'));
   expect(err).toContain('put does not change "alarms"');
+});
+
+it('show prints tasks and schedules, and put keeps them', async () => {
+  const folder = newFolder();
+  const Trial = entity('trial', { state: { days: 14 } }, (self) => {
+    const end = self.task('end', ({ sleep }) => sleep('trial', 1e9));
+    self.onAlarm(() => {});
+    self.alarm({ cron: '0 3 1 1 *', timeZone: 'Europe/Berlin' }, 'yearly');
+    return { begin: () => end.start(), status: () => end.status };
+  });
+  const node = await nodes.start({ entities: [Trial], storage: files(folder) });
+  await node.client(Trial('ada')).begin();
+  await expect.poll(() => node.client(Trial('ada')).status(), { timeout: 60_000 }).toBe('waiting');
+  await node.stop();
+  const shown = await statesJson('show', `files:${folder}`, 'trial/ada');
+  expect(shown).toMatchObject({
+    alarms: [{ name: 'yearly', cron: '0 3 1 1 *', timeZone: 'Europe/Berlin' }],
+    tasks: [{ name: 'end', status: 'waiting' }],
+  });
+  await statesJson('put', `files:${folder}`, 'trial/ada', fileWith(JSON.stringify(shown)));
+  expect(await statesJson('show', `files:${folder}`, 'trial/ada')).toEqual(shown);
 });
 
 it('copy reports damaged keys and conflicts with exit code 1, and put --repair mends', async () => {

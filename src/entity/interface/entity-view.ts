@@ -287,7 +287,7 @@ function numbersOf(hosted: HostedEntity, nowMs: number): EntityNumbers {
     if (hosted.owns(key) && !hosted.behaviourOf(key)?.state.hasAlarms) keysWithAlarms += 1;
   return {
     isSingleton: hosted.definition.isSingleton,
-    ...(hosted.definition.options.state !== undefined && { hasState: true }),
+    ...(hosted.hasState && { hasState: true }),
     shards: hosted.holdings.owned.size,
     movingShards: hosted.holdings.giving.size,
     runningKeys,

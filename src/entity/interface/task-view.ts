@@ -8,6 +8,7 @@ import { cut } from '../../term/print.ts';
 import { valueText } from '../../term/value-text.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import type { Search } from '../search/index.ts';
+import type { TaskCommand, TaskCommanded } from '../tasks/command.ts';
 import {
   hasEnded,
   labelOf,
@@ -19,7 +20,7 @@ import {
   stepsOf,
 } from '../tasks/stored.ts';
 
-const ERROR_CHARACTERS = 2_000;
+const ERROR_CHARACTERS = 1_000;
 const VALUE_CHARACTERS = 10_000;
 /** The results in one timeline share this many characters. */
 const TIMELINE_CHARACTERS = 1_000_000;
@@ -27,8 +28,6 @@ const TIMELINE_CHARACTERS = 1_000_000;
 const COUNT_MS = 1_000;
 
 export type ListedStatus = Exclude<RunStatus, 'done'>;
-/** `end` fails the run without running its body. */
-export type TaskCommand = 'retry' | 'cancel' | 'end';
 
 /** A task without its arguments and results, which may be secret. */
 export interface TaskRow {
@@ -81,11 +80,6 @@ export interface TaskCounts {
   readonly stuck: number;
 }
 
-export interface CommandResult {
-  readonly isApplied: boolean;
-  readonly status: RunStatus | 'idle';
-}
-
 export class TaskView {
   readonly #clock: Clock;
   readonly #hosted: ReadonlyMap<string, HostedEntity>;
@@ -101,11 +95,7 @@ export class TaskView {
 
   /** The entities of this node that can have tasks. */
   get entities(): string[] {
-    return [...this.#hosted.keys()].filter((entity) => this.#hasState(entity));
-  }
-
-  #hasState(entity: string): boolean {
-    return this.#hosted.get(entity)?.definition.options.state !== undefined;
+    return [...this.#hosted.values()].flatMap(({ name, hasState }) => (hasState ? name : []));
   }
 
   /** Returns one list of tasks for each of the first `limit` keys after `after`, in the whole cluster. */
@@ -115,7 +105,6 @@ export class TaskView {
     after: string | undefined,
     limit: number,
   ): Promise<TaskRow[][]> {
-    if (!this.#hasState(entity)) return [];
     const found = await this.#search.tasks(entity, { statuses, after, limit });
     return found.map(({ key, tasks }) =>
       tasks.filter(({ status }) => statuses.includes(status as never)).map((one) => rowOf(entity, key, one)),
@@ -124,7 +113,7 @@ export class TaskView {
 
   /** Returns the last run of each task of a key, with its latest `limit` steps. */
   async timelines(entity: string, key: string, limit: number): Promise<Timeline[]> {
-    const lists = this.#hasState(entity) ? (await this.#search.read(entity, key))?.lists : undefined;
+    const lists = (await this.#search.read(entity, key))?.lists;
     return (lists?.tasks ?? []).map((task) => {
       const all = stepsOf(task, lists!);
       const steps = all.filter(({ end }, at) => at >= all.length - limit || end === undefined);
@@ -145,7 +134,7 @@ export class TaskView {
     key: string,
     task: string,
     command: TaskCommand,
-  ): Promise<CommandResult | undefined> {
+  ): Promise<TaskCommanded | undefined> {
     const hosted = this.#hosted.get(entity);
     if (!hosted?.owns(key)) return undefined;
     // A mistyped key must not start, because its setup may save a state.
@@ -176,11 +165,11 @@ export class TaskView {
   }
 }
 
-const errorText = (error: string | undefined): string | undefined => error && cut(error, ERROR_CHARACTERS);
-
 function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
   const isActive = task.status === 'running' || task.status === 'waiting';
   const step = isActive ? currentStep(task) : task.steps.find((one) => labelOf(one) === task.step);
+  // The error of the task would repeat the step and its attempts.
+  const isOfStep = step?.error !== undefined && task.error?.includes(step.error.slice(0, 100)) !== false;
   return {
     entity,
     key,
@@ -192,7 +181,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     step: step === undefined ? task.step : labelOf(step),
     kind: step?.kind,
     attempts: step?.failures ?? 0,
-    error: errorText(task.error ?? step?.error),
+    error: isOfStep ? step.error : task.error,
     dueAt: isActive ? step?.dueMs : undefined,
   };
 }
@@ -217,7 +206,7 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     startedAt: beganMs,
     endedAt: end?.atMs,
     attempts: failures,
-    error: errorText(error),
+    error: error && cut(error, ERROR_CHARACTERS),
     dueAt: status === 'waiting' ? dueMs : undefined,
     result: hasResult ? valueText(end!.value, characters) : undefined,
   };

@@ -21,7 +21,10 @@ const OWN_FLAGS = {
   as: { type: 'string', value: 'NAME', help: 'copy: give the entity this name' },
   overwrite: { type: 'boolean', help: 'copy: replace different states in the target' },
   all: { type: 'boolean', help: 'remove: delete all keys of an entity' },
-  repair: { type: 'boolean', help: 'put: replace a value that cannot be read, without its alarms and feeds' },
+  repair: {
+    type: 'boolean',
+    help: 'put: replace a value that cannot be read, without its alarms, feeds and tasks',
+  },
   table: {
     type: 'string',
     value: 'NAME',
@@ -57,7 +60,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   },
   show: {
     synopsis: 'STORAGE ENTITY/KEY',
-    summary: 'prints the state as JSON, with its version, alarms and feeds',
+    summary: 'prints the state as JSON, with its version, alarms, feeds and tasks',
     count: [1, 1],
     flags: ['table'],
     run: show,
@@ -71,7 +74,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   },
   remove: {
     synopsis: 'STORAGE ENTITY/KEY',
-    summary: 'deletes the key with its alarms, feeds and idempotency keys',
+    summary: 'deletes the key with its alarms, feeds, tasks and idempotency keys',
     count: [1, 1],
     flags: ['all'],
     run: remove,
@@ -186,9 +189,10 @@ function documentOf({
   alarms,
   feeds,
   idempotencyKeys,
+  tasks,
 }: StoredState): Record<string, unknown> {
-  const times = alarms.map(({ name, at }) => ({ name, at: new Date(at).toJSON() }));
-  return { state: toJson(state), version, alarms: times, feeds, idempotencyKeys };
+  const times = alarms.map((alarm) => ({ ...alarm, at: new Date(alarm.at).toJSON() }));
+  return { state: toJson(state), version, alarms: times, feeds, idempotencyKeys, ...(tasks && { tasks }) };
 }
 
 const noState = ({ storage }: Context, key: string): Error =>
@@ -203,7 +207,7 @@ async function show(context: Context): Promise<void> {
   print(input, io, documentOf(found), (document) => JSON.stringify(document, null, 2).split('\n'));
 }
 
-const KEPT_FIELDS = ['alarms', 'feeds', 'idempotencyKeys'];
+const KEPT_FIELDS = ['alarms', 'feeds', 'idempotencyKeys', 'tasks'];
 
 async function readDocument(file: string): Promise<Record<string, unknown>> {
   try {
@@ -227,7 +231,7 @@ async function put({ input, io, saved, args: [key = '', file = ''] }: Context): 
   const doesNot = input.on('repair') ? '--repair does not restore' : 'put does not change';
   for (const field of KEPT_FIELDS)
     if (field in given && !isDeepStrictEqual(given[field], stored[field]))
-      io.err(`beamish: ${doesNot} "${field}". The key has ${JSON.stringify(stored[field])}`);
+      io.err(`beamish: ${doesNot} "${field}". The key has ${JSON.stringify(stored[field] ?? [])}`);
   const { version } = stored;
   print(input, io, { key, version }, () => [`saved ${printable(key)} with version ${version}`]);
 }

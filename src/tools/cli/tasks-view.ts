@@ -25,7 +25,7 @@ export function listLines(
   const nowMs = Date.now();
   const rows = tasks.map((row) => [
     printable(addressText(row)),
-    printable(row.task),
+    short(row.task, NAME_CHARACTERS),
     statusText(row),
     short(row.step, NAME_CHARACTERS),
     row.attempts || '',

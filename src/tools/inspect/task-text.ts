@@ -1,5 +1,6 @@
 /** The words for tasks that the command line and the page of the dashboard share. */
-import type { CommandResult, StepRow, TaskCommand, TaskRow } from '../../entity/interface/task-view.ts';
+import type { StepRow, TaskRow } from '../../entity/interface/task-view.ts';
+import type { TaskCommand, TaskCommanded } from '../../entity/tasks/command.ts';
 
 const UNITS = [
   [86_400_000, 'd'],
@@ -11,7 +12,7 @@ const UNITS = [
 export const addressText = ({ entity, key }: Pick<TaskRow, 'entity' | 'key'>): string =>
   key === '' ? entity : `${entity}/${key}`;
 
-export const hasEnded = ({ status }: Pick<CommandResult, 'status'>): boolean =>
+export const hasEnded = ({ status }: Pick<TaskCommanded, 'status'>): boolean =>
   status === 'done' || status === 'failed';
 
 export const statusText = (row: TaskRow): string =>
@@ -35,7 +36,7 @@ export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string 
   endedAt === undefined || kind === 'update' || status === 'skipped' ? '' : durationText(endedAt - startedAt);
 
 /** Says what a command has done, or why it has done nothing. The subject is the task. */
-export function outcomeText(command: TaskCommand, { isApplied, status }: CommandResult): string {
+export function outcomeText(command: TaskCommand, { isApplied, status }: TaskCommanded): string {
   if (isApplied) return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its status is ${status}`;
   if (status === 'idle') return 'was never started';
   if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;

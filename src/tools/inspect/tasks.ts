@@ -6,14 +6,13 @@
  */
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from '../../entity/interface/entity-view.ts';
 import type {
-  CommandResult,
   ListedStatus,
   StepRow,
-  TaskCommand,
   TaskCounts,
   TaskRow,
   Timeline,
 } from '../../entity/interface/task-view.ts';
+import type { TaskCommand, TaskCommanded } from '../../entity/tasks/command.ts';
 import { CallTimeoutError, messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
 import { type Inspector, isUndefined } from './index.ts';
@@ -187,7 +186,7 @@ export class ClusterTasks {
   }
 
   /** Resolves when the change is durable. */
-  async command({ entity, key, task }: TaskId, command: TaskCommand): Promise<CommandResult> {
+  async command({ entity, key, task }: TaskId, command: TaskCommand): Promise<TaskCommanded> {
     const { nodes } = this.#hostsOf(entity);
     const cannot = (why: string): Error =>
       new Error(`${addressText({ entity, key })} was not changed: ${why}`);
@@ -196,7 +195,7 @@ export class ClusterTasks {
       if (node === undefined || unavailable !== undefined) throw cannot(`${unavailable}`);
       if (!nodes.includes(node)) throw cannot(`its owner ${node} runs older code without tasks. Update it`);
       const args = [entity, key, task, command];
-      const result = await this.#ask<CommandResult | undefined>(node, 'commandTask', args).catch((cause) => {
+      const result = await this.#ask<TaskCommanded | undefined>(node, 'commandTask', args).catch((cause) => {
         const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
         throw new Error(text, { cause });
       });

@@ -1,6 +1,7 @@
 /** What the page can ask and change about tasks. As states, results and arguments never reach a log line. */
-import { checkBoolean, checkInteger, checkOneOf, checkText, show } from '../../../checks.ts';
+import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../checks.ts';
 import type { Clock } from '../../../platform/clock.ts';
+import { cut } from '../../../term/print.ts';
 import { addressText, outcomeText } from '../../inspect/task-text.ts';
 import { type ClusterTasks, STATUSES, type TaskCommand, UNFINISHED } from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
@@ -9,6 +10,9 @@ import type { TaskAnswer, TaskCounts, TaskDetails, TaskList } from './messages.t
 const PAGE_KEYS = 50;
 const MAX_STEPS = 10_000;
 const VERBS = { retry: 'retries', cancel: 'cancels', end: 'ends' } as const;
+
+/** For log lines. */
+const quoted = (text: string): string => JSON.stringify(cut(text, 200));
 
 export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) {
   return {
@@ -44,7 +48,7 @@ export function taskActions(
       key: wish.key === '' ? '' : checkText('key', wish.key as string, 'a key'),
       task: checkText('task', wish.task as string, 'the name of a task'),
     };
-    log(`${VERBS[command]} the task ${show(id.task)} of ${addressText(id)}`);
+    log(`${VERBS[command]} the task ${quoted(id.task)} of ${quoted(addressText(id))}`);
     const result = await (await tasks()).command(id, command);
     const outcome = `The task ${outcomeText(command, result)}.`;
     if (!result.isApplied) throw new Error(outcome);
@@ -55,7 +59,7 @@ export function taskActions(
     'cancel-task': (wish) => send(wish, checkBoolean('force', wish.force as boolean) ? 'end' : 'cancel'),
     'retry-tasks': async (wish) => {
       const entity = entityOf(wish);
-      log(`retries all stuck tasks of ${entity}`);
+      log(`retries all stuck tasks of ${quoted(entity)}`);
       return await (await tasks()).retryStuck(entity, undefined);
     },
   };

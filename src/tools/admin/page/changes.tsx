@@ -9,6 +9,8 @@ export interface Change {
   readonly label: string;
   /** Says what will happen. */
   readonly warning: string;
+  /** The button that changes nothing. @default "Cancel" */
+  readonly refusal?: string;
   /** Returns what has happened. */
   readonly run: () => Promise<string>;
 }
@@ -67,7 +69,7 @@ export function Changes({ changes }: { readonly changes: readonly Change[] }) {
             Yes, {asked.label.toLowerCase()}
           </button>
           <button ref={focus} type="button" class="button" onClick={() => ask(undefined)}>
-            Cancel
+            {asked.refusal ?? 'Cancel'}
           </button>
         </fieldset>
       )}

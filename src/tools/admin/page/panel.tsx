@@ -27,8 +27,10 @@ export function Panel({ id, title, subtitle, error, closed, children }: Props) {
     >
       <header>
         <div>
-          <h2 id={id}>{title}</h2>
-          <p class="soft">{subtitle}</p>
+          <h2 id={id} class="clipped">
+            {title}
+          </h2>
+          <p class="soft clipped">{subtitle}</p>
         </div>
         <button type="button" class="button" onClick={close}>
           Close

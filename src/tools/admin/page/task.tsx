@@ -89,7 +89,7 @@ function Facts({ task }: { readonly task: TaskDetails }) {
   const facts = Object.entries({
     Status: statusText(task),
     Started: ago(startedAt),
-    [hasEnded(task) ? 'Ended' : 'Stuck since']: stoppedAt === undefined ? '' : ago(stoppedAt),
+    [hasEnded(task) ? 'Ended' : 'Became stuck']: stoppedAt === undefined ? '' : ago(stoppedAt),
     Next: nextText(task, atMs),
   }).filter(([, text]) => text !== '');
   return (
@@ -160,5 +160,8 @@ function changesOf(details: TaskDetails): readonly Change[] {
     run: send('cancel-task', { force: true }),
   };
   const canRetry = status === 'stuck' || (kind === 'step' && dueAt !== undefined);
-  return [...(canRetry ? [retry] : []), ...(isCancelled ? [] : [cancel]), end];
+  return [...(canRetry ? [retry] : []), ...(isCancelled ? [] : [cancel]), end].map((one) => ({
+    ...one,
+    refusal: 'No',
+  }));
 }

@@ -9,7 +9,7 @@ import { TaskPanel } from './task.tsx';
 import { countText, plural } from './text.ts';
 
 const STATUSES = {
-  '': 'Not ended, stuck first',
+  '': 'Not ended',
   stuck: 'Stuck',
   running: 'Running',
   waiting: 'Waiting',
@@ -171,12 +171,14 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row
       <table class="tasks" aria-label="Tasks">
         <thead>
           <tr>
-            <th>Key</th>
+            <th class="key">Key</th>
             <th class="wide">Task</th>
             <th>Status</th>
             <th class="wide">Step</th>
-            <th class="number wider">Failed attempts</th>
-            <th class="wider">Next</th>
+            <th class="number wider" title="Failed attempts of the step">
+              Attempts
+            </th>
+            <th class="next wider">Next</th>
             <th class="wide">Last error</th>
           </tr>
         </thead>
@@ -193,15 +195,12 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row
                   {row.error !== undefined && `: ${row.error}`}
                 </p>
               </td>
-              <td class="wide">
-                <p class="one-line">{row.task}</p>
-              </td>
-              <td class={row.status === 'stuck' ? 'bad' : row.error === undefined ? '' : 'warn'}>
+              <td class="wide">{row.task}</td>
+              <td class={`wrap ${row.status === 'stuck' ? 'bad' : row.error === undefined ? '' : 'warn'}`}>
                 {statusText(row)}
+                <p class="narrower soft">{nextText(row, list.atMs)}</p>
               </td>
-              <td class="wide">
-                <p class="one-line">{row.step}</p>
-              </td>
+              <td class="wide">{row.step}</td>
               <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
               <td class="wider">{nextText(row, list.atMs)}</td>
               <td class="wide">
