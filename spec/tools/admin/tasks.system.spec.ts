@@ -1,0 +1,149 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../../src/browser/index.ts';
+import { memory, type Node } from '../../../src/index.ts';
+import { serve } from '../../../src/web/index.ts';
+import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
+import { apiUrl, httpRequest } from '../../support/dashboard.ts';
+import { needs } from '../../support/needs.ts';
+import { HOSTILE, SOON, shopOf } from '../task-cases.ts';
+import { change, changesIn, nodes, setUp } from './changes-nodes.ts';
+import { parseOpenMetrics } from './open-metrics.ts';
+
+setUp();
+
+let cases: ReturnType<typeof shopOf>;
+beforeEach(() => {
+  cases = shopOf();
+});
+
+const start = (write: boolean, storage = memory()): Promise<Node> =>
+  nodes.start({ admin: { write }, entities: cases.entities, storage });
+const statusOf = (node: Node, key: string) => node.client(cases.Order(key)).status();
+const ID = { entity: 'order', key: 'a', task: 'fulfil' };
+
+async function metricsOf(node: Node): Promise<(name: string) => Record<string, number>> {
+  const families = parseOpenMetrics((await httpRequest(new URL('/metrics', node.adminUrl))).text);
+  return (name) =>
+    Object.fromEntries(
+      families
+        .get(`beamish_entity_${name}`)!
+        .samples.filter(({ labels }) => labels.entity !== 'report')
+        .map(({ labels, value }) => [Object.values(labels).join(' '), value]),
+    );
+}
+
+it('/metrics counts tasks by status, and the ends of runs and attempts', async () => {
+  const node = await start(false);
+  await cases.place(node, { a: 'stuck', b: 'waiting', c: 'backoff', d: 'running', e: 'done' });
+  const metrics = await metricsOf(node);
+  expect(metrics('tasks')).toEqual({ 'order running': 1, 'order waiting': 2, 'order stuck': 1 });
+  expect(metrics('task_events')).toEqual({
+    'order started': 5,
+    'order done': 1,
+    'order failed': 0,
+    'order stuck': 1,
+  });
+  expect(metrics('steps')).toEqual({ 'order done': 5, 'order failed': 3 });
+});
+
+it.each([
+  ['fails', () => Promise.reject(new Error('disk on fire'))],
+  ['hangs', () => new Promise<never>(() => {})],
+])('/metrics answers without the numbers of tasks while the storage %s', async (_, keys) => {
+  const { open, save, remove, due } = memory();
+  const node = await start(false, { open, save, remove, due, keys });
+  await cases.place(node, { a: 'stuck' });
+  const metrics = await metricsOf(node);
+  expect(metrics('tasks')).toEqual({});
+  expect(metrics('task_events')).toMatchObject({ 'order stuck': 1 });
+});
+
+it('the dashboard changes tasks only with the option write, its token and its origin', async () => {
+  const actions = ['retry-task', 'cancel-task', 'retry-tasks'];
+  const wish = { ...ID, force: true };
+  const [reader, writer] = [await start(false), await start(true)];
+  for (const node of [reader, writer]) await cases.place(node, { a: 'stuck' });
+  cases.world.isBankUp = true;
+  for (const action of actions) {
+    expect(await change(reader, action, wish)).toMatchObject({ status: 403 });
+    for (const headers of [{ 'x-beamish-token': 'wrong' }, { origin: 'https://example.com' }])
+      expect(await change(writer, action, wish, headers as never)).toMatchObject({ status: 403 });
+    expect(await httpRequest(apiUrl(writer, action, ID))).toMatchObject({ status: 405 });
+    expect(await change(writer, action, { ...wish, entity: 1 })).toMatchObject({ status: 400 });
+  }
+  expect(await change(writer, 'cancel-task', ID)).toMatchObject({ status: 400 });
+  for (const path of ['tasks', 'task?key=order/a&task=fulfil'])
+    expect(await httpRequest(new URL(`api/${path}`, writer.adminUrl))).toMatchObject({ status: 403 });
+  for (const node of [reader, writer]) expect(await statusOf(node, 'a')).toBe('stuck');
+
+  expect(await change(writer, 'retry-tasks', wish)).toMatchObject({ status: 200, retried: 1 });
+  expect(await change(writer, 'cancel-task', wish)).toMatchObject({ status: 200 });
+  expect(await change(writer, 'cancel-task', wish)).toMatchObject({
+    error: expect.stringContaining('ended already'),
+  });
+  expect(changesIn(nodes.log).slice(0, 2)).toEqual([
+    'the dashboard retries all stuck tasks of "order"',
+    'the dashboard ends the task "fulfil" of "order/a"',
+  ]);
+  expect(JSON.stringify(nodes.log)).not.toContain('secret');
+});
+
+it('a browser that uses serve() can neither retry nor cancel a task', async () => {
+  const node = await start(true);
+  await cases.place(node, { a: 'stuck' });
+  cases.world.isBankUp = true;
+  const server = createServer();
+  serve(node, server, { actors: { order: cases.Order } });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  type Any = Record<string, (key: string) => Record<string, (...args: unknown[]) => Promise<unknown>>>;
+  const live = connect(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, { WebSocket });
+  nodes.atEnd(() => [live.close(), server.close()]);
+  const { order, beamish } = live as unknown as Any;
+  for (const method of ['commandTask', 'retry', 'cancel', 'end', 'fulfil'])
+    await expect(order!('a')[method]!('fulfil', 'end')).rejects.toThrow('no such method');
+  await expect(beamish!('a').commandTask!('order', 'a', 'fulfil', 'end')).rejects.toThrow();
+  expect(await order!('a').status!()).toBe('stuck');
+});
+
+it(
+  'the page leads from the problem to the timeline of a stuck task, and retries it',
+  needs('Chromium'),
+  async () => {
+    const browser = await launchBrowser();
+    onTestFinished(() => browser.close());
+    const node = await start(true);
+    cases.world.error = HOSTILE;
+    await cases.place(node, { [HOSTILE]: 'stuck' }, 150);
+    await cases.place(
+      node,
+      Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`${10 + i}`, 'waiting'])),
+    );
+    const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 390);
+    await page.getByText('A task of order is stuck').waitFor();
+    await page.getByRole('button', { name: 'Show the tasks' }).click();
+    await page.getByRole('button', { name: 'Next' }).click();
+    await page.getByRole('button', { name: 'order/59' }).waitFor();
+    await page.getByRole('button', { name: 'Previous' }).click();
+    const stuck = page.getByRole('button', { name: 'order/<img src=x' });
+    await stuck.waitFor();
+    expect(await page.content()).not.toContain('secret');
+    await stuck.click();
+    await page.getByText('100 of 152 steps').waitFor();
+    await page.getByRole('button', { name: 'Show earlier steps' }).click();
+    await page.getByText('secret-result').waitFor();
+    expect(await page.locator('img').count()).toBe(0);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(390);
+    expect(await paleTexts(page)).toEqual([]);
+    cases.world.isBankUp = true;
+    await page.getByRole('button', { name: 'Retry', exact: true }).click();
+    expect(await statusOf(node, HOSTILE)).toBe('stuck');
+    await page.getByRole('button', { name: 'Yes, retry' }).click();
+    await page.getByText('The task was retried').waitFor();
+    await expect.poll(() => statusOf(node, HOSTILE), SOON).toBe('waiting');
+    expect(errors).toEqual([]);
+  },
+);
