@@ -1,11 +1,10 @@
 /** Turns a run that has failed into an error, with the fewest faults that it finds for the failure. */
 import { messageOf } from '../../errors.ts';
-import { replayCommand } from '../../simulation/replay.ts';
 import { describePlan } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import type { Progress } from './progress.ts';
 import { shrinkFaults } from './random-faults.ts';
-import { type Outcome, run, type Script } from './run.ts';
+import { type Outcome, replayOf, run, type Script } from './run.ts';
 
 /** Runs that may be spent on leaving out faults. */
 const MAX_SHRINKS = 100;
@@ -36,7 +35,8 @@ export class ExploreError extends Error {
     {
       crashPoint,
       reached,
-    }: { readonly crashPoint?: string | undefined; readonly reached?: string | undefined } = {},
+      excerpt,
+    }: Partial<Record<'crashPoint' | 'reached' | 'excerpt', string | undefined>> = {},
   ) {
     const faults = plan.steps.length > 0 ? `the faults:\n${describePlan(plan)}` : 'without any fault';
     super(
@@ -46,7 +46,7 @@ export class ExploreError extends Error {
         `replay: ${replay}`,
         ...(reached === undefined ? [] : [reached]),
         'the last events:',
-        ...timeline.split('\n').slice(-SHOWN_LINES),
+        excerpt ?? timeline.split('\n').slice(-SHOWN_LINES).join('\n'),
       ].join('\n'),
       { cause },
     );
@@ -75,12 +75,10 @@ export class Explainer {
   reached: string | undefined;
   readonly #script: Script;
   readonly #report: string | undefined;
-  readonly #file: string | undefined;
 
-  constructor(script: Script, report: string | undefined, file: string | undefined) {
+  constructor(script: Script, report: string | undefined) {
     this.#script = script;
     this.#report = report;
-    this.#file = file;
   }
 
   /** @param message - how the run has failed at first, perhaps in another process */
@@ -112,11 +110,14 @@ export class Explainer {
     return this.errorFor(simplest);
   }
 
-  errorFor({ plan, failure, timeline, crashPoint }: Outcome): ExploreError {
-    const { seed, link, steps, point } = plan;
+  errorFor({ plan, failure, timeline, crashPoint, excerpt }: Outcome): ExploreError {
     const { error, hint } = failure!;
     const what = `${typeof error === 'string' ? error : messageOf(error)}${hint ? `\nhint: ${hint}` : ''}`;
-    const replay = replayCommand(seed, this.#file, { link, steps, point });
-    return new ExploreError(what, plan, replay, timeline, error, { crashPoint, reached: this.reached });
+    const replay = replayOf(this.#script, plan);
+    return new ExploreError(what, plan, replay, timeline, error, {
+      crashPoint,
+      reached: this.reached,
+      excerpt,
+    });
   }
 }

@@ -185,6 +185,7 @@ async function search(
   if (report !== undefined) checkText('report', report, 'the name of a file');
   const script: Script = {
     world,
+    file,
     cluster,
     withinMs: checkMs('withinMs', withinMs),
     recoverMs: checkMs('recoverMs', recoverMs),
@@ -195,7 +196,7 @@ async function search(
   const planOf = (seed: number) => (programs: readonly string[]) =>
     randomFaults(new SeededRandom(seed).fork('explore'), programs, CLIENT, faults, weather);
   const tryRun = (seed: number) => run(script, seed, planOf(seed));
-  const explainer = new Explainer(script, report, file);
+  const explainer = new Explainer(script, report);
   const points = new CrashPoints(script);
 
   const replayed = replayedSeed();
@@ -218,13 +219,14 @@ async function search(
   /** Only the first process tries them, once. */
   const tryCrashPoints = async (): Promise<void> => {
     if (shared !== undefined || explainer.reached !== undefined) return;
+    const startMs = performance.now();
     const failed = await points.search(seeds, progress);
+    progress.exclude(performance.now() - startMs);
     explainer.reached = describeExplored(points.explored);
     if (failed !== undefined) throw await explainer.explain(failed, '', progress);
   };
   try {
     if (crashPoints === true) await tryCrashPoints();
-    const startMs = performance.now();
     for (let at = runs.take(); at !== undefined; at = runs.take()) {
       const seed = at + 1;
       const first = await tryRun(seed);
@@ -237,7 +239,7 @@ async function search(
       if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
       if (shared !== undefined) continue;
       progress.show(runs.begun, failure === undefined ? 0 : 1);
-      const isLong = (performance.now() - startMs) * (seeds / runs.begun - 1) > ALONE_MS;
+      const isLong = progress.elapsedMs * (seeds / runs.begun - 1) > ALONE_MS;
       if (isLong && processes > 1) others ??= await runs.startOthers(processes - 1, call, file);
     }
     if (shared !== undefined) {

@@ -7,7 +7,7 @@ const LOG_MS = 15_000;
 
 /** One line that says how far `explore` is. */
 export class Progress {
-  readonly #startMs = performance.now();
+  #startMs = performance.now();
   readonly #total: number;
   #shownMs = performance.now();
   #isOpen = false;
@@ -16,9 +16,18 @@ export class Progress {
     this.#total = total;
   }
 
+  /** Leaves this much real time out of the speed, because it went into other runs. */
+  exclude(ms: number): void {
+    this.#startMs += ms;
+  }
+
+  get elapsedMs(): number {
+    return performance.now() - this.#startMs;
+  }
+
   /** @param runs - how many runs have begun, on all cores */
   show(runs: number, found: number): void {
-    const perSecond = runs / Math.max((performance.now() - this.#startMs) / 1_000, 0.001);
+    const perSecond = runs / Math.max(this.elapsedMs / 1_000, 0.001);
     const left = Math.ceil((this.#total - runs) / perSecond);
     this.line(
       `${runs} of ${this.#total} runs, ${perSecond.toFixed(1)} a second, ${found} found, ${left} s left`,

@@ -3,6 +3,8 @@ import { messageOf } from '../../errors.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
 import { onStandstill } from '../../simulation/functions/index.ts';
 import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
+import { replayCommand } from '../../simulation/replay.ts';
+import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
 import { ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import { describePoint, type Point, Watch, type Write } from './watch.ts';
@@ -12,6 +14,8 @@ import { CLIENT, type World } from './worlds.ts';
 const RESTART_MS = 1_000;
 /** The pause of a rolling deploy between two nodes. Old and new code share the keys meanwhile. */
 const ROLLING_MS = 5_000;
+const EXCERPT_LINES = 20;
+const MINOR_EVENTS = ['connect', 'listen', 'closed', 'nodeup', 'nodedown', 'start'];
 
 /** What happens in each run, with checked options. */
 export interface Script {
@@ -20,6 +24,8 @@ export interface Script {
   readonly withinMs: number;
   readonly recoverMs: number;
   readonly allowStuck: boolean;
+  /** The file of the test. */
+  readonly file: string | undefined;
   /** Writes the page of the run into this file. */
   readonly report?: string | undefined;
 }
@@ -35,6 +41,8 @@ export interface Outcome {
   readonly timeline: string;
   /** Describes the point of the plan, if the run has come to it. */
   readonly crashPoint: string | undefined;
+  /** The part of the timeline that tells most about a failure with entities. */
+  readonly excerpt: string | undefined;
   readonly hasDeploy: boolean;
   readonly seen: Pick<Watch, 'writes' | 'steps' | 'hasTasks'>;
 }
@@ -48,6 +56,9 @@ export async function run(
   const world = await worldOf(script);
   return await new Run(script, world, { ...planFor(world.names), seed }).outcome();
 }
+
+export const replayOf = ({ file }: Script, { seed, link, steps, point }: Plan): string =>
+  replayCommand(seed, file, { link, steps, point });
 
 /** Node.js would end without an error if nothing is left that can settle the promise. */
 async function worldOf(script: Script): Promise<World> {
@@ -83,6 +94,7 @@ class Run {
     this.#plan = plan;
     const cluster = new SimCluster({
       record: script.report !== undefined,
+      replay: replayOf(script, plan),
       ...script.cluster,
       seed: plan.seed,
     });
@@ -105,16 +117,19 @@ class Run {
     if (failure !== undefined)
       cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
     const timeline = cluster.timeline.toString();
+    const { writes, steps, hasTasks } = this.#watch;
+    const excerpt =
+      failure && (hasTasks || this.#crashPoint) ? excerptOf(cluster.timeline.events) : undefined;
     if (this.#script.report !== undefined) cluster.report(this.#script.report);
     cluster.dispose();
     // The client or a deploy may still wait.
     cluster.clock.fail(new Error('the run has ended'));
-    const { writes, steps, hasTasks } = this.#watch;
     return {
       plan: this.#plan,
       failure,
       timeline,
       crashPoint: this.#crashPoint,
+      excerpt,
       hasDeploy: this.#world.deployed.length > 0,
       seen: { writes, steps, hasTasks },
     };
@@ -193,6 +208,20 @@ class Run {
     if (!goesOn && !allowStuck) this.#fail(stuck());
     this.#point = 'over';
   }
+}
+
+/** Returns the events around the crash point and the last ones, without those of connections. */
+function excerptOf(all: readonly TimelineEvent[]): string {
+  const events = all.filter(
+    ({ event, detail }) => !MINOR_EVENTS.includes(event) && !(event === 'log' && detail.startsWith('info')),
+  );
+  const lines = eventLines(events);
+  const point = events.findIndex(({ event }) => event === 'crash_point');
+  const from = point < 0 ? lines.length - 2 * EXCERPT_LINES : point - EXCERPT_LINES / 2;
+  const shown = lines.slice(Math.max(from, 0));
+  const hidden = shown.length - 2 * EXCERPT_LINES;
+  if (hidden > 1) shown.splice(EXCERPT_LINES, hidden, `… ${hidden} events`);
+  return shown.join('\n');
 }
 
 function hintForClient(error: unknown): string | undefined {

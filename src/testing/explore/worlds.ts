@@ -1,7 +1,7 @@
 /** What `explore` tests: ordinary programs, or entities on nodes that it starts itself. */
 import { checkFunction, checkInteger, checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
-import { memory, type Node } from '../../index.ts';
+import { hosts, memory, type Node } from '../../index.ts';
 import { runtimeOf } from '../../node.ts';
 import type { SimCluster } from '../../simulation/cluster.ts';
 import { within } from '../../simulation/functions/index.ts';
@@ -41,7 +41,7 @@ export interface EntityExploration<Result = unknown> {
   readonly deploy?: NonNullable<SimNodeOptions['entities']>;
   /** Number of nodes that run the entities. Their names are `a`, `b`, and so on. @default 2 */
   readonly nodes?: number;
-  /** Further options of all nodes. @default the storage is one `memory()` for all */
+  /** Further options of all nodes. @default they share one `memory()`, and find each other with `hosts()` */
   readonly node?: Omit<SimNodeOptions, 'entities'>;
   /** Services that the entities use, such as a fake HTTP server. No fault hits them. @default none */
   readonly programs?: ExploredPrograms;
@@ -137,14 +137,14 @@ export function worldOfEntities<Result>(exploration: EntityExploration<Result>):
   if ('entities' in checkPlain('node', node))
     throw new OptionsError('node.entities', 'give the entities in `entities`, beside `node`');
   const names = NODE_NAMES.slice(0, checkInteger('nodes', nodes, 1, NODE_NAMES.length)).map(fullName);
-  const options = { storage: memory(), ...node };
+  const options = { storage: memory(), discovery: hosts(names), ...node };
   return {
     names,
     deployed: deploy === undefined ? [] : names,
     async start(cluster) {
       await startPrograms(cluster, programs);
       for (const name of names) await cluster.start(name, { ...options, entities });
-      await cluster.run((await cluster.start(CLIENT, node)).joined({ nodes }));
+      await cluster.run((await cluster.start(CLIENT, options)).joined({ nodes }));
     },
     startNext: (cluster, name) => cluster.start(name, { ...options, entities: deploy! }),
     client: (cluster, withinMs) => onClient(cluster, client, withinMs),
