@@ -6,7 +6,7 @@
 import { show, wrongOption } from './checks.ts';
 import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
-import { type AnyEntity, definitionOf } from './entity/interface/entity.ts';
+import type { AnyEntity, KeyQuery } from './entity/interface/entity.ts';
 import type { EntitiesSnapshot, EntityPlace } from './entity/interface/entity-view.ts';
 import type { NodeView } from './erlang/beamish.ts';
 import { VERSION } from './erlang/tools/applications.ts';
@@ -706,35 +706,34 @@ export class Node {
   }
 
   /**
-   * Returns the keys of an entity that have a saved state, in any order. They come from the `storage` that
-   * this node uses for the entity, otherwise from that of the argument. So this works on every node that can
-   * reach the storage.
+   * Returns the keys of an entity that have a saved state. It starts no key, and sees each write that was
+   * acknowledged before. Without options the keys come in any order, and with any option sorted.
    *
-   * @throws OptionsError if the entity has no `storage`, or is a singleton
+   * They come from the `storage` that this node uses for the entity, otherwise from that of the argument. So
+   * this works on every node that can reach the storage.
+   *
+   * For `where`, `sqlite()` and `postgres()` have an index. The first query adds the states that it lacks,
+   * such as those from before the option `index`. With other storages, a query reads states until its page is
+   * full. A storage of your own is read by the nodes that host the entity, so one of them must be connected.
+   * A key that cannot start, because its value is damaged or its `upgrade` fails, is left out and logged.
+   *
+   * @throws OptionsError if the entity has no `storage` or is a singleton, or an option is wrong
    * @example
    * ```ts
-   * import { entity, type EntitySelf, memory, startNode } from 'beamish';
+   * import { entity, memory, startNode } from 'beamish';
    *
-   * const storage = memory();
-   * const Room = entity('room', (self: EntitySelf) => ({ open: () => self.save() }), { storage });
-   * const node = await startNode({ entities: [Room] });
-   * await node.call(Room('42'), 'open');
-   * console.log(await node.entityKeys(Room)); // [ '42' ]
+   * const Order = entity('order', { state: { status: 'new' }, index: ['status'] }, (self) => ({
+   *   set: (status: string) => (self.state.status = status),
+   * }));
+   * const node = await startNode({ entities: [Order], storage: memory() });
+   * await node.call(Order('1'), 'set', 'shipped');
+   * await node.call(Order('2'), 'set', 'waiting');
+   * console.log(await node.entityKeys(Order, { where: { status: 'waiting' }, limit: 100 })); // [ '2' ]
    * await node.stop();
    * ```
    */
-  async entityKeys(entity: AnyEntity): Promise<readonly string[]> {
-    const definition = definitionOf(entity);
-    if (definition === undefined) throw wrongOption('entity', 'the result of entity()', show(entity));
-    const { name, isSingleton, options } = definition;
-    const refuse = (why: string): OptionsError => new OptionsError('entity', `entityKeys: ${name} ${why}`);
-    if (isSingleton) throw refuse('is a singleton, so it has no keys');
-    // This node may run the entity with another storage: `Room.with({ storage })`.
-    const storage =
-      this.#runtime.entities.storageOf(name) ?? options.storage ?? this.#runtime.options.storage;
-    if (storage === undefined)
-      throw refuse('has no storage, so nothing lists its keys. Give it the option storage');
-    return await storage.keys(name);
+  entityKeys<E extends AnyEntity>(entity: E, options?: KeyQuery<NoInfer<E>>): Promise<readonly string[]> {
+    return this.#runtime.entities.search.entityKeys(entity, options as never);
   }
 
   // ---- stop
@@ -798,6 +797,7 @@ export class Node {
       debug: (area, on) => this.debug(area, on),
       entities: () => this.#runtime.entities.view.snapshots(),
       entityKeys: (...page) => this.#runtime.entities.view.keys(...page),
+      tasks: () => this.#runtime.entities.tasks,
       locate: (name, key) => this.#runtime.entities.view.locate(new EntityAddress(name, key)),
       processes: this.#runtime.processes,
       summary: () => this.#summary(),

@@ -87,7 +87,7 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await open();
     await query(`UPDATE ${schema}.beamish_version SET compatible_with = 6`);
     await expect(open()).rejects.toThrow(
-      'it has version 7, and this release of Beamish knows version 1. Update',
+      'it has version 7, and this release of Beamish knows version 2. Update',
     );
   });
 

@@ -23,6 +23,8 @@ interface Links {
   readonly copies: CopyKeeper;
   peers(): readonly string[];
   step(event: HostEvent): void;
+  /** Returns a promise if a search is opening a key. */
+  reads(): Promise<unknown> | undefined;
   tellLeft(node: string, table: TableData, timeout: number): Promise<unknown>;
 }
 
@@ -95,8 +97,9 @@ export class Departure {
     const system = this.#system;
     if (this.#left !== undefined) this.#reportUnmoved();
     const running = [...this.#hosted.values()].flatMap((hosted) => hosted.shutDown(this.#isDrained));
-    if (running.length === 0) return;
-    const ended = Promise.all(running.map((process) => system.ended(process.pid)));
+    const reads = this.#links.reads();
+    if (running.length === 0 && reads === undefined) return;
+    const ended = Promise.all([reads, ...running.map((process) => system.ended(process.pid))]);
     await system.stopTime.wait(ended, STOP_MS.connections);
     const unsaved = running.filter(({ alive }) => alive);
     if (unsaved.length === 0) return;

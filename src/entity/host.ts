@@ -241,6 +241,7 @@ export class Entities {
       copies: this.#copies,
       peers: options.peers,
       step: (event) => this.#step(event),
+      reads: () => this.search.scan.ended(),
       tellLeft: (peer, table, timeout) => this.#call(peer, 'left', [node, table], timeout),
     });
     this.view = new EntityView({

@@ -32,6 +32,10 @@ export function columnsOf(fullKey: string): KeyColumns {
 export const fullKeyOf = ({ entity, key }: KeyColumns): string =>
   fromText(key === null ? entity : `${entity}/${key}`);
 
+/** The text of a `uuid[]`. Undefined without terms. */
+export const termArray = (terms: readonly string[]): string | undefined =>
+  terms.length === 0 ? undefined : `{${terms.join()}}`;
+
 /** A larger state gets no copy. `jsonb` has limits, and the server needs much memory to parse it. */
 const MAX_COPIED_BYTES = 8_000_000;
 /** The stack of the server limits how deep `jsonb` can be. Deeper parts become null. */

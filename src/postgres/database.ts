@@ -29,6 +29,14 @@ const SETTINGS = `SELECT set_config('statement_timeout', $1, true),
   CASE WHEN version() LIKE '%linux%' THEN set_config('tcp_user_timeout', $2, true) END,
   CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END`;
 
+/**
+ * Statistics are wrong after many rows have changed, and a sort of all rows of a page would then look cheap.
+ */
+const BY_INDEX: Statement = [
+  `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+    set_config('jit', 'off', true)`,
+];
+
 export class Database {
   /** As a quoted identifier. */
   readonly schema: string;
@@ -81,12 +89,21 @@ export class Database {
     timeoutMs = this.timeoutMs,
     waitMs = timeoutMs,
   ): Promise<R[]> {
+    return await this.#send([[sql, values]], timeoutMs, waitMs);
+  }
+
+  /** Like `query`, for a statement that must use indexes whatever the statistics say. */
+  byIndex<R = Row>(sql: string, values: readonly unknown[]): Promise<R[]> {
+    return this.#send([BY_INDEX, [sql, values]], this.timeoutMs, this.timeoutMs);
+  }
+
+  async #send<R>(statements: readonly Statement[], timeoutMs: number, waitMs: number): Promise<R[]> {
     if (!this.#isPrepared) await this.prepare();
     const settings: Statement = [
       SETTINGS,
       [Math.max(1, Math.round(timeoutMs)), Math.round(waitMs + GRACE_MS)],
     ];
-    return (await this.#pool.send([ISOLATION, settings, [sql, values]], waitMs + GRACE_MS, true)) as R[];
+    return (await this.#pool.send([ISOLATION, settings, ...statements], waitMs + GRACE_MS, true)) as R[];
   }
 
   /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */

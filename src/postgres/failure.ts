@@ -5,6 +5,7 @@ import { messageOf } from '../errors.ts';
 export const CANCELED = '57014';
 export const LOCKED = '55P03';
 export const NOT_SERIALIZABLE = '40001';
+export const NOT_PERMITTED = '42501';
 export const READ_ONLY = '25006';
 
 /** What to do, by the code or the message of an error. */

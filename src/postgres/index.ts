@@ -5,7 +5,7 @@
  * The first statement checks the version of the schema, and creates or migrates it if need be (`prepare.ts`).
  * `states.ts` turns each `open` and `save` into a request, and `batcher.ts` sends the requests of many keys
  * as one call of a function of `version-1.ts`. `database.ts` gives each statement its time limit. `hosts.ts`
- * renews the lease of a node on a connection of its own.
+ * renews the lease of a node on a connection of its own. `terms.ts` queries the index of `version-2.ts`.
  *
  * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
  */

@@ -5,6 +5,7 @@ import { fullKeyOf, idOf, type KeyColumns, toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { hasVersion } from './schema.ts';
 import type { States } from './states.ts';
+import { termIndexIn } from './terms.ts';
 
 /** Keys are listed in pages, so that the time limit of a statement does not limit their number. */
 const PAGE = 5_000;
@@ -43,6 +44,7 @@ export function inspectionIn(database: Database, states: States): Inspection {
   };
 
   return {
+    index: termIndexIn(database, states),
     reader: () => ({ keys, read }),
     // Triggers delete the events and receipts.
     discard: async (key) => {

@@ -1,6 +1,7 @@
 /** The versions of the schema, as SQL. `beamish schema` prints it, so this file must not load `pg`. */
 import { show, wrongOption } from '../checks.ts';
 import { version1 } from './version-1.ts';
+import { version2 } from './version-2.ts';
 
 interface Migration {
   readonly sql: (schema: string) => string;
@@ -8,12 +9,15 @@ interface Migration {
   readonly compatibleWith: number;
 }
 
-const MIGRATIONS: readonly Migration[] = [{ sql: version1, compatibleWith: 1 }];
+const MIGRATIONS: readonly Migration[] = [
+  { sql: version1, compatibleWith: 1 },
+  { sql: version2, compatibleWith: 1 },
+];
 export const VERSION = MIGRATIONS.length;
 /** The oldest major version of PostgreSQL that can run the schema. */
 export const OLDEST_SERVER = 14;
 
-export const TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards'];
+export const TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards', 'index_terms'];
 export const FUNCTIONS = ['read_lists', 'open', 'write', 'renew'];
 
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */

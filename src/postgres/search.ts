@@ -3,6 +3,7 @@ import { shardsOf } from '../entity/placement/shards.ts';
 import type { Storage } from '../entity/storage/index.ts';
 import { fromText, fullKeyOf, type KeyColumns, toText } from './columns.ts';
 import type { Database } from './database.ts';
+import { withSignatures } from './terms.ts';
 
 /** Keys are listed in pages, so that the time limit of a statement does not limit their number. */
 const PAGE = 5_000;
@@ -18,8 +19,11 @@ export function searchIn(database: Database): Required<Pick<Storage, 'due' | 'du
       `(SELECT alarm FROM ${table} WHERE shard = n AND alarm IS NOT NULL ORDER BY alarm LIMIT 1) < $1`,
   );
   const dueShards = `SELECT n FROM generate_series(0, ${shardsOf(false) - 1}) n WHERE ${isDue.join(' OR ')}`;
-  const page = `SELECT key, encode(id, 'hex') AS last FROM ${schema}.states
-    WHERE entity = $1 AND id > $2 ORDER BY id LIMIT ${PAGE}`;
+  const page = `${withSignatures(schema)}
+    SELECT key, encode(id, 'hex') AS last FROM signatures s, LATERAL (
+      SELECT key, id FROM ${schema}.states WHERE entity = $1 AND signature = s.signature AND id > $2
+      ORDER BY id LIMIT ${PAGE}) page
+    ORDER BY id LIMIT ${PAGE}`;
   return {
     due: async (shard, until) =>
       (await database.query<KeyColumns>(due.join(' UNION ALL '), [shard, until])).map(fullKeyOf),
@@ -28,7 +32,7 @@ export function searchIn(database: Database): Required<Pick<Storage, 'due' | 'du
       const keys: string[] = [];
       for (let after = ''; ; ) {
         const values = [toText(name), Buffer.from(after, 'hex')];
-        const rows = await database.query<{ key: string | null; last: string }>(page, values);
+        const rows = await database.byIndex<{ key: string | null; last: string }>(page, values);
         for (const { key } of rows) if (key !== null) keys.push(fromText(key));
         if (rows.length < PAGE) return keys;
         after = rows.at(-1)!.last;

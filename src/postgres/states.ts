@@ -8,10 +8,12 @@ import {
   type OpenedToAppend,
   type Receipt,
 } from '../entity/storage/appended.ts';
+import { DamagedError, entityOf } from '../entity/storage/reader.ts';
 import { StateCodec } from '../entity/storage/state-codec.ts';
+import { termsOf } from '../entity/storage/term-index.ts';
 import { FencedError, messageOf } from '../errors.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
-import { columnsOf, copyOf, idOf, type KeyColumns } from './columns.ts';
+import { columnsOf, copyOf, idOf, type KeyColumns, termArray } from './columns.ts';
 import type { Database } from './database.ts';
 import { type Page, Reads, type Stored } from './reads.ts';
 import { binaryArray } from './statement.ts';
@@ -45,6 +47,8 @@ interface Content {
   readonly alarm?: number | undefined;
   /** A `ListChange` as JSON. */
   readonly lists?: string | undefined;
+  readonly signature?: string | undefined;
+  readonly terms?: string | undefined;
 }
 
 interface ListChange {
@@ -99,6 +103,8 @@ function valuesOfWrites(writes: readonly Write[]): unknown[] {
     all(({ content }) => content.shard),
     all(({ content }) => content.alarm),
     texts(({ content }) => content.lists),
+    texts(({ content }) => content.signature),
+    texts(({ content }) => content.terms),
   ];
 }
 
@@ -120,7 +126,7 @@ export class States {
       isLocked: (answer) => answer === undefined,
     });
     this.#writes = new Batcher(database, {
-      sql: `SELECT * FROM ${schema}.write($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+      sql: `SELECT * FROM ${schema}.write($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`,
       values: valuesOfWrites,
       isLocked: (answer) => answer?.refusal === 'locked',
     });
@@ -140,7 +146,7 @@ export class States {
         : await this.#reads.complete(id, { ...opened, version: `${opened.new_token}/0` }, !toAppend);
     if (stored === undefined)
       throw new FencedError(key, `${key} was opened again or deleted while this process loaded it`);
-    const state = this.#valueIn(key, stored);
+    const state = this.valueIn(key, stored);
     const token: Token = {
       id,
       uuid: opened.new_token,
@@ -158,10 +164,10 @@ export class States {
     const stored = await this.#reads.whole(idOf(key));
     if (stored === undefined)
       throw new Error(`${key} in ${this.#place} is too large to read while it changes. Stop its hosts first`);
-    return this.#valueIn(key, stored);
+    return this.valueIn(key, stored);
   }
 
-  #valueIn(key: string, { head, event_list, receipt_list }: Stored): unknown {
+  valueIn(key: string, { head, event_list, receipt_list }: Stored): unknown {
     try {
       const value = head === null ? undefined : this.#decode(head);
       if (!isAppended(value)) return value;
@@ -170,7 +176,7 @@ export class States {
       receipts.sort((one, other) => one.untilMs - other.untilMs);
       return { ...value, events, receipts: receipts.filter(({ untilMs }) => untilMs > value.savedMs) };
     } catch (cause) {
-      throw new Error(
+      throw new DamagedError(
         `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or replace it with "npx beamish states put --repair"`,
         { cause },
       );
@@ -179,7 +185,7 @@ export class States {
 
   async save(key: string, state: unknown, given: unknown, details: AppendDetails): Promise<void> {
     const token = given as Token;
-    const { shard, alarm, appends } = details;
+    const { shard, alarm, appends, entry } = details;
     const hasLists = isAppended(state);
     const head = this.#codec.encode(hasLists ? headOf(state) : state);
     let lists: string | undefined;
@@ -189,7 +195,8 @@ export class States {
     const isPresent = !isAbsent(state);
     const copy = isPresent ? copyOf(state, head.length) : undefined;
     token.hasLists ||= hasLists;
-    await this.#write(key, token, { isPresent, head, copy, shard, alarm, lists });
+    const [signature, terms] = [entry?.signature, termArray(termsOf(entityOf(key), state, entry))];
+    await this.#write(key, token, { isPresent, head, copy, shard, alarm, lists, signature, terms });
     token.hasLists = hasLists;
   }
 

@@ -18,7 +18,7 @@ export const UNUSED_HOURS = 24;
 export const FIRST_PAGE_BYTES = 32_000;
 
 /** A plan is kept while a table grows, so it must use the index even if the table is empty now. */
-const settings = (schema: string): string => `LANGUAGE plpgsql SET search_path = ${schema}, pg_temp
+export const settings = (schema: string): string => `LANGUAGE plpgsql SET search_path = ${schema}, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan`;
 
 const tables = (schema: string): string => `
@@ -186,11 +186,16 @@ $$;
  * from that of the last acknowledged write to its own. So it can be repeated, and cannot replace a newer one.
  *
  * Without a head, it removes the key. `lists` is the `ListChange` of `states.ts`.
+ *
+ * @param more - the SQL for columns that later versions add to `states`
  */
-const write = (schema: string): string => `
+export const write = (
+  schema: string,
+  more = { parameters: '', arrays: '', columns: '', set: '', values: '' },
+): string => `
 CREATE FUNCTION ${schema}.write(
   ids bytea[], tokens uuid[], afters bigint[], numbers bigint[], entities text[], keys text[], presents boolean[],
-  heads bytea[], copies text[], shard_list integer[], alarms double precision[], list_changes text[]
+  heads bytea[], copies text[], shard_list integer[], alarms double precision[], list_changes text[]${more.parameters}
 ) RETURNS TABLE (n bigint, refusal text) ${settings(schema)} AS $$
 DECLARE
   updated bigint[];
@@ -199,9 +204,9 @@ DECLARE
 BEGIN
   WITH done AS (
     UPDATE states s
-    SET number = u.number, bytes = u.head, state = u.copy::jsonb, shard = u.shard, alarm = u.alarm, saved_at = now()
-    FROM unnest(ids, tokens, afters, numbers, presents, heads, copies, shard_list, alarms)
-      WITH ORDINALITY u (id, token, after, number, present, head, copy, shard, alarm, n)
+    SET number = u.number, bytes = u.head, state = u.copy::jsonb, shard = u.shard, alarm = u.alarm, saved_at = now()${more.set}
+    FROM unnest(ids, tokens, afters, numbers, presents, heads, copies, shard_list, alarms${more.arrays})
+      WITH ORDINALITY u (id, token, after, number, present, head, copy, shard, alarm${more.columns}, n)
     WHERE u.present AND s.ctid = (
       SELECT ctid FROM states WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number
       FOR NO KEY UPDATE SKIP LOCKED)
@@ -209,8 +214,8 @@ BEGIN
   SELECT coalesce(array_agg(done.n), '{}') INTO updated FROM done;
   IF cardinality(updated) = cardinality(ids) AND array_remove(list_changes, NULL) = '{}' THEN RETURN; END IF;
   FOR w IN
-    SELECT * FROM unnest(ids, tokens, afters, numbers, entities, keys, presents, heads, copies, shard_list, alarms, list_changes)
-      WITH ORDINALITY u (id, token, after, number, entity, key, present, head, copy, shard, alarm, lists, n)
+    SELECT * FROM unnest(ids, tokens, afters, numbers, entities, keys, presents, heads, copies, shard_list, alarms, list_changes${more.arrays})
+      WITH ORDINALITY u (id, token, after, number, entity, key, present, head, copy, shard, alarm, lists${more.columns}, n)
     WHERE u.lists IS NOT NULL OR u.n <> ALL (updated) ORDER BY id
   LOOP
     IF w.n <> ALL (updated) THEN
@@ -228,8 +233,8 @@ BEGIN
         CONTINUE;
       END IF;
       IF w.present THEN
-        INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes)
-        VALUES (w.entity, w.key, w.copy::jsonb, now(), w.alarm, w.shard, w.id, w.token, w.number, w.head);
+        INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes${more.columns})
+        VALUES (w.entity, w.key, w.copy::jsonb, now(), w.alarm, w.shard, w.id, w.token, w.number, w.head${more.values});
       ELSIF w.head IS NOT NULL THEN
         INSERT INTO absent (entity, key, alarm, shard, id, token, number, bytes)
         VALUES (w.entity, w.key, w.alarm, w.shard, w.id, w.token, w.number, w.head)

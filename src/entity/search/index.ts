@@ -206,12 +206,14 @@ export class Search {
     const found: T[] = [];
     for (let size = Math.min(limit, MAX_CANDIDATES); ; size = Math.min(4 * size, MAX_CANDIDATES)) {
       const candidates = await index.find({ ...query, after, limit: size });
-      const results = candidates.map(({ key, matches, read }) => {
-        if (matches === false) return undefined;
-        if (matches && ofMatch !== undefined) return ofMatch(key);
-        return this.#pick(query.entity, key, read().then(open), pick);
-      });
-      for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
+      for (let at = 0; at < candidates.length && found.length < limit; at += PARALLEL) {
+        const results = candidates.slice(at, at + PARALLEL).map(({ key, matches, read }) => {
+          if (matches === false) return undefined;
+          if (matches && ofMatch !== undefined) return ofMatch(key);
+          return this.#pick(query.entity, key, read().then(open), pick);
+        });
+        for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
+      }
       if (found.length >= limit || candidates.length < size) return found.slice(0, limit);
       after = candidates.at(-1)!.key;
     }

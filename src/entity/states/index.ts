@@ -25,6 +25,7 @@ import { type Envelope, exists } from '../key/envelope.ts';
 import type { Storage } from '../storage/index.ts';
 import { entityOf } from '../storage/reader.ts';
 import { StateCodec } from '../storage/state-codec.ts';
+import { isTaskFeed } from '../tasks/stored.ts';
 import { Access, forEachKey, type Hooks } from './access.ts';
 import { copy } from './copy.ts';
 import { identityOf } from './users.ts';
@@ -35,8 +36,19 @@ export interface StoredState {
   readonly state: unknown;
   /** The option `version` of the entity that has saved it. */
   readonly version: number;
-  /** The alarms, each with its time in milliseconds since 1970. */
-  readonly alarms: readonly { readonly name: string; readonly at: number }[];
+  /** The alarms, each with its next time in milliseconds since 1970, and its schedule if it repeats. */
+  readonly alarms: readonly {
+    readonly name: string;
+    readonly at: number;
+    readonly cron?: string;
+    readonly timeZone?: string;
+  }[];
+  /** The last run of each task, with its error if it is stuck or has failed. Absent if there are none. */
+  readonly tasks?: readonly {
+    readonly name: string;
+    readonly status: 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
+    readonly error?: string;
+  }[];
   /** The feeds, each with the number of events that it keeps. */
   readonly feeds: readonly { readonly name: string; readonly events: number }[];
   /** How many idempotency keys are stored. */
@@ -82,10 +94,10 @@ export interface States {
   /** Returns undefined if the key has no state. Rejects if the state cannot be read. */
   show(key: string): Promise<StoredState | undefined>;
   /**
-   * Replaces or creates the state of a key. Its alarms, feeds and idempotency keys stay.
+   * Replaces or creates the state of a key. Its alarms, tasks, feeds and idempotency keys stay.
    *
    * @param options - `version`: that of the new state. By default it stays, and is 1 for a new key. `repair`:
-   *   whether a value that cannot be read is replaced, which loses its alarms, feeds and idempotency keys
+   *   whether a value that cannot be read is replaced, which loses all of these
    * @throws EncodeError if the state contains a value that cannot be saved
    */
   put(
@@ -94,15 +106,15 @@ export interface States {
     options?: { readonly version?: number | undefined; readonly repair?: boolean | undefined },
   ): Promise<void>;
   /**
-   * Deletes a key with its alarms, feeds and idempotency keys, also if it cannot be read. Returns how many
-   * keys it has deleted.
+   * Deletes a key with its alarms, tasks, feeds and idempotency keys, also if it cannot be read. Returns how
+   * many keys it has deleted.
    *
    * @param options - `all`: `key` is the name of an entity, and all its keys are deleted
    */
   remove(key: string, options?: { readonly all?: boolean | undefined }): Promise<number>;
   /**
-   * Copies keys with their versions, alarms, feeds and idempotency keys. The source stays as it is. After an
-   * interruption, call it again: it skips the keys that the target has.
+   * Copies keys with their versions, alarms, tasks, feeds and idempotency keys. The source stays as it is.
+   * After an interruption, call it again: it skips the keys that the target has.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */
@@ -186,12 +198,24 @@ async function mayHave(access: Access, key: string): Promise<boolean> {
 }
 
 function shown(envelope: Envelope): StoredState {
-  const { state, version, lists: { feeds = [], events = [], receipts = [] } = {} } = envelope;
+  const { state, version, lists: { feeds = [], events = [], receipts = [], tasks = [] } = {} } = envelope;
+  const schedules = new Map(
+    envelope.schedules?.map(([name, cron, timeZone]) => [JSON.parse(name), { cron, timeZone }]),
+  );
   return {
     state,
     version,
-    alarms: entriesOf(envelope).map(([name, at]) => ({ name, at })),
-    feeds: feeds.map(({ name }, at) => ({ name, events: events.filter(([feed]) => feed === at).length })),
+    alarms: entriesOf(envelope).map(([name, at]) => ({ name, at, ...schedules.get(name) })),
+    ...(tasks.length > 0 && {
+      tasks: tasks.map(({ name, status, error }) => ({
+        name,
+        status,
+        ...(error !== undefined && { error }),
+      })),
+    }),
+    feeds: feeds.flatMap(({ name }, at) =>
+      isTaskFeed(name) ? [] : { name, events: events.filter(([feed]) => feed === at).length },
+    ),
     idempotencyKeys: receipts.length,
   };
 }

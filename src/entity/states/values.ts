@@ -1,11 +1,13 @@
 /** Checks, compares and saves the stored values of keys. */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain, show } from '../../checks.ts';
+import { alarmsIn } from '../key/alarms.ts';
 import { type Envelope, open, pack, wakeMsOf } from '../key/envelope.ts';
 import { shardOf, shardsOf } from '../placement/shards.ts';
 import { isAppended, MARK } from '../storage/appended.ts';
 import type { Storage } from '../storage/index.ts';
 import { entityOf } from '../storage/reader.ts';
+import { isTaskFeed, type StepRecord } from '../tasks/stored.ts';
 import { toJson } from './json.ts';
 
 /**
@@ -20,10 +22,10 @@ export function envelopeOf(stored: unknown): Envelope | undefined {
   const format = (envelope as { readonly [MARK]?: unknown })[MARK] ?? 1;
   if (format !== 1 && !isAppended(stored))
     throw new Error(`it has format ${show(format)}, which needs a newer release of Beamish`);
-  const { state, version, alarms, moreAlarms, lists } = envelope;
+  const { state, version, alarms, lists } = envelope;
   if (!Number.isInteger(version) || !isPlain(alarms))
     throw new Error('its version or its alarms are damaged');
-  const head = { state, version, alarms, ...(moreAlarms && { moreAlarms }) };
+  const head = { state, version, ...alarmsIn(envelope) };
   if (lists === undefined) return head;
   const events = lists.events
     .filter(([feed, number]) => number >= (lists.feeds[feed]?.first ?? Number.NaN))
@@ -36,9 +38,21 @@ export function envelopeOf(stored: unknown): Envelope | undefined {
 
 /** A user's storage may leave out our fields that are undefined, and change the order of all fields. */
 function contentOf({ lists, ...head }: Envelope): unknown {
-  const receipts = lists?.receipts.map(({ value, ...receipt }) => [receipt, value]);
-  return toJson([head, lists && { ...lists, receipts }]);
+  if (lists === undefined) return toJson([head]);
+  const receipts = lists.receipts.map(({ value, ...receipt }) => [receipt, value]);
+  const tasks = lists.tasks?.map((task) => ({ ...definedIn(task), steps: task.steps.map(contentOfStep) }));
+  const events = lists.events.map(([feed, number, event, ...writer]) => {
+    const isStep = isTaskFeed(lists.feeds[feed]!.name);
+    return [feed, number, isStep ? contentOfStep(event as StepRecord) : event, ...writer];
+  });
+  return toJson([head, { ...lists, receipts, tasks, events }]);
 }
+
+const definedIn = (fields: object): object =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+
+const contentOfStep = (step: StepRecord): object =>
+  definedIn({ ...step, end: step.end && definedIn(step.end) });
 
 export const isSame = (one: Envelope, other: Envelope | undefined): boolean =>
   other !== undefined && isDeepStrictEqual(contentOf(one), contentOf(other));

@@ -10,7 +10,7 @@ import { FencedError, messageOf, OptionsError } from '../../errors.ts';
 import { shardsOf } from '../placement/shards.ts';
 import { appending, headOf, isAppended } from './appended.ts';
 import { REAL, type RealStorage, type Storage } from './index.ts';
-import { inspectable } from './reader.ts';
+import { entityOf, inspectable } from './reader.ts';
 import {
   APPEND_TABLES,
   AppendedRows,
@@ -23,7 +23,9 @@ import {
 } from './sqlite-appends.ts';
 import { fromText, sqliteReader, toText } from './sqlite-reader.ts';
 import { Sharing } from './sqlite-sharing.ts';
+import { sqliteIndex, TERMS_TABLE, TermRows } from './sqlite-terms.ts';
 import { StateCodec } from './state-codec.ts';
+import { type IndexEntry, termsOf } from './term-index.ts';
 
 interface Sqlite {
   readonly DatabaseSync: new (file: string) => Database;
@@ -92,6 +94,16 @@ interface Step {
   failed(error: unknown): void;
 }
 
+interface Change {
+  /** The new state, shard and alarm. Undefined removes the key. */
+  readonly saved?: readonly unknown[];
+  readonly addRows?: RowChange | undefined;
+  /** Whether the events and receipts of the key stay. */
+  readonly appends?: boolean | undefined;
+  /** With all terms of the row. */
+  readonly entry?: IndexEntry | undefined;
+}
+
 /** Each save gives the row new random bytes. So the next save notices if a backup has replaced the row. */
 interface Token {
   /** The bytes after the last transaction that has succeeded. */
@@ -131,6 +143,7 @@ export function sqlite(file: string): Storage {
   let place = '';
   let statements: Statements;
   let rows: AppendedRows;
+  let termRows: TermRows;
   const sharing = new Sharing(file);
   const disconnect = (): void => {
     const closed = database;
@@ -152,6 +165,7 @@ export function sqlite(file: string): Storage {
       prepareTables(opened, file);
       statements = prepareAll(opened, STATEMENTS);
       rows = new AppendedRows(opened, codec);
+      termRows = new TermRows(opened);
     } catch (error) {
       opened.close();
       throw error;
@@ -184,6 +198,7 @@ export function sqlite(file: string): Storage {
         if (opened.isTransaction !== false) opened.exec('ROLLBACK');
         // This may have undone the creation of its tables.
         rows = new AppendedRows(opened, codec);
+        termRows = new TermRows(opened);
         throw error;
       }
       for (const step of steps) step.done();
@@ -217,20 +232,15 @@ export function sqlite(file: string): Storage {
       });
       schedule(0);
     });
-  /**
-   * @param saved - the new state, shard and alarm. Undefined removes the key
-   * @param appends - whether the events and receipts of the key stay
-   */
   const change = async (
     key: string,
     token: Token,
-    saved?: readonly unknown[],
-    addRows?: RowChange,
-    appends = false,
+    { saved, addRows, appends, entry }: Change = {},
   ): Promise<void> => {
     const next = nextToken();
-    const changes = await run(({ save, remove }) => {
+    const changes = await run((prepared) => {
       if (place !== token.place) return undefined;
+      const [{ remove }, { save }] = [prepared, entry ? termRows.sql : prepared];
       const text = toText(key);
       const row = [text, token.bytes, token.latest];
       token.latest = next;
@@ -239,6 +249,7 @@ export function sqlite(file: string): Storage {
       // If somebody has deleted the row of the key by hand, its other rows are still there.
       if (token.hasRows ? !appends : addRows !== undefined) rows.clear(text);
       addRows?.(rows, text);
+      if (entry) termRows.set(text, entry.signature, entry.terms);
       return 1;
     });
     if (changes === undefined)
@@ -310,10 +321,12 @@ export function sqlite(file: string): Storage {
         );
       }
     },
-    save: async (key, state, token, { shard, alarm, appends }) => {
+    save: async (key, state, token, { shard, alarm, appends, entry: given }) => {
       const saved = [codec.encode(isAppended(state) ? headOf(state) : state), shard, alarm ?? null];
-      if (!isAppended(state)) return change(key, token as Token, saved);
-      return change(key, token as Token, saved, rowsOf(codec, state), appends);
+      const addRows = isAppended(state) ? rowsOf(codec, state) : undefined;
+      const terms = termsOf(entityOf(key), state, given);
+      const entry = given || terms.length > 0 ? { signature: given?.signature ?? '', terms } : undefined;
+      return change(key, token as Token, { saved, addRows, appends, entry });
     },
     remove: async (key, token) => change(key, token as Token),
     due: async (shard, until) =>
@@ -330,6 +343,7 @@ export function sqlite(file: string): Storage {
     },
   });
   return inspectable(storage, {
+    index: sqliteIndex((work) => run(() => work(termRows)), codec, file),
     reader: () =>
       sqliteReader({
         connect: () => connectToRead(DatabaseSync, file),
@@ -391,7 +405,7 @@ function checkTables(
     .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
     .all();
   const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
-  const isOurs = tables.every(({ name }) => name === 'entities' || APPEND_TABLES.includes(name));
+  const isOurs = tables.every(({ name }) => ['entities', TERMS_TABLE, ...APPEND_TABLES].includes(name));
   if (isOurs && version > FORMAT)
     throw new OptionsError(
       'storage',

@@ -1,0 +1,76 @@
+/** `entityKeys()` with the storage backends on a disk. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { indexOf } from '../../src/entity/storage/reader.ts';
+import type { Database } from '../../src/entity/storage/sqlite-appends.ts';
+import { files, type Storage, sqlite, states } from '../../src/index.ts';
+import { needsSqlite } from '../support/needs.ts';
+import { log, Order, orderWith, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
+
+const root = mkdtempSync(join(tmpdir(), 'beamish-where-'));
+afterAll(() => rmSync(root, { recursive: true }));
+let paths = 0;
+const newPath = (): string => join(root, `${++paths}`);
+
+async function expectDamageStaysAlone(storage: Storage, damage: () => void): Promise<void> {
+  for (const key of 'abc') await states(storage).put(`order/${key}`, WAITING.where);
+  damage();
+  expect(await (await startWith(storage, Order)).entityKeys(Order, WAITING)).toEqual(['a', 'c']);
+  expect(log.at(-1)).toContain('a search leaves out order/b');
+}
+
+describe('a search in files()', () => {
+  whereCases(() => files(newPath()));
+
+  it('leaves out a damaged key, and logs it', async () => {
+    const folder = newPath();
+    await expectDamageStaysAlone(files(folder), () => writeFileSync(join(folder, 'keys/order/b'), 'junk'));
+  });
+});
+
+describe('a search in sqlite()', needsSqlite, () => {
+  whereCases(() => sqlite(newPath()));
+
+  function connect(file: string): Database {
+    const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as {
+      DatabaseSync: new (file: string) => Database;
+    };
+    const database = new DatabaseSync(file);
+    onTestFinished(() => database.close());
+    return database;
+  }
+
+  it('leaves out a damaged key, and logs it', async () => {
+    const file = newPath();
+    const sql = "UPDATE entities SET state = x'c1' WHERE key = 'order/b'";
+    await expectDamageStaysAlone(sqlite(file), () => connect(file).exec(sql));
+  });
+
+  it('adds nothing to a database without an index and tasks', async () => {
+    const file = newPath();
+    const node = await startWith(sqlite(file), orderWith({}));
+    await setAll(node, { a: WAITING.where });
+    expect(await node.entityKeys(Order, { limit: 1 })).toEqual(['a']);
+    expect(await searchOf(node).taskCounts('order')).toEqual({ running: 0, waiting: 0, stuck: 0 });
+    const names = connect(file).prepare("SELECT name FROM sqlite_master WHERE name NOT LIKE 'sqlite%'").all();
+    expect(names.map(({ name }) => name)).toEqual(['entities', 'entities_alarms']);
+  });
+
+  it('uses terms that are written with the state, and notices what other programs write', async () => {
+    const [file, other] = [newPath(), newPath()];
+    const storage = sqlite(file);
+    const node = await startWith(storage, Order);
+    await setAll(node, { a: WAITING.where, b: { note: 'new' }, c: WAITING.where });
+    const database = connect(file);
+    expect(database.prepare('SELECT count(*) AS n FROM entity_terms').get()!.n).toBe(6);
+    expect(await indexOf(storage)!.signatures('order')).not.toContain('');
+    database.exec(`UPDATE entities SET state = (SELECT state FROM entities WHERE key = 'order/a') WHERE key = 'order/b';
+      DELETE FROM entities WHERE key = 'order/c'; VACUUM INTO '${other}'`);
+    expect(await node.entityKeys(Order, WAITING)).toEqual(['a', 'b']);
+    expect(await indexOf(storage)!.signatures('order')).not.toContain('');
+    expect(database.prepare('SELECT count(*) AS n FROM entity_terms').get()!.n).toBe(4);
+    expect(await (await startWith(sqlite(other))).entityKeys(Order, WAITING)).toEqual(['a', 'b']);
+  });
+});
