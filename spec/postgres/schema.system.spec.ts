@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { entity, startNode } from '../../src/index.ts';
 import { Database } from '../../src/postgres/database.ts';
 import { expectGoldenRooms, once, Room, startRooms } from '../entity/storage-appends.ts';
 import { needs } from '../support/needs.ts';
@@ -108,6 +109,19 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   it('opens the golden dump of version 1', async () => {
     psql(readFileSync(new URL('../golden/postgres-1.sql', import.meta.url), 'utf8'));
     await expectGoldenRooms(storageAt(running.server.url, { schema: 'golden' }));
+  });
+
+  it('opens the golden dump of version 2, and trusts its index', async () => {
+    psql(readFileSync(new URL('../golden/postgres-2.sql', import.meta.url), 'utf8'));
+    const storage = storageAt(running.server.url, { schema: 'golden2' });
+    const Indexed = entity('room', { state: { count: 0 }, index: ['count'] }, () => ({}));
+    const node = await startNode({ storage, epmd: { mode: 'off' } });
+    onTestFinished(() => node.stop());
+    const rows = () => query('SELECT xmin FROM golden2.states ORDER BY id');
+    const before = await rows();
+    expect(await node.entityKeys(Indexed, { where: { count: 1 } })).toEqual(['plain']);
+    expect(await rows()).toEqual(before);
+    await expectGoldenRooms(storage);
   });
 
   it.each([
