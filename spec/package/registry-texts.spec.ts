@@ -37,7 +37,7 @@ describe.skipIf(isReleased)('no text makes people ask a registry for the package
     'npm install ./beamish-0.1.0.tgz',
     'npx ./beamish-0.1.0.tgz new my-app',
     'npx beamish top',
-    'npx tsx node_modules/beamish/examples/jobs/main.ts',
+    'npx tsx node_modules/beamish/examples/order/main.ts',
   ])('allows %s', (text) => expect(text).not.toMatch(ASKS));
 
   it('in documents, examples, error texts and log lines', () => {
