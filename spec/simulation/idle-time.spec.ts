@@ -14,6 +14,7 @@ import {
   singleton,
   startNode,
 } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
 import {
   converged,
   explore,
@@ -79,6 +80,7 @@ describe('idle time', () => {
       for (const days of [3, 11, 14, 29])
         await cluster.run(cluster.node(A).call(Reminder(`${days}`), 'set', days * DAY));
       const [startMs, before] = [cluster.nowMs, cluster.timeline.events.length];
+      cluster.always(() => cluster.nodes().every((node) => runtimeOf(node).entities.problems.length === 0));
       await cluster.advance(30 * DAY);
       expect(cluster.nowMs).toBe(startMs + 30 * DAY);
       expect(lateMs).toEqual([0, 0, 0, 0]);
@@ -261,10 +263,12 @@ describe('time that is not idle', () => {
   it('a strategy with a long interval finds a new DNS record', async () => {
     const { cluster, start } = simulate();
     const polls = dns({ query: 'shop.sim', basename: 'shop', interval: 10 * MINUTE });
-    for (const host of ['10.0.0.1', '10.0.0.2']) await start(`shop@${host}`, { discovery: polls });
+    for (const host of ['10.0.0.1', '10.0.0.2'])
+      await start(`shop@${host}`, { discovery: polls, entities: [reminders().Reminder], storage: memory() });
     await cluster.advance(DAY);
     cluster.dns('shop.sim', { addresses: ['10.0.0.1', '10.0.0.2'] });
-    await cluster.until(converged, { withinMs: 11 * MINUTE });
+    await cluster.advance(11 * MINUTE);
+    expect(converged(cluster)).toBe(true);
   });
 
   it('nothing is skipped while discovery tries to connect to a running node', async () => {
@@ -283,21 +287,24 @@ describe('time that is not idle', () => {
 
   it('entities that begin to wait for each other after a day get their deadlock error', async () => {
     const { cluster, start } = simulate();
-    const errors: string[] = [];
+    const errors: [message: string, isSoon: boolean][] = [];
     const Peer: ReturnType<typeof entity> = entity('peer', (self, key) => ({
       async ask() {
         await new Promise((resolve) => setTimeout(resolve, DAY));
+        // The calls begin when the next skip is possible.
+        await new Promise((resolve) => setTimeout(resolve, 5_000));
+        const sinceMs = Date.now();
         const other = self.client(Peer(key === 'a' ? 'b' : 'a'), { timeout: DAY }) as never as {
           get(): Promise<void>;
         };
-        await other.get().catch((error: Error) => errors.push(error.message));
+        await other.get().catch((error: Error) => errors.push([error.message, Date.now() - sinceMs < 5_000]));
       },
       get: ignore,
     })) as never;
     const node = await start(A, { entities: [Peer] });
     for (const key of 'ab') node.cast(Peer(key) as never, 'ask' as never);
     await cluster.advance(DAY + MINUTE);
-    expect(errors).toEqual([expect.stringMatching(/deadlock|wait for each other/)]);
+    expect(errors).toEqual([[expect.stringMatching(/deadlock|wait for each other/), true]]);
   });
 
   it('an alarm whose storage is down at its time rings soon after the outage', async () => {
