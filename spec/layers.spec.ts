@@ -308,7 +308,7 @@ describe('the layers of src', () => {
         const isOptional = (OPTIONAL[path] ?? OPTIONAL[folder]) === name;
         if (isOptional && Object.hasOwn(manifest.peerDependencies ?? {}, name)) continue;
         if (!known.includes(name)) wrong.push(`${path} imports ${specifier}`);
-        const core = ['@msgpack/msgpack', 'tweetnacl', 'xstate'];
+        const core = ['@msgpack/msgpack', 'croner', 'tweetnacl', 'xstate'];
         if (!OUTSIDE.includes(folder) && !core.includes(name)) wrong.push(`${path} imports ${specifier}`);
       }
     }

@@ -6,8 +6,10 @@ import { expect, it, onTestFinished } from 'vitest';
 import { CopyKeeper } from '../../src/entity/storage/copy-keeper.ts';
 import { StateCodec } from '../../src/entity/storage/state-codec.ts';
 import { files } from '../../src/index.ts';
+import { Nodes } from '../support/nodes.ts';
 import { expectGoldenRooms } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers } from './storage-backends.ts';
+import { goldenJob } from './tasks/golden-job.ts';
 
 const golden = (name: string): string => join(import.meta.dirname, '../golden', name);
 
@@ -64,15 +66,43 @@ it('copies() takes the messages of format 3, and opens their keys whole', async 
   await expectGoldenRooms(copiesInTurn(keepers)());
 });
 
-it('files() opens a folder of format 3 whole', async () => {
+function folderOf(contents: Record<string, string | null>): string {
   const root = mkdtempSync(join(tmpdir(), 'beamish-golden-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
-  const contents: Record<string, string | null> = JSON.parse(
-    readFileSync(golden('files-3.json'), 'utf8'),
-  ).files;
   for (const [path, content] of Object.entries(contents)) {
     mkdirSync(join(root, content === null ? path : dirname(path)), { recursive: true });
     if (content !== null) writeFileSync(join(root, path), Buffer.from(content, 'base64'));
   }
-  await expectGoldenRooms(files(root));
+  return root;
+}
+
+const readGolden = (name: string) => JSON.parse(readFileSync(golden(name), 'utf8'));
+
+it('files() opens a folder of format 3 whole', async () => {
+  await expectGoldenRooms(files(folderOf(readGolden('files-3.json').files)));
+});
+
+it('tasks and schedules of format 3 go on where they were', async () => {
+  const { files: contents, idempotencyKeys } = readGolden('files-3-tasks.json');
+  const steps: string[][] = [];
+  const Job = goldenJob((...step) => {
+    steps.push(step);
+    return 'new';
+  });
+  const nodes = await Nodes.open();
+  const storage = files(folderOf(contents));
+  onTestFinished(() => nodes.close());
+  const node = await nodes.start({ entities: [Job], storage });
+  await expect.poll(() => steps.toSorted()).toEqual(idempotencyKeys.map((key) => ['last', key]).sort());
+
+  await node.call(Job('waiting'), 'pay');
+  const ends = { done: 'old', waiting: 'new', stuck: 'new', cancelled: 'cancelled,new' };
+  for (const [key, end] of Object.entries(ends))
+    await expect
+      .poll(() => node.call(Job(key), 'look'))
+      .toMatchObject({ status: 'done', outcome: `${key},0,1,2,3,4,5,6,7,8,9,declined,${end}` });
+  expect(steps).toHaveLength(3);
+  await expect
+    .poll(async () => (await node.call(Job('cron'), 'look')).rings, { timeout: 10_000 })
+    .toBeGreaterThan(1);
 });

@@ -84,6 +84,7 @@ describe('the package', () => {
         "dist/shared/destination.d.cts",
         "dist/shared/example-table.js",
         "dist/shared/index.d.cts",
+        "dist/shared/index2.d.cts",
         "dist/shared/missing-nodes.js",
         "dist/shared/node.d.cts",
         "dist/shared/node.js",
@@ -102,7 +103,7 @@ describe('the package', () => {
         "dist/web/index.js",
       ]
     `);
-    expect(packed.size).toBeLessThan(1_100_000);
+    expect(packed.size).toBeLessThan(1_250_000);
   });
 
   it('has no `import()` in large files, because tsx would translate such files at each start of a program', () => {

@@ -105,7 +105,15 @@ export {
   type SpawnOnOptions,
   type SpawnOptions,
 } from './options.ts';
-export { type Caller, Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from './pending-calls.ts';
+export {
+  type Caller,
+  Cast,
+  GEN_CALL,
+  GEN_CAST,
+  methodOf,
+  PendingCall,
+  type TaskEvent,
+} from './pending-calls.ts';
 export { type Behaviour, Process, READY, runningProcess } from './process.ts';
 export {
   DRAINING,

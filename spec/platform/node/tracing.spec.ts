@@ -6,7 +6,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { actor, at, type Node, type NodeOptions } from '../../../src/index.ts';
+import { actor, at, entity, memory, type Node, type NodeOptions } from '../../../src/index.ts';
 import { Nodes } from '../../support/nodes.ts';
 
 const exporter = new InMemorySpanExporter();
@@ -200,6 +200,37 @@ describe('with the SDK of OpenTelemetry', () => {
     for (const node of [a, b])
       expect(await a.call(at<typeof Stock>(node.name, 'stock'), 'take')).toBe(undefined);
     expect(exporter.getFinishedSpans()).toEqual([]);
+  });
+
+  it('each attempt of a step is a span in the trace that has started its task, also after a restart', async () => {
+    const stock = at<typeof Stock>(a.name, 'stock');
+    const Order = entity('order', { state: { isPaid: false }, storage: memory() }, (self) => {
+      const task = self.task('fulfil', async ({ step, until }) => {
+        await until('payment', ({ isPaid }) => isPaid);
+        await step(
+          'ship',
+          ({ attempt }) => (attempt === 1 ? Promise.reject(new Error('busy')) : self.call(stock, 'take')),
+          { backoff: 0 },
+        );
+      });
+      return { place: () => task.start(), pay: () => (self.state.isPaid = true), status: () => task.status };
+    });
+    const first = await another({ entities: [Order] });
+    await inSpan(() => first.call(Order('1'), 'place'));
+    await first.stop();
+    const second = await another({ entities: [Order] });
+    await second.call(Order('1'), 'pay');
+    await expect.poll(() => second.call(Order('1'), 'status')).toBe('done');
+
+    const [place, failed, take, shipped] = handlers();
+    expect(handlers()).toHaveLength(4);
+    for (const [index, span] of [failed!, shipped!].entries()) {
+      expect(span.name).toBe('order/fulfil/ship');
+      expect(span.parentSpanContext?.spanId).toBe(idOf(place));
+      expect(span.attributes).toMatchObject({ 'beamish.key': '1', 'beamish.attempt': index + 1 });
+    }
+    expect([failed!.status.code, shipped!.status.code]).toEqual([SpanStatusCode.ERROR, SpanStatusCode.UNSET]);
+    expect(take!.parentSpanContext?.spanId).toBe(idOf(shipped));
   });
 
   it('casts and messages are handled outside of all spans', async () => {

@@ -374,8 +374,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'an event of a feed does not wait at the output gate',
     file: 'entity/commit/committed-state.ts',
-    find: 'this.gate.pass({ send: this.#feeds.commit() });',
-    replace: 'this.#feeds.commit()();',
+    find: 'this.gate.pass({ send: this.feeds.commit() });',
+    replace: 'this.feeds.commit()();',
     caughtBy: 'onlyDurableStatesShow',
   },
   {
@@ -430,7 +430,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'an undo keeps the events of its handler',
     file: 'entity/commit/committed-state.ts',
-    find: 'this.#feeds.undo();',
+    find: 'this.feeds.undo();',
     replace: '',
     caughtBy: 'onlyDurableStatesShow',
   },

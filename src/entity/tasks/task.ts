@@ -8,8 +8,7 @@
 import { messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { backoffMs } from '../../platform/wait.ts';
-import { describeThrown, type ProcessSystem } from '../../process/index.ts';
-import type { TaskEvent } from '../../process/pending-calls.ts';
+import { describeThrown, type ProcessSystem, type TaskEvent } from '../../process/index.ts';
 import { cut } from '../../term/print.ts';
 import type { CommittedState } from '../commit/committed-state.ts';
 import { Attempt, type Failure, type Result } from './attempt.ts';
