@@ -59,11 +59,15 @@ export function table(heading: readonly string[], rows: readonly (readonly (stri
   return columns(cells);
 }
 
+/** A longer cell moves only the rest of its own line. */
+const MAX_COLUMN = 100;
+
 export function columns(given: readonly (readonly string[])[]): string[] {
   const rows = given.map((row) => row.map(plainText));
   const widths: number[] = [];
   for (const row of rows) {
-    for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, cell.length);
+    for (const [i, cell] of row.entries())
+      if (cell.length <= MAX_COLUMN) widths[i] = Math.max(widths[i] ?? 0, cell.length);
   }
   return rows.map((row) =>
     row.map((cell, i) => (i === row.length - 1 ? cell : cell.padEnd(widths[i] ?? 0))).join('  '),
