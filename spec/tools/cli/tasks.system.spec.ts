@@ -88,6 +88,16 @@ describe('`beamish tasks list`', () => {
     expect(await json('tasks', 'order/ada@example.com/1')).toMatchObject([{ status: 'stuck' }]);
   });
 
+  it('does not make all lines as long as the longest key', async () => {
+    const long = 'k'.repeat(100_000);
+    await cases.place(host, { a: 'waiting', [long]: 'waiting' });
+    const { out } = await tasks('list');
+    expect(out.slice(1).map((line) => line.replace(long, '…'))).toEqual([
+      expect.stringMatching(/^order\/a {2}fulfil/),
+      expect.stringMatching(/^order\/… {2}fulfil/),
+    ]);
+  });
+
   it('starts no key, as `show` and a command for a wrong key do not', async () => {
     await cases.place(host, { a: 'waiting', b: 'done' });
     await host.stop();
@@ -189,6 +199,24 @@ describe('`beamish tasks retry`', () => {
     expect(await retry()).toMatchObject({ retried: 20 });
     expect(await stuck()).toEqual(['report']);
     expect(await json('tasks', 'order/w')).toMatchObject([{ step: 'charge', attempts: 1 }]);
+  });
+
+  it('reaches keys with half of a surrogate pair, which no message can have', async () => {
+    const other = await startHost('other');
+    await other.connect(host.name);
+    await expect.poll(() => other.inspect().entities.hosted.order!.shards, SOON).toBe(512);
+    const halves = Array.from({ length: 8 }, (_, i) => `${i}\ud83d`);
+    // Only its owner can call such a key.
+    for (const key of [...halves, '0\ue000', '0\ufffdd83d', '\ufffd'])
+      await Promise.any([host, other].map(async (node) => node.client(cases.Order(key)).place('stuck', 0)));
+    await expect.poll(async () => (await list('--status', 'stuck')).tasks, SOON).toHaveLength(11);
+    const first = await list('--limit', '1');
+    const second = await list('--limit', '2', `--after=${first.next}`);
+    expect([first, second].flatMap(keysOf)).toEqual(['0\ufffdd83d', '0\ue000', '0\ufffdfffdd83d']);
+    expect(await json('tasks', 'order/1\ufffdd83d')).toMatchObject([{ key: '1\ufffdd83d' }]);
+    cases.world.isBankUp = true;
+    expect(await json('tasks', 'retry', 'order', '--all')).toEqual({ retried: 11, unchanged: 0, failed: [] });
+    expect(keysOf(await list('--status', 'stuck'))).toEqual([]);
   });
 
   it('with --all goes on after a key that fails, and names it', async () => {

@@ -1,6 +1,6 @@
 /**
  * What a host answers about tasks, for `beamish tasks`, the dashboard and the page `/metrics`. Only `command`
- * starts a key. Times are milliseconds since 1970.
+ * starts a key. Times are milliseconds since 1970. All keys that come and go are `escaped`.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
@@ -26,6 +26,19 @@ const VALUE_CHARACTERS = 10_000;
 const TIMELINE_CHARACTERS = 1_000_000;
 /** If counting takes longer, the previous counts are the answer. */
 const COUNT_MS = 1_000;
+
+/**
+ * No message, URL or command line can have half of a surrogate pair, and one such key must not hide the tasks
+ * of all others. So a half becomes U+FFFD and four hexadecimal digits, as does a U+FFFD that looks like this.
+ */
+const escaped = (key: string): string =>
+  key.replace(
+    /\p{Cs}|\ufffd(?=d[89a-f][\da-f]{2}|fffd)/gu,
+    (one) => `\ufffd${one.charCodeAt(0).toString(16)}`,
+  );
+
+const unescaped = (text: string): string =>
+  text.replace(/\ufffd(d[89a-f][\da-f]{2}|fffd)/g, (_, digits) => String.fromCharCode(Number(`0x${digits}`)));
 
 export type ListedStatus = Exclude<RunStatus, 'done'>;
 
@@ -105,15 +118,17 @@ export class TaskView {
     after: string | undefined,
     limit: number,
   ): Promise<TaskRow[][]> {
-    const found = await this.#search.tasks(entity, { statuses, after, limit });
+    const found = await this.#search.tasks(entity, { statuses, after: after && unescaped(after), limit });
     return found.map(({ key, tasks }) =>
-      tasks.filter(({ status }) => statuses.includes(status as never)).map((one) => rowOf(entity, key, one)),
+      tasks
+        .filter(({ status }) => statuses.includes(status as never))
+        .map((one) => rowOf(entity, escaped(key), one)),
     );
   }
 
   /** Returns the last run of each task of a key, with its latest `limit` steps. */
   async timelines(entity: string, key: string, limit: number): Promise<Timeline[]> {
-    const lists = (await this.#search.read(entity, key))?.lists;
+    const lists = (await this.#search.read(entity, unescaped(key)))?.lists;
     return (lists?.tasks ?? []).map((task) => {
       const all = stepsOf(task, lists!);
       const steps = all.filter(({ end }, at) => at >= all.length - limit || end === undefined);
@@ -131,10 +146,11 @@ export class TaskView {
   /** Returns undefined if this node does not own the key. */
   async command(
     entity: string,
-    key: string,
+    keyText: string,
     task: string,
     command: TaskCommand,
   ): Promise<TaskCommanded | undefined> {
+    const key = unescaped(keyText);
     const hosted = this.#hosted.get(entity);
     if (!hosted?.owns(key)) return undefined;
     // A mistyped key must not start, because its setup may save a state.

@@ -195,11 +195,16 @@ export class ClusterTasks {
       if (node === undefined || unavailable !== undefined) throw cannot(`${unavailable}`);
       if (!nodes.includes(node)) throw cannot(`its owner ${node} runs older code without tasks. Update it`);
       const args = [entity, key, task, command];
-      const result = await this.#ask<TaskCommanded | undefined>(node, 'commandTask', args).catch((cause) => {
-        const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
-        throw new Error(text, { cause });
-      });
-      if (result !== undefined) return result;
+      // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
+      for (const host of key.includes('\ufffd') ? nodes : [node]) {
+        const result = await this.#ask<TaskCommanded | undefined>(host, 'commandTask', args).catch(
+          (cause) => {
+            const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
+            throw new Error(text, { cause });
+          },
+        );
+        if (result !== undefined) return result;
+      }
     }
     throw cannot('it moves to another node. Try again');
   }
