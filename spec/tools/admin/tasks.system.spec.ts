@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/browser/index.ts';
-import { memory, type Node } from '../../../src/index.ts';
+import { entity, memory, type Node } from '../../../src/index.ts';
 import { serve } from '../../../src/web/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
@@ -147,3 +147,22 @@ it(
     expect(errors).toEqual([]);
   },
 );
+
+// Chromium needs many seconds to break a word of 100,000 letters into lines.
+it('the timeline shows only the beginning of long names', needs('Chromium'), async () => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const long = 'T'.repeat(3_000);
+  const Job = entity('job', { state: {} }, (self) => {
+    const task = self.task(long, ({ until }) => until(long, () => false));
+    return { start: () => task.start() };
+  });
+  const node = await nodes.start({ admin: {}, entities: [Job], storage: memory() });
+  await node.client(Job(long)).start();
+  const { page } = await openPage(browser, nodes, node.adminUrl!, 1_280);
+  await page.getByText('Tasks', { exact: true }).first().click();
+  await page.getByRole('button', { name: 'job/T' }).click();
+  await page.getByRole('list', { name: 'Steps' }).getByText('until').waitFor();
+  const words = (await page.getByRole('dialog').innerText()).match(/T{100,}/g)!;
+  expect(words.map(({ length }) => length <= 1_000)).toEqual([true, true, true]);
+});

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { isRecorded } from './data.ts';
+import { clipped } from './text.ts';
 
 interface Props {
   readonly id: string;
@@ -28,9 +29,9 @@ export function Panel({ id, title, subtitle, error, closed, children }: Props) {
       <header>
         <div>
           <h2 id={id} class="clipped">
-            {title}
+            {clipped(title)}
           </h2>
-          <p class="soft clipped">{subtitle}</p>
+          <p class="soft clipped">{clipped(subtitle)}</p>
         </div>
         <button type="button" class="button" onClick={close}>
           Close

@@ -13,7 +13,7 @@ import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import { Panel } from './panel.tsx';
 import type { OpenProcess } from './process.tsx';
-import { countText, plural } from './text.ts';
+import { clipped, countText, plural } from './text.ts';
 import { Value } from './value.tsx';
 
 /** The panel first shows the fewest of the latest steps, and more on request. */
@@ -119,7 +119,7 @@ function Step({ step, nowMs }: { readonly step: StepRow; readonly nowMs: number 
     <li class={`is-${status}`}>
       <p>
         <span>
-          <span class="soft">{number}.</span> <b>{step.step}</b>{' '}
+          <span class="soft">{number}.</span> <b>{clipped(step.step)}</b>{' '}
           {kind !== 'step' && <span class="tag">{kind}</span>}
         </span>
         <time>{MOMENT.format(startedAt)}</time>

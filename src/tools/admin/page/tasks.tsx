@@ -6,7 +6,7 @@ import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import type { OpenProcess } from './process.tsx';
 import { TaskPanel } from './task.tsx';
-import { countText, plural } from './text.ts';
+import { clipped, countText, plural } from './text.ts';
 
 const STATUSES = {
   '': 'Not ended',
@@ -190,8 +190,8 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row
                   {addressText(row)}
                 </button>
                 <p class="narrow clipped">
-                  {row.task}
-                  {row.step !== undefined && ` at ${row.step}`}
+                  {clipped(row.task)}
+                  {row.step !== undefined && ` at ${clipped(row.step)}`}
                   {row.error !== undefined && `: ${row.error}`}
                 </p>
               </td>

@@ -61,3 +61,6 @@ export function shortName(node: string, nodes: readonly { readonly name: string 
 
 export const plural = (count: number, one: string, many = `${one}s`): string =>
   `${countText(count)} ${count === 1 ? one : many}`;
+
+/** A browser needs many seconds to break a huge word into lines. */
+export const clipped = (name: string): string => (name.length <= 1_000 ? name : `${name.slice(0, 1_000)}…`);
