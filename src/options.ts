@@ -297,7 +297,8 @@ export interface NodeOptions {
    * the actor, and not the program.
    *
    * Unhandled rejections outside of all processes end the program as usual, but `uncaughtException` listeners
-   * get the origin `"uncaughtException"` instead of `"unhandledRejection"`.
+   * get the origin `"uncaughtException"` instead of `"unhandledRejection"`. That also holds without this
+   * option once a task has run.
    *
    * All nodes of a program need the same value. Not available on Bun (oven-sh/bun#40223).
    * @default true from Node.js 24 on and on Deno, else false

@@ -316,6 +316,7 @@ export class Runtime {
       logger: this.logger,
       limits,
       rejections: this.#rejections,
+      taskRejections: env.rejections,
       watch: this.#watch,
       tracing: this.#tracing,
       aroundCall: this.options.aroundCall,

@@ -1,6 +1,9 @@
 import { entity, type Self } from 'beamish';
 
-export const Stock = entity('stock', { state: { left: 100 } }, (self) => ({
+/** An order that was stuck for weeks must still reserve once. */
+const idempotencyTtl = 30 * 86_400_000;
+
+export const Stock = entity('stock', { state: { left: 100 }, idempotencyTtl }, (self) => ({
   reserve() {
     if (self.state.left === 0) return false;
     self.state.left -= 1;

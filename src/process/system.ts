@@ -65,6 +65,8 @@ export interface ProcessSystemOptions {
   readonly limits?: Pick<Limits, 'mailboxMessages' | 'mailboxBytes'>;
   /** Reports unhandled rejections to the process that they belong to. Without it, they end the program. */
   readonly rejections?: Rejections | undefined;
+  /** The same for the bodies of tasks, also without the option `asyncContext`. */
+  readonly taskRejections?: Rejections | undefined;
   /** The watchdog. It runs each process, so that it can name the process that blocks the event loop. */
   readonly watch?: Watch | undefined;
   /** Continues traces in the handlers of calls. */
@@ -90,6 +92,10 @@ export class ProcessSystem {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly rejections: Rejections | undefined;
+  /**
+   * For the bodies of tasks. The reports begin with the first call, so programs without tasks pay nothing.
+   */
+  readonly watchRejections: () => Rejections | undefined;
   /** The stores with which the node has started. Processes run with them, never with a caller's. */
   readonly startScope: Scope;
   readonly watch: Watch | undefined;
@@ -150,6 +156,12 @@ export class ProcessSystem {
     this.rejections = options.rejections;
     this.watch = options.watch;
     options.rejections?.listen();
+    let isListening = options.rejections !== undefined;
+    this.watchRejections = () => {
+      if (!isListening) options.taskRejections?.listen();
+      isListening = true;
+      return options.taskRejections;
+    };
     this.startScope = detachedScope(options.tracing, options.rejections);
     this.encodeLocal = options.encodeLocal;
     this.tracing = options.tracing;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Any, MINUTE, type Program, SECOND, world } from './world.ts';
+import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 /** Runs steps of these names, waits for `go` at the name `wait`, and goes on. */
 const steps =
@@ -134,4 +134,89 @@ it('a task without attempts left gets one more from each new node, and no proces
   await w.deploy(program);
   await w.advance(15 * MINUTE);
   expect([attempts, w.counts.starts]).toEqual([3, 2]);
+});
+
+describe('a step that a deploy inserts', () => {
+  it.each(['skip', 'run'])('leaves a race its winner: %s', async (oldRuns) => {
+    const code =
+      (isNew: boolean): Program =>
+      async ({ step, sleep, effect }) => {
+        const pay = async () => {
+          await step('charge', effect('charge'));
+          if (isNew) await step('receipt', effect('receipt'), { oldRuns });
+          return true;
+        };
+        const deadline = isNew ? [sleep('added limit', 30 * DAY, { oldRuns })] : [];
+        const isPaid = await Promise.race([
+          pay(),
+          sleep('deadline', DAY),
+          ...(oldRuns === 'run' ? deadline : []),
+        ]);
+        await sleep('delivery', 7 * DAY);
+        await step('end', effect(isPaid ? 'ship' : 'drop'));
+      };
+    using w = await world(code(false));
+    await w.call('start');
+    await w.advance(2 * DAY);
+    for (let restarts = 0; restarts < 2; restarts += 1) {
+      await w.deploy(code(true));
+      await w.look();
+      await w.advance(DAY);
+    }
+    await w.advance(7 * DAY);
+    expect([(await w.look()).status, w.done.at(-1)]).toEqual(['done', 'ship']);
+  });
+
+  it.each([0, 1])('leaves parallel branches their numbered names, at place %i', async (place) => {
+    const code =
+      (isNew: boolean): Program =>
+      ({ step, until, update, effect }) =>
+        Promise.all(
+          ['ann', 'bob'].map(async (who) => {
+            const check = () => step('check', effect('check', who === 'ann' ? 500 : 10), { oldRuns: 'run' });
+            if (isNew && place === 0) await check();
+            const loaded = await step('load', effect(who));
+            if (isNew && place === 1) await check();
+            const paid = await step('pay', effect(who));
+            await until('go', (state: Any) => state.go);
+            update('note', (state: Any) => (state[who] = [loaded, paid]));
+          }),
+        );
+    using w = await world(code(false));
+    await w.call('start');
+    for (let restarts = 0; restarts < 2; restarts += 1) {
+      await w.advance(5 * SECOND);
+      await w.deploy(code(true));
+      await w.look();
+    }
+    await w.call('set', 'go', true);
+    await w.advance(5 * SECOND);
+    expect((await w.look()).state).toMatchObject({ ann: ['ann', 'ann'], bob: ['bob', 'bob'] });
+  });
+
+  it('does not hold up a cancellation', async () => {
+    using w = await world(({ sleep }) => sleep('trial', DAY));
+    await w.call('start');
+    await w.deploy(async ({ until, sleep }) => {
+      await until('consent', () => false, { oldRuns: 'run' });
+      await sleep('trial', DAY);
+    });
+    await w.look();
+    await w.call('cancel');
+    await w.advance(SECOND);
+    expect(await w.look()).toMatchObject({ status: 'failed', error: 'the task "main" was cancelled' });
+  });
+
+  it('is not missed after a rollback, if the run has skipped it', async () => {
+    using w = await world(steps(['a', 'wait', 'z']));
+    await w.call('start');
+    await w.advance(SECOND);
+    await w.deploy(steps(['new', 'a', 'wait', 'z'], { new: { oldRuns: 'skip' } }));
+    await w.look();
+    await w.advance(SECOND);
+    await w.deploy(steps(['a', 'wait', 'z']));
+    await w.call('set', 'go', true);
+    await w.advance(SECOND);
+    expect([(await w.look()).status, w.done]).toEqual(['done', ['a', 'z']]);
+  });
 });

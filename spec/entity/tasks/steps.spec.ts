@@ -102,6 +102,33 @@ describe('a run', () => {
     expect([(await w.look()).status, w.done, signals[0]!.aborted]).toEqual(['done', ['mail'], true]);
   });
 
+  it.each<[string, Program]>([
+    ['a catch', ({ step, effect }) => void step('mail', effect('mail')).catch(() => {})],
+    ['a helper', ({ step, effect }) => void (async () => await step('mail', effect('mail')))()],
+  ])('waits for a last step with %s', async (_, last) => {
+    using w = await world(async (context) =>
+      last(context, await context.step('first', context.effect('first'))),
+    );
+    await w.call('start');
+    await w.advance(SECOND);
+    expect([(await w.look()).status, w.done]).toEqual(['done', ['first', 'mail']]);
+  });
+
+  it.each([
+    [new ReplyError('declined'), 'failed', /^declined$/],
+    [new TypeError('a bug'), 'stuck', /has not awaited has thrown: a bug/],
+  ])('outlasts a helper that throws %s before the body awaits it', async (error, status, text) => {
+    using w = await world(async ({ step, effect }) => {
+      const paid = step('charge', effect('charge')).then(() => Promise.reject(error));
+      await step('pack', effect('pack', SECOND));
+      await paid;
+    });
+    await w.call('start');
+    await w.advance(MINUTE);
+    expect(await w.look()).toMatchObject({ status, error: expect.stringMatching(text) });
+    expect(w.counts.starts).toBe(1);
+  });
+
   it('writes no more for its thousandth step than for its twentieth, and deletes all at its end', async () => {
     const program: Program = async ({ step, until, update }) => {
       let sum = 0;
@@ -154,6 +181,33 @@ describe('a run', () => {
 });
 
 describe('a step that fails', () => {
+  it('is one whose result the storage refuses again and again', async () => {
+    const real = memory();
+    const save: typeof real.save = (...args) =>
+      JSON.stringify(args[1]).includes('huge') ? Promise.reject(new Error('too large')) : real.save(...args);
+    let runs = 0;
+    const program: Program = async ({ step, sleep }) => {
+      await step('ask', () => `huge ${runs++}`, { retries: 2 });
+      await sleep('review', DAY);
+    };
+    using w = await world(program, { storage: { ...real, save } });
+    await w.call('start');
+    await w.advance(10 * MINUTE);
+    expect(runs).toBe(4);
+    expect(await w.look()).toMatchObject({
+      status: 'stuck',
+      error: expect.stringContaining('its result could not be stored: too large'),
+    });
+  });
+
+  it('is not stuck after an outage of the storage, also without retries', async () => {
+    using w = await world(({ step, effect }) => step('a', effect('a', SECOND), { retries: 0 }));
+    await w.call('start');
+    w.disk.fail(...Array<'before'>(30).fill('before'));
+    await w.advance(10 * MINUTE);
+    expect([(await w.look()).status, w.done]).toEqual(['done', ['a']]);
+  });
+
   it('is retried with backoff and the same key, is stuck at last, and gets new attempts by a command', async () => {
     const tries: Any[] = [];
     let caught = 0;
@@ -317,6 +371,46 @@ describe('update', () => {
 });
 
 describe('cancel()', () => {
+  it('is not used up by the loser of a race, while results are on their way to the body', async () => {
+    let both: Promise<void> | undefined;
+    using w = await world(async ({ step, sleep, update, effect, pause }) => {
+      await Promise.race([sleep('soon', 1), sleep('late', DAY)]);
+      const together = () => {
+        both ??= pause(SECOND);
+        return both;
+      };
+      await Promise.all(['a', 'b'].map((name) => step(name, together).then(() => update('note', () => {}))));
+      await sleep('cool off', MINUTE);
+      await step('charge', effect('charge'));
+    });
+    await w.call('start');
+    await w.advance(SECOND / 2);
+    await w.call('cancel');
+    await w.advance(DAY);
+    expect([(await w.look()).status, w.done]).toEqual(['failed', []]);
+  });
+
+  it('lets each parallel branch compensate', async () => {
+    using w = await world(({ step, sleep, effect }) =>
+      Promise.all(
+        [undefined, 10, SECOND].map(async (ms) => {
+          try {
+            await sleep('stay', DAY);
+          } finally {
+            if (ms !== undefined) await step('give back', effect('begun', ms));
+            if (ms !== undefined) await step('confirm', effect(`confirmed ${ms}`));
+          }
+        }),
+      ),
+    );
+    await w.call('start');
+    await w.advance(SECOND);
+    await w.call('cancel');
+    await w.advance(MINUTE);
+    expect(w.done).toEqual(['begun', 'begun', 'confirmed 10', 'confirmed 1000']);
+    expect((await w.look()).status).toBe('failed');
+  });
+
   it('aborts the running steps, lets them end, throws once, and lets the body compensate', async () => {
     const log: string[] = [];
     using w = await world(async ({ step, sleep, pause }) => {

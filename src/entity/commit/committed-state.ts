@@ -353,6 +353,7 @@ export class CommittedState extends KeyState implements Written {
       );
     else if (error.file !== undefined)
       logger.oncePerHour('process', `files of ${name}`, error.message, 'warn');
+    if (!(error instanceof FencedError)) this.tasks?.notStored(error);
     this.gate.fail(storageFailedReason(error));
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
   }

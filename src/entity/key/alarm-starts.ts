@@ -12,11 +12,18 @@ interface Host {
   start(key: string): void;
 }
 
+/** The writes of a key that have failed since the last result of a step was stored, and the last error. */
+export interface LostWrites {
+  readonly count: number;
+  readonly error: unknown;
+}
+
 export class AlarmStarts {
   /** The next alarm of keys that have run here, in milliseconds since 1970. Some may have moved since. */
   readonly times = new Map<string, number>();
   /** Keys without a process whose alarm in the storage stands for a task that is stuck with this code. */
   readonly stuck = new Set<string>();
+  readonly lostWrites = new Map<string, LostWrites>();
   readonly failing: FailingAlarms;
   readonly #host: Host;
   /** The keys whose start waits in the pacer. */
@@ -39,6 +46,7 @@ export class AlarmStarts {
     const { pacer, owns } = this.#host;
     if (!this.#isWalking) pacer.walk('start', this.#startDue());
     for (const key of this.failing.keys()) if (!owns(key)) this.failing.forget(key, () => true);
+    for (const key of this.lostWrites.keys()) if (!owns(key)) this.lostWrites.delete(key);
   }
 
   /** The process sets its own timer, so it starts a tick early. */

@@ -36,10 +36,12 @@ export function retryOf(options: RetryOptions, defaults: Retry): Retry {
 
 export type Result = Pick<StepEnd, 'outcome' | 'value'>;
 
-/** `isFinal`: another attempt would only repeat the side effect. */
 export interface Failure {
   readonly error: unknown;
+  /** Whether another attempt would only repeat the side effect. */
   readonly isFinal?: boolean;
+  /** Whether it ran in an earlier process, whose write has failed. */
+  readonly isLost?: boolean;
 }
 
 /** @throws EncodeError */

@@ -6,8 +6,10 @@
  */
 import { types } from 'node:util';
 import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../checks.ts';
-import { ReplyError, TaskCancelledError } from '../../errors.ts';
+import { ReplyError, stackOf, TaskCancelledError } from '../../errors.ts';
+import type { RejectionOwner } from '../../platform/index.ts';
 import { isPromise } from '../../platform/listeners.ts';
+import type { ProcessSystem } from '../../process/index.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { CommittedState, Savepoint } from '../commit/committed-state.ts';
 import { Outsider } from '../commit/handlers.ts';
@@ -20,6 +22,13 @@ import { labelOf, type StepKind, type StepRecord } from './stored.ts';
 export interface TaskCode {
   readonly body: (context: TaskContext<object>, ...args: unknown[]) => unknown;
   readonly retry: Retry;
+}
+
+export interface BodyOwner {
+  readonly state: CommittedState;
+  readonly system: ProcessSystem;
+  /** Asks for a turn. */
+  readonly wake: () => void;
 }
 
 /** Why a task is stuck. `cause` is for the log. */
@@ -53,63 +62,83 @@ interface Wait {
   readonly give: (result: () => unknown) => void;
 }
 
+const isOutcome = (error: unknown): error is Error =>
+  error instanceof ReplyError || error instanceof TaskCancelledError;
 const ignore = (): void => {};
 const never = (): Promise<never> => new Promise(ignore);
 
 const FOREIGN_AWAIT =
   'the body awaits something that is no step, sleep or until, and would repeat it after a restart. Write await step(name, () => …), or await sleep(name, ms)';
 
-export class Body extends Outsider {
+export class Body extends Outsider implements RejectionOwner {
   /** The waits that have not got their result, by the index of their step. */
   readonly waits = new Map<number, Wait>();
   /** The new steps of this turn. Updates and skipped steps have their result at once. */
   readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
   problem: Problem | undefined;
   /** `error`: an uncaught `ReplyError` or cancellation. */
-  end: { readonly error?: Error } | undefined;
+  end: { readonly error?: Error; readonly given: number } | undefined;
   /** The label of the last step that has thrown. */
   thrownBy: string | undefined;
   readonly #run: Run;
   readonly #code: TaskCode;
   readonly #state: CommittedState;
+  readonly #system: ProcessSystem;
   readonly #wake: () => void;
   readonly #counts = new Map<string, number>();
   readonly #visited = new Set<number>();
   /** The waits whose steps have ended. */
   readonly #ready: number[] = [];
   #isSorted = true;
+  /** The waits that a deploy has inserted, in the order of their calls. */
+  readonly #inserted = new Set<number>();
+  /** All recorded steps before this index are visited. */
+  #caughtUp = 0;
+  /** The highest `order` of the results that it has got, plus one. */
+  #given = 0;
   #hasStarted = false;
   /** After the last update. Undefined between turns. */
   #savepoint: Savepoint | undefined;
   #updating: string | undefined;
 
-  /** @param wake - asks for a turn */
-  constructor(run: Run, code: TaskCode, state: CommittedState, wake: () => void) {
+  constructor(run: Run, code: TaskCode, { state, system, wake }: BodyOwner) {
     super();
     this.#run = run;
     this.#code = code;
     this.#state = state;
+    this.#system = system;
     this.#wake = wake;
   }
 
   // ---- For `Task` ----
 
   get canGoOn(): boolean {
-    return !this.#hasStarted || this.#ready.length > 0;
+    return !this.#hasStarted || this.#nextReady() >= 0;
   }
 
-  /** Whether the body is over, and no step is open that it has begun without awaiting it. */
+  /**
+   * Whether the body has ended, and the open steps may be aborted, as the losers of a race are. Those that it
+   * has never awaited, or has begun just before its end, are no losers. Nor is a compensation in another
+   * branch.
+   */
   get isOver(): boolean {
-    if (this.end === undefined) return false;
-    if (this.end.error !== undefined) return true;
-    return ![...this.waits.values()].some(({ plan, promise }) => plan.kind === 'step' && !promise.isAwaited);
+    const { end } = this;
+    if (end === undefined) return false;
+    const steps = [...this.waits].filter(([, { plan }]) => plan.kind === 'step');
+    if (this.#run.head.cancel?.isThrown) return steps.length === 0 && !this.canGoOn;
+    const isLoser = ([index, { promise }]: (typeof steps)[number]): boolean =>
+      promise.isAwaited && (this.#run.steps[index]?.given ?? end.given) < end.given;
+    return end.error !== undefined || steps.every(isLoser);
   }
 
-  /** The first recorded step that the body has not asked for. */
+  /**
+   * The first recorded step that the body has not asked for. After a rollback, skipped ones are not missed.
+   */
   get unvisited(): StepRecord | undefined {
     const { steps } = this.#run;
-    if (this.#visited.size === steps.length + this.begun.length) return undefined;
-    return steps.find(({ index }) => !this.#visited.has(index));
+    while (this.#visited.has(this.#caughtUp) || steps[this.#caughtUp]?.end?.outcome === 'skipped')
+      this.#caughtUp += 1;
+    return steps[this.#caughtUp];
   }
 
   /** Called when the step of a wait has ended. */
@@ -122,15 +151,51 @@ export class Body extends Outsider {
   /** Starts the body, or gives it the next result. Its code runs in the microtasks that follow. */
   goOn(): void {
     this.#savepoint ??= this.#state.savepoint();
-    if (this.#hasStarted) this.#giveNext();
-    else this.#start();
+    const goOn = (): void => (this.#hasStarted ? this.#giveNext() : this.#start());
+    const rejections = this.#system.watchRejections();
+    if (rejections === undefined) goOn();
+    else rejections.run(this, goOn, undefined);
+  }
+
+  /**
+   * A helper of the body has failed, and the body may await it later. That must not end the program, because
+   * each new process would do it again.
+   */
+  unhandledRejection(error: unknown): void {
+    if (isOutcome(error)) return;
+    const text = 'a function that the body has not awaited has thrown';
+    const { name } = this.#run.head;
+    if (this.problem === undefined) this.#fail(text, undefined, error);
+    else if (this.end !== undefined)
+      this.#system.logger.oncePerMinute(
+        'process',
+        `rejection ${name}`,
+        `the task "${name}" of ${this.#state.fullKey} has ended, and ${text}: ${stackOf(error)}`,
+      );
+  }
+
+  /**
+   * Returns the place in `#ready` of the result that comes next, or -1. It is the recorded order, unless an
+   * inserted wait holds up a branch that had gone further by then. Otherwise another branch would overtake
+   * it, win its race, or take its numbered names. For the same reason, inserted waits of a kind keep their
+   * order.
+   */
+  #nextReady(): number {
+    const { steps } = this.#run;
+    const orderOf = (index: number): number => steps[index]!.end!.order;
+    if (this.#ready.length === 0) return -1;
+    if (!this.#isSorted) this.#ready.sort((one, other) => orderOf(one) - orderOf(other));
+    this.#isSorted = true;
+    if (this.#inserted.size === 0 || (this.unvisited?.given ?? Infinity) > orderOf(this.#ready[0]!)) return 0;
+    const firsts = new Map<StepKind, number>();
+    for (const index of [...this.#inserted].reverse()) firsts.set(this.waits.get(index)!.plan.kind, index);
+    return this.#ready.findIndex((index) => [...firsts.values()].includes(index));
   }
 
   #giveNext(): void {
-    const { steps } = this.#run;
-    if (!this.#isSorted) this.#ready.sort((one, other) => steps[one]!.end!.order - steps[other]!.end!.order);
-    this.#isSorted = true;
-    const step = steps[this.#ready.shift()!]!;
+    const step = this.#run.steps[this.#ready.splice(this.#nextReady(), 1)[0]!]!;
+    this.#given = Math.max(this.#given, step.end!.order + 1);
+    this.#inserted.delete(step.index);
     this.waits.get(step.index)!.give(() => this.#resultOf(step, step.end!));
     this.waits.delete(step.index);
   }
@@ -169,12 +234,12 @@ export class Body extends Outsider {
     const args = copyOf(this.#run.head.args);
     const end = (how: { readonly error?: Error }): void => {
       if (this.#savepoint === undefined) this.#fail(FOREIGN_AWAIT);
-      this.end = how;
+      this.end = { ...how, given: this.#given };
     };
     this.run(async () => await this.#code.body(context as TaskContext<object>, ...args)).then(
       () => end({}),
       (error) => {
-        if (error instanceof ReplyError || error instanceof TaskCancelledError) end({ error });
+        if (isOutcome(error)) end({ error });
         else this.#fail('the body has thrown', undefined, error);
       },
     );
@@ -230,6 +295,7 @@ export class Body extends Outsider {
       };
     });
     this.waits.set(step.index, { plan, promise, give });
+    if (step.isInserted) this.#inserted.add(step.index);
     if (step.end !== undefined) this.ready(step.index);
     return promise;
   }
@@ -310,6 +376,7 @@ export class Body extends Outsider {
       index: this.#run.steps.length + this.begun.length,
       ...call,
       beganMs,
+      given: this.#given,
       ...(Number.isFinite(ms) && { dueMs: beganMs + ms }),
       ...(unvisited && { isInserted: true }),
     };
@@ -325,7 +392,7 @@ export class Body extends Outsider {
   #strayed(does: string, unvisited: StepRecord, advice: string): void {
     const label = labelOf(unvisited);
     this.#fail(
-      `the body ${does}, but has not reached the recorded step "${label}". ${advice}If a deploy has renamed or removed "${label}", keep that name until the old runs have ended. Otherwise the body depends on something that no step or update has recorded`,
+      `the body ${does}, but has not reached the recorded step "${label}". ${advice}If a deploy or a rollback has renamed or removed "${label}", keep that name until the old runs have ended. Otherwise the body depends on something that no step or update has recorded`,
       label,
     );
   }

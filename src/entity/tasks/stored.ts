@@ -26,6 +26,8 @@ export interface StepRecord {
   /** Counts the calls with this name, from 1. */
   readonly count: number;
   readonly beganMs: number;
+  /** The body had got the results before this `order` when it made the call. */
+  readonly given: number;
   /** The end of a sleep, the timeout of a condition, or the next attempt of a step that has failed. */
   readonly dueMs?: number;
   /** How many attempts have failed. */

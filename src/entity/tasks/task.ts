@@ -8,15 +8,16 @@
 import { messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { backoffMs } from '../../platform/wait.ts';
-import { describeThrown, type ProcessSystem, type TaskEvent } from '../../process/index.ts';
+import { describeThrown, type TaskEvent } from '../../process/index.ts';
 import { cut } from '../../term/print.ts';
-import type { CommittedState } from '../commit/committed-state.ts';
+import type { LostWrites } from '../key/alarm-starts.ts';
 import { Attempt, type Failure, type Result } from './attempt.ts';
-import { Body, cancellation, type Problem, type TaskCode } from './body.ts';
+import { Body, type BodyOwner, cancellation, type Problem, type TaskCode } from './body.ts';
 import { Run } from './run.ts';
 import { earliest, feedOf, hasEnded, labelOf, type StepRecord } from './stored.ts';
 
 const ERROR_CHARACTERS = 1_000;
+const NOT_STORED = 'its result could not be stored';
 
 const short = (text: string): string => cut(text, ERROR_CHARACTERS).toWellFormed();
 
@@ -27,14 +28,12 @@ function textOf(error: unknown): string {
   return short(text.includes(why) ? text : `${text}: ${why}`);
 }
 
-export interface TaskOwner {
-  readonly state: CommittedState;
-  readonly system: ProcessSystem;
+export interface TaskOwner extends BodyOwner {
   readonly entity: string;
   /** Names this start of the node. */
   readonly host: string;
-  /** Asks for a turn. */
-  wake(): void;
+  /** Called for each result of a step. */
+  succeeded(): void;
   /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
   whenDurable(begin: () => void): void;
 }
@@ -50,6 +49,8 @@ export class Task {
   readonly attempts = new Map<number, Attempt>();
   readonly #owner: TaskOwner;
   #body: Body | undefined;
+  /** What the earlier processes of this key could not write. It counts for the steps that they have begun. */
+  lost: (LostWrites & { readonly steps: number }) | undefined;
   /** The steps that this commit point has found due. */
   #launches: number[] = [];
 
@@ -90,6 +91,7 @@ export class Task {
       [],
     );
     this.run.change({ wakeMs: this.run.head.startedMs, trace });
+    this.lost = undefined;
     this.#count('task_started');
     this.#tell('started');
   }
@@ -176,7 +178,10 @@ export class Task {
       this.attempts.delete(index);
       this.#count('error' in outcome ? 'step_failed' : 'step_done');
       if ('error' in outcome) problem = this.#failed(this.run!.steps[index]!, outcome) ?? problem;
-      else this.#end(index, outcome);
+      else {
+        this.#end(index, outcome);
+        this.#owner.succeeded();
+      }
     }
     return problem;
   }
@@ -191,12 +196,14 @@ export class Task {
     this.#takeOutcomes();
   }
 
-  #failed(step: StepRecord, { error, isFinal }: Failure): Problem | undefined {
+  #failed(step: StepRecord, { error, isFinal, isLost }: Failure): Problem | undefined {
     const { plan } = this.#body!.waits.get(step.index)!;
     const { retries, backoff, maxBackoff } = (plan as Extract<typeof plan, { kind: 'step' }>).retry;
     const failures = (step.failures ?? 0) + 1;
     const counted = failures - (step.forgiven ?? 0);
-    const isLast = isFinal === true || counted > retries;
+    // One outage of the storage makes no task stuck.
+    const isSpared = isLost === true && !step.error?.startsWith(NOT_STORED);
+    const isLast = isFinal === true || (counted > retries && !isSpared);
     const pauseMs = isLast || backoff === 0 ? 0 : backoffMs(counted, backoff, maxBackoff);
     this.run!.record({ ...step, failures, error: textOf(error), dueMs: this.#owner.state.nowMs + pauseMs });
     this.#tell('failure', step.name, textOf(error));
@@ -217,12 +224,12 @@ export class Task {
    * @returns what its commit point must do, or the problem
    */
   async play(): Promise<Problem | (() => void)> {
-    const { state, system, wake } = this.#owner;
+    const { system } = this.#owner;
     const problem = this.#takeOutcomes();
     if (problem !== undefined) return problem;
     if (this.code === undefined)
       return { text: `the code has no task "${this.name}". Keep it until its runs have ended` };
-    this.#body ??= new Body(this.run!, this.code, state, wake);
+    this.#body ??= new Body(this.run!, this.code, this.#owner);
     const body = this.#body;
     const { afterMicrotasks } = system.clock;
     while (body.canGoOn && body.problem === undefined && body.begun.length === 0 && !body.isOver) {
@@ -268,12 +275,16 @@ export class Task {
     const isBehind = open.some(({ isInserted }) => isInserted) && body.unvisited !== undefined;
     if (isBehind) open = open.filter(({ isInserted }) => isInserted);
     const { cancel } = run.head;
-    if (cancel?.isThrown === false && !isBehind) {
+    if (cancel?.isThrown === false && isBehind) {
+      for (const { kind, index } of open) if (kind !== 'step') this.#end(index, { outcome: 'skipped' });
+      open = open.filter(({ kind }) => kind === 'step');
+    } else if (cancel?.isThrown === false) {
       // The next process repeats a step that was running, because its outcome is not known.
       const running = open.filter(
         ({ kind, index, dueMs }) => kind === 'step' && dueMs === undefined && index < cancel.asked,
       );
-      if (running.length === 0 && open.length > 0) {
+      // With a result on its way, the body may stand at none of the open steps.
+      if (running.length === 0 && open.length > 0 && !body.canGoOn) {
         for (const { index } of open) this.#end(index, { outcome: 'cancelled' });
         run.change({ cancel: { ...cancel, isThrown: true } });
       }
@@ -315,8 +326,13 @@ export class Task {
 
   #prepare({ dueMs, ...step }: StepRecord): void {
     if (dueMs !== undefined) this.run!.record(step);
-    this.attempts.set(step.index, new Attempt(this.#owner.system, this.#owner.wake));
-    this.#launches.push(step.index);
+    const attempt = new Attempt(this.#owner.system, this.#owner.wake);
+    this.attempts.set(step.index, attempt);
+    // The storage may refuse this very result. The record of the failure is small, and shows that it works.
+    const { steps = 0, count = 0, error } = this.lost ?? {};
+    if (dueMs === undefined && step.index < steps && count > 1)
+      attempt.outcome = { error: new Error(NOT_STORED, { cause: error }), isLost: true };
+    else this.#launches.push(step.index);
   }
 
   /** Called when the commit point has its number. */

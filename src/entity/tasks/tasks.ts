@@ -46,6 +46,7 @@ export class Tasks implements TaskOwner {
   readonly #life: Life;
   readonly #owner: StateOwner;
   readonly #all = new Map<string, Task>();
+  #hasResult = false;
   #isAwake = false;
   #isClosed = false;
   #timer: { readonly atMs: number; readonly handle: TimerHandle } | undefined;
@@ -60,9 +61,11 @@ export class Tasks implements TaskOwner {
     this.entity = owner.definition.name;
     this.host = `${this.system.node}#${this.system.creation}`;
     state.handlers.watchOrigins();
+    const lost = owner.alarms.lostWrites.get(state.key);
     for (const stored of lists?.tasks ?? []) {
       const task = new Task(stored.name, this, new Run(stored, stepsOf(stored, lists!)));
       this.#all.set(task.name, task);
+      task.lost = lost && { ...lost, steps: task.run!.steps.length };
       if (stored.status === 'stuck' && stored.stuckOn !== this.host) task.resume();
     }
   }
@@ -188,6 +191,9 @@ export class Tasks implements TaskOwner {
 
   /** Called when the commit point has its number. */
   committed(): void {
+    const { lostWrites } = this.#owner.alarms;
+    if (this.#hasResult && lostWrites.has(this.state.key))
+      this.whenDurable(() => lostWrites.delete(this.state.key));
     let dueMs: number | undefined;
     for (const task of this.#all.values()) {
       task.launch();
@@ -206,6 +212,17 @@ export class Tasks implements TaskOwner {
         }),
       );
     this.state.gate.pass({ send });
+  }
+
+  /** Called when a write has failed, and so ends the process. */
+  notStored(error: unknown): void {
+    const { lostWrites } = this.#owner.alarms;
+    const { key } = this.state;
+    if (this.hasHadTurn) lostWrites.set(key, { count: (lostWrites.get(key)?.count ?? 0) + 1, error });
+  }
+
+  succeeded(): void {
+    this.#hasResult = true;
   }
 
   stored(): StoredTask[] | undefined {
