@@ -57,6 +57,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'The CPU time of the node and of the server adds to each sync, so a busy machine lowers the ratio. The profile is flat.',
   ],
   [
+    /^tasks, steps .* 5 steps each/,
+    'A short run also pays for a new key: its open, its first and last write, and its idle stop. The profile is flat.',
+  ],
+  [
     /^entity calls, on another node/,
     'Both nodes look up the key, and the call passes one more process on its way.',
   ],

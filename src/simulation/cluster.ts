@@ -231,7 +231,11 @@ export class SimCluster {
    */
   async start(name: string, options: SimNodeOptions = {}): Promise<Node> {
     let member = this.#members.get(name);
-    if (member?.isAlive) throw new OptionsError('name', `${name} is already running`);
+    if (member?.isAlive)
+      throw new OptionsError(
+        'name',
+        `${name} is already running. End it with cluster.stop() or cluster.crash()`,
+      );
     if (member === undefined) {
       member = new Member(name, this.network, this.#encodeLocal);
       this.#members.set(name, member);

@@ -40,13 +40,17 @@ export function callersFile(): string | undefined {
   return path?.startsWith(here) ? path.slice(here.length) : path;
 }
 
+/** For a POSIX shell. */
+const quoted = (word: string): string =>
+  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+
 export function replayCommand(seed: number, file: string | undefined, faults?: object): string {
   const main = process.argv[1] ?? '';
   const isVitest = process.env.VITEST !== undefined || main.includes('vitest');
   const program = file ?? main;
   const run = isVitest
-    ? `npx vitest run ${program}`
-    : `${process.argv0} ${[...process.execArgv, program].join(' ')}`;
+    ? `npx vitest run ${quoted(program)}`
+    : `${process.argv0} ${[...process.execArgv, program].map(quoted).join(' ')}`;
   const rest =
     faults === undefined ? '' : ` ${FAULTS_VARIABLE}='${JSON.stringify(faults).replaceAll("'", '\\u0027')}'`;
   return `${SEED_VARIABLE}=${seed}${rest} ${run}`;

@@ -54,6 +54,8 @@ export class ExploreError extends Error {
     this.plan = plan;
     this.replay = replay;
     this.timeline = timeline;
+    // Test runners print each enumerable property.
+    Object.defineProperty(this, 'timeline', { enumerable: false });
     this.crashPoint = crashPoint;
   }
 }
