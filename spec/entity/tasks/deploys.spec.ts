@@ -175,6 +175,7 @@ describe('a step that a deploy inserts', () => {
           ['ann', 'bob'].map(async (who) => {
             const check = () => step('check', effect('check', who === 'ann' ? 500 : 10), { oldRuns: 'run' });
             if (isNew && place === 0) await check();
+            if (isNew && place === 0 && who === 'ann') await step('more', () => {}, { oldRuns: 'run' });
             const loaded = await step('load', effect(who));
             if (isNew && place === 1) await check();
             const paid = await step('pay', effect(who));
@@ -194,17 +195,41 @@ describe('a step that a deploy inserts', () => {
     expect((await w.look()).state).toMatchObject({ ann: ['ann', 'ann'], bob: ['bob', 'bob'] });
   });
 
-  it('does not hold up a cancellation', async () => {
+  it('makes the task stuck if a branch could take the numbered name of another one', async () => {
+    const code =
+      (isNew: boolean): Program =>
+      async ({ step, sleep, effect }) => {
+        const buy = async (item: string) => {
+          if (isNew && item === 'big') await step('fraud', () => {}, { oldRuns: 'skip' });
+          await step('charge', effect(item));
+        };
+        await Promise.all([buy('big'), buy('small')]);
+        await sleep('delivery', DAY);
+      };
+    using w = await world(code(false));
+    await w.call('start');
+    await w.advance(SECOND);
+    await w.deploy(code(true));
+    expect(await w.look()).toMatchObject({ status: 'stuck', error: expect.stringMatching(/"charge".*swap/) });
+  });
+
+  it.each<[string, Program]>([
+    ['a condition', ({ until }) => until('consent', () => false, { oldRuns: 'run' })],
+    ['a step that fails', ({ step }) => step('down', () => Promise.reject(new Error()), { oldRuns: 'run' })],
+  ])('neither holds up a cancellation, nor runs after it: %s', async (_, gate) => {
     using w = await world(({ sleep }) => sleep('trial', DAY));
     await w.call('start');
-    await w.deploy(async ({ until, sleep }) => {
-      await until('consent', () => false, { oldRuns: 'run' });
+    await w.deploy(async (context) => {
+      const { step, sleep, effect } = context;
+      await gate(context);
+      await step('pay', effect('pay'), { oldRuns: 'run' });
       await sleep('trial', DAY);
     });
     await w.look();
     await w.call('cancel');
     await w.advance(SECOND);
     expect(await w.look()).toMatchObject({ status: 'failed', error: 'the task "main" was cancelled' });
+    expect(w.done).toEqual([]);
   });
 
   it('is not missed after a rollback, if the run has skipped it', async () => {

@@ -90,8 +90,10 @@ export class Body extends Outsider implements RejectionOwner {
   /** The waits whose steps have ended. */
   readonly #ready: number[] = [];
   #isSorted = true;
-  /** The waits that a deploy has inserted, in the order of their calls. */
-  readonly #inserted = new Set<number>();
+  /** The waits that a deploy has inserted. Those that follow one of them in its branch take its place. */
+  readonly #inserted: number[] = [];
+  /** The part of `#inserted` that was called since the last result. */
+  #fresh = { at: 0, count: 0 };
   /** All recorded steps before this index are visited. */
   #caughtUp = 0;
   /** The highest `order` of the results that it has got, plus one. */
@@ -186,16 +188,19 @@ export class Body extends Outsider implements RejectionOwner {
     if (this.#ready.length === 0) return -1;
     if (!this.#isSorted) this.#ready.sort((one, other) => orderOf(one) - orderOf(other));
     this.#isSorted = true;
-    if (this.#inserted.size === 0 || (this.unvisited?.given ?? Infinity) > orderOf(this.#ready[0]!)) return 0;
+    if (this.#inserted.length === 0 || (this.unvisited?.given ?? Infinity) > orderOf(this.#ready[0]!))
+      return 0;
     const firsts = new Map<StepKind, number>();
-    for (const index of [...this.#inserted].reverse()) firsts.set(this.waits.get(index)!.plan.kind, index);
+    for (const index of this.#inserted.toReversed()) firsts.set(this.waits.get(index)!.plan.kind, index);
     return this.#ready.findIndex((index) => [...firsts.values()].includes(index));
   }
 
   #giveNext(): void {
     const step = this.#run.steps[this.#ready.splice(this.#nextReady(), 1)[0]!]!;
     this.#given = Math.max(this.#given, step.end!.order + 1);
-    this.#inserted.delete(step.index);
+    const at = step.isInserted ? this.#inserted.indexOf(step.index) : this.#inserted.length;
+    this.#inserted.splice(at, 1);
+    this.#fresh = { at, count: 0 };
     this.waits.get(step.index)!.give(() => this.#resultOf(step, step.end!));
     this.waits.delete(step.index);
   }
@@ -295,7 +300,7 @@ export class Body extends Outsider implements RejectionOwner {
       };
     });
     this.waits.set(step.index, { plan, promise, give });
-    if (step.isInserted) this.#inserted.add(step.index);
+    if (step.isInserted) this.#inserted.splice(this.#fresh.at + this.#fresh.count++, 0, step.index);
     if (step.end !== undefined) this.ready(step.index);
     return promise;
   }
@@ -359,6 +364,12 @@ export class Body extends Outsider implements RejectionOwner {
     if (step.kind !== kind)
       this.#fail(
         `"${labelOf(step)}" was recorded by ${step.kind}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
+        labelOf(step),
+      );
+    const twin = this.#fresh.count > 0 && !step.isInserted ? this.#run.find(name, count + 1) : undefined;
+    if (twin?.given === step.given)
+      this.#fail(
+        `an added step holds up one of the parallel branches that call "${name}", so they could swap their results. Add it before or after these branches, or to all of them`,
         labelOf(step),
       );
     this.#visited.add(step.index);

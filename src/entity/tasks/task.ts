@@ -207,7 +207,7 @@ export class Task {
     const pauseMs = isLast || backoff === 0 ? 0 : backoffMs(counted, backoff, maxBackoff);
     this.run!.record({ ...step, failures, error: textOf(error), dueMs: this.#owner.state.nowMs + pauseMs });
     this.#tell('failure', step.name, textOf(error));
-    if (!isLast || (this.run!.head.cancel?.isThrown === false && !step.isInserted)) return undefined;
+    if (!isLast || this.run!.head.cancel?.isThrown === false) return undefined;
     const label = labelOf(step);
     return { text: `the step "${label}" has failed in attempt ${failures}`, step: label, cause: error };
   }
@@ -275,16 +275,17 @@ export class Task {
     const isBehind = open.some(({ isInserted }) => isInserted) && body.unvisited !== undefined;
     if (isBehind) open = open.filter(({ isInserted }) => isInserted);
     const { cancel } = run.head;
-    if (cancel?.isThrown === false && isBehind) {
-      for (const { kind, index } of open) if (kind !== 'step') this.#end(index, { outcome: 'skipped' });
-      open = open.filter(({ kind }) => kind === 'step');
-    } else if (cancel?.isThrown === false) {
+    if (cancel?.isThrown === false) {
       // The next process repeats a step that was running, because its outcome is not known.
       const running = open.filter(
         ({ kind, index, dueMs }) => kind === 'step' && dueMs === undefined && index < cancel.asked,
       );
+      // The body gets the cancellation where its record ends.
+      if (isBehind) {
+        for (const step of open) if (!running.includes(step)) this.#end(step.index, { outcome: 'skipped' });
+      }
       // With a result on its way, the body may stand at none of the open steps.
-      if (running.length === 0 && open.length > 0 && !body.canGoOn) {
+      else if (running.length === 0 && open.length > 0 && !body.canGoOn) {
         for (const { index } of open) this.#end(index, { outcome: 'cancelled' });
         run.change({ cancel: { ...cancel, isThrown: true } });
       }
@@ -340,12 +341,12 @@ export class Task {
     const { state, system, entity } = this.#owner;
     for (const index of this.#launches.splice(0)) {
       const [run, attempt] = [this.run!, this.attempts.get(index)!];
-      const { name, failures = 0, isInserted } = run.steps[index]!;
+      const { name, failures = 0 } = run.steps[index]!;
       const { plan } = this.#body!.waits.get(index)!;
       const { run: code, retry } = plan as Extract<typeof plan, { kind: 'step' }>;
       this.#owner.whenDurable(() => {
         if (this.attempts.get(index) !== attempt) return;
-        if (run.head.cancel?.isThrown === false && !isInserted) attempt.abortFirst(cancellation(run));
+        if (run.head.cancel?.isThrown === false) attempt.abortFirst(cancellation(run));
         this.#tell('attempt', name);
         attempt.begin({
           ...{
