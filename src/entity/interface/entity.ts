@@ -126,6 +126,7 @@ export interface Entity<Name extends string, Handlers, Indexed = unknown> {
     options: EntityOptions & Pick<StateOptions<object>, 'idempotencyTtl'>,
   ): Entity<Name, Handlers, Indexed>;
   readonly [DEFINITION]: Definition;
+  /** Never set. Holds the types of the indexed fields, for `where`. */
   readonly [INDEXED]?: Indexed;
 }
 
