@@ -1,6 +1,6 @@
 import { channel } from 'node:diagnostics_channel';
 import { expect, it } from 'vitest';
-import { followRequests } from '../../src/simulation/functions/requests.ts';
+import { followRequests } from '../../src/simulation/functions/net/requests.ts';
 import { collect } from '../support/collected.ts';
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));

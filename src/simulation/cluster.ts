@@ -2,16 +2,7 @@
  * `SimCluster`: real nodes on a simulated clock, network and machines. A method injects each fault, and
  * `until` runs the simulation until a statement about the cluster holds.
  */
-import {
-  checkBoolean,
-  checkMs,
-  checkOneOf,
-  checkOptions,
-  checkPlain,
-  checkText,
-  show,
-  wrongOption,
-} from '../checks.ts';
+import { checkBoolean, checkMs, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import type { Node } from '../node.ts';
 import type { ServiceRecord } from '../platform/index.ts';
@@ -33,7 +24,7 @@ import { Member, type SimNodeOptions } from './member.ts';
 import { NETWORK_OPTIONS, SimNetwork, type SimNetworkOptions } from './network.ts';
 import { findReason, nameOf, type Predicate } from './predicates.ts';
 import type { ClockSkew } from './process.ts';
-import { Program, type ProgramOptions, type ProgramSource } from './program.ts';
+import { checkProgram, Program, type ProgramOptions, type ProgramSource } from './program.ts';
 import { Recorder } from './recorder.ts';
 import { callersFile, replayCommand, replayedSeed, showIfItFails } from './replay.ts';
 import { writeReport } from './report.ts';
@@ -278,12 +269,7 @@ export class SimCluster {
   async program(given: string, source: ProgramSource, options: ProgramOptions = {}): Promise<void> {
     const name = fullName(given);
     if (this.#members.get(name)?.isAlive) throw new OptionsError('name', `${name} is already running`);
-    if (typeof source !== 'string' && typeof source !== 'function')
-      throw wrongOption('source', 'the path of a module, or a function', show(source));
-    const { env = {}, restartAfterMs } = checkOptions('', options, ['env', 'restartAfterMs']);
-    if (restartAfterMs !== undefined) checkMs('restartAfterMs', restartAfterMs);
-    for (const [variable, value] of Object.entries(checkPlain('env', env)))
-      if (typeof value !== 'string') throw wrongOption(`env.${variable}`, 'a string', show(value));
+    checkProgram(source, options);
     const program = new Program(name, this.network, source, options);
     const prepared = this.clock.work.begin(`the modules of ${name}`);
     this.#members.set(program.name, program);

@@ -8,6 +8,7 @@ import { EventEmitter } from 'node:events';
 import { resolve } from 'node:path';
 import { Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { checkMs, checkOptions, checkPlain, show, wrongOption } from '../checks.ts';
 import type { Node } from '../node.ts';
 import { hostOf } from '../node-name.ts';
 import { OWN_FOLDER } from '../platform/own-files.ts';
@@ -31,6 +32,15 @@ export interface ProgramOptions {
 
 /** The path of its main module, or a function that starts it. */
 export type ProgramSource = string | (() => unknown);
+
+export function checkProgram(source: ProgramSource, options: ProgramOptions): void {
+  if (typeof source !== 'string' && typeof source !== 'function')
+    throw wrongOption('source', 'the path of a module, or a function', show(source));
+  const { env = {}, restartAfterMs } = checkOptions('', options, ['env', 'restartAfterMs']);
+  if (restartAfterMs !== undefined) checkMs('restartAfterMs', restartAfterMs);
+  for (const [variable, value] of Object.entries(checkPlain('env', env)))
+    if (typeof value !== 'string') throw wrongOption(`env.${variable}`, 'a string', show(value));
+}
 
 /** A program that has not finished its first module after this time runs all the same. */
 const START_MS = 10_000;

@@ -135,6 +135,7 @@ export function simEnv(network: SimNetwork, nodeName: string, options: SimEnvOpt
     random: random('code'),
     pools: random('pools'),
     work: network.clock.work,
+    disk: machine.folder,
     sharedClock: network.clock,
     process: options.process,
     isAlive: () => owner.isAlive,

@@ -4,7 +4,7 @@ import * as xstate from 'xstate';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import { provideXState } from '../platform/xstate.ts';
 import { outside } from './functions/guest.ts';
-import { RealWork } from './functions/real-work.ts';
+import { RealWork } from './functions/time/real-work.ts';
 import { first, pop, push, type Timer } from './timer-heap.ts';
 
 provideXState(xstate);

@@ -11,7 +11,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock } from '../../platform/clock.ts';
 import type { Env, Random } from '../../platform/index.ts';
-import type { RealWork } from './real-work.ts';
+import type { Folder } from './disk/index.ts';
+import type { RealWork } from './time/real-work.ts';
 
 export interface GuestRandom extends Random {
   /** Returns a number from 0 to 1, without 1 itself. */
@@ -40,6 +41,8 @@ export interface Guest {
    */
   readonly pools: GuestRandom;
   readonly work: RealWork;
+  /** The disk of its machine. */
+  readonly disk: Folder;
   /** Its timers stay when the program ends. */
   readonly sharedClock: SharedClock;
   /** What an operating system gives to a program. Undefined for a node that was started without one. */

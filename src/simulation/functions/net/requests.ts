@@ -1,9 +1,9 @@
 /** Writes the HTTP requests of simulated programs into the timeline, with their answers. */
 import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ClientRequest, IncomingMessage } from 'node:http';
-import { messageOf } from '../../errors.ts';
-import { cut } from '../../term/print.ts';
-import { currentGuest, type Guest } from './guest.ts';
+import { messageOf } from '../../../errors.ts';
+import { cut } from '../../../term/print.ts';
+import { currentGuest, type Guest } from '../guest.ts';
 
 const MAX_PATH = 200;
 

@@ -3,9 +3,9 @@
  * refresh it for ever. So it belongs to no program. It moves to the next simulation, and to the real clock
  * for the requests of a test.
  */
-import type { TimerHandle } from '../../platform/clock.ts';
-import { currentGuest, outside, type SharedClock, within, withoutProgram } from './guest.ts';
-import { type AnyFunction, put } from './replace.ts';
+import type { TimerHandle } from '../../../platform/clock.ts';
+import { currentGuest, outside, type SharedClock, within, withoutProgram } from '../guest.ts';
+import { type AnyFunction, put } from '../replace.ts';
 
 const { setTimeout: startReal, clearTimeout: endReal } = globalThis;
 const MAX_TICKS = 100_000;

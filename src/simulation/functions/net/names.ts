@@ -2,8 +2,8 @@
 import dns from 'node:dns';
 import dnsPromises from 'node:dns/promises';
 import { isIP } from 'node:net';
-import type { Guest } from './guest.ts';
-import type { Replacement, Simulated } from './replace.ts';
+import type { Guest } from '../guest.ts';
+import type { Replacement, Simulated } from '../replace.ts';
 
 type Done = (error: unknown, ...results: unknown[]) => void;
 

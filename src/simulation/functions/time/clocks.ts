@@ -1,6 +1,6 @@
 /** The clocks of Node.js and of the language, which show the time of the simulated machine. */
-import { currentGuest, type Guest } from './guest.ts';
-import { put, type Replacement, reportEscape } from './replace.ts';
+import { currentGuest, type Guest } from '../guest.ts';
+import { put, type Replacement, reportEscape } from '../replace.ts';
 
 const NS_PER_MS = 1e6;
 const NS_PER_S = 1_000_000_000n;

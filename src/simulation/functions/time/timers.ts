@@ -2,9 +2,9 @@
 import { AsyncResource } from 'node:async_hooks';
 import timers from 'node:timers';
 import timersPromises from 'node:timers/promises';
-import type { Clock, TimerHandle } from '../../platform/clock.ts';
-import type { Guest } from './guest.ts';
-import { put, type Replacement, type Simulated } from './replace.ts';
+import type { Clock, TimerHandle } from '../../../platform/clock.ts';
+import type { Guest } from '../guest.ts';
+import { put, type Replacement, type Simulated } from '../replace.ts';
 import { isSharedTimer, SharedTimer } from './shared-timer.ts';
 
 /** Like Node.js, which sets longer timers to 1 ms. */

@@ -6,10 +6,10 @@ import http from 'node:http';
 import https from 'node:https';
 import net from 'node:net';
 import tls from 'node:tls';
-import type { Listener, Stream } from '../../platform/streams.ts';
-import { currentGuest, type Guest, outside, within } from './guest.ts';
-import { type AnyFunction, type Call, put, type Replacement, replace } from './replace.ts';
-import { SharedTimer } from './shared-timer.ts';
+import type { Listener, Stream } from '../../../platform/streams.ts';
+import { currentGuest, type Guest, outside, within } from '../guest.ts';
+import { type AnyFunction, type Call, put, type Replacement, replace } from '../replace.ts';
+import { SharedTimer } from '../time/shared-timer.ts';
 
 /** Parts of `net.Socket` that Node.js does not document. Its own code, for example for HTTP, uses them. */
 interface Internals {

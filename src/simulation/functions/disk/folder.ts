@@ -2,7 +2,7 @@
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { outside } from './guest.ts';
+import { outside } from '../guest.ts';
 
 /** These belong to simulations that no test has ended. They are removed when Node.js ends. */
 const open = new Set<Folder>();
