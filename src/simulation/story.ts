@@ -1,6 +1,7 @@
 /**
  * Writes into the timeline what the nodes do for the program: calls of actors and entities with their
- * answers, casts, saves of entities, and the steps of tasks. `functions/net/requests.ts` finds the HTTP requests.
+ * answers, casts, saves of entities, and the steps of tasks. `functions/net/requests.ts` finds the HTTP
+ * requests.
  */
 import { isError, messageOf, nameOf } from '../errors.ts';
 import {
