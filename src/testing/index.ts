@@ -12,6 +12,7 @@
  *   steps.
  * - `explore` tests ordinary programs with random faults under many seeds, on all cores, and tasks with a
  *   crash before and after each write. `remote` makes a fake service for it.
+ * - `pglite` is a PostgreSQL server for a simulated machine.
  * - `linearizable` checks the answers that concurrent clients got.
  * - `storageCases` tests a storage backend of your own.
  * - `SimNetwork` and `simEnv` simulate only the network and the operating system, to test code that needs no
@@ -71,6 +72,7 @@ export {
   type RecordedCall,
   type SequentialModel,
 } from './linearizable.ts';
+export { type PgliteOptions, pglite } from './pglite/index.ts';
 export {
   FAULT_KINDS,
   type Fault,

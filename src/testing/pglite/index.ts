@@ -1,0 +1,76 @@
+/**
+ * `pglite()`: a PostgreSQL server for a simulated machine.
+ *
+ * PGlite is PostgreSQL in WebAssembly, with one session and no network. `engine.ts` starts it once for each
+ * OS process, from the data directory of `library.ts`, and takes a snapshot (`snapshot.ts`). Each simulated
+ * machine gets a database that begins as this snapshot.
+ *
+ * `server.ts` accepts connections, and gives the session to one of them at a time, as PgBouncer does in
+ * transaction mode. `connection.ts` cuts the bytes of a client into requests, and `session.ts` runs them.
+ * When another connection gets the session, `session-state.ts` exchanges settings, advisory locks and
+ * temporary tables. `functions.ts` replaces the SQL functions that must know of time or of other connections.
+ */
+import { checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
+import { currentGuest, outside, untilDone } from '../../simulation/functions/index.ts';
+import { type Database, newDatabase } from './engine.ts';
+import { Server } from './server.ts';
+
+/** Options of `pglite()`. */
+export interface PgliteOptions {
+  /** Statements that fill the new database, such as `create table`. They do not run again at a restart. */
+  readonly sql?: string | undefined;
+  /** PGlite's extensions, such as `{ pgcrypto }`. `create extension` can then install them. */
+  readonly extensions?: Readonly<Record<string, object>> | undefined;
+}
+
+/** By the disk of the machine. */
+const databases = new WeakMap<object, Database>();
+
+/**
+ * Returns a PostgreSQL server as a program for a simulation. It needs the package `@electric-sql/pglite`.
+ *
+ * ```js
+ * await cluster.program('db', pglite({ sql: 'create table orders (product text)' }));
+ * await cluster.program('shop', 'shop.ts', { env: { DATABASE_URL: 'postgres://postgres@db.sim/shop' } });
+ * ```
+ *
+ * It listens on port 5432, without TLS. Every user, password and database name leads to the same database, as
+ * its superuser. Each machine of each cluster has a database of its own. A crash drops the open transaction,
+ * and keeps what was committed. `now()` and `pg_sleep()` use the clock of the machine. `random()` and
+ * `gen_random_uuid()` follow the seed.
+ *
+ * PGlite has one session, so transactions run one after the other, and a test finds no bugs of row locks or
+ * isolation levels. If a transaction is idle for 5 seconds while another connection waits, it is rolled back:
+ * its next statement fails with the code 40P01, and the timeline says why.
+ *
+ * Each connection has its own prepared statements, settings, channels of `LISTEN`, advisory locks and
+ * temporary tables. All share `lastval()`, `currval()` and cursors `WITH HOLD`, and `pg_stat_activity` has
+ * one row.
+ *
+ * The first start takes seconds, and saves an empty database in `node_modules/.cache/beamish`.
+ *
+ * @throws OptionsError if an option is wrong. The program fails to start if the package is missing or `sql`
+ *   fails
+ */
+export function pglite(options: PgliteOptions = {}): () => Promise<void> {
+  const { sql = '', extensions = {} } = checkOptions('', options, ['sql', 'extensions']);
+  if (typeof sql !== 'string') throw wrongOption('sql', 'a string of SQL statements', show(sql));
+  for (const [name, extension] of Object.entries(checkPlain('extensions', extensions)))
+    if (!(extension instanceof URL) && typeof (extension as { setup?: unknown })?.setup !== 'function')
+      throw wrongOption(`extensions.${name}`, 'an extension of PGlite', show(extension));
+
+  return async () => {
+    const guest = currentGuest();
+    if (guest?.process === undefined)
+      throw new Error("pglite() runs only as a simulated program. Write: cluster.program('db', pglite())");
+    const database =
+      databases.get(guest.disk) ??
+      (await untilDone(
+        guest,
+        'the start of PGlite',
+        outside(() => newDatabase({ sql, extensions })),
+      ));
+    databases.set(guest.disk, database);
+    await new Server(guest, database).listen();
+  };
+}
