@@ -5,14 +5,18 @@
  * `beamish`, `beamish/testing` and the command line load their common code from `dist/shared/`. So a program
  * that uses several of them loads this code only once.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute, join, relative } from 'node:path';
 import { dts } from 'rolldown-plugin-dts';
 
 /** In a monorepo, packages may be installed in a folder above this one. */
-const licenceOf = (name) =>
-  readFileSync(join(createRequire(import.meta.url).resolve(`${name}/package.json`), '../LICENSE'), 'utf8');
+function licenceOf(name) {
+  const files = createRequire(import.meta.url)
+    .resolve.paths(name)
+    .map((folder) => join(folder, name, 'LICENSE'));
+  return readFileSync(files.find(existsSync), 'utf8');
+}
 
 /**
  * Without this, the files would contain the paths of modules, which depend on where packages are installed.
@@ -84,11 +88,19 @@ const program = {
       },
     },
     {
-      // The licence of `@msgpack/msgpack` requires this notice beside each copy of its code.
-      name: 'licence-of-msgpack',
+      // The licences of these packages require a notice beside each copy of their code.
+      name: 'licences',
       generateBundle() {
-        const source = licenceOf('@msgpack/msgpack');
-        this.emitFile({ type: 'asset', fileName: 'shared/LICENSE-msgpack.txt', source });
+        for (const name of [
+          '@msgpack/msgpack',
+          'acorn',
+          'cjs-module-lexer',
+          'get-tsconfig',
+          'resolve-pkg-maps',
+        ]) {
+          const fileName = `shared/LICENSE-${name.split('/').at(-1)}.txt`;
+          this.emitFile({ type: 'asset', fileName, source: licenceOf(name) });
+        }
       },
     },
   ],
