@@ -36,6 +36,11 @@ export interface LinkSettings {
   readonly garble: number;
   /** Bytes per second. Further bytes wait in a queue. @default Infinity */
   readonly bandwidthBytesPerSec: number;
+  /**
+   * Each write of up to 64 KiB reaches a socket of Node.js as one chunk. Real TCP does not promise that, so
+   * by default the seed joins and splits writes. @default false
+   */
+  readonly wholeWrites: boolean;
 }
 
 export const LINK_DEFAULTS: LinkSettings = {
@@ -46,6 +51,7 @@ export const LINK_DEFAULTS: LinkSettings = {
   reorderMs: 500,
   garble: 0,
   bandwidthBytesPerSec: Number.POSITIVE_INFINITY,
+  wholeWrites: false,
 };
 
 export const LINK_OPTIONS = Object.keys(LINK_DEFAULTS);
@@ -74,6 +80,9 @@ export function checkLinkSettings(settings: Partial<LinkSettings>): Partial<Link
   if (reorderMs !== undefined) checkMs('reorderMs', reorderMs);
   if (bandwidthBytesPerSec !== undefined && !(bandwidthBytesPerSec > 0))
     throw wrongOption('bandwidthBytesPerSec', 'a number above 0', show(bandwidthBytesPerSec));
+  const { wholeWrites } = settings;
+  if (wholeWrites !== undefined && typeof wholeWrites !== 'boolean')
+    throw wrongOption('wholeWrites', 'true or false', show(wholeWrites));
   return settings;
 }
 

@@ -85,6 +85,8 @@ export class SimNetwork {
    * the next one opens.
    */
   readonly #streams = new Map<string, OpenStream[]>();
+  /** Each is called once, when a node, a link or a DNS record changes. @internal */
+  readonly onNextChange = new Set<() => void>();
   #version = 0;
   /** When a node, a link or a DNS record has last changed, or a connection was broken. @internal */
   changedMs = 0;
@@ -131,6 +133,10 @@ export class SimNetwork {
   changed(): void {
     this.#version += 1;
     this.changedMs = this.clock.nowMs();
+    if (this.onNextChange.size === 0) return;
+    const listeners = [...this.onNextChange];
+    this.onNextChange.clear();
+    for (const listener of listeners) listener();
   }
 
   /** A stream has opened or closed, as for any HTTP request. @internal */
@@ -217,6 +223,11 @@ export class SimNetwork {
       this.#links.set(key, link);
     }
     return link;
+  }
+
+  /** Whether the link from one process to another has the setting `wholeWrites`. @internal */
+  keepsWritesWhole(from: SimProcess, to: SimProcess): boolean {
+    return (this.#links.get(`${from.name} > ${to.name}`)?.settings ?? this.#defaults).wholeWrites;
   }
 
   /** Changes the settings of the link from one node to another. @throws OptionsError */

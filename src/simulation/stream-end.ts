@@ -1,26 +1,22 @@
-/**
- * The two ends of a simulated TCP connection. `sim-streams.ts` creates them when one node connects to
- * another.
- */
+/** One end of a simulated TCP connection, as the `Stream` of a node. `sim-streams.ts` creates it. */
 import { ConnectionError } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Stream, StreamHandlers } from '../platform/streams.ts';
-import type { Link } from './links.ts';
 import { systemError } from './machine.ts';
-import type { Held, SimNetwork } from './network.ts';
+import type { SimNetwork } from './network.ts';
+import {
+  type End,
+  type EndAddress,
+  isSilent,
+  type Pipe,
+  SEGMENT_BYTES,
+  type Segment,
+  WINDOW_BYTES,
+} from './pipe.ts';
 import type { SimProcess } from './process.ts';
 
-/** Maximum number of bytes on their way in one direction, including the buffers of both systems. */
-const WINDOW_BYTES = 1_048_576;
-/** Largest chunk that arrives at once. */
-const SEGMENT_BYTES = 65_536;
 /** Same as in `platform/node/`: an ended stream that sends nothing for this long is destroyed. */
 const END_GRACE_MS = 5_000;
-/** Linux sends the same bytes again for this long before the connection breaks (`tcp_retries2`). */
-const GIVE_UP_MS = 924_600;
-/** Linux sends lost bytes again after this time, and then at intervals that double up to the longest one. */
-const FIRST_RESEND_MS = 200;
-const LONGEST_RESEND_MS = 120_000;
 /**
  * A handler with `borrows` may use received bytes only during the call. Then we overwrite them, so that later
  * uses fail in tests.
@@ -29,141 +25,8 @@ const OVERWRITTEN = 0xdb;
 /** Tag of the EPMD request for the port of a node. @see erl_dist_protocol, EPMD Protocol */
 const PORT_PLEASE2_REQ = 122;
 
-export interface Route {
-  /**
-   * Whether the stream leads to a port mapper. A port mapper notices at once when a process on its machine
-   * ends.
-   */
-  readonly isMapper: boolean;
-  /** Whether both ends are on one machine, so that the stream uses no link. */
-  readonly isLocal: boolean;
-  readonly isCut: boolean;
-  readonly isCutBack: boolean;
-}
-
-export interface EndAddress {
-  readonly process: SimProcess;
-  readonly host: string;
-  readonly port: number;
-}
-
-/**
- * One packet: bytes, end of stream, reset, free space in the window, or a callback to run at the other side.
- */
-type Segment = Uint8Array | 'fin' | 'rst' | 'ack' | (() => void);
-
-/** Returns the end of the caller, and then the end of the listener. */
-export function pairOfStreams(
-  network: SimNetwork,
-  route: Route,
-  caller: EndAddress,
-  listener: EndAddress,
-): [SimStream, SimStream] {
-  const near = new SimStream(network, caller, listener, route.isMapper);
-  const far = new SimStream(network, listener, caller, route.isMapper);
-  const linkTo = (from: EndAddress, to: EndAddress): Link | undefined =>
-    route.isLocal ? undefined : network.link(from.process.name, to.process.name);
-  near.join(far, new Pipe(network, linkTo(caller, listener), () => route.isCut, near, far));
-  far.join(near, new Pipe(network, linkTo(listener, caller), () => route.isCutBack, far, near));
-  if (!route.isMapper) network.opened(near, caller.process.name, listener.process.name);
-  return [near, far];
-}
-
-/** One direction of a stream. Segments arrive in order, and wait while the link is cut or held. */
-class Pipe implements Held {
-  readonly #network: SimNetwork;
-  readonly #link: Link | undefined;
-  readonly #isCut: () => boolean;
-  readonly #from: SimStream;
-  readonly #to: SimStream;
-  /**
-   * The segments that have not arrived. Each packet that arrives delivers the first of them, so a cut link
-   * cannot change their order.
-   */
-  readonly #segments: Segment[] = [];
-  /** The sizes of the packets that wait for the link. */
-  #held: number[] = [];
-  /** When the first of the packets that a cut link has lost was sent. */
-  #lostMs: number | undefined;
-  #isResending = false;
-  #lastArrivalMs = 0;
-  #giveUp: TimerHandle;
-
-  constructor(
-    network: SimNetwork,
-    link: Link | undefined,
-    isCut: () => boolean,
-    from: SimStream,
-    to: SimStream,
-  ) {
-    this.#network = network;
-    this.#link = link;
-    this.#isCut = isCut;
-    this.#from = from;
-    this.#to = to;
-  }
-
-  send(segment: Segment): void {
-    this.#segments.push(segment);
-    this.#sendPacket(segment instanceof Uint8Array ? segment.length : 0);
-  }
-
-  #sendPacket(bytes: number): void {
-    if (this.#held.length > 0 || this.#isCut()) {
-      this.#hold(bytes);
-      return;
-    }
-    const { clock } = this.#network;
-    const travelMs = this.#link?.streamLatencyMs(bytes, clock.nowMs()) ?? 0;
-    this.#lastArrivalMs = Math.max(this.#lastArrivalMs, clock.nowMs() + travelMs);
-    clock.at(this.#lastArrivalMs, () => {
-      // If the link was cut in the meantime, the packet is sent again later.
-      if (this.#held.length > 0 || this.#isCut()) this.#hold(bytes);
-      else this.#to.arrived(this.#segments.shift()!);
-    });
-  }
-
-  #hold(bytes: number): void {
-    this.#held.push(bytes);
-    this.#network.hold(this);
-    if (this.#held.length > 1) return;
-    const { clock } = this.#network;
-    this.#lostMs = this.#link?.isCut === true ? clock.nowMs() : undefined;
-    this.#giveUp = clock.setTimeout(() => this.#from.broke('ETIMEDOUT'), GIVE_UP_MS);
-  }
-
-  release(): void {
-    if (this.#isResending) return;
-    if (this.#isCut()) {
-      this.#network.hold(this);
-      return;
-    }
-    const { clock } = this.#network;
-    const againMs = this.#lostMs === undefined ? clock.nowMs() : resendMs(this.#lostMs, clock.nowMs());
-    if (againMs > clock.nowMs()) {
-      this.#isResending = true;
-      clock.at(againMs, () => {
-        this.#isResending = false;
-        this.release();
-      });
-      return;
-    }
-    clock.clearTimeout(this.#giveUp);
-    const held = this.#held;
-    this.#held = [];
-    for (const bytes of held) this.#sendPacket(bytes);
-  }
-}
-
-/** Returns when bytes that were lost at `lostMs` are sent again for the first time after `nowMs`. */
-function resendMs(lostMs: number, nowMs: number): number {
-  let atMs = lostMs;
-  for (let pauseMs = FIRST_RESEND_MS; atMs < nowMs; pauseMs = Math.min(2 * pauseMs, LONGEST_RESEND_MS))
-    atMs += pauseMs;
-  return atMs;
-}
-
-class SimStream implements Stream {
+export class SimStream implements Stream, End {
+  readonly at: EndAddress;
   readonly remoteHost: string;
   readonly remotePort: number;
   readonly localHost: string;
@@ -171,7 +34,7 @@ class SimStream implements Stream {
   readonly #network: SimNetwork;
   readonly #process: SimProcess;
   readonly #peerName: string;
-  #peer!: SimStream;
+  #peer!: End;
   #out!: Pipe;
   #handlers: StreamHandlers | undefined;
   /** Written bytes that do not fit into the window yet. */
@@ -194,6 +57,7 @@ class SimStream implements Stream {
   readonly #isMapper: boolean;
 
   constructor(network: SimNetwork, local: EndAddress, remote: EndAddress, isMapper: boolean) {
+    this.at = local;
     this.#network = network;
     this.#process = local.process;
     this.#isMapper = isMapper;
@@ -211,18 +75,9 @@ class SimStream implements Stream {
     });
   }
 
-  join(peer: SimStream, out: Pipe): void {
+  join(peer: End, out: Pipe): void {
     this.#peer = peer;
     this.#out = out;
-  }
-
-  runHere(fn: () => void): void {
-    this.#process.run(fn);
-  }
-
-  /** Runs `fn` in the process of the other end, after the time that a packet takes. */
-  runThere(fn: () => void): void {
-    this.#out.send(fn);
   }
 
   // ---- called by the owner
@@ -233,11 +88,6 @@ class SimStream implements Stream {
 
   get isOpen(): boolean {
     return !this.#isClosed;
-  }
-
-  breakEnds(only?: string): void {
-    if (only === undefined || only === this.#process.name) this.broke('ECONNRESET');
-    if (only === undefined || only === this.#peerName) this.#peer.broke('ECONNRESET');
   }
 
   start(handlers: StreamHandlers): void {
@@ -273,7 +123,7 @@ class SimStream implements Stream {
   #noteLookUp(bytes: Uint8Array): void {
     if (bytes.length < 4 || bytes[2] !== PORT_PLEASE2_REQ) return;
     const alive = Buffer.from(bytes.subarray(3)).toString('utf8');
-    const name = `${alive}@${this.#peer.#process.machine.name}`;
+    const name = `${alive}@${this.#peer.at.process.machine.name}`;
     this.#network.dialled(this.#process.name, name, 'asked its port mapper');
   }
 
@@ -314,6 +164,7 @@ class SimStream implements Stream {
       this.#refuse(segment);
       return;
     }
+    if (segment === 'probe') return;
     if (segment === 'ack') {
       this.#pump();
       return;
@@ -337,9 +188,8 @@ class SimStream implements Stream {
 
   #refuse(segment: Segment): void {
     if (segment === 'rst' || segment === 'ack' || segment === 'fin') return;
-    const { endedSilently, name } = this.#process;
-    if (endedSilently && !this.#network.isRunning(name)) return;
-    this.#out.send('rst');
+    if (isSilent(this.#network, this.#process)) this.#peer.unanswered?.();
+    else this.#out.send('rst');
   }
 
   #read(): void {
@@ -360,7 +210,7 @@ class SimStream implements Stream {
           'data',
           () => `${segment.length} bytes from ${this.#peerName}`,
         );
-        this.#peer.#confirm(segment.length);
+        if (this.#peer.confirm(segment.length)) this.#out.send('ack');
         this.#deliver(this.#handlers, segment);
       }
     } finally {
@@ -386,12 +236,9 @@ class SimStream implements Stream {
     return this.#process.isAlive && !this.#process.isPaused;
   }
 
-  /**
-   * The other end has read bytes, so the window has space. Its `ack` makes this end send the waiting bytes.
-   */
-  #confirm(bytes: number): void {
+  confirm(bytes: number): boolean {
     this.#unreadBytes -= bytes;
-    if (this.#queue.length > 0) this.#peer.#out.send('ack');
+    return this.#queue.length > 0;
   }
 
   #pump(): void {
@@ -446,5 +293,3 @@ class SimStream implements Stream {
     }, END_GRACE_MS);
   }
 }
-
-export type { SimStream };

@@ -32,20 +32,9 @@ function ended(request: object, event: string, result: string): void {
 const failed = ({ request, error }: { readonly request: object; readonly error: unknown }): void =>
   ended(request, 'request_failed', messageOf(error));
 
-/** A crash closes the socket. That must not wake the code that waits for the response or its body. */
-function muteAtEnd(request: ClientRequest & { readonly res?: IncomingMessage | null }): void {
-  const guest = currentGuest();
-  if (!guest?.hasNode) return;
-  const forget = guest.onEnd(() => {
-    for (const emitter of [request, request.res]) if (emitter) Object.assign(emitter, { emit: () => true });
-  });
-  request.once('close', forget);
-}
-
 const CHANNELS: Readonly<Record<string, (message: never) => void>> = {
   'http.client.request.start': ({ request }: { readonly request: ClientRequest }) => {
     began(request, String(request.getHeader('host') ?? request.host), request.method, request.path);
-    muteAtEnd(request);
     // Older releases of Node.js have no channel for errors.
     request.once('close', () => ended(request, 'request_failed', 'the connection was closed'));
   },

@@ -1,0 +1,51 @@
+/**
+ * What becomes of the sockets of a program that has ended. They are not closed, because that would call its
+ * listeners. They are muted, and the garbage collector takes them.
+ */
+import type { EventEmitter } from 'node:events';
+import type net from 'node:net';
+import { outside } from '../guest.ts';
+import { hidden } from './internals.ts';
+
+type Sockets = readonly (net.Socket | undefined)[];
+
+interface Parser {
+  remove(): void;
+  close(): void;
+}
+
+type Http2Stream = EventEmitter & { readonly writableLength: number };
+
+const realImmediate = setImmediate;
+const silence = (): boolean => true;
+
+/** Timers that programs share, and ticks that were queued, may still reach an emitter. */
+function mute(emitter: EventEmitter): void {
+  Object.defineProperty(emitter, 'emit', { value: silence, configurable: true, writable: true });
+}
+
+export function abandon(sockets: Sockets): void {
+  for (const socket of new Set(sockets)) {
+    if (socket === undefined) continue;
+    mute(socket);
+    const session = hidden<EventEmitter>(socket, 'kBoundSession');
+    const state = session && hidden<{ streams: Map<number, Http2Stream> }>(session, 'state');
+    const streams = [...(state?.streams.values() ?? [])];
+    for (const emitter of session ? [session, ...streams] : []) mute(emitter);
+    // Not now, because the program may have ended in a callback of native code.
+    outside(() => realImmediate(() => free(socket, streams)));
+  }
+}
+
+/** Native objects stay until they are closed, and with them all memory of the program. */
+function free(socket: net.Socket & { parser?: Parser | null }, streams: readonly Http2Stream[]): void {
+  socket.parser?.remove?.();
+  socket.parser?.close?.();
+  // A write that waits would get its callback.
+  for (const stream of streams)
+    if (stream.writableLength === 0) hidden<{ destroy(): void }>(stream, 'kHandle')?.destroy();
+}
+
+export function revive(sockets: Sockets): void {
+  for (const socket of sockets) if (socket?.emit === silence) Reflect.deleteProperty(socket, 'emit');
+}
