@@ -89,6 +89,10 @@ export class SocketEnd implements TcpSocket, End {
     this.#readSoon();
   }
 
+  hasSpaceFor(bytes: number): boolean {
+    return !this.#isOpen || this.#queuedBytes + this.#unreadBytes + bytes <= WINDOW_BYTES;
+  }
+
   write(chunks: readonly Uint8Array[]): string | undefined {
     if (!this.#isOpen || this.#sending !== 'open') return this.#takeError() ?? 'EPIPE';
     const { process } = this.#peer.at;

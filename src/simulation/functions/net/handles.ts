@@ -26,6 +26,7 @@ const SYSTEM_KEEPALIVE: KeepAlive = { delayMs: 7_200_000, intervalMs: 75_000, pr
 const PROBE_INTERVAL_S = 1;
 const PROBES = 10;
 const IPV6_ONLY = 1;
+const ALWAYS_FALSE: PropertyDescriptor = { get: () => false, set: () => {} };
 /** HTTP/2 does its work in a chain of real immediates, and time must not move on before it has ended. */
 const NATIVE_TURNS = 2;
 
@@ -60,8 +61,8 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
   #keepAlive: KeepAlive | undefined;
   #secure: net.Socket | undefined;
   #cancelConnect: (() => void) | undefined;
-  /** Completes the write whose bytes wait for space. */
-  #written: ((status: number) => void) | undefined;
+  /** The native write that has not finished. */
+  #writing: Request | undefined;
   #bytesWritten = 0;
   #isReading = false;
   #isNative = false;
@@ -76,7 +77,7 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
     const ended = (): void => {
       // Code of the test may have opened the socket on the machine of a program.
       if (guest.isAlive()) this.#fail('ECONNRESET');
-      else abandon([this.#owner, this.#secure]);
+      else abandon([this.#owner, this.#secure], () => this.#dropWrite());
     };
     this.#forgetEnd = guest.onEnd(ended);
     if (!guest.isAlive()) void Promise.resolve().then(ended);
@@ -206,7 +207,6 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
     this.#tcp?.destroy();
     const closed = (): void => {
       this.#forgetEnd();
-      this.#allowTurns();
       this.#finishWrite('ECANCELED');
       done?.();
     };
@@ -234,15 +234,12 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
     return 0;
   }
 
-  /** Returns an error, if there is one. `done` is called only if bytes have to wait. */
-  #send(chunks: readonly Uint8Array[], done: () => (status: number) => void): string | undefined {
+  /** Returns an error, if there is one. */
+  #send(chunks: readonly Uint8Array[]): string | undefined {
     if (!this.#guest.isAlive()) return this.#writeAfterEnd();
-    if (this.#tcp === undefined) return 'EBADF';
-    const error = this.#tcp.write(chunks);
-    if (error !== undefined) return error;
-    for (const chunk of chunks) this.#bytesWritten += chunk.length;
-    if (this.#tcp.queuedBytes > 0) this.#written = done();
-    return undefined;
+    const error = this.#tcp === undefined ? 'EBADF' : this.#tcp.write(chunks);
+    if (error === undefined) for (const chunk of chunks) this.#bytesWritten += chunk.length;
+    return error;
   }
 
   /**
@@ -258,36 +255,44 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
     return 'EPIPE';
   }
 
-  #finishWrite(error: string | undefined): void {
-    const written = this.#written;
-    this.#written = undefined;
-    written?.(statusOf(error));
+  #finishWrite(error?: string): void {
+    const request = this.#writing;
+    this.#writing = undefined;
+    this.#allowTurns();
+    if (request !== undefined) this.finishWrite(request, statusOf(error));
   }
 
-  #write(request: Request, chunks: readonly Uint8Array[]): number {
-    const before = this.#bytesWritten;
-    const error = this.#send(chunks, () => AsyncResource.bind((status) => request.oncomplete?.(status)));
-    // Node.js would overwrite these two with the results of its last native write.
-    const fixed = (value: unknown): PropertyDescriptor => ({ get: () => value, set: () => {} });
-    const isAsync = this.#written !== undefined;
-    Object.defineProperties(request, { async: fixed(isAsync), bytes: fixed(this.#bytesWritten - before) });
-    return statusOf(error);
+  /** Frees the write of a plain socket without its callback. TLS and HTTP/2 would pass the result on. */
+  #dropWrite(): void {
+    if (this.#writing?.oncomplete === undefined) return;
+    this.#writing.oncomplete = () => {};
+    this.#finishWrite();
   }
 
-  onwrite(request: object, chunks: readonly Uint8Array[]): number {
+  /**
+   * As in libuv, a write for which the system has space is done at once. Native code cannot do that here, and
+   * `write(); write(); destroy()` would lose the second write.
+   * @param request - null since Node.js 24, where the result is the request of a write that has to wait
+   */
+  #write(request: Request | null, chunks: readonly Uint8Array[]): number {
+    const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+    if (this.#tcp?.hasSpaceFor(bytes) === false) return super.writeBuffer(request, Buffer.concat(chunks));
+    // Node.js would overwrite this with the result of its last native write.
+    if (request !== null) Object.defineProperty(request, 'async', ALWAYS_FALSE);
+    return statusOf(this.#send(chunks));
+  }
+
+  onwrite(request: Request, chunks: readonly Uint8Array[]): number {
     this.#isNative = true;
-    const finish = (status: number): void => {
-      this.#allowTurns();
-      this.finishWrite(request, status);
-    };
-    const error = this.#send(chunks, () => finish);
+    const error = this.#send(chunks);
     // Node.js frees a native request only when it has failed or finished.
-    if (!this.#guest.isAlive()) return statusOf('EPIPE');
-    if (error === undefined && this.#written === undefined) this.#later(() => finish(0));
-    return statusOf(error);
+    if (error !== undefined || !this.#guest.isAlive()) return statusOf(error ?? 'EPIPE');
+    this.#writing = request;
+    if (this.writeQueueSize === 0) this.#later(() => this.#finishWrite());
+    return 0;
   }
 
-  writeBuffer(request: Request, bytes: Uint8Array): number {
+  override writeBuffer(request: Request, bytes: Uint8Array): number {
     return this.#write(request, [bytes]);
   }
 

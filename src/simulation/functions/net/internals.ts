@@ -28,6 +28,7 @@ export function statusOf(code: string | undefined): number {
  */
 export interface NativeStream {
   readBuffer(bytes: Uint8Array): void;
+  writeBuffer(request: object | null, bytes: Uint8Array): number;
   emitEOF(): void;
   finishWrite(request: object, status: number): void;
   finishShutdown(request: object, status: number): void;

@@ -3,7 +3,6 @@ import dns from 'node:dns';
 import dnsPromises from 'node:dns/promises';
 import { isIP } from 'node:net';
 import os from 'node:os';
-import { nextTick } from 'node:process';
 import type { Guest } from '../guest.ts';
 import type { Replacement, Simulated } from '../replace.ts';
 
@@ -103,7 +102,7 @@ const withCallback =
     const done = args.at(-1) as Done;
     if (needsNoServer(name, host) || typeof done !== 'function') return real();
     // Outside of the promise, so that an error of the callback is an uncaught exception.
-    const answer = (...results: Parameters<Done>): void => nextTick(done, ...results);
+    const answer = (...results: Parameters<Done>): void => queueMicrotask(() => done(...results));
     ask(guest, host, options).then((found) => {
       if (name !== 'lookup' || isAll(options)) answer(null, found);
       else {

@@ -24,7 +24,10 @@ function mute(emitter: EventEmitter): void {
   Object.defineProperty(emitter, 'emit', { value: silence, configurable: true, writable: true });
 }
 
-export function abandon(sockets: Sockets): void {
+export function abandon(sockets: Sockets, freeHandle: () => void): void {
+  // Not now, because the program may have ended in a callback of native code.
+  const later = (fn: () => void): void => void outside(() => realImmediate(fn));
+  later(freeHandle);
   for (const socket of new Set(sockets)) {
     if (socket === undefined) continue;
     mute(socket);
@@ -32,8 +35,7 @@ export function abandon(sockets: Sockets): void {
     const state = session && hidden<{ streams: Map<number, Http2Stream> }>(session, 'state');
     const streams = [...(state?.streams.values() ?? [])];
     for (const emitter of session ? [session, ...streams] : []) mute(emitter);
-    // Not now, because the program may have ended in a callback of native code.
-    outside(() => realImmediate(() => free(socket, streams)));
+    later(() => free(socket, streams));
   }
 }
 

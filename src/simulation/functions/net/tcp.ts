@@ -33,6 +33,8 @@ export interface TcpSocket {
   start(owner: TcpOwner): void;
   /** Starts or stops the calls of `data` and `ended`. */
   read(isReading: boolean): void;
+  /** Whether a write of this size would leave nothing queued. */
+  hasSpaceFor(bytes: number): boolean;
   /** Returns an error, if there is one. */
   write(chunks: readonly Uint8Array[]): string | undefined;
   /** Sends a FIN after the written bytes. Reading goes on. */

@@ -9,7 +9,7 @@ import { nextTick } from 'node:process';
 import tls from 'node:tls';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { currentGuest, type Guest } from '../guest.ts';
-import { hidden } from './internals.ts';
+import { hidden, symbolOf } from './internals.ts';
 
 interface RealTimer {
   /** `clearTimeout` sets it to null. */
@@ -19,6 +19,8 @@ interface RealTimer {
 }
 
 const { clearTimeout: endReal } = globalThis;
+
+const isTakenOver = (timer: RealTimer): boolean => Object.hasOwn(timer, 'refresh');
 
 /**
  * Ends a real timer, and leaves its object to Node.js, which may refresh and clear it as before.
@@ -51,9 +53,15 @@ function takeOver({ env: { clock } }: Guest, timer: RealTimer): (delayMs?: numbe
 
 /** @param setTimeout - calls the real method `setTimeout` of the socket, session or stream */
 export function withVirtualTimeout<T>(guest: Guest | undefined, owner: object, setTimeout: () => T): T {
+  const key = symbolOf(owner, 'timeout')!;
+  const timers = owner as Record<symbol, RealTimer | null>;
+  // Newer releases of Node.js would use the object of the last timer again.
+  if (timers[key] && isTakenOver(timers[key])) {
+    timers[key]._onTimeout = null;
+    timers[key] = null;
+  }
   const result = setTimeout();
-  const timer = guest && hidden<RealTimer | null>(owner, 'timeout');
-  if (guest && timer && !Object.hasOwn(timer, 'refresh')) takeOver(guest, timer)();
+  if (guest && timers[key]) takeOver(guest, timers[key])();
   return result;
 }
 
@@ -102,7 +110,7 @@ export function followHttpLimits(guest: Guest, server: net.Server): void {
   nextTick(() => {
     const list = hidden<Connections>(server, 'http.server.connections');
     const timer = hidden<RealTimer>(server, 'http.server.connectionsCheckingInterval');
-    if (list && timer?._onTimeout && !Object.hasOwn(timer, 'refresh')) check(guest, server, list, timer);
+    if (list && timer?._onTimeout && !isTakenOver(timer)) check(guest, server, list, timer);
   });
 }
 
