@@ -1,5 +1,5 @@
 import type { Clock, UpkeepWorker } from '../platform/clock.ts';
-import type { Guest } from './functions/index.ts';
+import { type Guest, OwnGlobals } from './functions/index.ts';
 import type { Machine } from './machine.ts';
 import { EPOCH_MS, type VirtualClock } from './virtual-clock.ts';
 
@@ -153,10 +153,15 @@ export class SimProcess {
       this.#backlog.push(fn);
       return;
     }
-    this.#entered(this);
+    this.#enter();
     if (this.usesStreams) this.#trueClock.needRealTurn();
     if (this.around === undefined) fn();
     else this.around(fn);
+  }
+
+  #enter(): void {
+    this.#entered(this);
+    OwnGlobals.switchTo(this.guest?.process?.globals);
   }
 
   pause(): void {
@@ -172,7 +177,7 @@ export class SimProcess {
 
   #catchUp(): void {
     if (this.#isPaused || !this.#isAlive) return;
-    this.#entered(this);
+    this.#enter();
     // Remove the callback only after it has run. New callbacks that it causes then wait behind the remaining
     // callbacks.
     try {

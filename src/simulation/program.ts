@@ -1,28 +1,39 @@
 /**
  * An ordinary program on a simulated machine: `SimCluster.program`. It knows nothing of Beamish. Its
- * functions of Node.js are simulated (`functions/`), and each run has its own instances of its modules
- * (`program-modules.ts`).
+ * functions of Node.js are simulated (`functions/`), and each start has its own modules (`loader/`) and its
+ * own OS process (`program-process.ts`).
  */
-import { Console } from 'node:console';
-import { EventEmitter } from 'node:events';
 import { resolve } from 'node:path';
-import { Writable } from 'node:stream';
-import { fileURLToPath } from 'node:url';
 import { checkMs, checkOptions, checkPlain, show, wrongOption } from '../checks.ts';
 import type { Node } from '../node.ts';
 import { hostOf } from '../node-name.ts';
-import { OWN_FOLDER } from '../platform/own-files.ts';
 import { simulated } from '../platform/simulated.ts';
-import { currentGuest, type GuestProcess, within } from './functions/index.ts';
+import { addFiles, checkFiles, type FirstFiles } from './first-files.ts';
+import { currentGuest, OwnGlobals, within } from './functions/index.ts';
+import { prepareProgram, runProgram } from './loader/index.ts';
 import { Member } from './member.ts';
 import type { SimNetwork } from './network.ts';
-import { ModuleInstances, prepareModules, toOriginalPlaces } from './program-modules.ts';
+import { type Ending, ProgramProcess } from './program-process.ts';
 import { type SimEnv, simEnv } from './sim-env.ts';
 
 /** Options of a simulated program. */
 export interface ProgramOptions {
   /** Its environment variables. It sees no others. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Its command-line arguments, which follow the path of the main module in `process.argv`. @default none */
+  readonly args?: readonly string[];
+  /**
+   * The files in its working directory before its first start: the path of a folder to copy, or contents by
+   * their relative paths, such as `{ '.env': 'PORT=80' }`. Files that the machine already has stay as they
+   * are. `.git` is left out, and `node_modules` is linked. @default none
+   */
+  readonly files?: FirstFiles;
+  /**
+   * Packages that are loaded once, and shared with other programs and the test. That makes each start faster,
+   * but their memory survives a crash. `true` shares all packages, and also all changes to `globalThis` and
+   * the built-in modules. @default only `beamish`
+   */
+  readonly shared?: readonly string[] | boolean;
   /**
    * Starts the program again after this time when it has ended by itself, as systemd or Kubernetes do.
    * @default it stays down
@@ -33,10 +44,26 @@ export interface ProgramOptions {
 /** The path of its main module, or a function that starts it. */
 export type ProgramSource = string | (() => unknown);
 
+const PACKAGE = /^(?:@[^/]+\/)?[^@./][^/]*$/;
+
+const isStrings = (list: unknown): list is string[] =>
+  Array.isArray(list) && list.every((one) => typeof one === 'string');
+
 export function checkProgram(source: ProgramSource, options: ProgramOptions): void {
   if (typeof source !== 'string' && typeof source !== 'function')
     throw wrongOption('source', 'the path of a module, or a function', show(source));
-  const { env = {}, restartAfterMs } = checkOptions('', options, ['env', 'restartAfterMs']);
+  const known = ['env', 'args', 'files', 'shared', 'restartAfterMs'];
+  const {
+    env = {},
+    args = [],
+    files = {},
+    shared = false,
+    restartAfterMs,
+  } = checkOptions('', options, known);
+  if (!isStrings(args)) throw wrongOption('args', 'a list of strings', show(args));
+  if (typeof shared !== 'boolean' && !(isStrings(shared) && shared.every((name) => PACKAGE.test(name))))
+    throw wrongOption('shared', "names of packages, such as ['fastify'], or true", show(shared));
+  checkFiles(files);
   if (restartAfterMs !== undefined) checkMs('restartAfterMs', restartAfterMs);
   for (const [variable, value] of Object.entries(checkPlain('env', env)))
     if (typeof value !== 'string') throw wrongOption(`env.${variable}`, 'a string', show(value));
@@ -46,18 +73,11 @@ export function checkProgram(source: ProgramSource, options: ProgramOptions): vo
 const START_MS = 10_000;
 /** A program that gets SIGTERM has this time to end. */
 const STOP_MS = 10_000;
-const FIRST_PID = 1_000;
-const OWN_PATH = fileURLToPath(OWN_FOLDER);
-/** Lines of a stack trace that the timeline shows. */
-const STACK_LINES = 4;
-
-/** Thrown by `process.exit()`, because no code of the program runs after it. */
-class Exit extends Error {}
 
 export class Program extends Member {
   readonly source: ProgramSource | undefined;
   readonly settings: ProgramOptions;
-  #process: GuestProcess | undefined;
+  #process: ProgramProcess | undefined;
   #ended: () => void = () => {};
 
   /** @param source - undefined for a program whose code the test gives to `as` */
@@ -76,15 +96,35 @@ export class Program extends Member {
     };
   }
 
-  /** Translates the modules, in real time. */
+  /** Does the work that takes real time, before the first start. */
   async prepare(): Promise<void> {
-    if (typeof this.source === 'string') await prepareModules(this.source);
+    const { files } = this.settings;
+    if (typeof this.source === 'string') await prepareProgram(this.source);
+    if (files !== undefined)
+      addFiles(
+        files,
+        this.network.machine(hostOf(this.name)).folder.path,
+        new Date(this.network.clock.wallMs()),
+      );
   }
 
   protected override makeEnv(): SimEnv {
-    const { env: given = {} } = this.settings;
+    const { source, network, name } = this;
+    const { env: given = {}, args = [], shared } = this.settings;
     const variables = { ...given };
-    const process = this.#makeProcess(variables);
+    const process: ProgramProcess = new ProgramProcess(
+      {
+        machine: network.machine(hostOf(name)),
+        isTest: source === undefined,
+        isAlive: () => env.isAlive,
+        later: (fn) => env.clock.setImmediate(fn),
+        line: (text) => network.timeline.record(name, 'output', text),
+        ended: (ending) => this.#endedBy(process, ending),
+      },
+      variables,
+      [globalThis.process.execPath, typeof source === 'string' ? source : '', ...args],
+      source === undefined || shared === true ? undefined : new OwnGlobals(typeof source === 'string'),
+    );
     this.#process = process;
     const env: SimEnv = simEnv(this.network, this.name, {
       variables,
@@ -111,57 +151,11 @@ export class Program extends Member {
       },
       started: (node) => this.nodeStarted(env, node as Node),
     });
+    env.guest.usesStreams();
     return env;
   }
 
-  #makeProcess(variables: Record<string, string | undefined>): GuestProcess {
-    const { source } = this;
-    const machine = this.network.machine(hostOf(this.name));
-    const plain = (text: string): string => machine.folder.hide(text, `/${machine.name}`);
-    let folder: string | undefined;
-    const made: GuestProcess = {
-      variables,
-      pid: FIRST_PID + machine.processes.length,
-      argv: [process.execPath, typeof source === 'string' ? source : ''],
-      get folder() {
-        return folder ?? machine.folder.path;
-      },
-      set folder(changed) {
-        folder = changed;
-      },
-      events: new EventEmitter(),
-      output: (text) => {
-        for (const line of plain(text).trimEnd().split('\n'))
-          this.network.timeline.record(this.name, 'output', line);
-      },
-      exit: (code) => {
-        if (made === this.#process && this.isAlive) made.events.emit('exit', code);
-        this.#endedBy(made, `exit with code ${code}`, code !== 0);
-        throw new Exit();
-      },
-      kill: (pid, signal) => {
-        if (pid !== made.pid)
-          throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH', errno: -3, syscall: 'kill' });
-        if (signal !== 0)
-          this.env!.clock.setImmediate(() => {
-            if (!made.events.emit(String(signal), signal)) this.#endedBy(made, `ended by ${signal}`, false);
-          });
-        return true;
-      },
-      failed: (error, event) => {
-        if (error instanceof Exit || made !== this.#process || !this.isAlive) return;
-        if (made.events.listenerCount(event) > 0) {
-          made.events.emit(event, error, event);
-          return;
-        }
-        made.events.emit('exit', 1);
-        this.#endedBy(made, `uncaught error: ${plain(shortStack(error))}`, true, error);
-      },
-    };
-    return made;
-  }
-
-  #endedBy(process: GuestProcess, why: string, isError: boolean, cause?: unknown): void {
+  #endedBy(process: ProgramProcess, { why, isError, cause }: Ending): void {
     if (process !== this.#process || !this.isAlive) return;
     if (this.state === 'stopping') {
       // `stop` waits for this, and does the rest.
@@ -187,17 +181,8 @@ export class Program extends Member {
   protected override async boot(env: SimEnv): Promise<void> {
     const { source } = this;
     if (source === undefined) return;
-    const output = (): Writable =>
-      new Writable({
-        write: (chunk, _, done) => {
-          this.#process?.output(String(chunk));
-          done();
-        },
-      });
     const run = (): unknown =>
-      typeof source === 'string'
-        ? new ModuleInstances(new Console(output(), output())).run(source)
-        : source();
+      typeof source === 'string' ? runProgram(source, env.guest, this.settings.shared ?? false) : source();
     await new Promise<void>((started) => {
       env.clock.setTimeout(started, START_MS);
       env.clock.setImmediate(() => {
@@ -215,7 +200,7 @@ export class Program extends Member {
       this.#ended = resolve;
       this.network.clock.setTimeout(resolve, STOP_MS);
       this.env!.clock.setImmediate(() => {
-        if (!process.events.emit('SIGTERM', 'SIGTERM')) resolve();
+        if (!process.signal('SIGTERM')) resolve();
       });
     });
   }
@@ -236,15 +221,4 @@ export class Program extends Member {
   removeFolder(): void {
     this.network.machine(hostOf(this.name)).folder.remove();
   }
-}
-
-function shortStack(error: unknown): string {
-  const text = error instanceof Error ? (error.stack ?? String(error)) : String(error);
-  const lines = toOriginalPlaces(text)
-    .split('\n')
-    .filter((line) => !/^\s+at /.test(line) || !(line.includes('node:') || line.includes(OWN_PATH)));
-  return lines
-    .slice(0, STACK_LINES)
-    .map((line) => line.trim())
-    .join(' ');
 }

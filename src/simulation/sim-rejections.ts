@@ -1,6 +1,6 @@
 import type { Rejections } from '../platform/index.ts';
 import { rejections, reportToOwner } from '../platform/node/rejections.ts';
-import { reportToGuest } from './functions/index.ts';
+import { currentGuest, forEveryone, put, reportToGuest } from './functions/index.ts';
 import type { SimProcess } from './process.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
@@ -18,27 +18,37 @@ type Emit = (this: NodeJS.Process, event: string | symbol, ...args: unknown[]) =
 
 const realImmediate = setImmediate;
 let listening = 0;
-let emit: Emit = process.emit as Emit;
-
-function emitToOwners(this: NodeJS.Process, event: string | symbol, ...args: unknown[]): boolean {
-  if (event === 'unhandledRejection' && reportToOwner(args[0])) return true;
-  if ((event === 'unhandledRejection' || event === 'uncaughtException') && reportToGuest(args[0], event))
-    return true;
-  return emit.call(this, event, ...args);
-}
+let restore: (() => void) | undefined;
 
 function begin(): void {
   listening += 1;
-  if (listening > 1 || (process.emit as Emit) === emitToOwners) return;
-  emit = process.emit as Emit;
-  process.emit = emitToOwners as typeof process.emit;
+  restore ??= forEveryone(() => {
+    const emit = process.emit as Emit;
+    let isOn = true;
+    const emitToOwners: Emit = function (event, ...args) {
+      if (!isOn) return emit.call(this, event, ...args);
+      if (event === 'unhandledRejection' && reportToOwner(args[0])) return true;
+      if (event === 'unhandledRejection' || event === 'uncaughtException')
+        return reportToGuest(args[0], event, args[1]) || emit.call(this, event, ...args);
+      const program = currentGuest()?.process;
+      if (program === undefined || event === 'warning') return emit.call(this, event, ...args);
+      // The program gets this event together with the error.
+      return event !== 'uncaughtExceptionMonitor' && program.events.emit(event, ...args);
+    };
+    const undo = put(process, 'emit', emitToOwners);
+    // If other code has wrapped `emit` since, ours stays in the chain, and passes all events on.
+    return () => {
+      isOn = false;
+      undo();
+    };
+  });
 }
 
 function end(): void {
   listening -= 1;
-  // If other code has replaced `emit` since, we cannot restore it. Then `emitToOwners` stays in place and
-  // passes events on.
-  if (listening === 0 && (process.emit as Emit) === emitToOwners) process.emit = emit as typeof process.emit;
+  if (listening > 0) return;
+  restore!();
+  restore = undefined;
 }
 
 /** Streams of Node.js may report errors to the code of a process, also shortly after its end. */

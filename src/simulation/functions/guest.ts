@@ -12,6 +12,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock } from '../../platform/clock.ts';
 import type { Env, Random } from '../../platform/index.ts';
 import type { Folder } from './disk/index.ts';
+import { OwnGlobals } from './own-globals.ts';
 import type { RealWork } from './time/real-work.ts';
 
 export interface GuestRandom extends Random {
@@ -65,14 +66,19 @@ export interface Guest {
 export interface GuestProcess {
   readonly variables: Record<string, string | undefined>;
   readonly pid: number;
-  readonly argv: readonly string[];
+  /** Its own values of properties of `process`, such as `argv` and `stdout`, and its `console`. */
+  readonly properties: Record<string, unknown>;
+  /** Undefined if it shares them with the test. */
+  readonly globals: OwnGlobals | undefined;
   /** Its relative paths begin here. */
   folder: string;
   readonly events: NodeJS.EventEmitter;
   /** An error that the program has not handled. */
-  failed(error: unknown, event: string): void;
+  failed(error: unknown, event: string, promise?: unknown): void;
   output(text: string): void;
-  exit(code: number): never;
+  exit(code: number | undefined): never;
+  /** Ends it without its listeners. */
+  die(signal: string): never;
   /** Sends a signal to a program of this machine. */
   kill(pid: number, signal: string | number): true;
 }
@@ -142,12 +148,12 @@ function withTurns(clock: SharedClock): Clock {
 }
 
 /** Returns false if the error belongs to the test. */
-export function reportToGuest(error: unknown, event: string): boolean {
+export function reportToGuest(error: unknown, event: string, promise?: unknown): boolean {
   const guest = context.getStore();
   if (guest === undefined || guest === 'none') return false;
   // Connections that end with a program may still report this to its code.
   if (!guest.isAlive()) return true;
-  guest.process?.failed(error, event);
+  guest.process?.failed(error, event, promise);
   return guest.process !== undefined;
 }
 
@@ -167,8 +173,10 @@ export function leave(simulation: Simulation): void {
 /**
  * Must be called before the code of a test runs, which uses the real functions. Returns a function to call
  * when it has finished.
+ * @param hasWaitEnded - false for a turn of the real event loop, in which the last program may go on
  */
-export function releaseTest(): () => void {
+export function releaseTest(hasWaitEnded?: boolean): () => void {
+  if (hasWaitEnded) OwnGlobals.switchTo(undefined);
   released += 1;
   return () => {
     released -= 1;

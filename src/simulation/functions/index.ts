@@ -25,6 +25,8 @@ export {
   within,
 } from './guest.ts';
 export * from './net/index.ts';
+export { forEveryone, OwnGlobals } from './own-globals.ts';
+export { put } from './replace.ts';
 export { onStandstill, STANDSTILL, tellOfStandstill } from './standstill.ts';
 export * from './time/index.ts';
 

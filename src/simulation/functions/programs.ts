@@ -2,10 +2,12 @@
  * What an operating system gives to a program: variables, a folder, output, signals, an exit code. Nodes
  * without a program get the real ones.
  */
+import { opendirSync } from 'node:fs';
 import os from 'node:os';
 import { resolve } from 'node:path';
-import { currentGuest, type GuestProcess } from './guest.ts';
-import { put, type Replacement, type Simulated } from './replace.ts';
+import { inspect } from 'node:util';
+import { currentGuest, type GuestProcess, outside } from './guest.ts';
+import type { Replacement, Simulated } from './replace.ts';
 
 const ownProcess = (): GuestProcess | undefined => currentGuest()?.process;
 
@@ -16,11 +18,8 @@ const forProgram =
 
 const EVENTS = [
   ...['on', 'once', 'off', 'addListener', 'removeListener', 'removeAllListeners', 'prependListener'],
-  ...['listeners', 'listenerCount'],
+  ...['prependOnceListener', 'listeners', 'rawListeners', 'listenerCount', 'eventNames', 'setMaxListeners'],
 ] as const;
-
-/** The exit code of a program that SIGABRT has ended. */
-const ABORTED = 134;
 
 const ONCE = ['DeprecationWarning', 'ExperimentalWarning'];
 
@@ -37,16 +36,25 @@ export const PROGRAMS: readonly Replacement[] = [
     object: process,
     name: 'chdir',
     simulated: forProgram((program, [folder]) => {
-      program.folder = resolve(program.folder, String(folder));
+      const path = resolve(program.folder, folder as string);
+      // This throws as `chdir` does, unless the path is a folder.
+      outside(() => opendirSync(path).closeSync());
+      program.folder = path;
     }),
   },
-  { object: process, name: 'exit', simulated: forProgram(({ exit }, [code]) => exit(Number(code ?? 0))) },
-  { object: process, name: 'abort', simulated: forProgram(({ exit }) => exit(ABORTED)) },
+  {
+    object: process,
+    name: 'exit',
+    simulated: forProgram((program, [code]) =>
+      program.exit(code === undefined || code === null ? undefined : Number(code)),
+    ),
+  },
+  { object: process, name: 'abort', simulated: forProgram((program) => program.die('SIGABRT')) },
   {
     object: process,
     name: 'kill',
-    simulated: forProgram(({ kill }, [pid, signal]) =>
-      kill(Number(pid), (signal as string | number | undefined) ?? 'SIGTERM'),
+    simulated: forProgram((program, [pid, signal]) =>
+      program.kill(Number(pid), (signal as string | number | undefined) ?? 'SIGTERM'),
     ),
   },
   {
@@ -77,30 +85,63 @@ export const PROGRAMS: readonly Replacement[] = [
   { object: os, name: 'tmpdir', simulated: forProgram(({ folder }) => folder) },
 ];
 
-/** `process.env`, `process.pid` and `process.argv`. */
+/** The properties of which each program has its own value. */
 export function replaceProperties(): (() => void)[] {
-  const { env, pid, argv } = process;
-  const variables = (): Record<string, string | undefined> => ownProcess()?.variables ?? env;
-  const proxy = new Proxy(env, {
-    get: (_, name) => Reflect.get(variables(), name),
-    has: (_, name) => Reflect.has(variables(), name),
-    ownKeys: () => Reflect.ownKeys(variables()),
-    getOwnPropertyDescriptor(_, name) {
-      const property = Reflect.getOwnPropertyDescriptor(variables(), name);
-      return property && { ...property, configurable: true };
-    },
-    set: (_, name, value) => Reflect.set(variables(), name, String(value)),
-    deleteProperty: (_, name) => Reflect.deleteProperty(variables(), name),
-  });
   return [
-    put(process, 'env', proxy),
-    ...Object.entries({
-      pid: () => ownProcess()?.pid ?? pid,
-      argv: () => ownProcess()?.argv ?? argv,
-    }).map(([name, get]) => {
-      const own = Object.getOwnPropertyDescriptor(process, name)!;
-      Object.defineProperty(process, name, { get, configurable: true, enumerable: true });
-      return () => void Object.defineProperty(process, name, own);
-    }),
+    ...['env', 'argv', 'execArgv', 'pid', 'ppid', 'stdin', 'stdout', 'stderr', 'send'].map((name) =>
+      byProgram(process, name),
+    ),
+    byProgram(globalThis, 'console'),
   ];
+}
+
+function byProgram(object: object, name: string): () => void {
+  const before = Object.getOwnPropertyDescriptor(object, name);
+  if (before?.configurable === false) return () => {};
+  let assigned: { readonly value: unknown } | undefined;
+  const own = (): Record<string, unknown> | undefined => {
+    const properties = ownProcess()?.properties;
+    return properties !== undefined && name in properties ? properties : undefined;
+  };
+  const current = (): unknown =>
+    (own() ?? { [name]: assigned ? assigned.value : (before?.get?.call(object) ?? before?.value) })[name];
+  // `import { env } from 'node:process'` reads the property only once, for all programs.
+  const view = (name === 'env' || name === 'argv') && viewOf(current as () => object, name === 'env');
+  const get = view ? () => view : current;
+  const set = (value: unknown): void => {
+    if (value === view) return;
+    const properties = own();
+    if (properties === undefined) assigned = { value };
+    else properties[name] = value;
+  };
+  Object.defineProperty(object, name, {
+    get,
+    set,
+    configurable: true,
+    enumerable: before?.enumerable ?? false,
+  });
+  return () => {
+    if (Object.getOwnPropertyDescriptor(object, name)?.get !== get) return;
+    if (before === undefined) Reflect.deleteProperty(object, name);
+    else Object.defineProperty(object, name, before);
+    if (assigned !== undefined) Reflect.set(object, name, assigned.value);
+  };
+}
+
+/** Returns an object that passes each use on to the object of the caller. */
+function viewOf(current: () => object, isEnv: boolean): object {
+  const target = Object.defineProperty(isEnv ? {} : [], inspect.custom, {
+    value: current,
+    configurable: true,
+  });
+  const stored = (value: unknown): unknown => (isEnv ? String(value) : value);
+  return new Proxy(target, {
+    get: (_, name) => Reflect.get(current(), name),
+    has: (_, name) => Reflect.has(current(), name),
+    ownKeys: () => Reflect.ownKeys(current()),
+    getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(current(), name),
+    set: (_, name, value) => Reflect.set(current(), name, stored(value)),
+    defineProperty: (_, name, { value }) => Reflect.set(current(), name, stored(value)),
+    deleteProperty: (_, name) => Reflect.deleteProperty(current(), name),
+  });
 }

@@ -6,6 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { promisify } from 'node:util';
 import { isCalledByXState, whereCalled } from './callers.ts';
 import { currentGuest, currentSimulation, type Guest } from './guest.ts';
+import { forEveryone, isOwnedNow, OwnGlobals } from './own-globals.ts';
 
 export type AnyFunction = (this: unknown, ...args: never[]) => unknown;
 
@@ -33,8 +34,14 @@ export interface Replacement {
   readonly promisified?: () => unknown;
 }
 
-/** Puts a value into an object, and returns a function that restores the former one. */
+/** Puts a value into an object, for the test and all programs. Returns a function that restores the former one. */
 export function put(object: object, name: PropertyKey, value: unknown): () => void {
+  const share = <T>(fn: () => T): T => (isOwnedNow(object) ? forEveryone(fn) : fn());
+  const restore = share(() => putNow(object, name, value));
+  return () => share(restore);
+}
+
+function putNow(object: object, name: PropertyKey, value: unknown): () => void {
   const own = Object.getOwnPropertyDescriptor(object, name);
   Object.defineProperty(object, name, {
     value,
@@ -97,6 +104,7 @@ export function replaceAll(install: () => (() => void)[]): () => void {
     if (isOver) return;
     isOver = true;
     users -= 1;
+    OwnGlobals.switchTo(undefined);
     // Most tests move time again at once, and replacing the functions again would take a millisecond. So we
     // restore them only after one turn of the event loop.
     if (users === 0) realImmediate(() => void (users === 0 && restoreAll()));
