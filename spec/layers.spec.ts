@@ -82,6 +82,8 @@ const OUTSIDE = [
   'platform/node',
   'postgres',
   'simulation/functions',
+  'simulation/loader',
+  'testing/pglite',
   'tools/cli',
   'tools/doctor',
   'serve',

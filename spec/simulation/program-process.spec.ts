@@ -10,7 +10,8 @@ const outputOf = (cluster) =>
   cluster.timeline.events.filter(({ event }) => event === 'output').map(({ detail }) => detail);
 const crashesOf = (cluster) =>
   cluster.timeline.events.filter(({ event }) => event === 'crash').map(({ detail }) => detail);
-const restored = () => new Promise((resolve) => setImmediate(() => setImmediate(() => setImmediate(resolve))));
+const restored = () =>
+  new Promise((resolve) => setImmediate(() => setImmediate(() => setImmediate(resolve))));
 
 function project(files) {
   const folder = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'program-')));
@@ -95,7 +96,10 @@ it('what a program does to Date, process and fs stays with it', async () => {
       process.stdout.write = () => {};
     }, 10);
   });
-  await cluster.program('other', soon(() => console.log(new Date(Date.now()).getUTCFullYear(), typeof fetch)));
+  await cluster.program(
+    'other',
+    soon(() => console.log(new Date(Date.now()).getUTCFullYear(), typeof fetch)),
+  );
   await cluster.advance(100);
   cluster.dispose();
   expect(outputOf(cluster)).toEqual(['> 7 patched /own b x 4 undefined', '2024 function']);
@@ -105,7 +109,7 @@ it('what a program does to Date, process and fs stays with it', async () => {
 
 it('`shared: true` lets a program share its globals with the test', async () => {
   onTestFinished(() => void delete globalThis.result);
-  await run(() => void (globalThis.result = 1), { shared: true });
+  await run(() => Object.assign(globalThis, { result: 1 }), { shared: true });
   expect(globalThis.result).toBe(1);
 });
 
@@ -211,15 +215,21 @@ it('the exit code of a program is its own', async () => {
 
 it('signals and events of a program go to its own listeners, and SIGKILL to none', async () => {
   const source = soon(() => {
-    for (const event of ['SIGHUP', 'SIGKILL', 'ready', 'exit']) process.on(event, (...args) => console.log(event, ...args));
+    for (const event of ['SIGHUP', 'SIGKILL', 'ready', 'exit'])
+      process.on(event, (...args) => console.log(event, ...args));
     process.emit('ready', 1);
     process.kill(process.pid, 1);
     process.kill(process.pid, 'SIGWINCH');
     setTimeout(() => process.kill(process.pid, 'SIGKILL'), 10);
   });
-  expect(await run(source)).toEqual({ output: ['ready 1', 'SIGHUP SIGHUP 1'], crashes: ['ended by SIGKILL'] });
+  expect(await run(source)).toEqual({
+    output: ['ready 1', 'SIGHUP SIGHUP 1'],
+    crashes: ['ended by SIGKILL'],
+  });
 });
 
 it('process.chdir() refuses a folder that is missing', async () => {
-  expect((await run(soon(() => process.chdir('nowhere')))).crashes).toEqual([expect.stringContaining('ENOENT')]);
+  expect((await run(soon(() => process.chdir('nowhere')))).crashes).toEqual([
+    expect.stringContaining('ENOENT'),
+  ]);
 });

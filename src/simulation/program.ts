@@ -78,6 +78,7 @@ export class Program extends Member {
   readonly source: ProgramSource | undefined;
   readonly settings: ProgramOptions;
   #process: ProgramProcess | undefined;
+  #ending: Ending | undefined;
   #ended: () => void = () => {};
 
   /** @param source - undefined for a program whose code the test gives to `as` */
@@ -106,6 +107,14 @@ export class Program extends Member {
         this.network.machine(hostOf(this.name)).folder.path,
         new Date(this.network.clock.wallMs()),
       );
+  }
+
+  override async launch(): Promise<void> {
+    this.#ending = undefined;
+    await super.launch().catch((error: Error) => {
+      const ending = this.#ending;
+      throw ending === undefined ? error : new Error(`${error.message}: ${ending.why}`, { cause: ending.cause });
+    });
   }
 
   protected override makeEnv(): SimEnv {
@@ -155,8 +164,10 @@ export class Program extends Member {
     return env;
   }
 
-  #endedBy(process: ProgramProcess, { why, isError, cause }: Ending): void {
+  #endedBy(process: ProgramProcess, ending: Ending): void {
     if (process !== this.#process || !this.isAlive) return;
+    const { why, isError, cause } = ending;
+    this.#ending = ending;
     if (this.state === 'stopping') {
       // `stop` waits for this, and does the rest.
       this.env!.kill(false);

@@ -34,7 +34,10 @@ export interface Replacement {
   readonly promisified?: () => unknown;
 }
 
-/** Puts a value into an object, for the test and all programs. Returns a function that restores the former one. */
+/**
+ * Puts a value into an object, for the test and all programs. Returns a function that restores the former
+ * one.
+ */
 export function put(object: object, name: PropertyKey, value: unknown): () => void {
   const share = <T>(fn: () => T): T => (isOwnedNow(object) ? forEveryone(fn) : fn());
   const restore = share(() => putNow(object, name, value));
