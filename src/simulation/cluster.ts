@@ -6,6 +6,7 @@ import { checkBoolean, checkMs, checkOneOf, checkOptions, checkText, show, wrong
 import { OptionsError } from '../errors.ts';
 import type { Node } from '../node.ts';
 import type { ServiceRecord } from '../platform/index.ts';
+import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
 import { EscapeError } from './escapes.ts';
 import {
@@ -19,9 +20,9 @@ import {
 } from './functions/index.ts';
 import { IdleTime } from './idle-time.ts';
 import type { LinkSettings } from './links.ts';
-import { fullName } from './machine.ts';
+import { disksOf, fullName, SYNC_MS } from './machine.ts';
 import { Member, type SimNodeOptions } from './member.ts';
-import { NETWORK_OPTIONS, SimNetwork, type SimNetworkOptions } from './network.ts';
+import { SimNetwork } from './network.ts';
 import { findReason, nameOf, type Predicate } from './predicates.ts';
 import type { ClockSkew } from './process.ts';
 import { checkProgram, Program, type ProgramOptions, type ProgramSource } from './program.ts';
@@ -32,46 +33,7 @@ import { SimEpmd } from './sim-epmd.ts';
 import type { Timeline } from './timeline.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/**
- * Options of a simulated cluster: the seed, the settings of all network links, and how strict the simulation
- * is.
- */
-export interface SimClusterOptions extends SimNetworkOptions {
-  /**
-   * Encodes and decodes messages between processes of one node, as if they went over the network. A test then
-   * fails if it sends a value that cannot be encoded, such as a function. @default true
-   */
-  readonly encodeLocal?: boolean;
-  /**
-   * What happens when simulated code uses clocks, timers, randomness, files or the network of Node.js.
-   * `'virtual'`: these belong to the simulated node whose code runs, and the running `advance`, `run` or
-   * `until` rejects with an `EscapeError` if the code uses something that cannot be simulated. `'error'`: it
-   * rejects at each use. `'record'`: the timeline gets an event, and the code uses the real functions.
-   * `'ignore'`: it uses them. With these two, the same seed can give another run. @default 'virtual'
-   */
-  readonly escapes?: 'virtual' | 'error' | 'record' | 'ignore';
-  /**
-   * The command that error messages show, to run the simulation again. @default a command that runs the file
-   * of the test again
-   */
-  readonly replay?: string;
-  /**
-   * Whether `report` can show the nodes at each moment of the run. Recording changes no event, and makes the
-   * run a few percent slower. It reads the state of your actors as the dashboard does, so it calls their
-   * `onGetState`. With more than 100 nodes, the report has only the events. @default true
-   */
-  readonly record?: boolean;
-  /**
-   * Skips time in which the nodes would only exchange heartbeats, so that days of waiting take a moment.
-   * Timers, alarms and clocks stay exact. Nothing is skipped while a fault lasts, on a network with `loss` or
-   * `garble`, for 90 s after a node or a link has changed, or between events that are less than 10 s apart: a
-   * `setInterval` of a second prevents it. Set it to false to run every heartbeat.
-   * @default true
-   */
-  readonly skipIdle?: boolean;
-}
-
-const KNOWN = ['encodeLocal', 'escapes', 'record', 'replay', 'skipIdle', ...NETWORK_OPTIONS];
+export type { SimClusterOptions };
 
 type Names = string | readonly string[];
 
@@ -112,6 +74,7 @@ export class SimCluster {
   /** Whether error messages say how to write a report. `checkConvergence` says it itself. @internal */
   tellsOfReport = true;
   readonly #encodeLocal: boolean;
+  readonly #loseUnsynced: boolean;
   /** In the order of their first start. Stopped nodes stay in this list. */
   readonly #members = new Map<string, Member>();
   readonly #mappers = new Map<string, SimEpmd>();
@@ -128,17 +91,20 @@ export class SimCluster {
     const {
       encodeLocal = true,
       escapes = 'virtual',
+      loseUnsynced = false,
       record = true,
       replay,
       skipIdle = true,
       ...network
-    } = checkOptions('', options, KNOWN);
+    } = checkOptions('', options, CLUSTER_OPTIONS);
     checkOneOf('escapes', escapes, ['virtual', 'error', 'record', 'ignore']);
     const seed = replayedSeed() ?? network.seed;
     this.network = new SimNetwork(seed === undefined ? network : { ...network, seed });
     this.replay = replay ?? replayCommand(this.seed, callersFile());
     showIfItFails(this.replay);
     this.#encodeLocal = checkBoolean('encodeLocal', encodeLocal);
+    this.#loseUnsynced = checkBoolean('loseUnsynced', loseUnsynced);
+    if (loseUnsynced) disksOf(this.network).syncMs = SYNC_MS;
     this.#recorder = new Recorder(this.#members, this.network, checkBoolean('record', record));
     this.#idle = new IdleTime(this.#members, this.network);
     if (checkBoolean('skipIdle', skipIdle)) this.clock.beforeUpkeep = () => this.#idle.trySkip();
@@ -261,8 +227,8 @@ export class SimCluster {
    * ```
    *
    * @param given - its name. `shop` is short for `shop@shop.sim`, here and in all other methods
-   * @param source - the path of its main module, or a function that starts it. The program's own modules
-   *   get new instances at each start, but packages do not; what a function uses from outside of itself stays
+   * @param source - the path of its main module, or a function that starts it. All modules, packages too,
+   *   are new at each start; what a function uses from outside of itself stays
    * @throws OptionsError if a program of this name is running, or a module cannot be found; the error that
    *   ended the program while it started
    */
@@ -318,10 +284,15 @@ export class SimCluster {
   /**
    * Ends a node at once, as when its machine loses power. The other nodes keep their connections to it until
    * they notice that it sends nothing any more (`netTickTime`). With `silently: false` only the program ends,
-   * and its machine closes the connections.
+   * and its machine closes the connections. With `loseUnsynced`, files can lose what was not synced.
    */
-  crash(name: string, { silently = true }: { readonly silently?: boolean } = {}): void {
-    this.#alive(name).crash(silently);
+  crash(name: string, options: CrashOptions = {}): void {
+    const { silently = true, loseUnsynced = silently && this.#loseUnsynced } = options;
+    if (checkBoolean('loseUnsynced', loseUnsynced) && !silently)
+      throw new OptionsError('loseUnsynced', 'only a loss of power loses writes. Remove `silently: false`');
+    const member = this.#alive(name);
+    member.crash(silently);
+    if (loseUnsynced) member.loseUnsynced();
   }
 
   /**
@@ -330,7 +301,7 @@ export class SimCluster {
    */
   async restart(name: string): Promise<Node> {
     const member = this.#known(name);
-    if (member.isAlive) member.crash(true);
+    if (member.isAlive) this.crash(name);
     return this.#launch(member);
   }
 

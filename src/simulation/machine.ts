@@ -1,5 +1,5 @@
 import type { NetworkInterface } from '../platform/index.ts';
-import { Folder } from './functions/index.ts';
+import { type DiskSettings, Folder } from './functions/index.ts';
 import type { SimProcess } from './process.ts';
 import type { SimUdpSocket } from './sim-datagrams.ts';
 import type { SimListener } from './sim-streams.ts';
@@ -68,6 +68,17 @@ export class Machine {
     }
     throw Object.assign(new Error(`no free port on ${this.name}`), { code: 'EADDRINUSE' });
   }
+}
+
+/** The longest time of a sync on a healthy disk. */
+export const SYNC_MS = 5;
+
+const disks = new WeakMap<object, DiskSettings>();
+
+/** Returns the settings that all disks of a simulation share. */
+export function disksOf(network: object): DiskSettings {
+  if (!disks.has(network)) disks.set(network, { syncMs: 0 });
+  return disks.get(network)!;
 }
 
 /** A name without a host gets a machine of its own. */

@@ -1,14 +1,18 @@
 import { gossip } from '../discovery/index.ts';
 import { messageOf } from '../errors.ts';
 import { type Node, runtimeOf, startNode } from '../node.ts';
+import { hostOf } from '../node-name.ts';
 import type { NodeOptions } from '../options.ts';
 import type { NodeCondition } from '../tools/admin/dashboard/recorded-run.ts';
+import { disksOf } from './machine.ts';
 import type { SimNetwork } from './network.ts';
 import type { ClockSkew } from './process.ts';
 import { type SimEnv, simEnv } from './sim-env.ts';
 
 /** Options of a simulated node: those of `startNode`, without `name` and `env`, which the simulation sets. */
 export type SimNodeOptions = Omit<NodeOptions, 'name' | 'env'>;
+
+const MAX_LOSS_LINES = 20;
 
 type MemberState = Exclude<NodeCondition, 'paused'>;
 
@@ -51,6 +55,7 @@ export class Member {
     const { timeline } = this.network;
     const env = this.makeEnv();
     env.skew(this.#skew);
+    env.guest.disk.settings = disksOf(this.network);
     this.env = env;
     this.node = undefined;
     this.#setState('starting');
@@ -132,9 +137,26 @@ export class Member {
   crash(silently: boolean, why = silently ? 'silently' : ''): void {
     this.network.timeline.record(this.name, 'crash', why);
     this.node = undefined;
+    // Time may stand still now. Code that the crash still runs must not reach the real functions.
+    this.network.clock.watch?.moving()();
     this.env?.kill(silently);
     this.#setState('crashed');
     this.#died(new Error(`${this.name} crashed before it was up`));
+  }
+
+  /** After a crash: the disk of the machine loses some of the writes that were not synced. */
+  loseUnsynced(): void {
+    const { name, network } = this;
+    const { folder, processes } = network.machine(hostOf(name));
+    if (!folder.isDirty) return;
+    // A machine on which something runs has power.
+    const other = processes.find(({ isAlive, isNode }) => isAlive && isNode);
+    const random = network.random.fork(`disk ${name} ${processes.length}`);
+    const lines = other
+      ? [`nothing lost, because ${other.name} still runs on the machine`]
+      : folder.losePower(network.clock.nowMs(), this.env!.clock.wallMs(), random);
+    if (lines.length > MAX_LOSS_LINES) lines.push(`and ${lines.splice(MAX_LOSS_LINES).length} more losses`);
+    for (const line of lines) network.timeline.record(name, 'disk', line);
   }
 
   pause(): void {

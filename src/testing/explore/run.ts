@@ -3,6 +3,7 @@ import { messageOf } from '../../errors.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
 import { onStandstill } from '../../simulation/functions/index.ts';
 import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
+import { disksOf } from '../../simulation/machine.ts';
 import { replayCommand } from '../../simulation/replay.ts';
 import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
 import { ignoreFailure, inject } from '../check.ts';
@@ -14,6 +15,10 @@ import { CLIENT, type World } from './worlds.ts';
 const RESTART_MS = 1_000;
 /** The pause of a rolling deploy between two nodes. Old and new code share the keys meanwhile. */
 const ROLLING_MS = 5_000;
+/**
+ * In half of the runs, a sync takes up to this time while faults happen. So crashes also hit during a sync.
+ */
+const SLOW_SYNC_MS = 1_000;
 const EXCERPT_LINES = 20;
 const MINOR_EVENTS = ['connect', 'listen', 'closed', 'nodeup', 'nodedown', 'start'];
 
@@ -96,6 +101,7 @@ class Run {
       record: script.report !== undefined,
       replay: replayOf(script, plan),
       ...script.cluster,
+      loseUnsynced: script.cluster.loseUnsynced ?? true,
       seed: plan.seed,
     });
     this.#cluster = cluster;
@@ -142,6 +148,10 @@ class Run {
     const all = [...world.names, CLIENT];
     if (Object.keys(plan.link).length > 0) cluster.link(all, all, plan.link);
     watch.members = world.names;
+    const disks = disksOf(cluster.network);
+    const { syncMs } = disks;
+    const losesPower = syncMs > 0 && plan.steps.some(({ fault }) => /^(?:crash|restart)/.test(fault));
+    if (losesPower && cluster.network.random.fork('slow disks').chance(0.5)) disks.syncMs = SLOW_SYNC_MS;
     let client: { readonly result: unknown } | undefined;
     world.client(cluster, withinMs).then(
       (result) => {
@@ -153,6 +163,7 @@ class Run {
       inject(cluster, plan, step, (name) => ignoreFailure(cluster.restart(name)));
       await this.#wait(step.thenMs);
     }
+    disks.syncMs = syncMs;
     endFaults(cluster, plan, all, this.#script.cluster);
     await this.#wait(withinMs, () => client !== undefined);
     const isSettled = (): boolean => watch.isSettled && this.#point !== 'disturbing';

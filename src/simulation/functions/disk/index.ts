@@ -1,87 +1,117 @@
-/** The files of a simulated machine. */
-import fs from 'node:fs';
-import fsPromises, { type FileHandle } from 'node:fs/promises';
-import { isAbsolute, join } from 'node:path';
-import { currentGuest, type Guest } from '../guest.ts';
-import { type Replacement, replace } from '../replace.ts';
-import { each, waitFor } from '../time/threads.ts';
-
-export { Folder } from './folder.ts';
-
 /**
- * These functions of `fs` were watched in the first release. The others are watched only if they are
- * simulated.
+ * The files of a simulated machine. They are real files in a temporary folder (`folder.ts`), where the
+ * relative paths of its programs begin (`paths.ts`).
+ *
+ * A call of `node:fs` arrives in `binding.ts`, which hands it to the `kernel.ts` of its process. That does it
+ * on the real disk, and notes in `page-cache.ts` how to undo it. A sync drops these notes. A loss of power
+ * undoes some of the rest (`torn-writes.ts`). Files outside of the folder are the test's own: nothing there
+ * is ever undone.
+ *
+ * `trees.ts`, `watch.ts` and this file replace the functions that do not pass through the binding.
  */
-const WATCHED_FILES = ['readFile', 'writeFile', 'appendFile', 'readdir', 'stat', 'open'];
-/** Their second argument is a path, too. */
-const TWO_PATHS = /^(?:rename|copyFile|link|symlink|cp)/;
+import fs from 'node:fs';
+import fsPromises from 'node:fs/promises';
+import { isAbsolute } from 'node:path';
+import util from 'node:util';
+import { currentGuest } from '../guest.ts';
+import { put, type Replacement, replace } from '../replace.ts';
+import { hasBinding, replaceBinding } from './binding.ts';
+import { kernelOf } from './kernel.ts';
+import { absolute } from './paths.ts';
+import { attempt, real, withoutWarning } from './real.ts';
+import { TREES } from './trees.ts';
+import { WATCHERS } from './watch.ts';
 
-/** Relative paths of a simulated program begin in its own folder. */
-function inFolder(guest: Guest, name: string, args: readonly unknown[]): readonly unknown[] {
-  const { process } = guest;
-  if (process === undefined) return args;
-  const count = TWO_PATHS.test(name) ? 2 : 1;
-  return args.map((arg, at) =>
-    at < count && typeof arg === 'string' && !isAbsolute(arg) ? join(process.folder, arg) : arg,
-  );
-}
+export { type DiskSettings, Folder } from './folder.ts';
 
-function ofFiles(object: object, label: string): Replacement[] {
-  return Object.keys(object)
-    .filter((name) =>
-      object === fsPromises ? name !== 'constants' && name !== 'watch' : `${name}Sync` in fs,
-    )
-    .map((name) => ({
-      object,
+/** If functions are not simulated, a call of one of these is an escape. */
+const ESCAPES = [fs, fsPromises].flatMap((object) =>
+  ['readFile', 'writeFile', 'appendFile', 'readdir', 'stat', 'open'].map(
+    (name): Replacement => ({ object, name, label: `fs.${name}`, simulated: (call) => call.real() }),
+  ),
+);
+
+const OTHERS: readonly Replacement[] = [
+  ...['openAsBlob', 'openAsBlobSync'].map(
+    (name): Replacement => ({
+      object: fs,
       name,
-      label: WATCHED_FILES.includes(name) ? `fs.${name}` : undefined,
-      simulated: (call) => {
-        const args = inFolder(call.guest, name, call.args);
-        const result = waitFor(
-          { ...call, args, real: (given = args) => call.real(given) },
-          `${label}.${name}`,
-        );
-        return name === 'open' && object === fsPromises
-          ? (result as Promise<FileHandle>).then(watchHandle)
-          : result;
+      simulated: ({ guest, args: [path, options], real: open }) => {
+        // The real one would read later, in another thread. It checks the arguments.
+        const opened = open([absolute(guest, path), options]);
+        const blob = new Blob([real.readFileSync(path as string)], options as { type?: string });
+        return opened instanceof Promise ? Promise.resolve(blob) : blob;
       },
-    }));
-}
-
-const atOnce: readonly Replacement[] = Object.keys(fs)
-  .filter((name) => name.endsWith('Sync') || name === 'createReadStream' || name === 'createWriteStream')
-  .map((name) => ({
-    object: fs,
-    name,
-    simulated: ({ guest, args, real }) => real(inFolder(guest, name, args)),
-  }));
-
-const METHODS_OF_FILES = [
-  ...['appendFile', 'chmod', 'chown', 'datasync', 'read', 'readFile', 'readv', 'stat', 'sync', 'truncate'],
-  ...['utimes', 'write', 'writeFile', 'writev', 'close'],
+    }),
+  ),
+  {
+    object: process,
+    name: 'loadEnvFile',
+    simulated: ({ guest, args: [path], real: load }) => {
+      if (guest.process === undefined) return load();
+      for (const [name, value] of Object.entries(
+        util.parseEnv(real.readFileSync((path ?? '.env') as string, 'utf8')),
+      ))
+        guest.process.variables[name] ??= value;
+      return undefined;
+    },
+  },
 ];
 
-/**
- * The methods of open files work in other threads, too. Only an open file leads to them, and some are its
- * own.
- */
-function watchHandle(handle: FileHandle): FileHandle {
-  for (const one of each(handle, 'FileHandle', METHODS_OF_FILES)) replace(one);
-  return handle;
+type Sqlite = { DatabaseSync: new (...args: unknown[]) => { close(): void } };
+let sqlite: Sqlite | null | undefined;
+
+/** Databases of `node:sqlite` open their files without `fs`. They close when their program ends. */
+function replaceSqlite(): (() => void)[] {
+  if (sqlite === undefined)
+    sqlite = withoutWarning(() => process.getBuiltinModule('node:sqlite') as Sqlite) ?? null;
+  if (sqlite === null) return [];
+  const inFolder = new Proxy(sqlite.DatabaseSync, {
+    construct(target, [given, ...rest], newTarget) {
+      const guest = currentGuest();
+      if (guest?.process === undefined) return Reflect.construct(target, [given, ...rest], newTarget);
+      const [, scheme = '', name = ''] = /^(file:)?(.*)$/s.exec(typeof given === 'string' ? given : '')!;
+      let path = typeof given === 'string' ? given : absolute(guest, given);
+      if (name !== '' && !name.startsWith(':memory:')) path = scheme + absolute(guest, name);
+      const database = Reflect.construct(
+        target,
+        [kernelOf(guest).hasEnded ? ':memory:' : path, ...rest],
+        newTarget,
+      );
+      guest.onEnd(() => attempt(() => target.prototype.close.call(database)));
+      return database;
+    },
+  });
+  return [put(sqlite, 'DatabaseSync', inFolder)];
 }
 
-/** Databases of `node:sqlite` open their files without `fs`. */
-export function inOwnFolder<T extends { DatabaseSync: new (...args: never[]) => object }>(sqlite: T): T {
-  const { DatabaseSync } = sqlite;
-  const construct: ProxyHandler<typeof DatabaseSync>['construct'] = (target, [path, ...rest], newTarget) => {
-    const guest = currentGuest();
-    const isFile = typeof path === 'string' && path !== '' && !/^(?::memory:|file:)/.test(path);
-    const args = isFile && guest !== undefined ? inFolder(guest, 'open', [path]) : [path];
-    return Reflect.construct(target, [...args, ...rest], newTarget);
-  };
-  return { ...sqlite, DatabaseSync: new Proxy(DatabaseSync, { construct }) };
-}
+/** Without the binding, a relative path would reach the folder of the test. */
+const refusals = (): Replacement[] =>
+  [fs, fsPromises].flatMap((object) =>
+    Object.keys(object)
+      .filter((name) => /^[a-z]/.test(name))
+      .map((name) => ({
+        object,
+        name,
+        simulated: ({ guest, args: [path], real: call }) =>
+          guest.process !== undefined &&
+          typeof path === 'string' &&
+          (!isAbsolute(path) || guest.disk.has(path))
+            ? guest.refuse(
+                `fs.${name}`,
+                'files are simulated only on Node.js, without its option --permission',
+              )
+            : call(),
+      })),
+  );
+
+export const inOwnFolder = <T>(module: T): T => module;
 
 export function replaceDisk(): (() => void)[] {
-  return [...ofFiles(fs, 'fs'), ...ofFiles(fsPromises, 'fs/promises'), ...atOnce].map(replace);
+  if (!hasBinding) return [...ESCAPES, ...refusals()].map(replace);
+  return [
+    ...replaceBinding(),
+    ...[...ESCAPES, ...TREES, ...WATCHERS, ...OTHERS].map(replace),
+    ...replaceSqlite(),
+  ];
 }
