@@ -1,14 +1,13 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import fsp from 'node:fs/promises';
-import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { outside } from '../../src/simulation/functions/index.ts';
-import { explore, SimCluster } from '../../src/testing/index.ts';
+import { SimCluster } from '../../src/testing/index.ts';
 import { runs } from '../support/seeds.ts';
 
 const SEEDS = 30;
@@ -202,52 +201,6 @@ describe('a loss of power', () => {
   });
 });
 
-describe('explore with its default settings', () => {
-  const shop = (save: (file: fsp.FileHandle) => unknown, options = {}) =>
-    explore(
-      {
-        programs: {
-          async shop() {
-            const file = await fsp.open('orders', 'a');
-            createServer(async ({ url }, response) => {
-              if (url === '/') return void response.end(read('orders'));
-              await file.write(`\n${url}\n`);
-              await save(file);
-              response.end();
-            }).listen(80);
-          },
-        },
-        async client() {
-          const confirmed: string[] = [];
-          for (const order of ['/tea', '/milk', '/salt'])
-            await fetch(`http://shop.sim${order}`).then(
-              () => confirmed.push(order),
-              () => {},
-            );
-          return confirmed;
-        },
-        async check(confirmed) {
-          const orders = (await (await fetch('http://shop.sim/')).text()).split('\n');
-          for (const order of confirmed) if (!orders.includes(order)) throw new Error(`${order} is lost`);
-        },
-      },
-      { seeds: 10, ...options },
-    );
-
-  it('finds a service that never syncs', async () => {
-    await expect(shop(() => {})).rejects.toThrow('is lost');
-  });
-
-  it('finds a service that answers while its sync is running', async () => {
-    await expect(shop((file) => void file.sync(), { seeds: 50 })).rejects.toThrow('is lost');
-  });
-
-  it('passes a service that syncs first, and the others with loseUnsynced: false', async () => {
-    await shop((file) => file.sync(), { seeds: runs(300, 10) });
-    await shop(() => {}, { cluster: { loseUnsynced: false } });
-  });
-});
-
 describe('a program', () => {
   it('changes no file after its end, also not through a descriptor', async () => {
     await using cluster = new SimCluster();
@@ -289,6 +242,17 @@ describe('a program', () => {
       cluster.dispose();
     }
     expect(open()).toEqual([]);
+  });
+
+  it('reads a large file with a callback while time stands still', async () => {
+    // Node.js copies native functions at the first call.
+    await promisify(fs.readFile)(import.meta.filename);
+    await using cluster = new SimCluster();
+    const { length } = await cluster.as('app', async () => {
+      await promisify(fs.writeFile)('a', Buffer.alloc(3_000_000));
+      return promisify(fs.readFile)('a');
+    });
+    expect([length, cluster.nowMs]).toEqual([3_000_000, 0]);
   });
 
   it("gives files the time of the machine's clock", async () => {

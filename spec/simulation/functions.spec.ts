@@ -108,7 +108,7 @@ it('virtual time waits for files, compression and cryptography, which end in the
     seen.push(await readFile(file, 'utf8'));
     return [...seen, performance.now() - since];
   });
-  expect(order).toEqual(['scrypt', 'write', 'gzip', 'digest', 'text', 0]);
+  expect(order).toEqual(['scrypt', 'gzip', 'digest', 'write', 'text', 0]);
 });
 
 it('actors call each other with HTTP and fetch on the simulated network', async () => {

@@ -188,6 +188,6 @@ export const alone = {
     await promisify(fs.write)(1, Buffer.from('write\n'));
     await promisify(fs.writev)(1, [Buffer.from('wri'), Buffer.from('tev\n')]);
     await once(fs.createWriteStream('', { fd: 1, autoClose: false }).end('stream\n'), 'finish');
-    process.exit(0);
+    setImmediate(() => process.exit(0));
   },
 };

@@ -16,7 +16,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { SaveDetails } from '../index.ts';
 import { collect, isCode, isDone, LastingFolders, list, readIfThere, sync, write } from './disk.ts';
-import { hash } from './names.ts';
+import { hash, quotedKey } from './names.ts';
 import type { RemovedKeys } from './removed-keys.ts';
 import { detailsOf, eachKey } from './saved-keys.ts';
 
@@ -38,6 +38,10 @@ interface Origin {
 
 async function namesBefore(folder: string, until: number): Promise<string[]> {
   return (await list(folder)).filter((name) => Number.parseFloat(name) < until);
+}
+
+async function keyIn(entry: string): Promise<string | undefined> {
+  return quotedKey((await readIfThere(entry))?.toString() ?? '');
 }
 
 export class AlarmFiles {
@@ -109,9 +113,8 @@ export class AlarmFiles {
   }
 
   async #read(file: string): Promise<string | undefined> {
-    const text = (await readIfThere(file))?.toString();
     // An entry of one of the last saves may not be complete yet.
-    const key = text?.endsWith('"') ? (JSON.parse(text) as string) : undefined;
+    const key = await keyIn(file);
     if (key === undefined) return undefined;
     try {
       const details = await detailsOf(this.#keysAt, key);
@@ -185,7 +188,7 @@ export class AlarmFiles {
         closed.throwIfAborted();
         if (!exists) removed.push(key);
         if (details?.alarm === undefined) return;
-        if ((await readIfThere(this.#fileOf(key, details))) === undefined) await this.add(key, details);
+        if ((await keyIn(this.#fileOf(key, details))) !== key) await this.add(key, details);
       });
       await this.#removed.add(removed);
     }

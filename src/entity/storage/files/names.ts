@@ -51,3 +51,13 @@ export function textOf(name: string): string | undefined {
 export function hash(text: string): string {
   return createHash('sha256').update(Buffer.from(text, 'utf16le')).digest('hex');
 }
+
+/** Returns the key that a text has in quotes, or undefined if a crash has left only a part of it. */
+export function quotedKey(text: string): string | undefined {
+  if (!text.startsWith('"')) return undefined;
+  try {
+    return JSON.parse(text) as string;
+  } catch {
+    return undefined;
+  }
+}

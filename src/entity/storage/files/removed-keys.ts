@@ -9,7 +9,7 @@ import { appendFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { collect, isDone, LastingFolders, list, readIfThere, sync } from './disk.ts';
 import { dropFence, PROGRAM, takeFence } from './fence.ts';
-import { pathOf } from './names.ts';
+import { pathOf, quotedKey } from './names.ts';
 import { isAbsentHead, REMOVED, readLine } from './state-file.ts';
 
 const DAY_MS = 86_400_000;
@@ -37,7 +37,8 @@ export class RemovedKeys {
     if (keys.length === 0) return;
     const today = dayOf(Date.now());
     await this.#folders.make(this.#at);
-    const lines = keys.map((key) => `${JSON.stringify(key)}\n`).join('');
+    // A crash may have left half a line, and the next program may have the same name, as in a container.
+    const lines = `\n${keys.map((key) => JSON.stringify(key)).join('\n')}\n`;
     await appendFile(join(this.#at, `${today}_${PROGRAM}`), lines, { flush: true });
     await sync(this.#at);
     if (this.#sweptOn === today) return;
@@ -53,8 +54,7 @@ export class RemovedKeys {
 
   async #read(name: string): Promise<string[]> {
     const lines = (await readIfThere(join(this.#at, name)))?.toString().split('\n') ?? [];
-    // A program that was killed may have left half a line.
-    return lines.filter((line) => /^".*"$/s.test(line)).map((line) => JSON.parse(line) as string);
+    return lines.flatMap((line) => quotedKey(line) ?? []);
   }
 
   async #sweep(): Promise<void> {

@@ -9,42 +9,13 @@
 import { AsyncResource } from 'node:async_hooks';
 import fs from 'node:fs';
 import { currentGuest, type Guest, outside } from '../guest.ts';
-import { put, type Replacement, replace, type Simulated } from '../replace.ts';
+import { replace, type Simulated } from '../replace.ts';
 import { type Kernel, kernelOf } from './kernel.ts';
+import { type Binding, binding, later, type NativeHandle } from './native.ts';
 import { absolute, asGiven } from './paths.ts';
-import { real, withoutWarning } from './real.ts';
+import { real } from './real.ts';
 import { below } from './torn-writes.ts';
-
-interface NativeHandle {
-  close(): Promise<void>;
-  closeSync(): void;
-  releaseFD(): void;
-}
-
-interface Job {
-  ondone(...result: unknown[]): void;
-  run(): unknown;
-}
-
-interface Binding {
-  readonly kUsePromises: symbol;
-  readonly FSReqCallback: new () => { oncomplete(...result: unknown[]): void };
-  readonly FileHandle: new (fd: number) => NativeHandle;
-  /** Since Node.js 26. */
-  readonly ReadFileJob?: new () => Job;
-  readonly WriteFileJob?: new () => Job;
-}
-
-const loaded = withoutWarning(() => (process as unknown as { binding(name: string): Binding }).binding('fs'));
-/** False on other runtimes, and with the permission model. */
-export const hasBinding =
-  loaded?.FSReqCallback !== undefined && !process.versions.bun && !process.versions.deno;
-const binding = loaded!;
-
-/** Gives a result to a program in a later turn. */
-export function later(guest: Guest, deliver: () => void): void {
-  guest.work.begin('a file')(() => guest.run(deliver));
-}
+import { replaceJobs, takeOverReading } from './whole-files.ts';
 
 interface SystemCall {
   readonly kernel: Kernel;
@@ -311,86 +282,9 @@ const simulate =
     };
     if (typeof request === 'symbol')
       return new Promise((resolve, reject) => inTurn(() => (failure ? reject(failure) : resolve(value))));
+    takeOverReading(guest, request.context);
     return inTurn(() => request.oncomplete(...(value === undefined ? [failure] : [null, value])));
   };
-
-/**
- * Node.js 26 reads and writes a whole file in one native job, which does not show its arguments. So we note
- * them on their way there.
- */
-function replaceJobs(): (() => void)[] {
-  const { ReadFileJob, WriteFileJob } = binding;
-  if (ReadFileJob === undefined || WriteFileJob === undefined) return [];
-  let noted: (() => unknown[]) | undefined;
-  const reading = (path: unknown, flag: unknown) => () => [
-    real.readFileSync(path as string, { flag: flag as string }),
-    -1,
-  ];
-  const writing = (path: unknown, data: unknown, options: unknown) => () => {
-    real.writeFileSync(path as string, data as string, options as fs.WriteFileOptions);
-    return [];
-  };
-  const noting =
-    (workOf: (args: readonly unknown[]) => typeof noted): Simulated =>
-    (call) => {
-      noted = workOf(call.args);
-      try {
-        return call.real();
-      } finally {
-        noted = undefined;
-      }
-    };
-  const constructing = (name: string, Class: new () => Job, workOf: (args: unknown[]) => typeof noted) =>
-    put(
-      binding,
-      name,
-      new Proxy(Class, {
-        construct(target, args) {
-          if (currentGuest() !== undefined) noted = workOf(args);
-          return Reflect.construct(target, args);
-        },
-      }),
-    );
-  const run: Simulated = ({ guest, self, real: runNative }) => {
-    const [job, work] = [self as Job, noted];
-    noted = undefined;
-    if (work === undefined && guest.process === undefined) return runNative();
-    if (work === undefined)
-      guest.refuse(
-        'a copy of fs.readFile or fs.writeFile',
-        'it was taken before the simulation. Load its module in the program, or use node:fs/promises',
-      );
-    let result: unknown[];
-    try {
-      result = [null, ...work!()];
-    } catch (error) {
-      result = [error];
-    }
-    return later(guest, () => job.ondone(...result));
-  };
-  const optionsIn = (value: unknown) => (typeof value === 'function' ? undefined : value);
-  const functions: Replacement[] = [
-    { object: ReadFileJob.prototype, name: 'run', simulated: run },
-    { object: WriteFileJob.prototype, name: 'run', simulated: run },
-    {
-      object: fs,
-      name: 'readFile',
-      simulated: noting(([path, options]) => reading(path, (options as { flag?: string })?.flag)),
-    },
-    {
-      object: fs,
-      name: 'writeFile',
-      simulated: noting(([path, data, options]) => writing(path, data, optionsIn(options))),
-    },
-  ];
-  return [
-    ...functions.map(replace),
-    constructing('ReadFileJob', ReadFileJob, ([path, flag]) => reading(path, flag)),
-    constructing('WriteFileJob', WriteFileJob, ([path, flag, mode, data]) =>
-      writing(path, data, { flag, mode }),
-    ),
-  ];
-}
 
 export function replaceBinding(): (() => void)[] {
   const all = (table: typeof ALWAYS, needsLife: boolean) =>

@@ -7,7 +7,7 @@
  * undoes some of the rest (`torn-writes.ts`). Files outside of the folder are the test's own: nothing there
  * is ever undone.
  *
- * `trees.ts`, `watch.ts` and this file replace the functions that do not pass through the binding.
+ * `whole-files.ts`, `trees.ts`, `watch.ts` and this file replace what does not pass through the binding.
  */
 import fs from 'node:fs';
 import fsPromises from 'node:fs/promises';
@@ -15,8 +15,9 @@ import { isAbsolute } from 'node:path';
 import util from 'node:util';
 import { currentGuest } from '../guest.ts';
 import { put, type Replacement, replace } from '../replace.ts';
-import { hasBinding, replaceBinding } from './binding.ts';
+import { replaceBinding } from './binding.ts';
 import { kernelOf } from './kernel.ts';
+import { hasBinding } from './native.ts';
 import { absolute } from './paths.ts';
 import { attempt, real, withoutWarning } from './real.ts';
 import { TREES } from './trees.ts';

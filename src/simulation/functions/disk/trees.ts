@@ -4,7 +4,7 @@ import fsPromises from 'node:fs/promises';
 import { type Guest, outside } from '../guest.ts';
 import type { Call, Replacement } from '../replace.ts';
 import { waitFor } from '../time/threads.ts';
-import { later } from './binding.ts';
+import { later } from './native.ts';
 import { kernelOf } from './kernel.ts';
 import { absolute, asGiven } from './paths.ts';
 import { real } from './real.ts';
@@ -27,7 +27,7 @@ function inTurn(guest: Guest, callback: unknown, work: () => unknown): Promise<u
 }
 
 /** Returns a real `Dir` whose entries come from `readdir`, which sorts them. */
-function openDir({ guest, args: [given, second] }: Call): Dir {
+function openDir({ guest, args: [given, second] }: Call, isSync = true): Dir {
   const path = absolute(guest, given as string);
   const options = (
     typeof second === 'string' ? { encoding: second } : typeof second === 'object' ? second : {}
@@ -36,6 +36,10 @@ function openDir({ guest, args: [given, second] }: Call): Dir {
   try {
     dir = outside(() => real.opendirSync(path, options));
   } catch (error) {
+    const failure = error as NodeJS.ErrnoException;
+    // Only the error of the synchronous function lacks the path.
+    if (!isSync && failure.syscall !== undefined && failure.path === undefined)
+      Object.assign(failure, { path, message: `${failure.message} '${path}'` });
     throw asGiven(error, [path], [given]);
   }
   const realRead = dir.readSync.bind(dir);
@@ -101,7 +105,7 @@ export const TREES: readonly Replacement[] = [
     {
       object,
       name: 'opendir',
-      simulated: (call) => inTurn(call.guest, call.args.at(-1), () => openDir(call)),
+      simulated: (call) => inTurn(call.guest, call.args.at(-1), () => openDir(call, false)),
     },
     { object, name: 'cp', simulated: copy },
   ]),
