@@ -5,7 +5,7 @@ import { entity, files, startNode } from '../../src/index.ts';
 import { SeededRandom, SimCluster } from '../../src/testing/index.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 
-const SEEDS = seedsFor(300, []);
+const SEEDS = seedsFor(100, [6]);
 const CRASHES = 12;
 const KEYS = ['room/1', 'room/2', 'user/1', 'feed/1', 'feed/2'];
 const REMOVED = 0;

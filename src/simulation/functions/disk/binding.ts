@@ -8,7 +8,7 @@
  */
 import { AsyncResource } from 'node:async_hooks';
 import fs from 'node:fs';
-import { currentGuest, type Guest, outside } from '../guest.ts';
+import { currentGuest, outside } from '../guest.ts';
 import { replace, type Simulated } from '../replace.ts';
 import { type Kernel, kernelOf } from './kernel.ts';
 import { type Binding, binding, later, type NativeHandle } from './native.ts';

@@ -32,4 +32,3 @@ export const binding = loaded!;
 export function later(guest: Guest, deliver: () => void): void {
   guest.work.begin('a file')(() => guest.run(deliver));
 }
-

@@ -4,8 +4,8 @@ import fsPromises from 'node:fs/promises';
 import { type Guest, outside } from '../guest.ts';
 import type { Call, Replacement } from '../replace.ts';
 import { waitFor } from '../time/threads.ts';
-import { later } from './native.ts';
 import { kernelOf } from './kernel.ts';
+import { later } from './native.ts';
 import { absolute, asGiven } from './paths.ts';
 import { real } from './real.ts';
 

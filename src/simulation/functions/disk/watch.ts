@@ -8,8 +8,8 @@ import fsPromises from 'node:fs/promises';
 import { basename, dirname, relative, resolve, sep } from 'node:path';
 import type { Guest } from '../guest.ts';
 import type { Replacement } from '../replace.ts';
-import { later } from './native.ts';
 import type { Watcher } from './folder.ts';
+import { later } from './native.ts';
 import { absolute } from './paths.ts';
 import { attempt, real } from './real.ts';
 
