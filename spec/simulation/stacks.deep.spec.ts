@@ -1,0 +1,108 @@
+/** Ordinary apps of popular frameworks, really and in the simulator, with the packed package on Node.js 24. It downloads from npm. */
+import { execFile } from 'node:child_process';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { needs } from '../support/needs.ts';
+import { npmInstall, sharedPackage } from '../support/packed.ts';
+import { PostgresServer } from '../support/postgres.ts';
+
+const SLOW = { timeout: 900_000 };
+const NEST_OPTIONS = '--skip-install --skip-git --skip-skills --no-observe --no-interactive -p npm';
+
+const STACKS = [
+  {
+    title: 'the NestJS starter',
+    name: 'nest',
+    build: `nest new nest ${NEST_OPTIONS} && cd nest && nest build`,
+  },
+  { title: 'Express with Sequelize, dotenv and bcrypt', name: 'express', hasDatabase: true },
+  { title: 'Fastify with autoload', name: 'fastify' },
+  { title: 'Next.js standalone', name: 'next', build: 'cd next && next build' },
+  {
+    title: 'Drizzle with migrations',
+    name: 'drizzle',
+    hasDatabase: true,
+    build: 'cd drizzle && drizzle-kit generate --name notes',
+  },
+  {
+    title: 'Prisma',
+    name: 'prisma',
+    hasDatabase: true,
+    // Without the variable, Prisma downloads its schema engine, which `generate` does not use.
+    build: 'cd prisma && touch no-engine && PRISMA_SCHEMA_ENGINE_BINARY=no-engine prisma generate',
+  },
+  { title: 'Apollo', name: 'apollo' },
+  { title: 'grpc-js', name: 'grpc' },
+  { title: 'socket.io with two servers', name: 'socket.io', hasDatabase: true },
+  { title: 'aedes with mqtt.js', name: 'mqtt' },
+];
+
+let folder: string;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'beamish-stacks-'));
+  cpSync(join(import.meta.dirname, 'stacks'), folder, { recursive: true });
+  const node = `node-${process.platform}-${process.arch}@24`;
+  // Prisma's install script downloads from another host, and no other package needs its script.
+  await npmInstall(folder, '--ignore-scripts', node, (await sharedPackage()).filename);
+}, SLOW.timeout);
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+/** Runs a command of the shell in the project, without the variables of the test. */
+function shell(command: string, variables = {}): Promise<{ code: number | null; output: string }> {
+  const env = {
+    PATH: `${join(folder, 'node_modules/.bin')}:${process.env.PATH}`,
+    HOME: process.env.HOME,
+    NO_COLOR: '1',
+    NEXT_TELEMETRY_DISABLED: '1',
+    // Prisma's telemetry.
+    CHECKPOINT_DISABLE: '1',
+    ...variables,
+  };
+  const options = { cwd: folder, env, maxBuffer: 2 ** 26 };
+  return new Promise((resolve) => {
+    const child = execFile('sh', ['-c', command], options, (_, stdout, stderr) =>
+      resolve({ code: child.exitCode, output: stdout + stderr }),
+    );
+  });
+}
+
+async function expectSuccess(command: string, variables = {}): Promise<void> {
+  const { code, output } = await shell(command, variables);
+  expect(code, output).toBe(0);
+}
+
+describe.each(STACKS)('$title', SLOW, ({ name, build, hasDatabase }) => {
+  if (build !== undefined) beforeAll(() => expectSuccess(build), SLOW.timeout);
+
+  it('the app works without the simulator', hasDatabase ? needs('PostgreSQL') : {}, async () => {
+    const server = hasDatabase ? await PostgresServer.create() : undefined;
+    onTestFinished(() => server?.close());
+    await expectSuccess(`node really.js ${name}`, { DATABASE_URL: server?.url });
+  });
+
+  it('the app answers, also after a crash and after a stop, and one seed gives one timeline', () =>
+    expectSuccess(`node simulated.js ${name} restart`));
+
+  it('the app passes 50 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
+});
+
+describe('explore with its default settings', SLOW, () => {
+  it.each([
+    ['keeps its data only in a module', 'in-module', /the confirmed note \w+ is lost/],
+    ['answers before its write is synced', 'unsynced', /the confirmed note \w+ is lost/],
+    ['parses each chunk as a message', 'chunks', /echo\S* ended: uncaught error: .*SyntaxError/s],
+  ])('it finds a service that %s', async (_, service, message) => {
+    const { code, output } = await shell(`node bugs/explore.js ${service}`);
+    expect(output).toMatch(message);
+    expect(code).toBe(1);
+  });
+
+  it.each([
+    ['syncs its file before it answers', 'synced'],
+    ['parses whole lines', 'lines'],
+  ])('it passes a service that %s', (_, service) => expectSuccess(`node bugs/explore.js ${service}`));
+});

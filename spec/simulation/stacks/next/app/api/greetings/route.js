@@ -1,0 +1,4 @@
+export async function POST(request) {
+  const { name } = await request.json();
+  return Response.json({ text: `Hello, ${name}` });
+}
