@@ -26,3 +26,16 @@ export const collect = (count, fn) =>
       if (seen.push(value) === count) resolve([...seen]);
     });
   });
+
+/** Gives each program a time limit of a minute. Virtual time must not run ahead of what it waits for. */
+export const inTime = (programs) =>
+  Object.fromEntries(
+    Object.entries(programs).map(([name, program]) => [
+      name,
+      () =>
+        new Promise((resolve, reject) => {
+          const limit = setTimeout(resolve, 60_000, 'too late');
+          Promise.resolve(program()).then(resolve, reject).finally(() => clearTimeout(limit));
+        }),
+    ]),
+  );
