@@ -69,6 +69,7 @@ const histories = (inputs: readonly string[], outputs: readonly string[]) =>
 
 it.each([
   ['a counter', histories(['+', '?', '5'], ['0', '1', '2', '5', '6']), counter],
+  ['a counter that gets equal calls', histories(['+', '+', '+', '?'], ['1', '2', '3']), counter],
   ['a queue', histories(['a', 'b', '!'], ['ok', 'a', 'b', 'none']), queue],
 ] as const)('linearizable agrees with a search through all orders of %s', (_, arbitrary, model) => {
   const verdicts = [0, 0];
@@ -119,6 +120,47 @@ it('the error shows only the calls that contradict each other', () => {
   expect(() => linearizable(history, counter)).toThrow(
     "explains their answers (2 of 45, the others make no difference):\n  53 to 54: '?' answered '9'\n  55 to 56: '?' answered '8'",
   );
+});
+
+/** Rounds of three concurrent increments. One call in the middle was counted twice. */
+function countedTwice(rounds: number, inputOf: (value: number) => unknown) {
+  const history: RecordedCall<unknown, number>[] = [];
+  let [time, value] = [0, 0];
+  for (let round = 0; round < rounds; round++) {
+    for (const start of [time++, time++, time++])
+      history.push({ start, end: time++, input: inputOf(value), output: ++value });
+    if (round === rounds / 2 - 1) value++;
+  }
+  return history;
+}
+
+function shrunk(history: readonly RecordedCall<unknown, number>[], options = {}) {
+  let steps = 0;
+  const step = (count: number, _: unknown, output: number | undefined) => {
+    steps += 1;
+    return output === undefined || output === count + 1 ? count + 1 : undefined;
+  };
+  try {
+    linearizable(history, { init: 0, step }, options);
+  } catch (error) {
+    if (!(error instanceof LinearizableError)) throw error;
+    return { steps, outputs: error.calls.map(({ output }) => output) };
+  }
+  throw new Error('the history was accepted');
+}
+
+it('a counter that has counted a call twice is shrunk to one call in few steps', () => {
+  const { steps, outputs } = shrunk(countedTwice(8, () => ({ add: 1 })));
+  expect(outputs).toEqual([16]);
+  expect(steps).toBeLessThan(2_000);
+});
+
+it('shrinking keeps to maxSteps if the calls that it forgets all differ', () => {
+  const history = countedTwice(20, (id) => ({ id }));
+  const { steps, outputs } = shrunk(history, { maxSteps: 20_000 });
+  expect(steps).toBeLessThan(21_000);
+  expect(outputs.length).toBeLessThan(history.length);
+  expect(outputs).toContain(34);
 });
 
 it('a call without an answer may take effect long after its client has given up', () => {

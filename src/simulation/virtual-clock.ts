@@ -15,6 +15,10 @@ export const EPOCH_MS = 1_704_067_200_000;
 const MAX_CALLBACKS_PER_INSTANT = 1_000_000;
 /** After this many callbacks the real event loop gets a turn, so that signals and test timeouts work. */
 const CALLBACKS_PER_REAL_TURN = 250;
+/** Messages between ports may ask for one real turn after the other. After this many, the clock goes on. */
+const MAX_REAL_TURNS = 1_000;
+/** This many results of other threads take 1 ms. Otherwise a loop that reads a file would stop the clock. */
+const RESULTS_PER_MS = 1_000;
 
 /** Its `atMs` and `setMs` do not count skipped time. */
 interface UpkeepTimer extends Timer {
@@ -40,8 +44,11 @@ export interface ClockWatch {
   end(): void;
   /** The simulated code has thrown an error. */
   abandon(): void;
-  /** The code of a test runs from now on, until the returned function is called. */
-  released(): () => void;
+  /**
+   * Code outside of the simulation runs from now on, until the returned function is called.
+   * @param hasWaitEnded - it is the code of the test, after one of its waits
+   */
+  released(hasWaitEnded?: boolean): () => void;
 }
 
 /**
@@ -72,6 +79,9 @@ export class VirtualClock implements Clock {
   #running = false;
   #atThisInstant = 0;
   #fired = 0;
+  /** Results of other threads since the clock has moved to `#resultsAtMs`. */
+  #results = 0;
+  #resultsAtMs = 0;
   /** @internal */
   watch: ClockWatch | undefined;
   /** Called before time moves to a timer of `setUpkeepTimeout`. It may call `skip`. @internal */
@@ -232,7 +242,7 @@ export class VirtualClock implements Clock {
       if (this.#releaseOne() || this.#waiters.length === 0 || !(await this.#step())) {
         // A wait has ended. The code of the test runs now, before anything else happens, until it waits
         // again.
-        this.#endReleased = watch?.released();
+        this.#endReleased = watch?.released(true);
         await this.#settle();
         this.#endTestCode();
         if (this.#waiters.length === 0) break;
@@ -263,16 +273,18 @@ export class VirtualClock implements Clock {
     const { watch } = this;
     try {
       const fn =
-        (this.work.isPending ? await this.#outside(() => this.work.next()) : undefined) ??
+        (this.work.isPending && this.#takesResult()
+          ? await this.#outside(() => this.work.next())
+          : undefined) ??
         this.#immediates.shift() ??
         this.#dueTimer();
       if (fn === undefined) return false;
       watch?.begin();
       this.#count();
       this.#isCalling = true;
-      fn();
-      await settle();
-      if (++this.#fired % CALLBACKS_PER_REAL_TURN === 0 || this.#needsRealTurn) {
+      await callAndSettle(fn);
+      if (++this.#fired % CALLBACKS_PER_REAL_TURN === 0) this.#needsRealTurn = true;
+      for (let turns = 0; this.#needsRealTurn && turns < MAX_REAL_TURNS; turns++) {
         this.#needsRealTurn = false;
         await this.#outside(realTurn);
       }
@@ -287,6 +299,13 @@ export class VirtualClock implements Clock {
       this.#isCalling = false;
     }
     return true;
+  }
+
+  /** Returns false if the next result of another thread must wait until the clock has moved. */
+  #takesResult(): boolean {
+    if (this.#resultsAtMs !== this.#nowMs) [this.#results, this.#resultsAtMs] = [0, this.#nowMs];
+    if (this.#results === RESULTS_PER_MS) this.setTimeout(() => {}, 1);
+    return this.#results++ < RESULTS_PER_MS;
   }
 
   /** Code outside of the simulation runs until the promise settles. */
@@ -394,6 +413,24 @@ async function settle(): Promise<void> {
   await new Promise<void>(toNextTick);
 }
 
+/**
+ * Calls `fn` in a tick, and not in a microtask. So its own ticks run before its promises, as after a callback
+ * of the real event loop. Then it waits as `settle` does.
+ */
+function callAndSettle(fn: () => void): Promise<void> {
+  return new Promise((resolve, reject) =>
+    nextTick(() => {
+      try {
+        fn();
+        SETTLED.then(() => nextTick(resolve));
+      } catch (error) {
+        reject(error);
+      }
+    }),
+  );
+}
+
+const SETTLED = Promise.resolve();
 const toNextTick = (resolve: () => void): void => nextTick(resolve);
 
 /** Kept here, because tests and `escapes.ts` replace the global function. */

@@ -2,10 +2,11 @@
  * Checks whether calls that overlapped have answers that could also come from one call after the other.
  *
  * The search is that of Wing and Gong. It takes one call after the other that may come next, and asks the
- * model whether the answer is right. Two rules keep it short:
+ * model whether the answer is right. Three rules keep it short:
  *
  * - Calls without an answer may come later or never, so it first tries all orders without them, then those
  *   with one of them, and so on.
+ * - Of those with equal inputs, it tries only the oldest that is left: any other would do the same.
  * - A call that only reads comes as soon as its answer is right: waiting would change nothing for the others.
  *   The model does not say which calls only read. So the search assumes it of each call until it finds a
  *   state that the call changes, and then begins again.
@@ -45,7 +46,11 @@ export interface SequentialModel<State, Input = unknown, Output = unknown> {
 
 /** Options of `linearizable`. */
 export interface LinearizableOptions {
-  /** The check gives up after this many calls of `step`. @default 300_000 */
+  /**
+   * The check gives up after this many calls of `step`. Shrinking a wrong history takes at most as many
+   * again.
+   * @default 300_000
+   */
   readonly maxSteps?: number;
 }
 
@@ -53,7 +58,7 @@ export interface LinearizableOptions {
 export class LinearizableError extends Error {
   /** The name of the class. It stays the same in all versions. */
   readonly code = 'LinearizableError';
-  /** The smallest part of the history that cannot be explained. */
+  /** The smallest part of the history that cannot be explained, as far as shrinking has come. */
   readonly calls: readonly RecordedCall[];
 
   constructor(calls: readonly RecordedCall[], total: number) {
@@ -77,8 +82,14 @@ type AnyCall = RecordedCall<unknown, unknown>;
 type AnyModel = SequentialModel<unknown, unknown, unknown>;
 
 const MAX_STEPS = 300_000;
-/** Looking for the smallest part may take this many times `maxSteps`. */
-const SHRINK_FACTOR = 3;
+/**
+ * Forgotten answers can make a history much harder to decide. So one attempt to shrink gets only a multiple
+ * of the steps that the whole history has taken, and leaves the rest to other attempts.
+ */
+const ATTEMPT_FACTOR = 4;
+const MIN_ATTEMPT_STEPS = 5_000;
+/** Looking at a call or at a known point counts as this part of a step, so that the limit bounds all work. */
+const LOOK = 1 / 32;
 
 /**
  * Checks that a service with concurrent clients behaves as if it handled one call after the other, each
@@ -114,14 +125,14 @@ export function linearizable<State, Input, Output>(
   checkHistory(history);
   if (typeof model?.step !== 'function' || !('init' in model))
     throw wrongOption('model', 'an object with init and step', show(model));
-  const search = new Search(model as AnyModel, maxSteps);
-  const isExplained = search.explains(history);
+  const search = new Search(model as AnyModel);
+  const isExplained = search.explains(history, maxSteps, true);
   if (isExplained === undefined)
     throw new Error(
       `cannot decide whether a history of ${history.length} calls is linearizable within ${maxSteps} steps. Check each key by itself, use fewer clients or calls, or raise maxSteps.`,
     );
   if (isExplained) return;
-  const smallest = search.shrink(history);
+  const smallest = search.shrink(history, maxSteps);
   search.checkModel();
   throw new LinearizableError(smallest, history.length);
 }
@@ -140,12 +151,21 @@ function checkHistory(history: readonly AnyCall[]): void {
 const textOf = (value: unknown): string =>
   typeof value === 'string'
     ? `'${value}`
-    : inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true });
+    : typeof value === 'number'
+      ? String(value)
+      : inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null, sorted: true });
 
 const isAnswered = ({ end }: AnyCall): boolean => end !== undefined && end !== Number.POSITIVE_INFINITY;
 
 /** Forgets the answer of a call, so that the call may happen later or never. */
 const withoutAnswer = ({ start, input }: AnyCall): AnyCall => ({ start, input });
+
+/** A call without an answer. */
+interface LostCall extends AnyCall {
+  readonly bit: bigint;
+  /** The bit of the last call before it that has an equal input, or 0. */
+  readonly twin: bigint;
+}
 
 /** A point of the search: some calls have happened. */
 interface Point {
@@ -163,14 +183,13 @@ const isSame = (a: unknown, b: unknown): boolean =>
 
 class Search {
   readonly #model: AnyModel;
-  readonly #maxSteps: number;
   #steps = 0;
   /** Calls that have changed a state, by their input and output. */
   readonly #writers = new Map<string, { readonly input: unknown; readonly state: unknown }>();
+  readonly #texts = new Map<unknown, string>();
 
-  constructor(model: AnyModel, maxSteps: number) {
+  constructor(model: AnyModel) {
     this.#model = model;
-    this.#maxSteps = maxSteps;
   }
 
   #step(state: unknown, { input, output }: AnyCall): unknown {
@@ -180,22 +199,50 @@ class Search {
     return this.#model.step(own, input, output);
   }
 
-  /** Returns undefined if it cannot decide within the limit. */
-  explains(history: readonly AnyCall[]): boolean | undefined {
-    const lastStep = this.#steps + this.#maxSteps;
-    const answered = history.filter(isAnswered).sort((a, b) => a.start - b.start);
-    const lost = history.filter((call) => !isAnswered(call)).map(withoutAnswer);
+  /** For inputs and outputs, whose texts the search needs again and again. */
+  #textOf(value: unknown): string {
+    if (!this.#texts.has(value)) this.#texts.set(value, textOf(value));
+    return this.#texts.get(value)!;
+  }
+
+  /**
+   * Returns undefined if it cannot decide within `maxSteps`.
+   * @param checksAllReads - the check of the reads, which is not exponential, may exceed `maxSteps`
+   */
+  explains(history: readonly AnyCall[], maxSteps: number, checksAllReads = false): boolean | undefined {
+    const lastStep = this.#steps + maxSteps;
+    const sorted = [...history].sort((a, b) => a.start - b.start);
+    const answered = sorted.filter(isAnswered);
+    const lost = this.#withTwins(sorted.filter((call) => !isAnswered(call)));
     for (;;) {
       const reads = new Map<string, AnyCall>();
       const states = new Map<string, unknown>();
       const found = this.#search(answered, lost, lastStep, reads, states);
-      if (found !== false || !this.#findWriters(reads, states)) return found;
+      if (found !== false) return found;
+      const hasWriters = this.#findWriters(
+        reads,
+        states,
+        checksAllReads ? Number.POSITIVE_INFINITY : lastStep,
+      );
+      if (hasWriters !== true) return hasWriters;
     }
+  }
+
+  #withTwins(calls: readonly AnyCall[]): LostCall[] {
+    const latest = new Map<string, LostCall>();
+    return calls.map(({ start, input }, at) => {
+      const text = this.#textOf(input);
+      const before = latest.get(text);
+      const twin = before !== undefined && isSame(before.input, input) ? before.bit : 0n;
+      const call = { start, input, bit: 1n << BigInt(at), twin };
+      latest.set(text, call);
+      return call;
+    });
   }
 
   #search(
     answered: readonly AnyCall[],
-    lost: readonly AnyCall[],
+    lost: readonly LostCall[],
     lastStep: number,
     reads: Map<string, AnyCall>,
     states: Map<string, unknown>,
@@ -207,8 +254,9 @@ class Search {
       for (let point = open[used]!.pop(); point !== undefined; point = open[used]!.pop()) {
         if (point.first === answered.length) return true;
         if (this.#steps > lastStep) return undefined;
-        if (isKnown(seen, point)) continue;
-        states.set(textOf(point.state), point.state);
+        const text = textOf(point.state);
+        if (this.#isKnown(seen, point, text)) continue;
+        states.set(text, point.state);
         const { next, beforeMs } = candidates(answered, point);
         const later: Point[] = [];
         let isRead = false;
@@ -216,7 +264,7 @@ class Search {
           const call = answered[at]!;
           const state = this.#step(point.state, call);
           if (state === undefined) continue;
-          const id = textOf([call.input, call.output]);
+          const id = `${this.#textOf(call.input)}\n${this.#textOf(call.output)}`;
           isRead = isSame(state, point.state) && !this.#writers.has(id);
           if (isRead) {
             reads.set(id, call);
@@ -228,9 +276,13 @@ class Search {
         }
         if (isRead) continue;
         open[used]!.push(...later);
-        for (const [at, call] of lost.entries()) {
-          const bit = 1n << BigInt(at);
-          if (call.start > beforeMs || (point.lost & bit) !== 0n) continue;
+        for (const call of lost) {
+          const { start, bit, twin } = call;
+          if (start > beforeMs) break;
+          if ((point.lost & (bit | twin)) !== twin) {
+            this.#steps += LOOK;
+            continue;
+          }
           const state = this.#step(point.state, call);
           if (state === undefined || isSame(state, point.state)) continue;
           open[used + 1] ??= [];
@@ -241,11 +293,34 @@ class Search {
     return false;
   }
 
-  /** Returns whether a call that the search took for a read changes one of the states. */
-  #findWriters(reads: ReadonlyMap<string, AnyCall>, states: ReadonlyMap<string, unknown>): boolean {
+  /**
+   * Whether the search has been at this state after the same answered calls, with no other lost calls than
+   * these. Then the lost calls that are left can do no more than they could there.
+   */
+  #isKnown(seen: Map<string, Point[]>, point: Point, stateText: string): boolean {
+    const key = `${point.first} ${point.later.toString(32)} ${stateText}`;
+    const known = seen.get(key) ?? [];
+    seen.set(key, known);
+    const unused = ~point.lost;
+    const at = known.findIndex(({ lost, state }) => (lost & unused) === 0n && isSame(state, point.state));
+    this.#steps += LOOK * (at < 0 ? known.length : at);
+    if (at < 0) known.push(point);
+    return at >= 0;
+  }
+
+  /**
+   * Returns whether a call that the search took for a read changes one of the states, or undefined if it
+   * cannot decide within the limit.
+   */
+  #findWriters(
+    reads: ReadonlyMap<string, AnyCall>,
+    states: ReadonlyMap<string, unknown>,
+    lastStep: number,
+  ): boolean | undefined {
     const known = this.#writers.size;
     for (const [id, call] of reads)
       for (const state of states.values()) {
+        if (this.#steps > lastStep) return undefined;
         const next = this.#step(state, call);
         if (next === undefined || isSame(next, state)) continue;
         this.#writers.set(id, { input: call.input, state });
@@ -258,8 +333,9 @@ class Search {
    * Returns the calls of a history that contradict each other. The answers of all others can be forgotten:
    * whether and when these calls happened, the rest has no explanation.
    */
-  shrink(history: readonly AnyCall[]): AnyCall[] {
-    const lastStep = this.#steps + SHRINK_FACTOR * this.#maxSteps;
+  shrink(history: readonly AnyCall[], maxSteps: number): AnyCall[] {
+    const lastStep = this.#steps + maxSteps;
+    const attemptSteps = Math.max(MIN_ATTEMPT_STEPS, ATTEMPT_FACTOR * this.#steps);
     let calls = [...history].sort((a, b) => (a.end ?? a.start) - (b.end ?? b.start));
     const answers = (): number[] => [...calls.keys()].filter((at) => isAnswered(calls[at]!));
     for (let size = answers().length; size >= 1; size = Math.floor(size / 2)) {
@@ -268,7 +344,8 @@ class Search {
         if (this.#steps > lastStep) break;
         const forgotten = new Set(answers().slice(Math.max(0, end - size), end));
         const fewer = calls.map((call, at) => (forgotten.has(at) ? withoutAnswer(call) : call));
-        if (this.explains(fewer) === false) calls = fewer;
+        this.#steps += LOOK * calls.length;
+        if (this.explains(fewer, Math.min(attemptSteps, lastStep - this.#steps)) === false) calls = fewer;
       }
     }
     return calls.filter(isAnswered).sort((a, b) => a.start - b.start);
@@ -286,22 +363,6 @@ class Search {
           `no order of the calls explains the history, but step does not know calls without an answer: it returned undefined for ${inLine(input)}. If output is undefined, return the state that the call leaves behind`,
         );
   }
-}
-
-/**
- * Whether the search has been at this state after the same answered calls, with no other lost calls than
- * these. Then the lost calls that are left can do no more than they could there.
- */
-function isKnown(seen: Map<string, Point[]>, point: Point): boolean {
-  const key = `${point.first} ${point.later.toString(36)}`;
-  const known = seen.get(key);
-  if (known === undefined) {
-    seen.set(key, [point]);
-    return false;
-  }
-  if (known.some(({ lost, state }) => (lost & ~point.lost) === 0n && isSame(state, point.state))) return true;
-  known.push(point);
-  return false;
 }
 
 /** Returns the answered calls that may come next: those that began before any other of them ended. */

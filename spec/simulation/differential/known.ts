@@ -8,4 +8,14 @@ interface Difference {
   readonly releases?: readonly number[];
 }
 
-export const KNOWN: readonly Difference[] = [];
+export const KNOWN: readonly Difference[] = [
+  {
+    limit: 'Computation takes no virtual time: a synchronous loop that waits for the clock never ends.',
+    programs: ['clocks: computation takes time'],
+  },
+  {
+    limit:
+      '`Event.timeStamp`, `File.lastModified`, `new PerformanceMark()` and the timeout of `Atomics.waitAsync` use the real clock.',
+    programs: ['clocks: a file and an event carry the present time', 'threads: Atomics.waitAsync times out'],
+  },
+];

@@ -35,7 +35,9 @@ export const inTime = (programs) =>
       () =>
         new Promise((resolve, reject) => {
           const limit = setTimeout(resolve, 60_000, 'too late');
-          Promise.resolve(program()).then(resolve, reject).finally(() => clearTimeout(limit));
+          Promise.resolve(program())
+            .then(resolve, reject)
+            .finally(() => clearTimeout(limit));
         }),
     ]),
   );

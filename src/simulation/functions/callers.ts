@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { OWN_FOLDER } from '../../platform/own-files.ts';
 
 /** Enough stack frames to reach the caller of a replaced function. */
-const FRAMES_TO_CALLER = 7;
+const FRAMES_TO_CALLER = 10;
 const OWN_PATH = fileURLToPath(OWN_FOLDER);
 
 const asSites = (_error: Error, sites: NodeJS.CallSite[]): NodeJS.CallSite[] => sites;
@@ -12,7 +12,7 @@ const asSites = (_error: Error, sites: NodeJS.CallSite[]): NodeJS.CallSite[] => 
  * This must be fast, because the state machine for gossip, which uses XState, calls `Date.now` at every
  * heartbeat. So we read raw stack frames: for a stack as text, Node.js would load source maps.
  */
-export function isCalledByXState(): boolean {
+function callingFiles(): string[] {
   const { prepareStackTrace, stackTraceLimit } = Error;
   Error.stackTraceLimit = FRAMES_TO_CALLER;
   Error.prepareStackTrace = asSites;
@@ -20,14 +20,18 @@ export function isCalledByXState(): boolean {
   Error.stackTraceLimit = stackTraceLimit;
   if (prepareStackTrace === undefined) delete (Error as Partial<ErrorConstructor>).prepareStackTrace;
   else Error.prepareStackTrace = prepareStackTrace;
-  for (const site of sites) {
-    const file = site.getFileName();
-    if (file === null || file === undefined || file.startsWith('node:')) continue;
-    if (file.startsWith(OWN_FOLDER) || file.startsWith(OWN_PATH)) continue;
-    return file.includes('/node_modules/xstate/');
-  }
-  return false;
+  return sites
+    .map((site) => site.getFileName() ?? '')
+    .filter((file) => file !== '' && !file.startsWith(OWN_FOLDER) && !file.startsWith(OWN_PATH));
 }
+
+export const isCalledByXState = (): boolean =>
+  callingFiles()
+    .find((file) => !file.startsWith('node:'))
+    ?.includes('/node_modules/xstate/') === true;
+
+/** The file that has called a replaced function. It may be a file of Node.js. */
+export const callingFile = (): string | undefined => callingFiles()[0];
 
 /**
  * Returns the places of the stack frames that belong neither to Node.js nor to this package, the nearest

@@ -1,16 +1,25 @@
-/** Randomness that follows from the seed of the simulation. */
+/**
+ * Randomness that follows from the seed of the simulation. The real function runs first, without a callback,
+ * so that it checks the arguments.
+ */
+import { AsyncResource } from 'node:async_hooks';
 import crypto from 'node:crypto';
-import type { Guest } from './guest.ts';
+import type { Guest, GuestRandom } from './guest.ts';
 import type { Replacement, Simulated } from './replace.ts';
 
 type Done = (error: null, value: unknown) => void;
+
+const { randomFillSync } = crypto;
+
+const withoutCallback = (args: readonly unknown[]): readonly unknown[] =>
+  typeof args.at(-1) === 'function' ? args.slice(0, -1) : args;
 
 /**
  * Passes the result on as Node.js does: to the last argument if that is a function, otherwise to the caller.
  */
 function answer({ env }: Guest, done: unknown, value: unknown): unknown {
   if (typeof done !== 'function') return value;
-  env.clock.setImmediate(() => (done as Done)(null, value));
+  env.clock.setImmediate(AsyncResource.bind(() => (done as Done)(null, value)));
   return undefined;
 }
 
@@ -21,17 +30,24 @@ function uuid({ random }: Guest): string {
   return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }
 
-function fill(
-  { pools }: Guest,
-  view: ArrayBuffer | ArrayBufferView,
-  from = 0,
-  size = view.byteLength - from,
-): void {
+/** `from` and `count` are in elements of the view. */
+function fill({ pools }: Guest, view: ArrayBuffer | ArrayBufferView, from = 0, count?: number): void {
   const [buffer, start] = ArrayBuffer.isView(view) ? [view.buffer, view.byteOffset] : [view, 0];
-  new Uint8Array(buffer, start + from, size).set(pools.bytes(size));
+  const width = (view as Partial<Uint8Array>).BYTES_PER_ELEMENT ?? 1;
+  const size = count === undefined ? view.byteLength - from * width : count * width;
+  new Uint8Array(buffer, start + from * width, size).set(pools.bytes(size));
 }
 
-const randomUuid: Simulated = ({ guest }) => uuid(guest);
+/** One draw has 32 bits, and a range may have 48. */
+function below(random: GuestRandom, range: number): number {
+  if (range <= 2 ** 32) return random.between(0, range - 1);
+  return (random.between(0, 2 ** 21 - 1) * 2 ** 32 + random.between(0, 2 ** 32 - 1)) % range;
+}
+
+const randomUuid: Simulated = ({ guest, real }) => {
+  real();
+  return uuid(guest);
+};
 
 export const RANDOM: readonly Replacement[] = [
   { object: Math, name: 'random', label: 'Math.random', simulated: ({ guest }) => guest.random.fraction() },
@@ -40,7 +56,8 @@ export const RANDOM: readonly Replacement[] = [
     object: globalThis.crypto,
     name: 'getRandomValues',
     label: 'crypto.getRandomValues',
-    simulated: ({ guest, args: [view] }) => {
+    simulated: ({ guest, args: [view], real }) => {
+      real();
       fill(guest, view as ArrayBufferView);
       return view;
     },
@@ -50,24 +67,29 @@ export const RANDOM: readonly Replacement[] = [
     object: crypto,
     name: 'randomBytes',
     label: 'crypto.randomBytes',
-    simulated: ({ guest, args: [size, done] }) =>
-      answer(guest, done, Buffer.from(guest.pools.bytes(size as number))),
+    simulated: ({ guest, args, real }) => {
+      const bytes = real(withoutCallback(args)) as Buffer;
+      fill(guest, bytes);
+      return answer(guest, args[1], bytes);
+    },
   },
   {
     object: crypto,
     name: 'randomInt',
     label: 'crypto.randomInt',
-    simulated: ({ guest, args }) => {
+    simulated: ({ guest, args, real }) => {
+      real(withoutCallback(args));
       const [first, second] = args as number[];
       const [low, high] = typeof second === 'number' ? [first!, second] : [0, first!];
-      return answer(guest, args.at(-1), guest.random.between(low, high - 1));
+      return answer(guest, args.at(-1), low + below(guest.random, high - low));
     },
   },
   {
     object: crypto,
     name: 'randomFillSync',
     label: 'crypto.randomFillSync',
-    simulated: ({ guest, args: [view, from, size] }) => {
+    simulated: ({ guest, args: [view, from, size], real }) => {
+      real();
       fill(guest, view as ArrayBufferView, from as number, size as number);
       return view;
     },
@@ -76,8 +98,10 @@ export const RANDOM: readonly Replacement[] = [
     object: crypto,
     name: 'randomFill',
     label: 'crypto.randomFill',
-    simulated: ({ guest, args }) => {
-      const [view, from, size] = args.slice(0, -1) as [ArrayBufferView, number?, number?];
+    simulated: ({ guest, args, real }) => {
+      if (typeof args.at(-1) !== 'function') return real();
+      const [view, from, size] = args.slice(0, -1) as [Uint8Array, number?, number?];
+      randomFillSync(view, from, size);
       fill(guest, view, from, size);
       return answer(guest, args.at(-1), view);
     },

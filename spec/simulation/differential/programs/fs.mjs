@@ -26,9 +26,19 @@ export const programs = {
   async 'errors have their codes'() {
     fs.mkdirSync('d/e', { recursive: true });
     fs.writeFileSync('a', '');
-    return Promise.all([() => fsp.readFile('none'), () => fsp.mkdir('d'), () => fsp.rmdir('d'), () => fsp.readFile('d'), () => fsp.open('a', 'wx'), () => fs.readFile(undefined, () => {})].map(codeOf));
+    return Promise.all(
+      [
+        () => fsp.readFile('none'),
+        () => fsp.mkdir('d'),
+        () => fsp.rmdir('d'),
+        () => fsp.readFile('d'),
+        () => fsp.open('a', 'wx'),
+        () => fs.readFile(undefined, () => {}),
+      ].map(codeOf),
+    );
   },
-  'an error names the path as it was given': () => fsp.readFile('none').catch(({ message, path }) => [message, path]),
+  'an error names the path as it was given': () =>
+    fsp.readFile('none').catch(({ message, path }) => [message, path]),
   async 'folders are copied, renamed and removed'() {
     await fsp.mkdir('d/e', { recursive: true });
     await fsp.writeFile('d/e/a', 'tea');

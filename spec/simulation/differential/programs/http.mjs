@@ -10,8 +10,15 @@ const get = async (...args) => (await once(http.get(...args), 'response'))[0];
 
 export const programs = {
   async 'a request has a status, headers and a body'() {
-    const response = await get(`${await serve((request, answer) => answer.writeHead(201, [['a', '1']]).end(request.url))}/tea?x`);
-    return [response.statusCode, response.headers.a, Math.abs(Date.parse(response.headers.date) - Date.now()) < 60_000, await text(response)];
+    const response = await get(
+      `${await serve((request, answer) => answer.writeHead(201, [['a', '1']]).end(request.url))}/tea?x`,
+    );
+    return [
+      response.statusCode,
+      response.headers.a,
+      Math.abs(Date.parse(response.headers.date) - Date.now()) < 60_000,
+      await text(response),
+    ];
   },
   async 'an agent uses a connection again'() {
     const sockets = new Set();
@@ -21,7 +28,10 @@ export const programs = {
   },
   'a server that hangs up fails the request': async () => {
     const url = await serve((request) => request.socket.destroy());
-    return [await codeOf(() => get(url)), await fetch(url).catch(({ message, cause }) => [message, cause.code])];
+    return [
+      await codeOf(() => get(url)),
+      await fetch(url).catch(({ message, cause }) => [message, cause.code]),
+    ];
   },
   async 'a malformed request gets 400'() {
     const socket = net.connect(await listen(http.createServer()), '127.0.0.1');
@@ -39,7 +49,9 @@ export const programs = {
   },
   async 'fetch follows a redirect and decompresses'() {
     const url = await serve((request, answer) =>
-      request.url === '/' ? answer.writeHead(302, { location: '/b' }).end() : answer.setHeader('content-encoding', 'gzip').end(gzipSync('tea'.repeat(100_000))),
+      request.url === '/'
+        ? answer.writeHead(302, { location: '/b' }).end()
+        : answer.setHeader('content-encoding', 'gzip').end(gzipSync('tea'.repeat(100_000))),
     );
     const response = await fetch(url);
     return [response.redirected, (await response.text()).length];
@@ -49,7 +61,9 @@ export const programs = {
     return codeOf(() => fetch(url, { signal: AbortSignal.timeout(10) }));
   },
   async 'fetch sends a form with a blob'() {
-    const url = await serve(async (request, answer) => answer.end(`${(await text(request)).includes('green tea')}`));
+    const url = await serve(async (request, answer) =>
+      answer.end(`${(await text(request)).includes('green tea')}`),
+    );
     const body = new FormData();
     body.append('file', new Blob(['green tea']));
     return (await fetch(url, { method: 'POST', body })).text();

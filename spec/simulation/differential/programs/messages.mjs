@@ -14,7 +14,9 @@ export const programs = inTime({
     new Promise((resolve) => {
       const { port1, port2 } = new MessageChannel();
       port1.postMessage('tea');
-      setTimeout(() => { port2.onmessage = ({ data }) => resolve(data); }, 2);
+      setTimeout(() => {
+        port2.onmessage = ({ data }) => resolve(data);
+      }, 2);
     }),
   'two ports talk for a while': () =>
     new Promise((resolve) => {
@@ -33,7 +35,11 @@ export const programs = inTime({
     const { port1, port2 } = new MessageChannel();
     const bytes = new ArrayBuffer(8);
     port1.postMessage(bytes, [bytes]);
-    return [bytes.byteLength, receiveMessageOnPort(port2).message.byteLength, await codeOf(() => port1.postMessage(() => {}))];
+    return [
+      bytes.byteLength,
+      receiveMessageOnPort(port2).message.byteLength,
+      await codeOf(() => port1.postMessage(() => {})),
+    ];
   },
   async 'a broadcast reaches another channel'() {
     const [from, to] = [new BroadcastChannel('tea'), new BroadcastChannel('tea')];

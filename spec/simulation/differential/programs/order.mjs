@@ -21,7 +21,8 @@ export const programs = {
   'ticks come before promises after a timer': () => queuesAfter((fn) => setTimeout(fn, 1)),
   'ticks come before promises after an immediate': () => queuesAfter(setImmediate),
   'ticks come before promises after a file operation': () => queuesAfter((fn) => fs.stat('.', fn)),
-  'ticks come before promises after a key derivation': () => queuesAfter((fn) => pbkdf2('a', 'b', 1, 8, 'sha1', fn)),
+  'ticks come before promises after a key derivation': () =>
+    queuesAfter((fn) => pbkdf2('a', 'b', 1, 8, 'sha1', fn)),
   async 'ticks come before promises after data of a socket'() {
     const port = await listen(net.createServer((peer) => peer.end('t')));
     return queuesAfter((fn) => net.connect(port, '127.0.0.1').once('data', fn));
@@ -61,7 +62,9 @@ export const programs = {
     }),
   async 'a timer ends a loop of immediates'() {
     let isDone = false;
-    setTimeout(() => { isDone = true; }, 3);
+    setTimeout(() => {
+      isDone = true;
+    }, 3);
     while (!isDone) await promises.setImmediate();
     return isDone;
   },
@@ -73,13 +76,17 @@ export const programs = {
   async 'data of a socket ends a loop of immediates'() {
     const socket = net.connect(await listen(net.createServer((peer) => peer.end('t'))), '127.0.0.1');
     let data;
-    once(socket, 'data').then((chunks) => { data = `${chunks}`; });
+    once(socket, 'data').then((chunks) => {
+      data = `${chunks}`;
+    });
     while (data === undefined) await promises.setImmediate();
     return data;
   },
   async 'a timer ends a loop of file operations'() {
     let isDone = false;
-    setTimeout(() => { isDone = true; }, 2);
+    setTimeout(() => {
+      isDone = true;
+    }, 2);
     while (!isDone) await fs.promises.stat('.');
     return isDone;
   },

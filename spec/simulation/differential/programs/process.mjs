@@ -1,6 +1,6 @@
+import fs from 'node:fs';
 import os from 'node:os';
 import { isAbsolute, relative } from 'node:path';
-import fs from 'node:fs';
 import { codeOf } from '../tools.mjs';
 
 const fail = () => {
@@ -15,7 +15,11 @@ export const programs = {
     delete process.env.TEA;
     return [...seen, process.env.TEA, process.env.PATH, process.env.AREA];
   },
-  'argv names Node.js and the main module': () => [process.argv.length, process.argv[0] === process.execPath, process.argv[1].endsWith('main.mjs')],
+  'argv names Node.js and the main module': () => [
+    process.argv.length,
+    process.argv[0] === process.execPath,
+    process.argv[1].endsWith('main.mjs'),
+  ],
   async 'chdir changes the folder'() {
     const before = process.cwd();
     fs.mkdirSync('sub');
@@ -73,7 +77,14 @@ export const alone = {
     Promise.resolve().then(fail);
   },
   'a listener gets the uncaught errors of timers, ticks and microtasks'() {
-    const starts = [process.nextTick, queueMicrotask, setImmediate, setTimeout, (fn) => fs.stat('.', fn), (fn) => Promise.resolve().then(fn)];
+    const starts = [
+      process.nextTick,
+      queueMicrotask,
+      setImmediate,
+      setTimeout,
+      (fn) => fs.stat('.', fn),
+      (fn) => Promise.resolve().then(fn),
+    ];
     const next = () => (starts.length === 0 ? process.exit(0) : starts.shift()(fail));
     process.on('uncaughtException', (error, origin) => {
       console.log(error.message, origin);

@@ -18,16 +18,32 @@ export const programs = {
       for (const event of ['resume', 'data', 'end', 'close']) stream.on(event, () => see(event));
     }),
   'a signal aborts a pipeline': async () =>
-    (await Promise.all([codeOf(() => pipeline(new Readable({ read() {} }), new Writable(), { signal: AbortSignal.timeout(1) })), sleep(5)]))[0],
+    (
+      await Promise.all([
+        codeOf(() =>
+          pipeline(new Readable({ read() {} }), new Writable(), { signal: AbortSignal.timeout(1) }),
+        ),
+        sleep(5),
+      ])
+    )[0],
   async 'readline splits lines'() {
     const lines = [];
-    for await (const line of createInterface({ input: Readable.from(['a\r', '\nb\nc']), crlfDelay: Infinity })) lines.push(line);
+    for await (const line of createInterface({
+      input: Readable.from(['a\r', '\nb\nc']),
+      crlfDelay: Infinity,
+    }))
+      lines.push(line);
     return lines;
   },
   'web streams become streams of Node.js': () =>
     text(Readable.fromWeb(new Response('tea').body.pipeThrough(new TextDecoderStream()))),
   async 'a blob is read in each way'() {
     const blob = new Blob(['green ', new Blob(['tea'])]);
-    return [await blob.text(), (await blob.slice(1).arrayBuffer()).byteLength, `${await buffer(blob.stream())}`, await new Response(blob).text()];
+    return [
+      await blob.text(),
+      (await blob.slice(1).arrayBuffer()).byteLength,
+      `${await buffer(blob.stream())}`,
+      await new Response(blob).text(),
+    ];
   },
 };

@@ -17,7 +17,8 @@ export const programs = inTime({
     (await promisify(zlib.gunzip)(await promisify(zlib.gzip)(TEXT))).length,
     (await promisify(zlib.brotliDecompress)(await promisify(zlib.brotliCompress)('tea'))).length,
   ],
-  'zlib compresses streams': async () => (await buffer(Readable.from([TEXT, TEXT]).pipe(zlib.createDeflate()).pipe(zlib.createInflate()))).length,
+  'zlib compresses streams': async () =>
+    (await buffer(Readable.from([TEXT, TEXT]).pipe(zlib.createDeflate()).pipe(zlib.createInflate()))).length,
   'zlib reports damaged data': async () => [
     await codeOf(() => promisify(zlib.gunzip)('not gzip')),
     await codeOf(() => buffer(Readable.from(['not gzip']).pipe(zlib.createGunzip()))),
@@ -48,7 +49,11 @@ export const programs = inTime({
     return (await new Response(packed.pipeThrough(new DecompressionStream('gzip'))).text()).length;
   },
   'crypto derives keys': async () =>
-    [await promisify(crypto.scrypt)('a', 'b', 8, { N: 1_024 }), await promisify(crypto.pbkdf2)('a', 'b', 10, 8, 'sha256'), await promisify(crypto.hkdf)('sha256', 'a', 'b', 'c', 8)].map((key) => Buffer.from(key).toString('hex')),
+    [
+      await promisify(crypto.scrypt)('a', 'b', 8, { N: 1_024 }),
+      await promisify(crypto.pbkdf2)('a', 'b', 10, 8, 'sha256'),
+      await promisify(crypto.hkdf)('sha256', 'a', 'b', 'c', 8),
+    ].map((key) => Buffer.from(key).toString('hex')),
   async 'crypto signs with a new key pair'() {
     const { publicKey, privateKey } = await promisify(crypto.generateKeyPair)('ed25519');
     const signature = await promisify(crypto.sign)(null, Buffer.from('tea'), privateKey);
@@ -57,7 +62,10 @@ export const programs = inTime({
   async 'subtle encrypts'() {
     const key = await subtle.generateKey({ name: 'AES-GCM', length: 128 }, false, ['encrypt', 'decrypt']);
     const how = { name: 'AES-GCM', iv: new Uint8Array(12) };
-    return [`${Buffer.from(await subtle.decrypt(how, key, await subtle.encrypt(how, key, Buffer.from('tea'))))}`, await codeOf(() => subtle.decrypt(how, key, new Uint8Array(20)))];
+    return [
+      `${Buffer.from(await subtle.decrypt(how, key, await subtle.encrypt(how, key, Buffer.from('tea'))))}`,
+      await codeOf(() => subtle.decrypt(how, key, new Uint8Array(20))),
+    ];
   },
   'crypto refuses invalid arguments and goes on': async () => [
     await codeOf(() => crypto.scrypt(1, 'b', 8, () => {})),
@@ -66,7 +74,9 @@ export const programs = inTime({
   ],
   'random functions call back': async () => [
     (await promisify(crypto.randomBytes)(5)).length,
-    (await promisify(crypto.randomFill)(Buffer.alloc(40), 8, 24)).filter((_, at) => at < 8 || at >= 32).join(''),
+    (await promisify(crypto.randomFill)(Buffer.alloc(40), 8, 24))
+      .filter((_, at) => at < 8 || at >= 32)
+      .join(''),
     await promisify(crypto.randomInt)(3, 4),
   ],
   'random functions count the elements of a typed array': () =>
@@ -86,7 +96,8 @@ export const programs = inTime({
         () => crypto.getRandomValues(new Uint8Array(65_537)),
       ].map(codeOf),
     ),
-  'randomInt covers a wide range': () => Array.from({ length: 64 }, () => crypto.randomInt(2 ** 47)).some((n) => n > 2 ** 40 && n % 2 === 1),
+  'randomInt covers a wide range': () =>
+    Array.from({ length: 64 }, () => crypto.randomInt(2 ** 47)).some((n) => n > 2 ** 40 && n % 2 === 1),
   'WebAssembly compiles and instantiates': async () => [
     (await WebAssembly.instantiate(WASM)).instance.exports.f(),
     (await WebAssembly.instantiate(await WebAssembly.compile(WASM))).exports.f(),
@@ -106,5 +117,6 @@ export const programs = inTime({
     const blob = await fs.openAsBlob('a');
     return [(await blob.text()).length, (await buffer(blob.stream())).length];
   },
-  'Atomics.waitAsync times out': async () => (await Promise.all([Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2).value]))[0],
+  'Atomics.waitAsync times out': async () =>
+    (await Promise.all([Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2).value]))[0],
 });

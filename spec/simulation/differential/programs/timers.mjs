@@ -6,14 +6,22 @@ import { codeOf, collect, sleep } from '../tools.mjs';
 export const programs = {
   'arguments reach the callback': () =>
     collect(2, (see) => {
-      setImmediate((...args) => {
-        see(args);
-        setTimeout((...args) => see(args), 1, 'c', 'd');
-      }, 'a', 'b');
+      setImmediate(
+        (...args) => {
+          see(args);
+          setTimeout((...args) => see(args), 1, 'c', 'd');
+        },
+        'a',
+        'b',
+      );
     }),
   'this is the timer': () =>
     Promise.all(
-      [[setTimeout, clearTimeout], [setInterval, clearInterval], [setImmediate, clearImmediate]].map(
+      [
+        [setTimeout, clearTimeout],
+        [setInterval, clearInterval],
+        [setImmediate, clearImmediate],
+      ].map(
         ([start, clear]) =>
           new Promise((resolve) => {
             const timer = start(function () {
@@ -26,10 +34,14 @@ export const programs = {
   'a callback may be called onTick': () =>
     collect(3, (see) => {
       let calls = 0;
-      const timer = setInterval(function onTick(value) {
-        see(value);
-        if (++calls === 3) clearInterval(timer);
-      }, 1, 'tea');
+      const timer = setInterval(
+        function onTick(value) {
+          see(value);
+          if (++calls === 3) clearInterval(timer);
+        },
+        1,
+        'tea',
+      );
     }),
   async 'refresh does not revive a cleared timer'() {
     let calls = 0;
@@ -118,7 +130,10 @@ export const programs = {
           () => promises.setImmediate(0, options),
           () => promises.setInterval(1, 0, options).next(),
         ])
-        .concat(() => promises.setTimeout('1'), () => scheduler.wait('1'))
+        .concat(
+          () => promises.setTimeout('1'),
+          () => scheduler.wait('1'),
+        )
         .map(codeOf),
     ),
   async 'a signal aborts timers/promises'() {
@@ -151,7 +166,12 @@ export const programs = {
     return first;
   },
   'promisified timers pass values on': () =>
-    Promise.all([promisify(setTimeout)(1, 'a'), promisify(setImmediate)('b'), scheduler.yield(), scheduler.wait(1)]),
+    Promise.all([
+      promisify(setTimeout)(1, 'a'),
+      promisify(setImmediate)('b'),
+      scheduler.yield(),
+      scheduler.wait(1),
+    ]),
   async 'AbortSignal.timeout aborts with a TimeoutError'() {
     const signal = AbortSignal.any([AbortSignal.timeout(2), new AbortController().signal]);
     const before = signal.aborted;
@@ -159,5 +179,8 @@ export const programs = {
     return [before, signal.reason.name, signal.reason.message, signal.reason instanceof DOMException];
   },
   'timer functions keep their names and lengths': () =>
-    [setTimeout, clearTimeout, clearInterval, clearImmediate, process.hrtime, Date.now].map((fn) => [fn.name, fn.length]),
+    [setTimeout, clearTimeout, clearInterval, clearImmediate, process.hrtime, Date.now].map((fn) => [
+      fn.name,
+      fn.length,
+    ]),
 };

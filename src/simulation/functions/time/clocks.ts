@@ -1,6 +1,7 @@
 /** The clocks of Node.js and of the language, which show the time of the simulated machine. */
 import { currentGuest, type Guest } from '../guest.ts';
-import { put, type Replacement, reportEscape } from '../replace.ts';
+import { put, type Replacement, reportEscape, type Simulated } from '../replace.ts';
+import { replaceClass } from './classes.ts';
 
 const NS_PER_MS = 1e6;
 const NS_PER_S = 1_000_000_000n;
@@ -8,66 +9,90 @@ const NS_PER_S = 1_000_000_000n;
 const wallMs = ({ env }: Guest): number => Math.floor(env.clock.wallMs());
 const nowNs = ({ env }: Guest): bigint => BigInt(Math.round(env.clock.nowMs() * NS_PER_MS));
 
+/** The time since the start of the program. */
+const uptimeMs = ({ env }: Guest): number => env.clock.nowMs();
+
+const isOptions = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null;
+
+const mark: Simulated = ({ guest, args, real }) => {
+  const [name, options = {}] = args;
+  if (args.length === 0 || !isOptions(options)) return real();
+  return real([name, { ...options, startTime: options.startTime ?? uptimeMs(guest) }]);
+};
+
+/** A measure that has no end ends now. */
+const measure: Simulated = ({ guest, args, real }) => {
+  const [name, from, to] = args;
+  const options = isOptions(from) ? from : { start: from };
+  if (args.length === 0 || to !== undefined || options.end !== undefined || options.duration !== undefined)
+    return real();
+  return real([name, { ...options, end: uptimeMs(guest) }]);
+};
+
 export const CLOCKS: readonly Replacement[] = [
-  {
-    object: performance,
-    name: 'now',
-    label: 'performance.now',
-    simulated: ({ guest }) => guest.env.clock.nowMs(),
-  },
+  { object: Date, name: 'now', label: 'Date.now', simulated: ({ guest }) => wallMs(guest) },
+  { object: performance, name: 'now', label: 'performance.now', simulated: ({ guest }) => uptimeMs(guest) },
+  { object: performance, name: 'mark', simulated: mark },
+  { object: performance, name: 'measure', simulated: measure },
   {
     object: process,
     name: 'uptime',
     label: 'process.uptime',
-    simulated: ({ guest }) => guest.env.clock.nowMs() / 1_000,
+    simulated: ({ guest }) => uptimeMs(guest) / 1_000,
   },
 ];
 
+export function replaceTimeOrigin(): () => void {
+  const { timeOrigin } = performance;
+  Object.defineProperty(performance, 'timeOrigin', {
+    configurable: true,
+    get() {
+      const guest = currentGuest();
+      return guest === undefined ? timeOrigin : guest.env.clock.wallMs() - uptimeMs(guest);
+    },
+  });
+  return () => void Reflect.deleteProperty(performance, 'timeOrigin');
+}
+
 /** `process.hrtime` and its method `bigint`. */
 export function replaceHrtime(): () => void {
-  const { hrtime } = process;
-  const simulated = (since?: [number, number]): [number, number] => {
+  const real = process.hrtime;
+  const realBigint = real.bigint;
+  function hrtime(since?: [number, number]): [number, number] {
+    // This also checks the argument.
+    const time = real(since);
     const guest = currentGuest();
     if (guest === undefined) {
       reportEscape('process.hrtime');
-      return hrtime(since);
+      return time;
     }
     const ns = nowNs(guest) - (since === undefined ? 0n : BigInt(since[0]) * NS_PER_S + BigInt(since[1]));
     return [Number(ns / NS_PER_S), Number(ns % NS_PER_S)];
-  };
+  }
   const bigint = (): bigint => {
     const guest = currentGuest();
-    return guest === undefined ? hrtime.bigint() : nowNs(guest);
+    return guest === undefined ? realBigint() : nowNs(guest);
   };
-  return put(process, 'hrtime', Object.assign(simulated, { bigint }));
+  return put(process, 'hrtime', Object.assign(hrtime, { bigint }));
 }
 
-/** `Date.now()`, `new Date()` and `Date()` read the clock, but not `new Date(ms)`. */
-export function replaceDate(): () => void {
+/** `new Date()` and `Date()` read the clock, but not `new Date(ms)`. Neither asks `Date.now`. */
+export function replaceDate(): (() => void)[] {
   const original = Date;
-  const read = (label: string): number => {
+  /** The arguments for a date of the present time. */
+  const present = (label: string): number[] => {
     const guest = currentGuest();
-    if (guest !== undefined) return wallMs(guest);
+    if (guest !== undefined) return [wallMs(guest)];
     reportEscape(label);
-    return original.now();
+    return [];
   };
-  const now = new Proxy(original.now, { apply: () => read('Date.now') });
-  const replaced: DateConstructor = new Proxy(original, {
-    construct: (target, args, newTarget) =>
-      Reflect.construct(
-        target,
-        args.length === 0 ? [read('new Date()')] : args,
-        newTarget === replaced ? target : newTarget,
-      ),
-    apply: () => new original(read('Date()')).toString(),
-    get: (target, key) => (key === 'now' ? now : Reflect.get(target, key)),
-  });
-  const restoreConstructor = put(original.prototype, 'constructor', replaced);
-  const restoreDate = put(globalThis, 'Date', replaced);
-  return () => {
-    restoreDate();
-    restoreConstructor();
-  };
+  return replaceClass(
+    [globalThis],
+    'Date',
+    (make, args) => make(args.length === 0 ? present('new Date()') : args),
+    () => String(Reflect.construct(original, present('Date()'))),
+  );
 }
 
 /** Without a date, these functions format the present time. */
@@ -79,16 +104,22 @@ export function replaceIntl(): () => void {
     const guest = currentGuest();
     return guest && wallMs(guest);
   };
+  const formats = new WeakMap<object, Intl.DateTimeFormat['format']>();
   Object.defineProperty(prototype, 'format', {
     ...format,
     get(this: Intl.DateTimeFormat) {
       const own = format.get!.call(this) as Intl.DateTimeFormat['format'];
-      return (date?: Date | number) => own(date ?? present());
+      if (!formats.has(own)) formats.set(own, (date = present()) => own(date));
+      return formats.get(own);
     },
   });
-  const restoreParts = put(prototype, 'formatToParts', function (this: Intl.DateTimeFormat, date?: Date) {
-    return formatToParts.call(this, date ?? present());
-  });
+  const restoreParts = put(
+    prototype,
+    'formatToParts',
+    function (this: Intl.DateTimeFormat, date = present()) {
+      return formatToParts.call(this, date);
+    },
+  );
   return () => {
     restoreParts();
     Object.defineProperty(prototype, 'format', format);

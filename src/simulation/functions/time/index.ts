@@ -1,23 +1,37 @@
 /** Virtual time for simulated code: clocks, timers, and the work of other threads, for which time waits. */
 import { replace } from '../replace.ts';
-import { CLOCKS, replaceDate, replaceHrtime, replaceIntl, replaceTemporal } from './clocks.ts';
+import { followAddons } from './addons.ts';
+import {
+  CLOCKS,
+  replaceDate,
+  replaceHrtime,
+  replaceIntl,
+  replaceTemporal,
+  replaceTimeOrigin,
+} from './clocks.ts';
+import { compressionStreams } from './compression.ts';
+import { replaceMessages } from './messages.ts';
 import { replaceRefresh } from './shared-timer.ts';
-import { replaceCompile, replaceZlibStreams, THREADS } from './threads.ts';
+import { THREADS } from './threads.ts';
+import { TIMER_PROMISES } from './timer-promises.ts';
 import { replaceClearing, TIMERS } from './timers.ts';
+import { replaceWebAssembly } from './web-assembly.ts';
 
 export { RealWork } from './real-work.ts';
 export { untilDone } from './threads.ts';
 
 export function replaceTime(): (() => void)[] {
   return [
-    replaceDate(),
+    ...replaceDate(),
     replaceHrtime(),
+    replaceTimeOrigin(),
     replaceIntl(),
     replaceTemporal(),
     replaceRefresh(),
-    replaceCompile(),
+    followAddons(),
+    ...replaceWebAssembly(),
     ...replaceClearing(),
-    ...replaceZlibStreams(),
-    ...[...CLOCKS, ...TIMERS, ...THREADS].map(replace),
+    ...replaceMessages(),
+    ...[...CLOCKS, ...TIMERS, ...TIMER_PROMISES, ...THREADS, ...compressionStreams()].map(replace),
   ];
 }

@@ -2,7 +2,7 @@
 import crypto from 'node:crypto';
 import zlib from 'node:zlib';
 import { type Guest, outside } from '../guest.ts';
-import { type AnyFunction, type Call, put, type Replacement, replace, type Simulated } from '../replace.ts';
+import type { Call, Replacement, Simulated } from '../replace.ts';
 
 /** Lets virtual time wait for work that a program has begun, and gives it the result in its turn. */
 export function untilDone<T>(guest: Guest, what: string, result: Promise<T>): Promise<T> {
@@ -22,7 +22,13 @@ export function waitFor({ guest, args, real }: Call, what: string): unknown {
     const end = guest.work.begin(what);
     const deliver = (...result: unknown[]): void =>
       end(() => guest.run(() => void Reflect.apply(done, undefined, result)));
-    return outside(() => real([...args.slice(0, -1), deliver]));
+    try {
+      return outside(() => real([...args.slice(0, -1), deliver]));
+    } catch (error) {
+      // It has refused its arguments, and will not call back.
+      end(() => {});
+      throw error;
+    }
   }
   const result = outside(() => real()) as Promise<unknown> | undefined;
   return typeof result?.then === 'function' ? untilDone(guest, what, result) : result;
@@ -35,6 +41,26 @@ const waiting =
 
 export const each = (object: object, label: string, names: readonly string[]): Replacement[] =>
   names.map((name) => ({ object, name, simulated: waiting(`${label}.${name}`) }));
+
+/** A blob may stand for a file, which another thread reads. */
+const blobStream: Simulated = ({ guest, real }) => {
+  const reader = (outside(real) as ReadableStream<Uint8Array<ArrayBuffer>>).getReader();
+  return new ReadableStream({
+    type: 'bytes',
+    async pull(controller) {
+      const { done, value } = await untilDone(
+        guest,
+        'a blob',
+        outside(() => reader.read()),
+      );
+      if (done) {
+        controller.close();
+        controller.byobRequest?.respond(0);
+      } else controller.enqueue(value);
+    },
+    cancel: (reason) => reader.cancel(reason),
+  });
+};
 
 const { subtle } = globalThis.crypto;
 const subtlePrototype = Object.getPrototypeOf(subtle);
@@ -50,40 +76,19 @@ export const THREADS: readonly Replacement[] = [
       'scrypt',
       'pbkdf2',
       'hkdf',
+      'argon2',
       'generateKeyPair',
       'generateKey',
       'generatePrime',
       'checkPrime',
-      'sign',
-      'verify',
     ],
+    ...['sign', 'verify', 'diffieHellman', 'encapsulate', 'decapsulate'],
   ]),
+  ...each(Blob.prototype, 'Blob', ['arrayBuffer', 'bytes', 'text']),
+  { object: Blob.prototype, name: 'stream', simulated: blobStream },
   ...each(
     subtlePrototype,
     'crypto.subtle',
     Object.getOwnPropertyNames(subtlePrototype).filter((name) => name !== 'constructor'),
   ),
 ];
-
-/**
- * The `fetch` of Node.js 20 compiles its HTTP parser in another thread, once for all programs. Virtual time
- * would move on meanwhile, so the first request could time out.
- */
-export function replaceCompile(): () => void {
-  const { WebAssembly } = globalThis as unknown as {
-    WebAssembly?: { Module: new (...args: unknown[]) => object };
-  };
-  if (WebAssembly === undefined) return () => {};
-  return put(WebAssembly, 'compile', async (...args: unknown[]) => new WebAssembly.Module(...args));
-}
-
-/** Streams that compress call these two methods, which `Transform` defines. */
-export function replaceZlibStreams(): (() => void)[] {
-  let prototype: object = zlib.Gzip.prototype;
-  while (!Object.hasOwn(prototype, '_transform')) prototype = Object.getPrototypeOf(prototype);
-  return ['_transform', '_flush'].flatMap((name) => {
-    const original = (prototype as Record<string, AnyFunction | undefined>)[name];
-    if (original === undefined) return [];
-    return [replace({ object: prototype, name, simulated: waiting('a compression stream') })];
-  });
-}

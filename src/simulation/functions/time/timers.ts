@@ -1,4 +1,4 @@
-/** Timers on the clock of the simulated program that sets them. */
+/** Timers and immediates on the clock of the simulated program that sets them. */
 import { AsyncResource } from 'node:async_hooks';
 import timers from 'node:timers';
 import timersPromises from 'node:timers/promises';
@@ -9,63 +9,88 @@ import { isSharedTimer, SharedTimer } from './shared-timer.ts';
 
 /** Like Node.js, which sets longer timers to 1 ms. */
 const LONGEST_MS = 2 ** 31 - 1;
+/** A loop of immediates takes 1 ms for this many turns. Otherwise it would stop the clock. */
+const TURNS_PER_MS = 100;
 
-/** Timers whose number somebody has asked for, because `clearTimeout` also accepts that. */
-const numbered = new Map<number, SimTimer>();
-let numbers = 1;
+/** Timers whose number somebody has asked for, because `clearTimeout` also accepts that, or its string. */
+const numbered = new Map<string, WeakRef<Timeout>>();
+const collected = new FinalizationRegistry<string>((key) => numbered.delete(key));
+/** Far above the numbers of real timers, which the same `clearTimeout` gets. */
+const FIRST_NUMBER = 2 ** 30;
+let numbers = FIRST_NUMBER;
 
-/** What `setTimeout` and `setInterval` return. It has the methods of the `Timeout` of Node.js. */
-class SimTimer {
+/**
+ * What `setTimeout` and `setInterval` return. The members with an underscore are those of Node.js. Packages
+ * read them, and a real `clearTimeout`, which code has kept from before the simulation, cancels through them.
+ */
+export class Timeout {
+  _idleTimeout: number;
+  _onTimeout: (() => void) | null;
+  _repeat: number | null;
+  _destroyed = false;
   readonly #clock: Clock;
-  readonly #ms: number;
-  readonly #fire: () => void;
+  readonly #args: readonly unknown[];
+  readonly #context = new AsyncResource('Timeout');
   #handle: TimerHandle;
+  #hasRef = true;
   #number = 0;
 
-  constructor(clock: Clock, fn: () => void, ms: unknown, repeats = false) {
-    const wanted = Number(ms);
+  constructor(clock: Clock, fn: () => void, ms: unknown, args: readonly unknown[] = [], repeats = false) {
+    const wanted = (ms as number) * 1;
+    this._idleTimeout = wanted >= 1 && wanted <= LONGEST_MS ? wanted : 1;
+    this._onTimeout = fn;
+    this._repeat = repeats ? this._idleTimeout : null;
     this.#clock = clock;
-    this.#ms = wanted >= 1 && wanted <= LONGEST_MS ? Math.trunc(wanted) : 1;
-    this.#fire = AsyncResource.bind(() => {
-      if (repeats) this.refresh();
-      else this.#forget();
-      fn.call(this);
-    });
+    this.#args = args;
     this.refresh();
   }
 
+  #fire(): void {
+    this.#handle = undefined;
+    try {
+      if (this._onTimeout) this.#context.runInAsyncScope(this._onTimeout, this, ...(this.#args as []));
+    } finally {
+      if (this._repeat) this.refresh();
+      else if (this.#handle === undefined) this._destroyed = true;
+    }
+  }
+
   refresh(): this {
+    if (!this._onTimeout) return this;
+    this._destroyed = false;
     this.#clock.clearTimeout(this.#handle);
-    this.#handle = this.#clock.setTimeout(this.#fire, this.#ms);
+    this.#handle = this.#clock.setTimeout(() => this.#fire(), Math.trunc(this._idleTimeout));
     return this;
   }
 
   close(): this {
     this.#clock.clearTimeout(this.#handle);
-    this.#forget();
+    this._onTimeout = null;
+    if (!this._destroyed) this._idleTimeout = -1;
+    this._destroyed = true;
     return this;
   }
 
-  #forget(): void {
-    this.#handle = undefined;
-    numbered.delete(this.#number);
-  }
-
   ref(): this {
+    this.#hasRef = true;
     return this;
   }
 
   unref(): this {
+    this.#hasRef = false;
     return this;
   }
 
   hasRef(): boolean {
-    return this.#handle !== undefined;
+    return this.#hasRef;
   }
 
   [Symbol.toPrimitive](): number {
-    if (this.#number === 0) this.#number = numbers++;
-    numbered.set(this.#number, this);
+    if (this.#number === 0) {
+      this.#number = numbers++;
+      numbered.set(String(this.#number), new WeakRef(this));
+      collected.register(this, String(this.#number));
+    }
     return this.#number;
   }
 
@@ -74,41 +99,93 @@ class SimTimer {
   }
 }
 
-class SimImmediate {
-  isCleared = false;
+/** What `setImmediate` returns. */
+export class Immediate {
+  /** Makes a real `clearImmediate` ignore it. That would miscount, and the real immediates would stop. */
+  readonly _destroyed = true;
+  #isOver = false;
+  #hasRef = true;
+
+  constructor(guest: Guest, fn: () => void, args: readonly unknown[] = []) {
+    const context = new AsyncResource('Immediate');
+    queueImmediate(guest, () => {
+      if (this.#isOver) return;
+      this.#isOver = true;
+      context.runInAsyncScope(fn, this, ...(args as []));
+    });
+  }
 
   ref(): this {
+    this.#hasRef = true;
     return this;
   }
 
   unref(): this {
+    this.#hasRef = false;
     return this;
   }
 
   hasRef(): boolean {
-    return !this.isCleared;
+    return this.#hasRef && !this.#isOver;
+  }
+
+  close(): void {
+    this.#isOver = true;
   }
 
   [Symbol.dispose](): void {
-    this.isCleared = true;
+    this.close();
   }
+}
+
+interface EventLoop {
+  /** The turns since the clock has moved to `atMs`. */
+  turns: number;
+  atMs: number;
+  /** Whether the next turn has an immediate already. */
+  isTurnQueued: boolean;
+  /** The immediates of a turn that waits for the next millisecond. */
+  held: (() => void)[] | undefined;
+}
+
+const loops = new WeakMap<Guest, EventLoop>();
+
+function queueImmediate(guest: Guest, fn: () => void): void {
+  const { clock } = guest.env;
+  const loop = loops.get(guest) ?? { turns: 0, atMs: 0, isTurnQueued: false, held: undefined };
+  loops.set(guest, loop);
+  let run = fn;
+  if (!loop.isTurnQueued) {
+    loop.isTurnQueued = true;
+    run = () => {
+      loop.isTurnQueued = false;
+      fn();
+    };
+    const nowMs = guest.sharedClock.nowMs();
+    loop.turns = nowMs === loop.atMs ? loop.turns + 1 : 1;
+    loop.atMs = nowMs;
+    if (loop.turns > TURNS_PER_MS) {
+      loop.held = [];
+      clock.setTimeout(() => {
+        for (const held of loop.held!) clock.setImmediate(held);
+        loop.held = undefined;
+      }, 1);
+    }
+  }
+  if (loop.held === undefined) clock.setImmediate(run);
+  else loop.held.push(run);
 }
 
 const start =
   (repeats: boolean): Simulated =>
   ({ guest, args: [fn, ms, ...rest], real }) => {
     if (typeof fn !== 'function') return real();
-    if (isSharedTimer(fn)) return new SharedTimer(fn as () => void, ms as number);
-    return new SimTimer(guest.env.clock, () => Reflect.apply(fn, undefined, rest), ms, repeats);
+    if (isSharedTimer(ms)) return new SharedTimer(fn as () => void);
+    return new Timeout(guest.env.clock, fn as () => void, ms, rest, repeats);
   };
 
-const setImmediate: Simulated = ({ guest, args: [fn, ...rest], real }) => {
-  if (typeof fn !== 'function') return real();
-  const immediate = new SimImmediate();
-  const run = AsyncResource.bind(() => void (immediate.isCleared || Reflect.apply(fn, undefined, rest)));
-  guest.env.clock.setImmediate(run);
-  return immediate;
-};
+const setImmediate: Simulated = ({ guest, args: [fn, ...rest], real }) =>
+  typeof fn === 'function' ? new Immediate(guest, fn as () => void, rest) : real();
 
 /** Node.js reports the error of a microtask outside of its context, where it would belong to the test. */
 const queueMicrotask: Simulated = ({ guest: { process }, args: [fn], real }) => {
@@ -124,52 +201,14 @@ const queueMicrotask: Simulated = ({ guest: { process }, args: [fn], real }) => 
   ]);
 };
 
-interface SleepOptions {
-  readonly signal?: AbortSignal;
-}
-
-function sleep({ env }: Guest, ms: unknown, value: unknown, options: SleepOptions = {}): Promise<unknown> {
-  const { signal } = options;
-  return new Promise((resolve, reject) => {
-    const abort = (): void => {
-      timer?.close();
-      // Like `timers/promises`.
-      reject(
-        Object.assign(new Error('The operation was aborted', { cause: signal!.reason }), {
-          name: 'AbortError',
-          code: 'ABORT_ERR',
-        }),
-      );
-    };
-    let timer: SimTimer | undefined;
-    if (signal?.aborted) {
-      abort();
-      return;
-    }
-    timer = new SimTimer(
-      env.clock,
-      () => {
-        signal?.removeEventListener('abort', abort);
-        resolve(value);
-      },
-      ms,
-    );
-    signal?.addEventListener('abort', abort, { once: true });
-  });
-}
-
-async function* ticks(guest: Guest, ms: unknown, value: unknown, options?: SleepOptions): AsyncGenerator {
-  for (;;) yield await sleep(guest, ms, value, options);
-}
-
-const timeout: Simulated = ({ guest, args: [ms] }) => {
+const timeout: Simulated = ({ guest, args: [ms], real }) => {
+  // The real function throws for all but an unsigned 32-bit integer.
+  if (typeof ms !== 'number' || ms !== ms >>> 0) return real();
   const controller = new AbortController();
   const error = () => new DOMException('The operation was aborted due to timeout', 'TimeoutError');
-  new SimTimer(guest.env.clock, () => controller.abort(error()), ms);
+  new Timeout(guest.env.clock, () => controller.abort(error()), ms);
   return controller.signal;
 };
-
-const { scheduler } = timersPromises;
 
 export const TIMERS: readonly Replacement[] = [
   ...[globalThis, timers].flatMap((object) => {
@@ -192,51 +231,31 @@ export const TIMERS: readonly Replacement[] = [
       },
     ];
   }),
-  {
-    object: timersPromises,
-    name: 'setTimeout',
-    label: 'timers/promises.setTimeout',
-    simulated: ({ guest, args: [ms, value, options] }) => sleep(guest, ms, value, options as SleepOptions),
-  },
-  {
-    object: timersPromises,
-    name: 'setInterval',
-    label: 'timers/promises.setInterval',
-    simulated: ({ guest, args: [ms, value, options] }) => ticks(guest, ms, value, options as SleepOptions),
-  },
-  {
-    object: timersPromises,
-    name: 'setImmediate',
-    label: 'timers/promises.setImmediate',
-    simulated: ({ guest, args: [value] }) =>
-      new Promise((resolve) => guest.env.clock.setImmediate(() => resolve(value))),
-  },
-  {
-    object: scheduler,
-    name: 'wait',
-    simulated: ({ guest, args: [ms, options] }) => sleep(guest, ms, undefined, options as SleepOptions),
-  },
-  {
-    object: scheduler,
-    name: 'yield',
-    simulated: ({ guest }) => new Promise<void>((resolve) => guest.env.clock.setImmediate(resolve)),
-  },
   { object: globalThis, name: 'queueMicrotask', simulated: queueMicrotask },
   { object: AbortSignal, name: 'timeout', label: 'AbortSignal.timeout', simulated: timeout },
 ];
+
+function findTimer(given: unknown): { close(): unknown } | undefined {
+  if (given instanceof Timeout || given instanceof SharedTimer) return given;
+  return typeof given === 'number' || typeof given === 'string'
+    ? numbered.get(String(given))?.deref()
+    : undefined;
+}
+
+const findImmediate = (given: unknown): Immediate | undefined =>
+  given instanceof Immediate ? given : undefined;
 
 /** `clearTimeout` and its likes also get simulated timers from the code of a test. */
 export function replaceClearing(): (() => void)[] {
   return [globalThis, timers].flatMap((object) =>
     (['clearTimeout', 'clearInterval', 'clearImmediate'] as const).map((name) => {
-      const original = object[name] as (timer: unknown) => void;
-      return put(object, name, (timer: unknown) => {
-        const known =
-          timer instanceof SimTimer || timer instanceof SharedTimer ? timer : numbered.get(timer as number);
-        if (known !== undefined) known.close();
-        else if (timer instanceof SimImmediate) timer.isCleared = true;
-        else original(timer);
-      });
+      const find = name === 'clearImmediate' ? findImmediate : findTimer;
+      const apply = (real: (timer: never) => void, _: unknown, [timer]: unknown[]): void => {
+        const known = find(timer);
+        if (known === undefined) real(timer as never);
+        else known.close();
+      };
+      return put(object, name, new Proxy(object[name], { apply }));
     }),
   );
 }
