@@ -296,6 +296,10 @@ describe('a program', () => {
       };
       const look = () => JSON.stringify(open().prepare('update t set a = a returning a').all());
       expect(await outcomes(write, { look, seeds: 4 })).toEqual(['[{"a":1}]']);
+      const { backup, DatabaseSync } = process.getBuiltinModule('node:sqlite');
+      if (backup === undefined) return;
+      const copy = () => process.getBuiltinModule('node:sqlite').backup(new DatabaseSync(':memory:'), 'copy');
+      expect(await outcomes(copy, { look: () => fs.readdirSync('.').join(), seeds: 1 })).toEqual(['copy']);
     },
   );
 });

@@ -137,8 +137,9 @@ export class Member {
   crash(silently: boolean, why = silently ? 'silently' : ''): void {
     this.network.timeline.record(this.name, 'crash', why);
     this.node = undefined;
-    // Time may stand still now. Code that the crash still runs must not reach the real functions.
-    this.network.clock.watch?.moving()();
+    const { clock } = this.network;
+    // Code that the crash still runs must not reach the real functions, also while time stands still.
+    if (!clock.isMoving) clock.watch?.moving()();
     this.env?.kill(silently);
     this.#setState('crashed');
     this.#died(new Error(`${this.name} crashed before it was up`));

@@ -234,6 +234,8 @@ function handleOf(kernel: Kernel, fd: number): NativeHandle {
     isOpen = false;
     handle.releaseFD();
   });
+  handle.readStart = () =>
+    kernel.guest.refuse('readableWebStream()', "it reads in another thread. Give it { type: 'bytes' }");
   handle.closeSync = () => void (isOpen && outside(() => kernel.close(fd)));
   handle.close = () => {
     handle.closeSync();

@@ -14,7 +14,8 @@ import fsPromises from 'node:fs/promises';
 import { isAbsolute } from 'node:path';
 import util from 'node:util';
 import { currentGuest } from '../guest.ts';
-import { put, type Replacement, replace } from '../replace.ts';
+import { put, type Replacement, replace, type Simulated } from '../replace.ts';
+import { waitFor } from '../time/threads.ts';
 import { replaceBinding } from './binding.ts';
 import { kernelOf } from './kernel.ts';
 import { hasBinding } from './native.ts';
@@ -83,7 +84,14 @@ function replaceSqlite(): (() => void)[] {
       return database;
     },
   });
-  return [put(sqlite, 'DatabaseSync', inFolder)];
+  const backup: Simulated = (call) => {
+    const args = call.args.map((arg, at) => (at === 1 ? absolute(call.guest, arg) : arg));
+    return waitFor({ ...call, real: () => call.real(args) }, 'a backup of SQLite');
+  };
+  return [
+    put(sqlite, 'DatabaseSync', inFolder),
+    replace({ object: sqlite, name: 'backup', simulated: backup }),
+  ];
 }
 
 /** Without the binding, a relative path would reach the folder of the test. */

@@ -11,6 +11,7 @@ export interface NativeHandle {
   close(): Promise<void>;
   closeSync(): void;
   releaseFD(): void;
+  readStart(): void;
 }
 
 export interface Binding {
