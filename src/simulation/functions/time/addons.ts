@@ -9,6 +9,7 @@
  * stops waiting when the process is idle. If the addon calls back after that, the test ends with an error.
  */
 import asyncHooks, { AsyncResource, createHook } from 'node:async_hooks';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { EscapeError } from '../../escapes.ts';
 import { callingPlaces } from '../callers.ts';
@@ -161,10 +162,11 @@ const inTurn = (callback: AnyFunction): AnyFunction =>
     },
   });
 
-const withTurns = (args: unknown[]): unknown[] =>
-  args.some(isFunction) && currentGuest() !== undefined
-    ? args.map((arg) => (isFunction(arg) ? inTurn(arg) : arg))
-    : args;
+function beforeCall(args: unknown[]): unknown[] {
+  if (currentGuest() === undefined) return args;
+  if (!isHookOn) needHook();
+  return args.map((arg) => (isFunction(arg) ? inTurn(arg) : arg));
+}
 
 const isFunction = (value: unknown): value is AnyFunction => typeof value === 'function';
 
@@ -174,33 +176,60 @@ const wrapped = new WeakSet<object>();
  * Wraps the functions and classes of an addon. That lasts, because modules keep them, and changes nothing
  * for the code of a test.
  */
-function wrapMembers(object: unknown): void {
+function wrapMembers(object: unknown, isPrototype = false): void {
   if (Object(object) !== object || wrapped.has(object as object)) return;
   wrapped.add(object as object);
   for (const [name, { value, writable }] of Object.entries(Object.getOwnPropertyDescriptors(object))) {
-    if (!writable || !isFunction(value) || name === 'constructor') continue;
-    wrapMembers(value.prototype);
+    if (name === 'constructor') continue;
+    if (isFunction(value) && !writable && !isPrototype) needHook();
+    if (value?.constructor === Object) wrapMembers(value);
+    if (!writable || !isFunction(value)) continue;
+    wrapMembers(value.prototype, true);
     const proxy: AnyFunction = new Proxy(value, {
-      apply: (target, self, args) => Reflect.apply(target, self, withTurns(args)),
+      apply: (target, self, args) => Reflect.apply(target, self, beforeCall(args)),
       construct: (target, args, newTarget) =>
-        Reflect.construct(target, withTurns(args), newTarget === proxy ? target : newTarget),
+        Reflect.construct(target, beforeCall(args), newTarget === proxy ? target : newTarget),
     });
     if (value.prototype?.constructor === value) Reflect.set(value.prototype, 'constructor', proxy);
     Reflect.set(object as object, name, proxy);
   }
 }
 
-let hasAddon = false;
+let isHookNeeded = false;
+let isHookOn = false;
 
-function found(exports: unknown): void {
-  hasAddon = true;
-  wrapMembers(exports);
+/**
+ * The hook slows each promise down. So it is on only in a process where simulated code has called an addon,
+ * or may call one without a wrapper.
+ */
+function needHook(): void {
+  isHookNeeded = true;
+  isHookOn = true;
+  hook.enable();
 }
 
-/** The hook slows each promise down, so it is on only in a process that has an addon. */
+/** What an addon imports from Node.js to call back later. */
+const ASYNC_IMPORTS = ['async_work', 'threadsafe_function', 'uv_queue_work'];
+
+function canWork(file: string): boolean {
+  try {
+    const code = outside(() => readFileSync(file));
+    return ASYNC_IMPORTS.some((name) => code.includes(name));
+  } catch {
+    // The file is gone, so we cannot know.
+    return true;
+  }
+}
+
 export function followAddons(): () => void {
-  for (const file of Object.keys(cache)) if (file.endsWith('.node')) found(cache[file]?.exports);
-  if (hasAddon) hook.enable();
+  for (const file of Object.keys(cache)) {
+    const exports = file.endsWith('.node') ? cache[file]?.exports : undefined;
+    if (exports === undefined || wrapped.has(exports)) continue;
+    // The test has loaded it, and modules may have kept its functions.
+    if (canWork(file)) needHook();
+    wrapMembers(exports);
+  }
+  if (isHookNeeded) needHook();
   const dlopen = new Proxy(process.dlopen, {
     apply(target, self, args: [{ exports: unknown }]) {
       // What an addon makes while it loads lives as long as the process.
@@ -210,8 +239,8 @@ export function followAddons(): () => void {
       } finally {
         isLoading = false;
       }
-      found(args[0].exports);
-      hook.enable();
+      if (isFunction(args[0].exports)) needHook();
+      wrapMembers(args[0].exports);
     },
   });
   const restore = put(process, 'dlopen', dlopen);
@@ -219,9 +248,9 @@ export function followAddons(): () => void {
     restore();
     last = undefined;
     // Work may go on between two calls that move time, and the next one waits for its end.
-    if (![...open.values()].some(({ end }) => end !== undefined)) {
-      hook.disable();
-      open.clear();
-    }
+    if ([...open.values()].some(({ end }) => end !== undefined)) return;
+    hook.disable();
+    isHookOn = false;
+    open.clear();
   };
 }
