@@ -24,6 +24,7 @@ import { forgetProjects, statFile } from './project.ts';
 import { sourceOf } from './sources.ts';
 import { type EsModules, Start } from './start.ts';
 
+export { hasGrownLarge } from './memory.ts';
 export { toOriginalPlaces } from './sources.ts';
 
 let installed: EsModules | undefined;

@@ -3,7 +3,8 @@
  * same run up to each of them, so one more run for each fault covers a write.
  */
 import type { Progress } from './progress.ts';
-import { type Outcome, run, type Script } from './run.ts';
+import type { Outcome } from './run.ts';
+import type { Runner } from './runner.ts';
 import { entityOf, POINT_FAULTS, type Point, type Write } from './watch.ts';
 
 /** What `explore` has reached in its runs without faults and with crash points. */
@@ -33,15 +34,15 @@ const SHOWN = 30;
 type History = Map<string, History>;
 
 export class CrashPoints {
-  readonly #script: Script;
+  readonly #runner: Runner;
   readonly #steps = new Set<string>();
   /** With how many histories each write was tried. */
   readonly #tried = new Map<string, number>();
   readonly #histories: History = new Map();
   #runs = 0;
 
-  constructor(script: Script) {
-    this.#script = script;
+  constructor(runner: Runner) {
+    this.#runner = runner;
   }
 
   /** Returns the first run that fails. */
@@ -62,7 +63,7 @@ export class CrashPoints {
   }
 
   async #run(seed: number, point?: Point): Promise<Outcome> {
-    const outcome = await run(this.#script, seed, (nodes) => ({ nodes, link: {}, steps: [], point }));
+    const outcome = await this.#runner.run({ seed, plan: { link: {}, steps: [], point } });
     this.#runs += 1;
     for (const step of outcome.seen.steps) this.#steps.add(step);
     return outcome;

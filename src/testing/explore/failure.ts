@@ -4,7 +4,8 @@ import { describePlan } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import type { Progress } from './progress.ts';
 import { shrinkFaults } from './random-faults.ts';
-import { type Outcome, replayOf, run, type Script } from './run.ts';
+import { type Outcome, replayOf } from './run.ts';
+import type { Runner } from './runner.ts';
 
 /** Runs that may be spent on leaving out faults. */
 const MAX_SHRINKS = 100;
@@ -75,18 +76,18 @@ export function differenceOf(one: string, other: string): string | undefined {
 export class Explainer {
   /** Says which steps and crash points the search has reached. */
   reached: string | undefined;
-  readonly #script: Script;
+  readonly #runner: Runner;
   readonly #report: string | undefined;
 
-  constructor(script: Script, report: string | undefined) {
-    this.#script = script;
+  constructor(runner: Runner, report: string | undefined) {
+    this.#runner = runner;
     this.#report = report;
   }
 
   /** @param message - how the run has failed at first, perhaps in another process */
   async explain(first: Outcome, message: string, progress: Progress): Promise<ExploreError> {
     const { seed } = first.plan;
-    const again = await run(this.#script, seed, () => first.plan);
+    const again = await this.#runner.run({ seed, plan: first.plan });
     const difference = differenceOf(first.timeline, again.timeline);
     if (difference !== undefined) return this.errorFor({ ...first, failure: { error: difference } });
     if (first.failure === undefined) {
@@ -99,7 +100,7 @@ export class Explainer {
       for (const variant of shrinkFaults(simplest.plan)) {
         if (left-- <= 0) return false;
         progress.line(`seed ${seed} fails, also with ${simplest.plan.steps.length} faults`);
-        const outcome = await run(this.#script, seed, () => variant);
+        const outcome = await this.#runner.run({ seed, plan: variant });
         if (outcome.failure === undefined) continue;
         simplest = outcome;
         return true;
@@ -108,14 +109,14 @@ export class Explainer {
     };
     while (await simpler());
     if (this.#report !== undefined)
-      await run({ ...this.#script, report: this.#report }, seed, () => simplest.plan);
+      await this.#runner.run({ seed, plan: simplest.plan, report: this.#report });
     return this.errorFor(simplest);
   }
 
   errorFor({ plan, failure, timeline, crashPoint, excerpt }: Outcome): ExploreError {
     const { error, hint } = failure!;
     const what = `${typeof error === 'string' ? error : messageOf(error)}${hint ? `\nhint: ${hint}` : ''}`;
-    const replay = replayOf(this.#script, plan);
+    const replay = replayOf(this.#runner.script, plan);
     return new ExploreError(what, plan, replay, timeline, error, {
       crashPoint,
       reached: this.reached,

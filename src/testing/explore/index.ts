@@ -2,22 +2,24 @@
  * Searches for faults that break ordinary programs, or entities and their tasks (`worlds.ts`).
  *
  * Each run has another seed, from which its faults follow (`random-faults.ts`). `run.ts` does one run,
- * `processes.ts` shares the runs between the cores. Random faults seldom hit the moment of a write, so
- * `crash-points.ts` tries each write, with the help of `watch.ts`. The first run that fails ends the search,
- * and `failure.ts` explains it.
+ * `processes.ts` shares the runs between the cores, and `runner.ts` limits the memory. Random faults seldom
+ * hit the moment of a write, so `crash-points.ts` tries each write, with the help of `watch.ts`. The first
+ * run that fails ends the search, and `failure.ts` explains it.
  */
 import { checkBoolean, checkInteger, checkMs, checkOptions, checkText } from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
 import type { SimClusterOptions } from '../../simulation/cluster.ts';
+import { hasGrownLarge } from '../../simulation/loader/index.ts';
 import { callersFile, replayedFaults, replayedSeed } from '../../simulation/replay.ts';
 import { SeededRandom } from '../../simulation/seeded-random.ts';
 import { checkPlanOptions, type FaultKind } from '../plan.ts';
 import { CrashPoints, describeExplored, type Explored } from './crash-points.ts';
 import { differenceOf, Explainer } from './failure.ts';
-import { allCores, endShare, nameCall, SharedRuns } from './processes.ts';
+import { allCores, commandOf, endShare, nameCall, SharedRuns } from './processes.ts';
 import { Progress } from './progress.ts';
 import { EXPLORED_FAULTS, randomFaults } from './random-faults.ts';
-import { type Plan, run, type Script } from './run.ts';
+import type { Script } from './run.ts';
+import { type Order, Runner } from './runner.ts';
 import {
   CLIENT,
   type EntityExploration,
@@ -53,7 +55,7 @@ export interface ExploreOptions {
   readonly allowStuck?: boolean;
   /** Number of processes that work at the same time. @default the number of cores */
   readonly processes?: number;
-  /** Options of the simulated clusters. */
+  /** Options of the simulated clusters. Here `loseUnsynced` is true by default. */
   readonly cluster?: Omit<SimClusterOptions, 'seed'>;
   /** The file for an HTML report of the run that fails, as `SimCluster.report` writes it. @default none */
   readonly report?: string | undefined;
@@ -145,7 +147,8 @@ export function explore<Result>(
  * );
  * ```
  *
- * The other processes run the calling file again, up to this call. So code before it runs several times.
+ * The other processes run the calling file again, up to this call. So code before it runs several times. A
+ * process that has grown large is replaced by a new one, also with `processes: 1`.
  *
  * @throws ExploreError with the fewest faults that it found for the failure; OptionsError for invalid options
  */
@@ -193,18 +196,16 @@ async function search(
   };
   const { faults } = checkPlanOptions({ faults: options.faults ?? EXPLORED_FAULTS });
   const weather = checkBoolean('weather', options.weather ?? true);
-  const planOf = (seed: number) => (programs: readonly string[]) =>
-    randomFaults(new SeededRandom(seed).fork('explore'), programs, CLIENT, faults, weather);
-  const tryRun = (seed: number) => run(script, seed, planOf(seed));
-  const explainer = new Explainer(script, report);
-  const points = new CrashPoints(script);
+  const runner = new Runner(script, (seed, programs) =>
+    randomFaults(new SeededRandom(seed).fork('explore'), programs, CLIENT, faults, weather),
+  );
+  const tryRun = (seed: number) => runner.run({ seed });
+  const explainer = new Explainer(runner, report);
+  const points = new CrashPoints(runner);
 
   const replayed = replayedSeed();
   if (replayed !== undefined) {
-    const given = replayedFaults() as Omit<Plan, 'seed' | 'nodes'> | undefined;
-    const planFor =
-      given === undefined ? planOf(replayed) : (nodes: readonly string[]) => ({ ...given, nodes });
-    const outcome = await run({ ...script, report }, replayed, planFor);
+    const outcome = await runner.run({ seed: replayed, plan: replayedFaults() as Order['plan'], report });
     if (outcome.failure !== undefined) throw explainer.errorFor(outcome);
     return points.explored;
   }
@@ -212,10 +213,19 @@ async function search(
   const call = await naming;
   const shared = SharedRuns.join(call, seeds);
   if (shared === 'other') return points.explored;
-  const runs = shared ?? SharedRuns.create(seeds);
+  const isLarge = (): boolean => hasGrownLarge(processes);
+  if (shared?.isDeputy) {
+    const { exitCode } = process;
+    await shared.serve((question) => runner.answer(question), isLarge);
+    endShare(exitCode);
+    return points.explored;
+  }
+  const command = await commandOf(file);
+  const runs = shared ?? SharedRuns.create(seeds, call, command);
+  if (shared === undefined) runner.handOver(runs.deputy(), isLarge);
   const progress = new Progress(seeds);
   const { exitCode } = process;
-  let others: Awaited<ReturnType<SharedRuns['startOthers']>> | undefined;
+  let others: ReturnType<SharedRuns['startOthers']> | undefined;
   /** Only the first process tries them, once. */
   const tryCrashPoints = async (): Promise<void> => {
     if (shared !== undefined || explainer.reached !== undefined) return;
@@ -237,10 +247,13 @@ async function search(
       const failure = difference ?? first.failure?.error;
       if (failure !== undefined) runs.fail({ seed, message: messageOf(failure) });
       if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
-      if (shared !== undefined) continue;
+      if (shared !== undefined) {
+        if (isLarge()) shared.retire();
+        continue;
+      }
       progress.show(runs.begun, failure === undefined ? 0 : 1);
       const isLong = progress.elapsedMs * (seeds / runs.begun - 1) > ALONE_MS;
-      if (isLong && processes > 1) others ??= await runs.startOthers(processes - 1, call, file);
+      if (isLong && processes > 1) others ??= runs.startOthers(processes - 1);
     }
     if (shared !== undefined) {
       endShare(exitCode);
@@ -252,7 +265,6 @@ async function search(
       throw await explainer.explain(await tryRun(failed.seed), failed.message, progress);
   } finally {
     if (shared === undefined) {
-      others?.stop();
       runs.end();
       progress.end();
     }

@@ -3,10 +3,21 @@
  * file again, from its start. There the same call of `explore` takes a share of the runs, and the process
  * ends after it.
  *
- * The processes share a folder. Who creates the file of a run does this run.
+ * The processes share a folder. Who creates the file of a run does this run. A process that has grown
+ * large retires, and a new one takes its place. A deputy takes no share: it does the runs that the first
+ * process asks for (`runner.ts`).
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -17,6 +28,11 @@ import { whereCalled } from '../../simulation/functions/callers.ts';
 const SHARE_VARIABLE = 'BEAMISH_EXPLORE_SHARE';
 const FAILED = 'failed';
 const READY = 'ready';
+const RETIRED = 'retired';
+const QUESTION = 'question';
+const ANSWER = 'answer';
+/** Under Vitest, a deputy is no child of the first process, so the two talk through files. */
+const POLL_MS = 2;
 const STDERR_CHARACTERS = 2_000;
 
 /** The part of Vitest that knows which test runs. */
@@ -29,6 +45,14 @@ interface Share {
   /** The call of `explore` that takes part. */
   readonly call: string;
   readonly parent: number;
+  /** 0 in the first process. */
+  readonly id: number;
+  readonly isDeputy: boolean;
+}
+
+export interface Deputy {
+  /** Returns undefined if no other process can answer. */
+  ask(question: string): Promise<string | undefined>;
 }
 
 /** A run that has failed in some process. */
@@ -72,17 +96,23 @@ async function vitestName(): Promise<string> {
 export class SharedRuns {
   readonly #folder: string;
   readonly #total: number;
-  readonly #parent: number | undefined;
+  readonly #share: Share;
+  readonly #command: readonly string[] | undefined;
+  readonly #others: OtherProcesses[] = [];
   #next = 0;
+  #hasRetired = false;
 
-  private constructor(folder: string, total: number, parent?: number) {
-    this.#folder = folder;
+  private constructor(share: Share, total: number, command?: readonly string[]) {
+    this.#folder = share.folder;
     this.#total = total;
-    this.#parent = parent;
+    this.#share = share;
+    this.#command = command;
   }
 
-  static create(total: number): SharedRuns {
-    return new SharedRuns(mkdtempSync(join(tmpdir(), 'beamish-explore-')), total);
+  /** @param command - from `commandOf` */
+  static create(total: number, call: string, command: readonly string[] | undefined): SharedRuns {
+    const folder = mkdtempSync(join(tmpdir(), 'beamish-explore-'));
+    return new SharedRuns({ folder, call, parent: process.pid, id: 0, isDeputy: false }, total, command);
   }
 
   /**
@@ -94,7 +124,7 @@ export class SharedRuns {
     if (share === undefined) return undefined;
     if (share.call !== call) return 'other';
     writeFileSync(join(share.folder, READY), '');
-    return new SharedRuns(share.folder, total, share.parent);
+    return new SharedRuns(share, total);
   }
 
   /** How many runs have begun, as far as this process knows. */
@@ -104,13 +134,16 @@ export class SharedRuns {
 
   /** Returns the number of a run that no other process does. Undefined: nothing is left to do. */
   take(): number | undefined {
-    if (this.#parent !== undefined && !(existsSync(this.#folder) && isRunning(this.#parent)))
-      return undefined;
+    if (this.#share.id !== 0 && !this.#isWanted) return undefined;
     while (this.#next < this.#total && !existsSync(join(this.#folder, FAILED))) {
       const run = this.#next++;
       if (this.#create(String(run))) return run;
     }
     return undefined;
+  }
+
+  get #isWanted(): boolean {
+    return !this.#hasRetired && existsSync(this.#folder) && isRunning(this.#share.parent);
   }
 
   #create(name: string, text = ''): boolean {
@@ -136,17 +169,75 @@ export class SharedRuns {
     return text === '' ? undefined : (JSON.parse(text) as FailedRun);
   }
 
-  /** Starts the calling file again. @param file - the file that has called `explore` */
-  async startOthers(count: number, call: string, file: string | undefined): Promise<OtherProcesses> {
-    const args = await commandOf(file);
-    const share: Share = { folder: this.#folder, call, parent: process.pid };
-    return new OtherProcesses(args, args === undefined ? 0 : count, share);
+  /** Starts the calling file again. */
+  startOthers(count: number, isDeputy = false): OtherProcesses {
+    const others = new OtherProcesses(this.#command, count, { ...this.#share, isDeputy });
+    this.#others.push(others);
+    return others;
+  }
+
+  /** This process takes no more runs, and the first process starts a new one for it. */
+  retire(): void {
+    this.#create(`${RETIRED}-${this.#share.id}`);
+    this.#hasRetired = true;
+  }
+
+  get isDeputy(): boolean {
+    return this.#share.isDeputy;
+  }
+
+  /** It starts with the first question. */
+  deputy(): Deputy {
+    let others: OtherProcesses | undefined;
+    return {
+      ask: async (question) => {
+        others ??= this.startOthers(1, true);
+        this.#send(QUESTION, question);
+        for (;;) {
+          const answer = this.#receive(ANSWER);
+          if (answer !== undefined) return answer;
+          if (!others.isRunning) return await others.finish().then(() => undefined);
+          await pause();
+        }
+      },
+    };
+  }
+
+  /** The work of a deputy, until it has grown large or `explore` has ended. */
+  async serve(answer: (question: string) => Promise<string>, isLarge: () => boolean): Promise<void> {
+    while (this.#isWanted) {
+      const question = this.#receive(QUESTION);
+      if (question === undefined) await pause();
+      else {
+        this.#send(ANSWER, await answer(question));
+        if (isLarge()) this.retire();
+      }
+    }
+  }
+
+  /** The reader must not see half of the text. */
+  #send(name: string, text: string): void {
+    const file = join(this.#folder, name);
+    if (this.#create(`${name}.new`, text)) renameSync(`${file}.new`, file);
+  }
+
+  #receive(name: string): string | undefined {
+    const file = join(this.#folder, name);
+    if (!existsSync(file)) return undefined;
+    const text = readFileSync(file, 'utf8');
+    rmSync(file);
+    return text;
   }
 
   end(): void {
+    for (const others of this.#others) others.stop();
     rmSync(this.#folder, { recursive: true, force: true });
   }
 }
+
+/** Kept here, because tests replace the global function. */
+const realTimeout = setTimeout;
+const pause = (): Promise<void> => new Promise((resolve) => void realTimeout(resolve, POLL_MS));
 
 function isRunning(pid: number): boolean {
   try {
@@ -157,10 +248,10 @@ function isRunning(pid: number): boolean {
 }
 
 /** Returns the arguments for Node.js that run the calling file again. */
-async function commandOf(file: string | undefined): Promise<readonly string[] | undefined> {
+export async function commandOf(file: string | undefined): Promise<readonly string[] | undefined> {
   const [, main, ...others] = process.argv;
   if (isVitest() && file !== undefined) {
-    const folder = dirname(createRequire(join(process.cwd(), 'package.json')).resolve('vitest/package.json'));
+    const folder = dirname(createRequire(main!).resolve('vitest/package.json'));
     const words = (await vitestName()).split(' > ').map((word) => word.replace(/[^\w\s]/g, '.'));
     return [join(folder, 'vitest.mjs'), 'run', file, '--testNamePattern', words.join(' (?:> )?')];
   }
@@ -171,58 +262,70 @@ async function commandOf(file: string | undefined): Promise<readonly string[] | 
   return isTestRunner && file !== undefined ? [...options, file] : [...options, main, ...others];
 }
 
-/** The processes that help with the runs. */
+/** The processes that help with the runs. One that has retired is replaced. */
 class OtherProcesses {
-  readonly #ready: string;
-  readonly #children: readonly ChildProcess[];
-  #running: number;
+  readonly #args: readonly string[] | undefined;
+  readonly #share: Omit<Share, 'id'>;
+  readonly #children = new Set<ChildProcess>();
   #problem: string | undefined;
   #wake = (): void => {};
 
-  constructor(args: readonly string[] | undefined, count: number, share: Share) {
+  constructor(args: readonly string[] | undefined, count: number, share: Omit<Share, 'id'>) {
+    this.#args = args;
+    this.#share = share;
+    if (args === undefined) tellOnce('it cannot start this file again');
+    else for (let started = 0; started < count; started++) this.#start();
+  }
+
+  #start(): void {
+    const { folder } = this.#share;
+    const share: Share = { ...this.#share, id: ++lastId };
     const env: NodeJS.ProcessEnv = { ...process.env, [SHARE_VARIABLE]: JSON.stringify(share) };
     for (const name of Object.keys(env)) if (/^(?:VITEST|NODE_TEST_CONTEXT)/.test(name)) delete env[name];
-    this.#ready = join(share.folder, READY);
-    if (args === undefined) tellOnce('it cannot start this file again');
-    this.#running = count;
-    this.#children = Array.from({ length: count }, () => {
-      const child = spawn(process.execPath, args!, { env, stdio: ['ignore', 'ignore', 'pipe'] });
-      let errors = '';
-      child.stderr!.on('data', (data) => {
-        errors = `${errors}${data}`.slice(-STDERR_CHARACTERS);
-      });
-      const ended = (code: unknown, signal?: string | null): void => {
-        this.#running -= 1;
-        this.#wake();
-        const how = typeof code === 'number' ? `code ${code}` : (signal ?? code);
-        if (code !== 0 && !isVitest()) this.#problem ??= `${how}: ${errors}`;
-        if (existsSync(share.folder) && !existsSync(this.#ready))
-          tellOnce(`this command has not reached the same call: node ${args!.join(' ')}\n${errors}`);
-      };
-      child.once('error', ended);
-      child.once('exit', ended);
-      return child;
+    const child = spawn(process.execPath, this.#args!, { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#children.add(child);
+    let errors = '';
+    child.stderr!.on('data', (data) => {
+      errors = `${errors}${data}`.slice(-STDERR_CHARACTERS);
     });
+    const ended = (code: unknown, signal?: string | null): void => {
+      if (!this.#children.delete(child)) return;
+      const how = typeof code === 'number' ? `code ${code}` : (signal ?? code);
+      if (code !== 0 && !isVitest()) this.#problem ??= `${how}: ${errors}`;
+      if (existsSync(join(folder, `${RETIRED}-${share.id}`))) this.#start();
+      else if (existsSync(folder) && !existsSync(join(folder, READY)))
+        tellOnce(`this command has not reached the same call: node ${this.#args!.join(' ')}\n${errors}`);
+      this.#wake();
+    };
+    child.once('error', ended);
+    child.once('exit', ended);
+  }
+
+  get isRunning(): boolean {
+    return this.#children.size > 0;
   }
 
   /** Waits until the other processes have finished their runs. */
   async finish(): Promise<void> {
-    while (this.#running > 0)
+    while (this.isRunning)
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
-    if (this.#problem !== undefined && existsSync(this.#ready))
+    if (this.#problem !== undefined && existsSync(join(this.#share.folder, READY)))
       throw new Error(`a process of explore has ended with ${this.#problem}`);
   }
 
   stop(): void {
     for (const child of this.#children) child.kill();
+    this.#children.clear();
   }
 }
 
+let lastId = 0;
+
 let isTold = false;
 function tellOnce(why: string): void {
-  if (!isTold) process.stderr.write(`explore: uses one core only, because ${why}\n`);
+  if (!isTold) process.stderr.write(`explore: uses one process only, because ${why}\n`);
   isTold = true;
 }
 

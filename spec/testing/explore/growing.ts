@@ -1,0 +1,29 @@
+/**
+ * Explores a program that leaves memory behind in each run, as ES modules do. Without new processes, the heap
+ * would overflow. Each run appends the id of its process to a file. Arguments: the file, processes, `fails`.
+ */
+import { appendFileSync } from 'node:fs';
+import { type ExploreError, explore } from '../../../src/testing/index.ts';
+
+const [file, processes, fails] = process.argv.slice(2);
+const kept: unknown[] = [];
+let starts = 0;
+
+await explore(
+  {
+    programs: () => {
+      appendFileSync(file!, `${process.pid}\n`);
+      kept.push(new Array(3_000_000).fill(0.5));
+      starts = 0;
+      return { app: () => void (starts += 1) };
+    },
+    client: () => {},
+    check: () => {
+      if (fails && starts > 1) throw new Error('started again');
+    },
+  },
+  { seeds: 24, processes: Number(processes), faults: ['crash'] },
+).catch(({ cause, plan }: ExploreError) => {
+  const crashes = plan.steps.filter(({ fault }) => fault === 'crash');
+  console.log(`${(cause as Error).message} after ${crashes.length} crash`);
+});
