@@ -114,7 +114,6 @@ const OUTSIDE_FILES = [
   'simulation/first-files.ts',
   'simulation/program.ts',
   'simulation/program-process.ts',
-  'simulation/program-modules.ts',
   'simulation/replay.ts',
   'simulation/report.ts',
   'testing/arbitrary/library.ts',

@@ -7,25 +7,31 @@ import { project } from '../simulation/loader/project.ts';
 
 const SCRIPT = fileURLToPath(new URL('explore/growing.ts', import.meta.url));
 
-async function explore(heapMb: number, ...args: string[]) {
+async function explore(...args: string[]) {
   const file = project({})('runs');
-  const options = [`--max-old-space-size=${heapMb}`, '--max-semi-space-size=8', '--import', 'tsx'];
-  const { stdout } = await promisify(execFile)(process.execPath, [...options, SCRIPT, file, ...args]);
+  const options = ['--max-old-space-size=280', '--max-semi-space-size=8', '--import', 'tsx'];
+  const running = promisify(execFile)(process.execPath, [...options, SCRIPT, file, ...args]);
+  const { stdout } = await running;
   const runs = readFileSync(file, 'utf8').trim().split('\n');
-  return { stdout, runs: runs.length, processes: new Set(runs).size };
+  return {
+    stdout,
+    runs: runs.length,
+    processes: new Set(runs).size,
+    hasFirstRun: runs.includes(String(running.child.pid)),
+  };
 }
 
 it.each(['1', '2'])(
   'with processes: %s, explore replaces large processes, and does each run once',
   async (count) => {
-    const { stdout, runs, processes } = await explore(300, count);
-    expect({ stdout, runs }).toEqual({ stdout: '', runs: 24 });
-    expect(processes).toBeGreaterThan(3);
+    const { stdout, runs, processes } = await explore(count);
+    expect({ stdout, runs }).toEqual({ stdout: '', runs: 12 });
+    expect(processes).toBeGreaterThan(2);
   },
 );
 
-it('new processes also shrink the faults of a run that fails', async () => {
-  const { stdout, processes } = await explore(150, '1', 'fails');
+it('a first process that is large hands over all runs, also those that shrink the faults', async () => {
+  const { stdout, hasFirstRun } = await explore('1', 'fails');
   expect(stdout).toBe('started again after 1 crash\n');
-  expect(processes).toBeGreaterThan(2);
+  expect(hasFirstRun).toBe(false);
 });

@@ -11,7 +11,7 @@
  * | the network, and its faults | `network.ts`, `links.ts`, with `sim-streams.ts` for TCP and `sim-datagrams.ts` for UDP |
  * | machines and their OS processes | `machine.ts`, `process.ts` |
  * | the platform of one node | `sim-env.ts` |
- * | an ordinary program, and the loading of its modules | `program.ts`, `program-modules.ts` |
+ * | an ordinary program, and the loading of its modules | `program.ts`, `loader/` |
  * | the APIs of Node.js that programs and actors call, such as `Date.now()`, `node:net` and `node:fs` | `functions/` |
  *
  * `escapes.ts` has the error for code that uses what is not simulated. `recorder.ts` and `report.ts` show a

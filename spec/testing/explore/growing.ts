@@ -8,21 +8,23 @@ import { type ExploreError, explore } from '../../../src/testing/index.ts';
 const [file, processes, fails] = process.argv.slice(2);
 const kept: unknown[] = [];
 let starts = 0;
+// Then the first process is large before its first run.
+if (fails && process.env.BEAMISH_EXPLORE_SHARE === undefined) kept.push(new Array(12_000_000).fill(0.5));
 
 await explore(
   {
     programs: () => {
       appendFileSync(file!, `${process.pid}\n`);
-      kept.push(new Array(3_000_000).fill(0.5));
+      if (!fails) kept.push(new Array(3_000_000).fill(0.5));
       starts = 0;
-      return { app: () => void (starts += 1) };
+      return { app: () => void starts++ };
     },
     client: () => {},
     check: () => {
       if (fails && starts > 1) throw new Error('started again');
     },
   },
-  { seeds: 24, processes: Number(processes), faults: ['crash'] },
+  { seeds: 12, processes: Number(processes), faults: ['crash'] },
 ).catch(({ cause, plan }: ExploreError) => {
   const crashes = plan.steps.filter(({ fault }) => fault === 'crash');
   console.log(`${(cause as Error).message} after ${crashes.length} crash`);

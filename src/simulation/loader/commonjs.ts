@@ -8,7 +8,7 @@ import { dirname } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { outside, within } from '../functions/index.ts';
 import { helpersOf } from './helpers.ts';
-import { importShared, type Namespace, OWN_PATH, type Script } from './native.ts';
+import { importShared, loadForAll, type Namespace, OWN_PATH, type Script } from './native.ts';
 import { statFile } from './project.ts';
 import { resolveRequire } from './resolve.ts';
 import { compileScript, type Runnable, type Source, sourceOf } from './sources.ts';
@@ -76,7 +76,7 @@ export function giveMembers(start: Start): void {
     },
     // A process can load most native addons only once.
     '.node': (module: Script, file: string) => {
-      module.exports = outside(() => createRequire(file)(file));
+      module.exports = requireShared(file);
     },
   });
   Object.assign(start.members, {
@@ -128,10 +128,12 @@ function isShared(start: Start, specifier: string, parent: Script | undefined, f
 
 /** For `require('beamish')`, tsx would make a second instance of this package. */
 function requireShared(file: string): unknown {
+  const known = outside(() => Loader._cache[file]);
+  if (known?.loaded && !file.startsWith(OWN_PATH)) return known.exports;
   const entry = file.startsWith(OWN_PATH) ? file.replace(/\.cjs$/, '.js') : file;
   const namespace =
     entry === file || !outside(() => statFile(entry)) ? undefined : importShared(pathToFileURL(entry).href);
-  return namespace ?? outside(() => Loader._load(file));
+  return namespace ?? loadForAll(() => Loader._load(file));
 }
 
 const helpersFor = (start: Start, file: string): unknown[] =>

@@ -3,7 +3,7 @@ import Module from 'node:module';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { outside, untilDone, within } from '../functions/index.ts';
-import { importLater, type Namespace } from './native.ts';
+import { importLater, importShared, type Namespace } from './native.ts';
 import { resolveImport } from './resolve.ts';
 import { sourceOf } from './sources.ts';
 import type { Start } from './start.ts';
@@ -13,7 +13,7 @@ import { applyEdits, IMPORT, parseCode } from './syntax.ts';
 export const isOwn = (start: Start, specifier: string, from: string, url: string): boolean =>
   url.startsWith('file:') && !start.shares(specifier, from, fileURLToPath(url));
 
-/** Imports a shared module. It belongs to no program, so it sees none. Virtual time waits for it. */
+/** Imports a shared module that `importShared` cannot load. Virtual time waits for it. */
 export const importInRealTime = (start: Start, url: string, options?: unknown): Promise<Namespace> =>
   untilDone(
     start.guest,
@@ -34,9 +34,8 @@ async function importInTurn(
   const { guest, esModules } = start;
   await new Promise<void>((resolve) => guest.env.clock.setImmediate(resolve));
   const url = resolveImport(specifier, from);
-  return isOwn(start, specifier, from, url)
-    ? esModules.import(start, url)
-    : importInRealTime(start, url, options);
+  if (isOwn(start, specifier, from, url)) return esModules.import(start, url);
+  return (options === undefined && importShared(url)) || importInRealTime(start, url, options);
 }
 
 function valuesOf(file: string): unknown[] {

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { compileFunction, constants } from 'node:vm';
 import { shared } from '../../copies.ts';
 import { OWN_FOLDER } from '../../platform/own-files.ts';
-import { outside } from '../functions/index.ts';
+import { forEveryone, outside } from '../functions/index.ts';
 
 export type Namespace = Record<string, unknown>;
 
@@ -66,17 +66,20 @@ export function useUpWarnings(): void {
   }
 }
 
+/** Runs a module that all programs share. It sees none of them, and its polyfills are for all. */
+export const loadForAll = <T>(load: () => T): T => outside(() => forEveryone(load));
+
 const loaded = new Map<string, Namespace | undefined>();
 
 /**
- * Loads an ES module that all programs share. It belongs to none of them, so it sees none.
+ * Loads an ES module that all programs share.
  * @returns undefined if only `importLater` can load it
  */
 export function importShared(url: string): Namespace | undefined {
   if (loaded.has(url)) return loaded.get(url);
   try {
     // Only the hooks of a tool such as tsx can load TypeScript.
-    loaded.set(url, /\.[cm]?tsx?$/.test(url) ? undefined : outside(() => importNow(url)));
+    loaded.set(url, /\.[cm]?tsx?$/.test(url) ? undefined : loadForAll(() => importNow(url)));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_REQUIRE_ASYNC_MODULE') throw error;
     loaded.set(url, undefined);
