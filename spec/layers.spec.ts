@@ -33,7 +33,9 @@ const LAYERS: readonly (readonly string[])[] = [
   ['tools/doctor'],
   ['tools/admin'],
   ['simulation/functions'],
+  ['simulation/loader'],
   ['simulation', 'tools/cli', 'serve', 'beamish-epmd.ts'],
+  ['testing/pglite'],
   ['testing', 'tools'],
 ];
 
@@ -132,9 +134,13 @@ const OPTIONAL: Readonly<Record<string, string>> = {
   'testing/arbitrary/library.ts': 'fast-check',
   'platform/node/tracing.ts': '@opentelemetry/api',
   'simulation/replay.ts': 'vitest',
+  'testing/pglite': '@electric-sql/pglite',
   postgres: 'pg',
   react: 'react',
 };
+
+/** Development dependencies that the build puts into the loader, so that users of the rest do not install them. */
+const BUNDLED = ['acorn', 'cjs-module-lexer', 'get-tsconfig'];
 
 const OUTSIDE_MODULES = [
   'net',
@@ -315,6 +321,7 @@ describe('the layers of src', () => {
           .join('/');
         const isOptional = (OPTIONAL[path] ?? OPTIONAL[folder]) === name;
         if (isOptional && Object.hasOwn(manifest.peerDependencies ?? {}, name)) continue;
+        if (folder === 'simulation/loader' && BUNDLED.includes(name)) continue;
         if (!known.includes(name)) wrong.push(`${path} imports ${specifier}`);
         const core = ['@msgpack/msgpack', 'croner', 'tweetnacl', 'xstate'];
         if (!OUTSIDE.includes(folder) && !core.includes(name)) wrong.push(`${path} imports ${specifier}`);

@@ -22,6 +22,7 @@ export interface ProcessHost {
   readonly machine: Machine;
   /** Whether it runs code of the test, which keeps the test runner's `console`. */
   readonly isTest: boolean;
+  readonly startedMs: number;
   isAlive(): boolean;
   /** Runs a callback of the program in a later turn. */
   later(fn: () => void): void;
@@ -47,6 +48,7 @@ class Exit extends Error {}
 
 export class ProgramProcess implements GuestProcess {
   readonly pid: number;
+  readonly startedMs: number;
   readonly globals: OwnGlobals | undefined;
   readonly events = new EventEmitter();
   readonly properties: Record<string, unknown>;
@@ -62,6 +64,7 @@ export class ProgramProcess implements GuestProcess {
   ) {
     this.#host = host;
     this.globals = globals;
+    this.startedMs = host.startedMs;
     this.pid = FIRST_PID + host.machine.processes.length;
     const [stdout, stderr] = [outputStream(1), outputStream(2)];
     this.properties = {

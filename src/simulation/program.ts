@@ -113,7 +113,9 @@ export class Program extends Member {
     this.#ending = undefined;
     await super.launch().catch((error: Error) => {
       const ending = this.#ending;
-      throw ending === undefined ? error : new Error(`${error.message}: ${ending.why}`, { cause: ending.cause });
+      throw ending === undefined
+        ? error
+        : new Error(`${error.message}: ${ending.why}`, { cause: ending.cause });
     });
   }
 
@@ -125,6 +127,7 @@ export class Program extends Member {
       {
         machine: network.machine(hostOf(name)),
         isTest: source === undefined,
+        startedMs: source === undefined ? 0 : network.clock.nowMs(),
         isAlive: () => env.isAlive,
         later: (fn) => env.clock.setImmediate(fn),
         line: (text) => network.timeline.record(name, 'output', text),

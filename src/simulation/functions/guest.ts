@@ -66,6 +66,8 @@ export interface Guest {
 export interface GuestProcess {
   readonly variables: Record<string, string | undefined>;
   readonly pid: number;
+  /** The virtual time of its start. */
+  readonly startedMs: number;
   /** Its own values of properties of `process`, such as `argv` and `stdout`, and its `console`. */
   readonly properties: Record<string, unknown>;
   /** Undefined if it shares them with the test. */

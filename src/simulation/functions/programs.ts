@@ -16,6 +16,9 @@ const forProgram =
   ({ guest, args, self, real }) =>
     guest.process === undefined ? real() : fn(guest.process, args, self);
 
+const folderOfMachine: Simulated = ({ guest, real }) =>
+  guest.process === undefined ? real() : guest.disk.path;
+
 const EVENTS = [
   ...['on', 'once', 'off', 'addListener', 'removeListener', 'removeAllListeners', 'prependListener'],
   ...['prependOnceListener', 'listeners', 'rawListeners', 'listenerCount', 'eventNames', 'setMaxListeners'],
@@ -81,8 +84,8 @@ export const PROGRAMS: readonly Replacement[] = [
     }),
   ),
   { object: os, name: 'hostname', simulated: ({ guest }) => guest.env.host.hostname() },
-  { object: os, name: 'homedir', simulated: forProgram(({ folder }) => folder) },
-  { object: os, name: 'tmpdir', simulated: forProgram(({ folder }) => folder) },
+  { object: os, name: 'homedir', simulated: folderOfMachine },
+  { object: os, name: 'tmpdir', simulated: folderOfMachine },
 ];
 
 /** The properties of which each program has its own value. */
