@@ -39,6 +39,9 @@ const LOAD_PG = `try {
 }
 `;
 
+/** Only `beamish/testing` contains these packages. */
+const OF_SIMULATOR = ['acorn', 'cjs-module-lexer', 'get-tsconfig', 'resolve-pkg-maps'];
+
 const program = {
   preserveEntrySignatures: 'allow-extension',
   input: {
@@ -91,13 +94,7 @@ const program = {
       // The licences of these packages require a notice beside each copy of their code.
       name: 'licences',
       generateBundle() {
-        for (const name of [
-          '@msgpack/msgpack',
-          'acorn',
-          'cjs-module-lexer',
-          'get-tsconfig',
-          'resolve-pkg-maps',
-        ]) {
+        for (const name of ['@msgpack/msgpack', ...OF_SIMULATOR]) {
           const fileName = `shared/LICENSE-${name.split('/').at(-1)}.txt`;
           this.emitFile({ type: 'asset', fileName, source: licenceOf(name) });
         }
@@ -125,6 +122,7 @@ const program = {
           name: 'runtime',
           test: (id) =>
             isAbsolute(id) &&
+            !OF_SIMULATOR.some((name) => pathOf(id).includes(`node_modules/${name}/`)) &&
             !/^src\/(browser|postgres|serve|simulation|testing|tools|web)\//.test(pathOf(id)),
         },
       ],

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { promisify } from 'node:util';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { FORMS } from './forms.ts';
 import { outputOf, project, run } from './project.ts';
@@ -95,6 +95,15 @@ describe('the option shared', () => {
   it('shares all packages if it is true, but no file of the program', async () => {
     const output = await run(project(FILES)('main.mjs'), { env, shared: true }, 2);
     expect(output).toEqual(['1 1 1 undefined 1', '2 2 2 undefined 1']);
+  });
+
+  it('keeps the polyfill of a shared package for later starts', async () => {
+    const file = project({
+      'main.cjs': "require('fill'); console.log(Math.loaderSpec);",
+      'node_modules/fill/index.js': 'Math.loaderSpec = 1;',
+    });
+    onTestFinished(() => void Reflect.deleteProperty(Math, 'loaderSpec'));
+    expect(await run(file('main.cjs'), { shared: ['fill'] }, 2)).toEqual(['1', '1']);
   });
 
   it('shares a package with top-level await', async () => {

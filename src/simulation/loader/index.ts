@@ -19,7 +19,7 @@ import { type Guest, outside } from '../functions/index.ts';
 import { giveMembers, requireMain, separateMembers } from './commonjs.ts';
 import { installHooks } from './hooks.ts';
 import { LINKER } from './linker.ts';
-import { useUpWarnings } from './native.ts';
+import { loadForAll, useUpWarnings } from './native.ts';
 import { forgetProjects, statFile } from './project.ts';
 import { sourceOf } from './sources.ts';
 import { type EsModules, Start } from './start.ts';
@@ -31,7 +31,7 @@ let installed: EsModules | undefined;
 
 /** This is never undone, because a module can load another one at any time. */
 function install(): EsModules {
-  installed ??= outside(() => {
+  installed ??= loadForAll(() => {
     useUpWarnings();
     separateMembers();
     return installHooks() ?? LINKER;
