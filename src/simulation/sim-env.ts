@@ -3,7 +3,7 @@ import { hostOf } from '../node-name.ts';
 import type { Env, Resolver, StopSignals } from '../platform/index.ts';
 import { EscapeError } from './escapes.ts';
 import { whereCalled } from './functions/callers.ts';
-import type { Guest, GuestProcess } from './functions/index.ts';
+import { type Guest, type GuestProcess, giveDispatcher } from './functions/index.ts';
 import { shortName } from './machine.ts';
 import type { SimNetwork } from './network.ts';
 import { type ClockSkew, SimProcess } from './process.ts';
@@ -155,6 +155,7 @@ export function simEnv(network: SimNetwork, nodeName: string, options: SimEnvOpt
     },
   };
   owner.guest = guest;
+  if (options.process !== undefined) owner.clock.setImmediate(() => giveDispatcher(guest));
   return env;
 }
 

@@ -12,7 +12,7 @@ import type net from 'node:net';
 import type { Listener } from '../../../platform/streams.ts';
 import { currentGuest, type Guest } from '../guest.ts';
 import { SharedTimer } from '../time/shared-timer.ts';
-import { findClasses, hidden, type NativeStream, statusOf } from './internals.ts';
+import { findClasses, hidden, inContext, type NativeStream, statusOf } from './internals.ts';
 import { abandon, revive } from './remains.ts';
 import { type KeepAlive, type TcpAddress, type TcpSocket, tcpOf } from './tcp.ts';
 import { adoptAttemptTimer, followTimeouts } from './timeouts.ts';
@@ -159,7 +159,7 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
     // Node.js finds the socket through its handle, and a TLS socket has a handle above this one.
     const socket = (this.#owner ?? this.#secure) as net.Socket & { readonly _handle: object };
     const handle = socket._handle;
-    const complete = AsyncResource.bind((error?: string) =>
+    const complete = inContext((error?: string) =>
       request.oncomplete?.(statusOf(error), handle, request, true, true),
     );
     const to = { host, port, localPort: this.#bound?.port || undefined };
@@ -184,7 +184,7 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
   shutdown(request: Request): number {
     if (this.#tcp === undefined) return statusOf('ENOTCONN');
     this.#tcp.end();
-    this.#later(AsyncResource.bind(() => request.oncomplete?.(0)));
+    this.#later(inContext(() => request.oncomplete?.(0)));
     return 0;
   }
 
@@ -376,7 +376,7 @@ export class ServerHandle {
 
   listen(): number {
     const at = { ...this.#at, ipv6Only: (this.#flags & IPV6_ONLY) !== 0 };
-    const accept = AsyncResource.bind((tcp: TcpSocket) => {
+    const accept = inContext((tcp: TcpSocket) => {
       // The server may have closed while the connection waited for the end of a pause.
       if (this.#listener === undefined) tcp.destroy(true);
       else this.onconnection(0, SocketHandle.accepted(this.#guest, tcp, at.host === '::'));

@@ -1,8 +1,8 @@
-/** HTTP for simulated programs: each start has its own connection pools, and dates follow its clock. */
+/** `node:http` for simulated programs: each start has its own agents, and dates follow its clock. */
 import http from 'node:http';
 import https from 'node:https';
-import { currentGuest, type Guest, outside } from '../guest.ts';
-import { type Call, type Replacement, replace } from '../replace.ts';
+import { currentGuest, type Guest } from '../guest.ts';
+import { type Replacement, replace } from '../replace.ts';
 
 type Agent = http.Agent & {
   readonly options: http.AgentOptions;
@@ -11,7 +11,7 @@ type Agent = http.Agent & {
 };
 
 /** Returns a function that makes one value for each start of a program. */
-function perGuest<T>(make: (guest: Guest) => T): (guest: Guest) => T {
+export function perGuest<T>(make: (guest: Guest) => T): (guest: Guest) => T {
   const values = new WeakMap<Guest, T>();
   return (guest) => {
     if (!values.has(guest)) values.set(guest, make(guest));
@@ -105,33 +105,6 @@ const DATE_HEADER: Replacement = {
   },
 };
 
-const DISPATCHER = /^Symbol\(undici\.globalDispatcher\.\d+\)$/;
-
-function dispatcherClass(fetch: Call['real']): new () => object {
-  const find = () =>
-    Object.getOwnPropertySymbols(globalThis).find((symbol) => DISPATCHER.test(String(symbol)));
-  // Node.js makes that object when `fetch` is first called.
-  if (find() === undefined) void outside(() => fetch(['data:,']));
-  return ((globalThis as never)[find()!] as object).constructor as new () => object;
-}
-
-const dispatchers = new WeakMap<Guest, object>();
-
-/** The built-in `fetch` keeps connections in an object that it takes from the program if there is one. */
-const FETCH: Replacement = {
-  object: globalThis,
-  name: 'fetch',
-  label: 'fetch',
-  simulated({ guest, args: [input, init], real }) {
-    if (!dispatchers.has(guest)) dispatchers.set(guest, new (dispatcherClass(real))());
-    const response = real([input, { dispatcher: dispatchers.get(guest), ...(init as object) }]);
-    // A signal or a timer that programs share may end the request of a program that has ended.
-    return (response as Promise<Response>).catch((error) =>
-      guest.isAlive() ? Promise.reject(error) : new Promise(() => {}),
-    );
-  },
-};
-
 export function replaceHttp(): (() => void)[] {
-  return [...GLOBAL_AGENTS.flatMap((install) => install()), ...[POOL_NAME, DATE_HEADER, FETCH].map(replace)];
+  return [...GLOBAL_AGENTS.flatMap((install) => install()), ...[POOL_NAME, DATE_HEADER].map(replace)];
 }

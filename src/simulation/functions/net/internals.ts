@@ -1,4 +1,5 @@
 /** How we reach the parts of the network modules that Node.js does not export. */
+import { AsyncResource } from 'node:async_hooks';
 import http2 from 'node:http2';
 import { Duplex } from 'node:stream';
 import { getSystemErrorMap } from 'node:util';
@@ -11,6 +12,12 @@ export const symbolOf = (object: object, description: string): symbol | undefine
 export function hidden<T>(object: object, description: string): T | undefined {
   const symbol = symbolOf(object, description);
   return symbol && (object as Record<symbol, T>)[symbol];
+}
+
+/** Like `AsyncResource.bind`, which is too slow for each request. */
+export function inContext<Args extends unknown[]>(fn: (...args: Args) => unknown): (...args: Args) => void {
+  const resource = new AsyncResource('beamish.socket');
+  return (...args) => void resource.runInAsyncScope(fn, undefined, ...args);
 }
 
 let numbers: Map<string, number> | undefined;

@@ -2,14 +2,14 @@
  * The time limits of sockets, of HTTP servers and of HTTP/2, in virtual time. Node.js sets their timers with
  * functions that cannot be replaced, so we take each timer over after it was set.
  */
-import { AsyncResource, createHook } from 'node:async_hooks';
+import { createHook } from 'node:async_hooks';
 import type { IncomingMessage } from 'node:http';
 import type net from 'node:net';
 import { nextTick } from 'node:process';
 import tls from 'node:tls';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { currentGuest, type Guest } from '../guest.ts';
-import { hidden, symbolOf } from './internals.ts';
+import { hidden, inContext, symbolOf } from './internals.ts';
 
 interface RealTimer {
   /** `clearTimeout` sets it to null. */
@@ -30,7 +30,7 @@ function takeOver({ env: { clock } }: Guest, timer: RealTimer): (delayMs?: numbe
   const { _onTimeout: callback, _idleTimeout: ms, _timerArgs: args = [] } = timer;
   if (callback === null) return () => {};
   endReal(timer as never);
-  let fire: (() => void) | null = AsyncResource.bind(() => callback(...args));
+  let fire: (() => void) | null = inContext(() => callback(...args));
   let handle: TimerHandle;
   const set = (delayMs = ms): void => {
     clock.clearTimeout(handle);
