@@ -3,6 +3,7 @@
  * package undici. They all find it on `globalThis`, under one symbol for each version of its interface.
  */
 import { type Guest, outside } from '../guest.ts';
+import { forEveryone } from '../own-globals.ts';
 import type { Replacement } from '../replace.ts';
 import { perGuest } from './http.ts';
 
@@ -16,7 +17,7 @@ const defaults = new WeakSet<object>();
 
 const dispatchersOf = perGuest((): Map<symbol, Dispatcher> => {
   // Node.js loads undici, and makes the dispatcher of the test, when one of its classes is first used.
-  outside(() => Headers);
+  if (KEYS.every((key) => globals[key] === undefined)) forEveryone(() => outside(() => Headers));
   const keys = KEYS.filter((key) => globals[key] !== undefined);
   const newest = globals[keys[0]!]!;
   const agent = new newest.constructor();

@@ -57,6 +57,9 @@ const lookup: Ask = async (guest, name, options) => {
   return isAll(options) ? found : found[0];
 };
 
+/** A real look-up of it checks the options, and asks nobody. */
+const AN_ADDRESS = '127.0.0.1';
+
 /** Node.js answers a look-up of an address by itself, and refuses what is no name. */
 const needsNoServer = (method: string, host: unknown): boolean =>
   typeof host !== 'string' || (method === 'lookup' && (host === '' || isIP(host) !== 0));
@@ -101,6 +104,7 @@ const withCallback =
     const [host, options] = args as [string, unknown];
     const done = args.at(-1) as Done;
     if (needsNoServer(name, host) || typeof done !== 'function') return real();
+    if (name === 'lookup') real([AN_ADDRESS, ...args.slice(1, -1), () => {}]);
     // Outside of the promise, so that an error of the callback is an uncaught exception.
     const answer = (...results: Parameters<Done>): void => queueMicrotask(() => done(...results));
     ask(guest, host, options).then((found) => {
@@ -120,8 +124,11 @@ const WATCHED = ['lookup', 'resolve', 'resolve4', 'resolve6', 'resolveSrv'];
 export const NAMES: readonly Replacement[] = Object.entries(ASKS).flatMap(([name, ask]) => {
   const label = WATCHED.includes(name) ? `dns.${name}` : undefined;
   const callback = withCallback(name, ask);
-  const promise: Simulated = ({ guest, args: [host, options], real }) =>
-    needsNoServer(name, host) ? real() : ask(guest, host as string, options);
+  const promise: Simulated = ({ guest, args: [host, options], real }) => {
+    if (needsNoServer(name, host)) return real();
+    if (name === 'lookup') real([AN_ADDRESS, options]);
+    return ask(guest, host as string, options);
+  };
   return [
     { object: dns, name, label, simulated: callback },
     { object: dnsPromises, name, label, simulated: promise },
