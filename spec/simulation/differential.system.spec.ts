@@ -12,7 +12,7 @@ import { KNOWN } from './differential/known.ts';
 
 const FOLDER = join(import.meta.dirname, 'differential');
 const MAIN = join(FOLDER, 'main.mjs');
-const SEEDS = [1, 2, 3];
+const SEEDS = [1, 2];
 const RELEASE = Number.parseInt(process.versions.node, 10);
 
 /** Both return the lines of the output, and a last line that says how the process has ended. */

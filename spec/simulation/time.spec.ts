@@ -73,6 +73,24 @@ it('a timer of a program ends with it, also if it looks like the timer of undici
   expect(calls).toBe(2);
 });
 
+it('uptime and performance.now() begin again when a program restarts', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const seen: number[][] = [];
+  await cluster.program('app', () => {
+    setTimeout(
+      () => seen.push([process.uptime(), performance.now(), Date.now() - performance.timeOrigin]),
+      500,
+    );
+  });
+  await cluster.advance(60_000);
+  await cluster.restart('app');
+  await cluster.advance(60_000);
+  expect(seen).toEqual([
+    [0.5, 500, 500],
+    [0.5, 500, 500],
+  ]);
+});
+
 it('a broadcast stays in its program, and ports close with their program', async () => {
   const ports = () => process.getActiveResourcesInfo().filter((kind) => kind === 'MessagePort').length;
   const before = ports();

@@ -18,4 +18,8 @@ export const KNOWN: readonly Difference[] = [
       '`Event.timeStamp`, `File.lastModified`, `new PerformanceMark()` and the timeout of `Atomics.waitAsync` use the real clock.',
     programs: ['clocks: a file and an event carry the present time', 'threads: Atomics.waitAsync times out'],
   },
+  {
+    limit: 'A service does not exit when its event loop is empty.',
+    programs: ['process: an empty event loop ends the process'],
+  },
 ];

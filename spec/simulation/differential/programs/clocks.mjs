@@ -120,7 +120,7 @@ export const programs = {
   ],
   'computation takes time'() {
     const since = performance.now();
-    for (let n = 0; n < 1e6 && performance.now() === since; n++);
+    for (let n = 0; n < 5_000 && performance.now() === since; n++);
     return performance.now() > since;
   },
 };

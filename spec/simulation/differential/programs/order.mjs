@@ -86,7 +86,7 @@ export const programs = {
     let isDone = false;
     setTimeout(() => {
       isDone = true;
-    }, 2);
+    }, 1);
     while (!isDone) await fs.promises.stat('.');
     return isDone;
   },

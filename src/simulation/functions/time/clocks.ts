@@ -10,7 +10,7 @@ const wallMs = ({ env }: Guest): number => Math.floor(env.clock.wallMs());
 const nowNs = ({ env }: Guest): bigint => BigInt(Math.round(env.clock.nowMs() * NS_PER_MS));
 
 /** The time since the start of the program. */
-const uptimeMs = ({ env }: Guest): number => env.clock.nowMs();
+const uptimeMs = ({ env, process }: Guest): number => env.clock.nowMs() - (process?.startedMs ?? 0);
 
 const isOptions = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null;
