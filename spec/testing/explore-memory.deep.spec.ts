@@ -31,7 +31,7 @@ it.each(['1', '2'])(
 );
 
 it('a first process that is large hands over all runs, also those that shrink the faults', async () => {
-  const { stdout, hasFirstRun } = await explore('1', 'fails');
-  expect(stdout).toBe('started again after 1 crash\n');
-  expect(hasFirstRun).toBe(false);
+  const alone = await explore('1', 'small');
+  expect(alone).toMatchObject({ stdout: expect.stringContaining('started again'), hasFirstRun: true });
+  expect(await explore('1', 'large')).toEqual({ ...alone, hasFirstRun: false });
 });

@@ -1,6 +1,7 @@
 /**
  * Explores a program that leaves memory behind in each run, as ES modules do. Without new processes, the heap
- * would overflow. Each run appends the id of its process to a file. Arguments: the file, processes, `fails`.
+ * would overflow. Each run appends the id of its process to a file. Arguments: the file, processes, and for a
+ * check that fails, the size of the first process: `small` or `large`.
  */
 import { appendFileSync } from 'node:fs';
 import { type ExploreError, explore } from '../../../src/testing/index.ts';
@@ -9,7 +10,8 @@ const [file, processes, fails] = process.argv.slice(2);
 const kept: unknown[] = [];
 let starts = 0;
 // Then the first process is large before its first run.
-if (fails && process.env.BEAMISH_EXPLORE_SHARE === undefined) kept.push(new Array(12_000_000).fill(0.5));
+if (fails === 'large' && process.env.BEAMISH_EXPLORE_SHARE === undefined)
+  kept.push(new Array(12_000_000).fill(0.5));
 
 await explore(
   {
@@ -26,6 +28,5 @@ await explore(
   },
   { seeds: 12, processes: Number(processes), faults: ['crash'] },
 ).catch(({ cause, plan }: ExploreError) => {
-  const crashes = plan.steps.filter(({ fault }) => fault === 'crash');
-  console.log(`${(cause as Error).message} after ${crashes.length} crash`);
+  console.log((cause as Error).message, JSON.stringify(plan));
 });
