@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { argv, env } from 'node:process';
 import { parseArgs } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
+import { startNode } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 const outputOf = (cluster) =>
@@ -105,6 +106,13 @@ it('what a program does to Date, process and fs stays with it', async () => {
   expect(outputOf(cluster)).toEqual(['> 7 patched /own b x 4 undefined', '2024 function']);
   await restored();
   expect(look().map((one, at) => one === before[at])).not.toContain(false);
+});
+
+it('a program can start a node, whose class the test shares', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.program('app', () => startNode({ name: 'app@app.sim', cookie: 'a long cookie' }));
+  await cluster.as('customer', () => {});
+  expect(cluster.node('app').inspect().connections).toEqual([]);
 });
 
 it('`shared: true` lets a program share its globals with the test', async () => {

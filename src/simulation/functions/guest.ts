@@ -178,7 +178,7 @@ export function leave(simulation: Simulation): void {
  * @param hasWaitEnded - false for a turn of the real event loop, in which the last program may go on
  */
 export function releaseTest(hasWaitEnded?: boolean): () => void {
-  if (hasWaitEnded) OwnGlobals.switchTo(undefined);
+  if (hasWaitEnded) OwnGlobals.returnToTest();
   released += 1;
   return () => {
     released -= 1;

@@ -22,73 +22,114 @@ import tls from 'node:tls';
 type Property = PropertyDescriptor | undefined;
 
 const { defineProperty, deleteProperty, getOwnPropertyDescriptor, ownKeys } = Reflect;
+const { getOwnPropertySymbols } = Object;
 
 const isSame = (one: Property, other: Property): boolean =>
   one === undefined || other === undefined
     ? one === other
     : Object.is(one.value, other.value) && one.get === other.get;
 
+/**
+ * Properties that are the same for all: the listeners and state of the real process, and those of
+ * `copies.ts`.
+ */
+const isCommon = (object: object, key: PropertyKey): boolean =>
+  typeof key === 'symbol'
+    ? /^beamish\./.test(key.description ?? '')
+    : object === process && /^_/.test(String(key));
+
 class Watched {
-  readonly #object: object;
-  readonly #known = new Map<PropertyKey, PropertyDescriptor>();
+  readonly #object: Record<PropertyKey, unknown>;
+  readonly #known = new Map<PropertyKey, Property>();
+  /** For the quick comparison. Undefined if that is not enough. */
+  #last: { readonly count: number; readonly keys: PropertyKey[]; readonly values: unknown[] } | undefined;
 
   constructor(object: object) {
-    this.#object = object;
-    this.compare(() => {});
+    this.#object = object as Record<PropertyKey, unknown>;
+    for (const key of ownKeys(object)) this.#read(key);
   }
 
   /** Reports each property that has changed since the last call, with its former content. */
   compare(changed: (key: PropertyKey, before: Property) => void): void {
-    const keys = ownKeys(this.#object);
-    if (keys.length === this.#known.size && this.#hasKnownValues()) return;
-    for (const key of new Set([...keys, ...this.#known.keys()])) {
+    if (this.#looksSame()) return;
+    const object = this.#object;
+    for (const key of new Set([
+      ...this.#known.keys(),
+      ...Object.keys(object),
+      ...getOwnPropertySymbols(object),
+    ])) {
       const before = this.#known.get(key);
-      if (isSame(before, this.#read(key))) continue;
-      // Node.js keeps the listeners and the state of the real process in such properties.
-      if (this.#object !== process || !String(key).startsWith('_')) changed(key, before);
+      if (!isSame(before, this.#read(key)) && !isCommon(object, key)) changed(key, before);
+    }
+    this.#remember();
+  }
+
+  /** Must be called before a property is defined, because the quick comparison sees only assignments. */
+  expect(key: PropertyKey): void {
+    if (!this.#known.has(key) && !Object.prototype.propertyIsEnumerable.call(this.#object, key))
+      this.#read(key);
+    this.#last = undefined;
+  }
+
+  /** Like `expect`, for all properties. */
+  expectAny(): void {
+    this.#last = undefined;
+  }
+
+  /** Exchanges the content of the object with that of the map. */
+  exchange(properties: Map<PropertyKey, Property>): void {
+    for (const [key, property] of properties) {
+      properties.set(key, this.#known.get(key));
+      if (property === undefined) deleteProperty(this.#object, key);
+      else defineProperty(this.#object, key, property);
+      this.#read(key);
+    }
+    this.#remember();
+  }
+
+  #looksSame(): boolean {
+    if (this.#last?.count !== this.#count()) return false;
+    const { keys, values } = this.#last;
+    for (let at = 0; at < keys.length; at++)
+      if (!Object.is(this.#object[keys[at]!], values[at])) return false;
+    return true;
+  }
+
+  #remember(): void {
+    this.#last = { count: this.#count(), keys: [], values: [] };
+    for (const [key, property] of this.#known) {
+      if (!property?.writable) continue;
+      this.#last.keys.push(key);
+      this.#last.values.push(property.value);
     }
   }
 
-  /** Returns the former content. */
-  exchange(key: PropertyKey, property: Property): Property {
-    const before = this.#known.get(key);
-    if (property === undefined) deleteProperty(this.#object, key);
-    else defineProperty(this.#object, key, property);
-    this.#read(key);
-    return before;
-  }
-
-  #hasKnownValues(): boolean {
-    for (const [key, known] of this.#known)
-      if (!isSame(known, getOwnPropertyDescriptor(this.#object, key))) return false;
-    return true;
+  #count(): number {
+    return Object.keys(this.#object).length + getOwnPropertySymbols(this.#object).length;
   }
 
   #read(key: PropertyKey): Property {
     const now = getOwnPropertyDescriptor(this.#object, key);
-    if (now === undefined) this.#known.delete(key);
-    else this.#known.set(key, now);
+    this.#known.set(key, now);
     return now;
   }
 }
 
 /** What polyfills, tracers and frameworks change. Each further object makes each switch slower. */
 function watchAll(): Map<object, Watched> {
-  // The first use of this class makes a global for `fetch`, which the test needs too.
-  void Headers;
-  const classes = [Object, Promise, Error, Date, BigInt, EventEmitter, Module];
+  const { Server, ServerResponse } = http;
+  const classes = [Promise, Date, BigInt, EventEmitter, Module, net.Socket, Server, ServerResponse];
   return new Map(
     [
-      ...[globalThis, process, Math, JSON, Reflect, Symbol, Array.prototype, String.prototype],
-      ...classes.flatMap((one): object[] => [one, one.prototype]),
+      ...[globalThis, process, Math, JSON, Reflect, Object, Error, Date, Module],
       ...[fs, fs.promises, net, tls, dns, http, https, crypto, os, timers, childProcess],
-      ...[http.Server.prototype, http.ServerResponse.prototype, net.Socket.prototype],
-      (Module as unknown as { _extensions: object })._extensions,
+      ...classes.map(({ prototype }): object => prototype),
     ].map((object) => [object, new Watched(object)]),
   );
 }
 
 let watched: Map<object, Watched> | undefined;
+let needsFullLook = false;
 let active: OwnGlobals | undefined;
 
 /** The changes of one start of a program. */
@@ -111,14 +152,26 @@ export class OwnGlobals {
     if (next === active) return;
     const last = active;
     watched ??= watchAll();
-    for (const one of watched.values())
-      one.compare(last === undefined ? () => {} : (key, before) => last.#claim(one, key, before));
+    for (const one of watched.values()) {
+      // Only programs announce their definitions.
+      if (last === undefined && needsFullLook) one.expectAny();
+      one.compare((key, before) => {
+        if (last !== undefined) last.#claim(one, key, before);
+      });
+    }
+    needsFullLook &&= last !== undefined;
     if (last !== undefined) last.#exchange();
     active = next;
     if (next === undefined) return;
     next.#exchange();
-    if (next.#isNew) keepRemovable();
+    if (next.#isNew) watchDefinitions();
     next.#isNew = false;
+  }
+
+  /** Gives the test its own content back. */
+  static returnToTest(): void {
+    OwnGlobals.switchTo(undefined);
+    needsFullLook = true;
   }
 
   /** The exit code that the running program has set. */
@@ -133,8 +186,7 @@ export class OwnGlobals {
   }
 
   #exchange(): void {
-    for (const [object, properties] of this.#absent)
-      for (const [key, property] of properties) properties.set(key, object.exchange(key, property));
+    for (const [object, properties] of this.#absent) object.exchange(properties);
     // The comparison does not see this value, which is behind a getter that cannot be replaced.
     if (this.#ownsExitCode)
       [process.exitCode, this.#absentExitCode] = [this.#absentExitCode, process.exitCode];
@@ -148,6 +200,7 @@ export function forEveryone<T>(fn: () => T): T {
   try {
     return fn();
   } finally {
+    needsFullLook = true;
     OwnGlobals.switchTo(last);
   }
 }
@@ -155,12 +208,16 @@ export function forEveryone<T>(fn: () => T): T {
 /** Whether a change of this object would now belong to a program. */
 export const isOwnedNow = (object: object): boolean => active !== undefined && watched!.has(object);
 
-/** A property that is not configurable could not be undone, and the next start could not define it again. */
-function keepRemovable(): void {
-  const removable = (object: object, key: PropertyKey, property: PropertyDescriptor): PropertyDescriptor =>
-    watched!.has(object) && getOwnPropertyDescriptor(object, key)?.configurable !== false
-      ? { ...property, configurable: true }
-      : property;
+/** Announces the definitions of the running program. Like all its changes, this ends with its turn. */
+function watchDefinitions(): void {
+  const removable = (object: object, key: PropertyKey, property: PropertyDescriptor): PropertyDescriptor => {
+    const known = watched!.get(object);
+    if (known === undefined) return property;
+    known.expect(key);
+    if (getOwnPropertyDescriptor(object, key)?.configurable === false) return property;
+    // Otherwise it could not be undone, and the next start could not define it again.
+    return { ...property, configurable: true };
+  };
   const { defineProperty: define, defineProperties: defineAll } = Object;
   Object.defineProperty = (object, key, property) =>
     define(object, key, removable(object as object, key, property));

@@ -107,7 +107,7 @@ export function replaceAll(install: () => (() => void)[]): () => void {
     if (isOver) return;
     isOver = true;
     users -= 1;
-    OwnGlobals.switchTo(undefined);
+    OwnGlobals.returnToTest();
     // Most tests move time again at once, and replacing the functions again would take a millisecond. So we
     // restore them only after one turn of the event loop.
     if (users === 0) realImmediate(() => void (users === 0 && restoreAll()));
