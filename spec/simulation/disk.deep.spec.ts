@@ -3,6 +3,7 @@ import fsp from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { describe, expect, it } from 'vitest';
 import { explore } from '../../src/testing/index.ts';
+import { runs } from '../support/seeds.ts';
 
 describe('explore with its default settings', () => {
   const shop = (save: (file: fsp.FileHandle) => unknown, options = {}) =>
@@ -33,7 +34,7 @@ describe('explore with its default settings', () => {
           for (const order of confirmed) if (!orders.includes(order)) throw new Error(`${order} is lost`);
         },
       },
-      options,
+      { processes: 1, ...options },
     );
 
   it('finds a service that never syncs', async () => {
@@ -45,7 +46,7 @@ describe('explore with its default settings', () => {
   });
 
   it('passes a service that syncs first, and the others with loseUnsynced: false', async () => {
-    await shop((file) => file.sync(), { seeds: 300 });
-    await shop(() => {}, { cluster: { loseUnsynced: false } });
+    await shop((file) => file.sync(), { seeds: runs(100) });
+    await shop(() => {}, { seeds: runs(100), cluster: { loseUnsynced: false } });
   });
 });

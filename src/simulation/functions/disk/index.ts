@@ -114,8 +114,6 @@ const refusals = (): Replacement[] =>
       })),
   );
 
-export const inOwnFolder = <T>(module: T): T => module;
-
 export function replaceDisk(): (() => void)[] {
   if (!hasBinding) return [...ESCAPES, ...refusals()].map(replace);
   return [
