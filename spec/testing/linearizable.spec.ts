@@ -153,6 +153,7 @@ it('a counter that has counted a call twice is shrunk to one call in few steps',
   const { steps, outputs } = shrunk(countedTwice(8, () => ({ add: 1 })));
   expect(outputs).toEqual([16]);
   expect(steps).toBeLessThan(2_000);
+  expect(shrunk(countedTwice(100, () => 'add')).outputs).toEqual([154]);
 });
 
 it('shrinking keeps to maxSteps if the calls that it forgets all differ', () => {

@@ -160,11 +160,12 @@ const isAnswered = ({ end }: AnyCall): boolean => end !== undefined && end !== N
 /** Forgets the answer of a call, so that the call may happen later or never. */
 const withoutAnswer = ({ start, input }: AnyCall): AnyCall => ({ start, input });
 
-/** A call without an answer. */
-interface LostCall extends AnyCall {
-  readonly bit: bigint;
-  /** The bit of the last call before it that has an equal input, or 0. */
-  readonly twin: bigint;
+/** Calls without an answer that have equal inputs. Each has a bit, the oldest the lowest. */
+interface LostGroup {
+  readonly oldest: AnyCall;
+  /** By their bit, as a string: V8 hashes only the lowest digit of a bigint. */
+  readonly calls: Map<string, AnyCall>;
+  bits: bigint;
 }
 
 /** A point of the search: some calls have happened. */
@@ -213,7 +214,7 @@ class Search {
     const lastStep = this.#steps + maxSteps;
     const sorted = [...history].sort((a, b) => a.start - b.start);
     const answered = sorted.filter(isAnswered);
-    const lost = this.#withTwins(sorted.filter((call) => !isAnswered(call)));
+    const lost = this.#grouped(sorted.filter((call) => !isAnswered(call)));
     for (;;) {
       const reads = new Map<string, AnyCall>();
       const states = new Map<string, unknown>();
@@ -228,21 +229,27 @@ class Search {
     }
   }
 
-  #withTwins(calls: readonly AnyCall[]): LostCall[] {
-    const latest = new Map<string, LostCall>();
-    return calls.map(({ start, input }, at) => {
-      const text = this.#textOf(input);
-      const before = latest.get(text);
-      const twin = before !== undefined && isSame(before.input, input) ? before.bit : 0n;
-      const call = { start, input, bit: 1n << BigInt(at), twin };
-      latest.set(text, call);
-      return call;
-    });
+  #grouped(lost: readonly AnyCall[]): LostGroup[] {
+    const groups: LostGroup[] = [];
+    const byText = new Map<string, LostGroup>();
+    for (const [at, call] of lost.map(withoutAnswer).entries()) {
+      const text = this.#textOf(call.input);
+      let group = byText.get(text);
+      if (group === undefined || !isSame(group.oldest.input, call.input)) {
+        group = { oldest: call, calls: new Map(), bits: 0n };
+        groups.push(group);
+        byText.set(text, group);
+      }
+      const bit = 1n << BigInt(at);
+      group.calls.set(bit.toString(32), call);
+      group.bits |= bit;
+    }
+    return groups;
   }
 
   #search(
     answered: readonly AnyCall[],
-    lost: readonly LostCall[],
+    lost: readonly LostGroup[],
     lastStep: number,
     reads: Map<string, AnyCall>,
     states: Map<string, unknown>,
@@ -276,10 +283,13 @@ class Search {
         }
         if (isRead) continue;
         open[used]!.push(...later);
-        for (const call of lost) {
-          const { start, bit, twin } = call;
-          if (start > beforeMs) break;
-          if ((point.lost & (bit | twin)) !== twin) {
+        for (const { oldest, calls, bits } of lost) {
+          if (oldest.start > beforeMs) break;
+          const left = bits & ~point.lost;
+          // The lowest bit of those that are left.
+          const bit = left & -left;
+          const call = calls.get(bit.toString(32));
+          if (call === undefined || call.start > beforeMs) {
             this.#steps += LOOK;
             continue;
           }

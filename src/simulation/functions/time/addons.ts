@@ -11,7 +11,6 @@
 import asyncHooks, { AsyncResource, createHook } from 'node:async_hooks';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { EscapeError } from '../../escapes.ts';
 import { callingPlaces } from '../callers.ts';
 import { currentGuest, type Guest, outside } from '../guest.ts';
 import { type AnyFunction, put } from '../replace.ts';
@@ -112,13 +111,10 @@ function cpuMs(): number {
 
 function refuseLate({ guest, origin }: Work): void {
   if (!guest.isAlive()) return;
-  const why = 'it has waited for something outside of the simulation, and virtual time has moved on';
+  const where = callingPlaces(origin.stack)[0] ?? 'an unknown line';
   guest.sharedClock.setImmediate(() => {
-    throw new EscapeError(
-      origin.message,
-      callingPlaces(origin.stack)[0] ?? 'an unknown line',
-      guest.name,
-      why,
+    throw new Error(
+      `${guest.name} called ${origin.message} at ${where}. This cannot be simulated: it has waited for something outside of the simulation, and virtual time has moved on. In the test, give the program something else in its place.`,
     );
   });
 }
