@@ -10,6 +10,7 @@ import tls from 'node:tls';
 import { describe, expect, it } from 'vitest';
 import { explore, SimCluster } from '../../src/testing/index.ts';
 import { Authority } from '../support/certificates.ts';
+import { collect } from '../support/collected.ts';
 
 const HOUR = 3_600_000;
 const ignore = () => {};
@@ -145,6 +146,15 @@ describe('a peer that is gone', () => {
     expect(seen).toEqual([['read ECONNRESET', 13]]);
   });
 
+  it('a write that waits for a slow reader ends when that has lost power', async () => {
+    await using cluster = await withServer();
+    const { seen } = await watch(cluster, (socket) => socket.write(Buffer.alloc(2_000_000)));
+    await cluster.advance(HOUR);
+    cluster.crash('db');
+    await cluster.advance(HOUR);
+    expect(seen).toEqual([['read ETIMEDOUT', 3_600 + 925]]);
+  });
+
   it('a connect without an answer ends after 127 s, and autoSelectFamily goes on much earlier', async () => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 0 });
     await cluster.program('db', () => void tls.createServer(keys, (socket) => socket.end('tea')).listen(80));
@@ -203,6 +213,33 @@ describe('a program that has ended', () => {
     expect(heard).toEqual([]);
   });
 
+  it('leaves no memory behind, even with requests and writes on their way', async () => {
+    const run = async () => {
+      const cluster = await withServer();
+      await cluster.program('web', () => {
+        http.createServer(ignore).listen(80);
+        http2.createServer(ignore).listen(81);
+      });
+      await cluster.as('app', () => {
+        http.get('http://web.sim/');
+        http2.connect('http://web.sim:81').request({ ':method': 'POST' }).write('x');
+        net.connect(80, 'db.sim').write(Buffer.alloc(2_000_000));
+      });
+      await cluster.advance(100);
+      cluster.dispose();
+      return new WeakRef(cluster.network);
+    };
+    const first = await run();
+    // The simulator remembers its last run, for the command that repeats it.
+    await run();
+    await expect
+      .poll(() => {
+        collect();
+        return first.deref() === undefined;
+      })
+      .toBe(true);
+  });
+
   it('sends nothing and opens nothing', async () => {
     const received: string[] = [];
     await using cluster = await withServer((socket) => {
@@ -254,6 +291,24 @@ describe('HTTP', () => {
     expect(await cluster.as('two', () => ask({ agent }))).toMatch(/^::ffff:10\.0\.0\.3 /);
     cluster.dispose();
     expect([agent.freeSockets, globalAgent.freeSockets].flatMap(Object.keys)).toEqual([]);
+  });
+
+  it('each program has its own dispatcher for fetch and undici, and may set another', async () => {
+    const keys = [2, 1].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
+    const key = new Headers() && keys.find((one) => one in globalThis)!;
+    const find = () => Reflect.get(globalThis, key);
+    const get = async () => (await fetch('http://db.sim/')).text();
+    const ofTest = find();
+    await using cluster = new SimCluster({ seed: 1 });
+    await cluster.program('db', tellPort);
+    expect(new Set([ofTest, await cluster.as('one', find), await cluster.as('two', find)]).size).toBe(3);
+    const failure = await cluster.as('one', () => {
+      Reflect.set(globalThis, key, { dispatch: fail });
+      return get().catch((error) => error.cause.message);
+    });
+    expect(failure).toBe('no tea');
+    expect(await cluster.as('two', get)).toMatch(/^::ffff:10\.0\.0\.3 /);
+    expect(find()).toBe(ofTest);
   });
 
   it('a server closes an idle connection after keepAliveTimeout, and a slow one after headersTimeout', async () => {

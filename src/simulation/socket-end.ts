@@ -59,9 +59,11 @@ export class SocketEnd implements TcpSocket, End {
     this.#inbox = new Inbox(network, remote, local);
     this.#heardMs = network.clock.nowMs();
     this.#forgetEnd = local.process.onEnd((silently) => {
-      if (silently) this.#shut();
-      else this.destroy();
+      if (!silently) return this.destroy();
+      this.#shut();
       this.#owner = undefined;
+      // A peer that waits for space in the window asks for it in vain.
+      if (this.#peer.confirm(0)) this.#peer.unanswered?.();
     });
   }
 
@@ -148,7 +150,7 @@ export class SocketEnd implements TcpSocket, End {
 
   confirm(bytes: number): boolean {
     this.#unreadBytes -= bytes;
-    this.#heardMs = this.#network.clock.nowMs();
+    if (bytes > 0) this.#heardMs = this.#network.clock.nowMs();
     return this.#queuedBytes > 0;
   }
 

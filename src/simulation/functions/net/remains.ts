@@ -24,6 +24,10 @@ function mute(emitter: EventEmitter): void {
   Object.defineProperty(emitter, 'emit', { value: silence, configurable: true, writable: true });
 }
 
+/** Some releases of Node.js keep the session under a symbol that they forgot to define. */
+const sessionOf = (socket: net.Socket): EventEmitter | undefined =>
+  hidden(socket, 'kBoundSession') ?? Reflect.get(socket, 'undefined');
+
 export function abandon(sockets: Sockets, freeHandle: () => void): void {
   // Not now, because the program may have ended in a callback of native code.
   const later = (fn: () => void): void => void outside(() => realImmediate(fn));
@@ -34,7 +38,7 @@ export function abandon(sockets: Sockets, freeHandle: () => void): void {
     // waits on it.
     if (hidden(socket, 'no ref') === true && !socket.destroyed) socket.destroy().emit('close', false);
     mute(socket);
-    const session = hidden<EventEmitter>(socket, 'kBoundSession');
+    const session = sessionOf(socket);
     const state = session && hidden<{ streams: Map<number, Http2Stream> }>(session, 'state');
     const streams = [...(state?.streams.values() ?? [])];
     for (const emitter of session ? [session, ...streams] : []) mute(emitter);
@@ -44,8 +48,13 @@ export function abandon(sockets: Sockets, freeHandle: () => void): void {
 
 /** Native objects stay until they are closed, and with them all memory of the program. */
 function free(socket: net.Socket & { parser?: Parser | null }, streams: readonly Http2Stream[]): void {
-  socket.parser?.remove?.();
-  socket.parser?.close?.();
+  const { parser } = socket;
+  if (parser?.constructor?.name === 'HTTPParser') {
+    // Node.js must never put a closed parser back into its pool.
+    socket.parser = null;
+    parser.remove();
+    parser.close();
+  }
   // A write that waits would get its callback.
   for (const stream of streams)
     if (stream.writableLength === 0) hidden<{ destroy(): void }>(stream, 'kHandle')?.destroy();
