@@ -4,10 +4,13 @@
  */
 import { type Guest, outside } from '../guest.ts';
 import { forEveryone } from '../own-globals.ts';
-import type { Replacement } from '../replace.ts';
+import { type Replacement, replace } from '../replace.ts';
 import { perGuest } from './http.ts';
 
-type Dispatcher = { readonly constructor: new (inner?: object) => Dispatcher };
+interface Dispatcher {
+  readonly constructor: new (inner?: object) => Dispatcher;
+  dispatch(...args: unknown[]): boolean;
+}
 
 /** The newest first. */
 const KEYS = [2, 1].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
@@ -25,13 +28,28 @@ const dispatchersOf = perGuest((): Map<symbol, Dispatcher> => {
   const like = (shared: Dispatcher): Dispatcher =>
     shared === newest ? agent : new shared.constructor(agent);
   const made = new Map(keys.map((key) => [key, like(globals[key]!)]));
+  if (!defaults.has(newest)) follow(newest);
   defaults.add(agent).add(newest);
   return made;
 });
 
-/** Must be called in the first turn of a program, whose changes to `globalThis` are its own. */
+/**
+ * Code that shares `globalThis` with the test finds the pool of the test, which passes its requests on. This
+ * stays after the simulation, and changes nothing for the test's own requests.
+ */
+function follow(shared: Dispatcher): void {
+  if (shared.constructor.name !== 'Agent') return;
+  replace({
+    object: shared,
+    name: 'dispatch',
+    simulated: ({ guest, args }) => [...dispatchersOf(guest).values()][0]!.dispatch(...args),
+  });
+}
+
+/** Must be called in the first turn of a program. */
 export function giveDispatcher(guest: Guest): void {
-  for (const [key, dispatcher] of dispatchersOf(guest)) globals[key] = dispatcher;
+  const dispatchers = dispatchersOf(guest);
+  if (guest.process?.globals !== undefined) for (const [key, own] of dispatchers) globals[key] = own;
 }
 
 export const FETCH: Replacement = {
