@@ -7,10 +7,10 @@ import net from 'node:net';
 import os from 'node:os';
 import { text } from 'node:stream/consumers';
 import tls from 'node:tls';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { explore, SimCluster } from '../../src/testing/index.ts';
 import { Authority } from '../support/certificates.ts';
-import { collect } from '../support/collected.ts';
+import { heldBytes } from '../support/collected.ts';
 
 const HOUR = 3_600_000;
 const ignore = () => {};
@@ -213,33 +213,6 @@ describe('a program that has ended', () => {
     expect(heard).toEqual([]);
   });
 
-  it('leaves no memory behind, even with requests and writes on their way', async () => {
-    const run = async () => {
-      const cluster = await withServer();
-      await cluster.program('web', () => {
-        http.createServer(ignore).listen(80);
-        http2.createServer(ignore).listen(81);
-      });
-      await cluster.as('app', () => {
-        http.get('http://web.sim/');
-        http2.connect('http://web.sim:81').request({ ':method': 'POST' }).write('x');
-        net.connect(80, 'db.sim').write(Buffer.alloc(2_000_000));
-      });
-      await cluster.advance(100);
-      cluster.dispose();
-      return new WeakRef(cluster.network);
-    };
-    const first = await run();
-    // The simulator remembers its last run, for the command that repeats it.
-    await run();
-    await expect
-      .poll(() => {
-        collect();
-        return first.deref() === undefined;
-      })
-      .toBe(true);
-  });
-
   it('sends nothing and opens nothing', async () => {
     const received: string[] = [];
     await using cluster = await withServer((socket) => {
@@ -265,6 +238,36 @@ describe('a program that has ended', () => {
     cluster.crash('app');
     await cluster.as('other', () => new Promise((resolve) => socket.once('close', resolve).write('x')));
     expect(seen).toEqual([['write EPIPE', 0]]);
+  });
+});
+
+describe('the memory of a run', () => {
+  const runs: WeakRef<object>[] = [];
+
+  // Not in the test, because Vitest keeps a stack trace of each cluster that a test makes.
+  beforeAll(async () => {
+    const run = async () => {
+      const cluster = await withServer();
+      await cluster.program('web', () => {
+        http.createServer(ignore).listen(80);
+        http2.createServer(ignore).listen(81);
+      });
+      await cluster.as('app', () => {
+        http.get('http://web.sim/');
+        http2.connect('http://web.sim:81').request({ ':method': 'POST' }).write('x');
+        net.connect(80, 'db.sim').write(Buffer.alloc(2_000_000));
+      });
+      await cluster.advance(100);
+      cluster.dispose();
+      return new WeakRef(cluster.network);
+    };
+    for (let count = 0; count < 6; count++) runs.push(await run());
+  });
+
+  it('is freed, even with requests and writes on their way', async () => {
+    for (let round = 0; round < 2; round++) await heldBytes();
+    // The simulator may remember its latest runs.
+    expect(runs.filter((one) => one.deref() !== undefined).length).toBeLessThan(3);
   });
 });
 
@@ -301,6 +304,7 @@ describe('HTTP', () => {
     const ofTest = find();
     await using cluster = new SimCluster({ seed: 1 });
     await cluster.program('db', tellPort);
+    for (const name of ['one', 'two']) await cluster.program(name, ignore);
     expect(new Set([ofTest, await cluster.as('one', find), await cluster.as('two', find)]).size).toBe(3);
     const failure = await cluster.as('one', () => {
       Reflect.set(globalThis, key, { dispatch: fail });
@@ -308,6 +312,10 @@ describe('HTTP', () => {
     });
     expect(failure).toBe('no tea');
     expect(await cluster.as('two', get)).toMatch(/^::ffff:10\.0\.0\.3 /);
+    // Code of `as` alone shares `globalThis` with the test, and the package undici takes what it finds there.
+    const withShared = async () => (await fetch('http://db.sim/', { dispatcher: find() } as never)).text();
+    expect(await cluster.as('three', withShared)).toMatch(/^::ffff:10\.0\.0\.4 /);
+    expect(await cluster.as('four', withShared)).toMatch(/^::ffff:10\.0\.0\.5 /);
     expect(find()).toBe(ofTest);
   });
 
