@@ -5,6 +5,7 @@ import { messageOf, OptionsError } from '../errors.ts';
 import { Connections } from './connections.ts';
 import { type Failure, NOT_SERIALIZABLE } from './failure.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
+import { perProcess } from './per-process.ts';
 import { prepareSchema } from './prepare.ts';
 import { checkName, quoted } from './schema.ts';
 import type { Row, Statement } from './statement.ts';
@@ -50,9 +51,7 @@ export class Database {
   readonly #connectMs: number;
   readonly #given: pg.Pool | undefined;
   readonly #config: pg.PoolConfig;
-  readonly #pool: Connections;
-  #isPrepared = false;
-  #preparing: Promise<void> | undefined;
+  readonly #own: () => { readonly pool: Connections; isPrepared: boolean; preparing?: Promise<void> | undefined };
 
   constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
     checkOptions('', options, ['schema', 'poolSize', 'timeout', 'connectTimeout']);
@@ -73,7 +72,7 @@ export class Database {
     this.host = host.startsWith('/') ? undefined : host;
     this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;
     const pool = this.#given ?? (() => this.#newPool({ max: this.poolSize }));
-    this.#pool = new Connections(pool, this.place, this.#connectMs);
+    this.#own = perProcess(() => ({ pool: new Connections(pool, this.place, this.#connectMs), isPrepared: false }));
   }
 
   /**
@@ -98,12 +97,12 @@ export class Database {
   }
 
   async #send<R>(statements: readonly Statement[], timeoutMs: number, waitMs: number): Promise<R[]> {
-    if (!this.#isPrepared) await this.prepare();
+    if (!this.isPrepared) await this.prepare();
     const settings: Statement = [
       SETTINGS,
       [Math.max(1, Math.round(timeoutMs)), Math.round(waitMs + GRACE_MS)],
     ];
-    return (await this.#pool.send([ISOLATION, settings, ...statements], waitMs + GRACE_MS, true)) as R[];
+    return (await this.#own().pool.send([ISOLATION, settings, ...statements], waitMs + GRACE_MS, true)) as R[];
   }
 
   /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */
@@ -112,20 +111,21 @@ export class Database {
       SETTINGS,
       [Math.round(this.timeoutMs), Math.round(this.timeoutMs + GRACE_MS)],
     ];
-    return (await this.#pool.send([settings, [sql, values]], this.timeoutMs + GRACE_MS, true)) as R[];
+    return (await this.#own().pool.send([settings, [sql, values]], this.timeoutMs + GRACE_MS, true)) as R[];
   }
 
   get isPrepared(): boolean {
-    return this.#isPrepared;
+    return this.#own().isPrepared;
   }
 
   /** Resolves when the schema is current. */
   async prepare(): Promise<void> {
-    if (this.#isPrepared) return;
-    this.#preparing ??= this.#prepareWith(this.#pool).finally(() => {
-      this.#preparing = undefined;
+    if (this.isPrepared) return;
+    const own = this.#own();
+    own.preparing ??= this.#prepareWith(own.pool).finally(() => {
+      own.preparing = undefined;
     });
-    await this.#preparing;
+    await own.preparing;
   }
 
   /**
@@ -138,7 +138,7 @@ export class Database {
     const settings: Statement[] = [];
     return {
       query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
-        if (!this.#isPrepared) await this.#prepareWith(own);
+        if (!this.isPrepared) await this.#prepareWith(own);
         const send = () => own.send([...settings, [sql, values]], timeoutMs) as Promise<R[]>;
         return await send().catch((error: Failure) => {
           if (error.code !== NOT_SERIALIZABLE || settings.length > 0) throw error;
@@ -152,12 +152,12 @@ export class Database {
 
   /** Ends our pool, but not the user's. A later statement connects again. */
   close(): Promise<void> {
-    return this.#pool.close();
+    return this.#own().pool.close();
   }
 
   async #prepareWith(connections: Connections): Promise<void> {
     await prepareSchema(this, (script, timeoutMs) => connections.send(script, timeoutMs + GRACE_MS, true));
-    this.#isPrepared = true;
+    this.#own().isPrepared = true;
   }
 
   #newPool(more: pg.PoolConfig): pg.Pool {

@@ -18,6 +18,7 @@ import { Database } from './database.ts';
 import { Hosts } from './hosts.ts';
 import { inspectionIn } from './inspect.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
+import { perProcess } from './per-process.ts';
 import { searchIn } from './search.ts';
 import { States } from './states.ts';
 
@@ -45,6 +46,8 @@ export interface PostgresStorage extends Storage {
  * current only reads its version, and blocks nobody. `npx beamish schema` prints the SQL. States can contain
  * all values that can be sent between Beamish nodes. The table `states` shows each one as `jsonb`, read-only.
  *
+ * In a simulation, give it the URL of a `pglite()`, such as `postgres://postgres@db.sim/app`.
+ *
  * @param database - a URL, or a `Pool` of `pg`. `pg` reads `sslmode` and `sslrootcert` in the URL, and
  *   variables such as `PGPASSWORD`. `node.stop()` does not end a pool that you pass
  * @throws OptionsError if the URL is missing or malformed, or an option is wrong
@@ -57,19 +60,20 @@ export function postgres(
 }
 
 function storageIn(database: Database): PostgresStorage {
-  const states = new States(database);
+  const states = perProcess(() => new States(database));
   const hosts = new Hosts(database);
-  const storage = appending<RealStorage & PostgresStorage & { readonly [ARBITER]: Arbiter }>({
-    [REAL]: 'postgres()',
+  const storage = appending<Omit<RealStorage, typeof REAL> & PostgresStorage & { readonly [ARBITER]: Arbiter }>({
+    // Simulated nodes may use a simulated server.
+    ...(database.host?.endsWith('.sim') ? {} : { [REAL]: 'postgres()' }),
     [ARBITER]: hosts.arbiter,
     place: database.place,
-    open: (key: string, toAppend?: boolean) => states.open(key, toAppend),
-    save: (key, state, token, details) => states.save(key, state, token, details),
-    remove: (key, token) => states.remove(key, token),
+    open: (key: string, toAppend?: boolean) => states().open(key, toAppend),
+    save: (key, state, token, details) => states().save(key, state, token, details),
+    remove: (key, token) => states().remove(key, token),
     ...searchIn(database),
     discovery: () => hosts.discovery(),
     close: async () => {
-      await states.idle();
+      await states().idle();
       await database.close();
     },
   });

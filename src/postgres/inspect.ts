@@ -10,7 +10,7 @@ import { termIndexIn } from './terms.ts';
 /** Keys are listed in pages, so that the time limit of a statement does not limit their number. */
 const PAGE = 5_000;
 
-export function inspectionIn(database: Database, states: States): Inspection {
+export function inspectionIn(database: Database, states: () => States): Inspection {
   const { schema } = database;
 
   const checkSchema = async (): Promise<void> => {
@@ -40,7 +40,7 @@ export function inspectionIn(database: Database, states: States): Inspection {
 
   const read = async (key: string): Promise<unknown> => {
     await checkSchema();
-    return await states.read(key);
+    return await states().read(key);
   };
 
   return {

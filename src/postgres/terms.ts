@@ -59,7 +59,7 @@ interface Listed {
 const keyOf = ({ key }: Listed): string => fromText(key ?? '');
 const bytesOf = (id: string): Buffer => Buffer.from(id, 'base64');
 
-export function termIndexIn(database: Database, states: States): TermIndex {
+export function termIndexIn(database: Database, states: () => States): TermIndex {
   const { schema } = database;
   const heads = new Batcher<Request, Answer & { readonly head: string | null }>(database, {
     sql: `SELECT n, (SELECT encode(bytes, 'base64') FROM ${schema}.states WHERE id = k.id) AS head
@@ -74,7 +74,7 @@ export function termIndexIn(database: Database, states: States): TermIndex {
   const read = async (entity: string, row: Listed): Promise<unknown> => {
     const key = fullKey(entity, keyOf(row));
     const { head } = (await heads.add({ subject: idOf(key), size: row.size }))!;
-    return states.valueIn(key, { head, event_list: null, receipt_list: null });
+    return states().valueIn(key, { head, event_list: null, receipt_list: null });
   };
 
   const page = `SELECT key, length(bytes) AS size, encode(id, 'base64') AS id64, token, number

@@ -33,6 +33,9 @@ type Functions = Record<string, (...args: number[]) => unknown>;
 const MAX_ENGINES = 4;
 /** Each reading of the clock moves it, so that timestamps differ, and loops that wait for it end. */
 const TICK_MS = 0.001;
+/** PGlite keeps a parsed copy of all answers, until `execProtocol` is called. */
+const MAX_KEPT_BYTES = 65_536;
+const FLUSH = message('H');
 /** For replication. They lack symbols, and no library loads after one has failed. */
 const UNUSABLE = /^(libpqwalreceiver|pgoutput|pgrepack)\./;
 /** The settings that a server reports to a new connection. */
@@ -44,7 +47,7 @@ const REPORTED = `application_name client_encoding DateStyle default_transaction
 const engines: Engine[] = [];
 
 /** Returns a database with what the recipe creates. It must be called outside of the simulation. */
-export async function newDatabase(recipe: Recipe): Promise<Database> {
+export async function newDatabase(recipe: Recipe, exists: () => boolean): Promise<Database> {
   const fitting = engines.filter((engine) => isSame(engine.recipe, recipe));
   // Databases that run at the same time can share an instance, but each change between them takes time.
   const engine =
@@ -52,7 +55,7 @@ export async function newDatabase(recipe: Recipe): Promise<Database> {
   const others = engines.filter((other) => other !== engine).slice(1 - MAX_ENGINES);
   engines.splice(0, engines.length, ...others, engine);
   try {
-    return new Database(engine, await engine.first);
+    return new Database(engine, exists, await engine.first);
   } catch (error) {
     if (engines.includes(engine)) engines.splice(engines.indexOf(engine), 1);
     throw error;
@@ -74,13 +77,16 @@ export class Database {
   readonly #engine: Engine;
   /** Its state while another database has the instance. */
   snapshot: Snapshot | undefined;
+  /** False when its simulation has ended. */
+  readonly exists: () => boolean;
   host = firstHost();
   /** Statements that may have created functions. They tell which state of a session must be looked after. */
   readonly definitions = new Set<string>();
   #lastWallMs = 0;
   #nowMs = 0;
 
-  constructor(engine: Engine, snapshot?: Snapshot) {
+  constructor(engine: Engine, exists: () => boolean, snapshot?: Snapshot) {
+    this.exists = exists;
     this.#engine = engine;
     this.snapshot = snapshot;
     this.definitions.add(engine.recipe.sql);
@@ -140,10 +146,11 @@ class Engine {
   #current: Database;
   /** How long the present message has slept in `pg_sleep`. */
   #sleptMs = 0;
+  #keptBytes = 0;
 
   constructor(recipe: Recipe) {
     this.recipe = recipe;
-    this.#current = new Database(this);
+    this.#current = new Database(this, () => false);
     // Some releases of PGlite set it.
     const { exitCode } = process;
     this.first = this.#start().finally(() => {
@@ -172,11 +179,11 @@ class Engine {
     database.setFacts('0 ');
     this.#loadLibraries();
     database.query(FUNCTIONS);
-    database.query("set timezone = 'UTC'; set client_encoding = 'UTF8'; select setseed(0)");
+    database.query("set timezone = 'UTC'; set session authorization postgres; select setseed(0)");
     for (const name of REPORTED) this.reported.set(name, database.query(`show ${name}`)[0]![0]!);
     this.#runRecipe();
     this.#snapshots = new Snapshots(this.#module, FACTS_FILE);
-    return this.#snapshots.take();
+    return this.#snapshots.take(this.#usedBytes());
   }
 
   /** An extension may change the options of Emscripten, and so the functions that WebAssembly imports. */
@@ -260,9 +267,18 @@ class Engine {
     this.#current.query('commit');
   }
 
+  /** The end of the heap, which never shrinks. Older releases do not tell it. */
+  #usedBytes(): number {
+    const { buffer } = this.#module.HEAPU8;
+    const at = this.#exports.emscripten_get_sbrk_ptr?.() as number | undefined;
+    return at === undefined ? buffer.byteLength : new DataView(buffer).getUint32(at, true);
+  }
+
   use(database: Database): Emscripten {
     if (database !== this.#current) {
-      this.#current.snapshot = this.#snapshots.exchange(database.snapshot!);
+      const before = this.#snapshots.exchange(database.snapshot!, this.#usedBytes());
+      // Test runners keep finished clusters until the end of their test.
+      if (this.#current.exists()) this.#current.snapshot = before;
       this.#current = database;
       database.snapshot = undefined;
     }
@@ -276,14 +292,15 @@ class Engine {
     const stack = stackOf!() as number;
     try {
       const answer = this.#pglite.execProtocolRawSync(bytes);
+      this.#keptBytes += answer.length;
       return split(Buffer.from(answer));
     } finally {
       // PGlite 0.4 loses a part of its stack at each error.
       restoreStack!(stack);
-      // PGlite keeps all answers until this method is called.
-      this.#pglite.execProtocol(FLUSH, { syncToFs: false }).catch(() => {});
+      if (this.#keptBytes > MAX_KEPT_BYTES) {
+        this.#keptBytes = 0;
+        this.#pglite.execProtocol(FLUSH, { syncToFs: false }).catch(() => {});
+      }
     }
   }
 }
-
-const FLUSH = message('H');

@@ -11,6 +11,7 @@
  * temporary tables. `functions.ts` replaces the SQL functions that must know of time or of other connections.
  */
 import { checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
+import { simulatedProcess } from '../../postgres/per-process.ts';
 import { currentGuest, outside, untilDone } from '../../simulation/functions/index.ts';
 import { type Database, newDatabase } from './engine.ts';
 import { Server } from './server.ts';
@@ -58,19 +59,24 @@ export function pglite(options: PgliteOptions = {}): () => Promise<void> {
   for (const [name, extension] of Object.entries(checkPlain('extensions', extensions)))
     if (!(extension instanceof URL) && typeof (extension as { setup?: unknown })?.setup !== 'function')
       throw wrongOption(`extensions.${name}`, 'an extension of PGlite', show(extension));
+  // Each process has its own generator, which the variants of its guest share.
+  simulatedProcess.current = () => currentGuest()?.random;
 
   return async () => {
     const guest = currentGuest();
     if (guest?.process === undefined)
       throw new Error("pglite() runs only as a simulated program. Write: cluster.program('db', pglite())");
+    const { disk } = guest;
+    const { path } = disk;
+    const kept = databases.get(disk);
     const database =
-      databases.get(guest.disk) ??
+      (kept?.exists() ? kept : undefined) ??
       (await untilDone(
         guest,
         'the start of PGlite',
-        outside(() => newDatabase({ sql, extensions })),
+        outside(() => newDatabase({ sql, extensions }, () => disk.has(path))),
       ));
-    databases.set(guest.disk, database);
+    databases.set(disk, database);
     await new Server(guest, database).listen();
   };
 }

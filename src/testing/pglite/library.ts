@@ -42,7 +42,8 @@ async function load(): Promise<Library> {
   const file = await cacheFile(require.resolve(PACKAGE)).catch(() => undefined);
   let tar = file === undefined ? undefined : await read(file);
   if (tar === undefined) {
-    const db = await found.PGlite.create();
+    // Each run copies the segment that it writes to. PGlite 0.3 ignores this.
+    const db = await found.PGlite.create({ initDbStartParams: ['--wal-segsize=1'] });
     await db.exec('checkpoint');
     tar = Buffer.from(await (await db.dumpDataDir('none')).arrayBuffer());
     await db.close();
@@ -56,7 +57,7 @@ async function cacheFile(main: string): Promise<string | undefined> {
   const at = main.indexOf(`${sep}node_modules${sep}`);
   if (at < 0) return undefined;
   const { version } = JSON.parse(await readFile(join(main, '../../package.json'), 'utf8'));
-  return join(main.slice(0, at), 'node_modules/.cache/beamish', `pglite-${version}`);
+  return join(main.slice(0, at), 'node_modules/.cache/beamish', `pglite-${version}.image`);
 }
 
 const hashOf = (bytes: Uint8Array): Buffer => createHash('sha256').update(bytes).digest();

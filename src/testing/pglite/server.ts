@@ -156,6 +156,7 @@ export class Server implements Listener {
       connection.close();
       return;
     }
+    if (session.owner !== client) session.vacate();
     try {
       session.enter(client);
     } catch (error) {

@@ -9,6 +9,9 @@ import { identifier, literal, settingsOf } from './sql.ts';
 /** In the order in which they must be set. */
 const ROLES = ['session_authorization', 'role'];
 
+/** RESET SESSION AUTHORIZATION does nothing in PGlite, but empty the setting. */
+const AS_SUPERUSER = "select set_config('session_authorization', 'postgres', false), set_config('role', 'none', false)";
+
 const LOCKS = `select mode, case objsubid when 1 then (classid::bigint << 32 | objid::bigint)::text
   else classid::int || ',' || objid::int end from pg_locks where locktype = 'advisory' order by 1, 2`;
 /** Those of other connections have names that begin with `beamish_`. */
@@ -45,6 +48,7 @@ export class SessionStates {
 
   constructor(database: Database) {
     this.#database = database;
+    database.query(AS_SUPERUSER);
     for (const sql of database.definitions) this.notice(sql, []);
   }
 
@@ -59,14 +63,14 @@ export class SessionStates {
 
   takeOut(state: SessionState): void {
     const database = this.#database;
-    const settings = new Map<string, string | null>();
+    const settings = new Map(state.settings);
     const read = (names: readonly string[], then = ''): void => {
       if (names.length === 0) return;
       const list = names.map((name) => `current_setting(${literal(name)}, true)`);
       const [values] = database.query(`select ${list.join()}; ${then}`);
       for (const [at, name] of names.entries()) if (values![at] !== null) settings.set(name, values![at]!);
     };
-    if (ROLES.some((name) => this.#names.has(name))) read(ROLES, 'reset session authorization; reset role');
+    if (ROLES.some((name) => this.#names.has(name) || settings.has(name))) read(ROLES, AS_SUPERUSER);
     read([...this.#names].filter((name) => !ROLES.includes(name)));
     state.settings = settings;
     this.#settings = new Map([...settings].filter(([name]) => !ROLES.includes(name)));
@@ -103,7 +107,6 @@ export class SessionStates {
       ),
     ];
     if (statements.length > 0) this.#database.query(writing(statements));
-    for (const name of settings.keys()) this.#names.add(name);
   }
 
   /** After RESET, which knows only the defaults of the server. */
@@ -113,7 +116,7 @@ export class SessionStates {
         (select source <> 'session' from pg_settings where lower(name) = ${literal(name)}),
         current_setting(${literal(name)}, true) = '')`,
     );
-    this.#database.query(statements.join(';'));
+    this.#database.query([`${AS_SUPERUSER} where current_setting('session_authorization') = ''`, ...statements].join(';'));
   }
 
   /** Drops the tables of a connection that has ended. They must have been taken out. */

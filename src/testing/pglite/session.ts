@@ -87,9 +87,9 @@ export class Session {
   /** Drops all that an earlier server has left in the session. */
   constructor(database: Database) {
     this.#database = database;
-    this.#states = new SessionStates(database);
     this.#rollBack();
     database.query('discard all');
+    this.#states = new SessionStates(database);
   }
 
   /** Whether the owner is in a transaction. */
@@ -127,10 +127,9 @@ export class Session {
     return this.#database.query(`select ${expression}`)[0]![0]!;
   }
 
-  /** @throws Error if a setting of the client is wrong */
+  /** The session must have no other owner. @throws Error if a setting of the client is wrong */
   enter(client: Client): void {
     if (client === this.owner) return;
-    this.vacate();
     this.#states.putBack(client, this.clients);
     this.owner = client;
     if (client.status === 'I') return;
@@ -205,6 +204,8 @@ export class Session {
       const error = this.#prepare(client, name);
       if (error !== undefined) return this.#refuse(client, sent, error);
     }
+    // Otherwise the query would become a part of our pipeline.
+    if (type === 'Q' && names.length > 0 && !this.#awaitsSync) this.#database.send(SYNC);
 
     if (type === 'Q' || type === 'B')
       for (const statement of statements)

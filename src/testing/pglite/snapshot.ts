@@ -62,10 +62,11 @@ export class Snapshots {
     };
   }
 
-  take(): Snapshot {
+  /** @param usedBytes - the memory above is known to be zeros */
+  take(usedBytes: number): Snapshot {
     const { FS, HEAPU8 } = this.#module;
     const memory = Buffer.from(HEAPU8.buffer);
-    this.#pages = Array.from({ length: memory.length / PAGE_BYTES }, (_, index) => {
+    this.#pages = Array.from({ length: Math.ceil(usedBytes / PAGE_BYTES) }, (_, index) => {
       const page = memory.subarray(index * PAGE_BYTES, (index + 1) * PAGE_BYTES);
       const before = this.#pages[index] ?? ZEROS;
       return page.equals(before) ? before : Buffer.from(page);
@@ -92,12 +93,12 @@ export class Snapshots {
   }
 
   /** Restores a snapshot, and returns one of the state before. */
-  exchange({ pages, objects, folders, nameTable, streams }: Snapshot): Snapshot {
-    const before = this.take();
+  exchange({ pages, objects, folders, nameTable, streams }: Snapshot, usedBytes: number): Snapshot {
+    const before = this.take(usedBytes);
     const { FS, HEAPU8 } = this.#module;
-    for (const [index, present] of before.pages.entries()) {
+    for (let index = 0; index < Math.max(pages.length, before.pages.length); index++) {
       const page = pages[index] ?? ZEROS;
-      if (page !== present) HEAPU8.set(page, index * PAGE_BYTES);
+      if (page !== (before.pages[index] ?? ZEROS)) HEAPU8.set(page, index * PAGE_BYTES);
     }
     this.#pages = pages;
     for (const [object, properties] of objects) Object.assign(object, properties);
