@@ -51,7 +51,11 @@ export class Database {
   readonly #connectMs: number;
   readonly #given: pg.Pool | undefined;
   readonly #config: pg.PoolConfig;
-  readonly #own: () => { readonly pool: Connections; isPrepared: boolean; preparing?: Promise<void> | undefined };
+  readonly #own: () => {
+    readonly pool: Connections;
+    isPrepared: boolean;
+    preparing?: Promise<void> | undefined;
+  };
 
   constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
     checkOptions('', options, ['schema', 'poolSize', 'timeout', 'connectTimeout']);
@@ -72,7 +76,10 @@ export class Database {
     this.host = host.startsWith('/') ? undefined : host;
     this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;
     const pool = this.#given ?? (() => this.#newPool({ max: this.poolSize }));
-    this.#own = perProcess(() => ({ pool: new Connections(pool, this.place, this.#connectMs), isPrepared: false }));
+    this.#own = perProcess(() => ({
+      pool: new Connections(pool, this.place, this.#connectMs),
+      isPrepared: false,
+    }));
   }
 
   /**
@@ -102,7 +109,11 @@ export class Database {
       SETTINGS,
       [Math.max(1, Math.round(timeoutMs)), Math.round(waitMs + GRACE_MS)],
     ];
-    return (await this.#own().pool.send([ISOLATION, settings, ...statements], waitMs + GRACE_MS, true)) as R[];
+    return (await this.#own().pool.send(
+      [ISOLATION, settings, ...statements],
+      waitMs + GRACE_MS,
+      true,
+    )) as R[];
   }
 
   /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */

@@ -62,7 +62,9 @@ export function postgres(
 function storageIn(database: Database): PostgresStorage {
   const states = perProcess(() => new States(database));
   const hosts = new Hosts(database);
-  const storage = appending<Omit<RealStorage, typeof REAL> & PostgresStorage & { readonly [ARBITER]: Arbiter }>({
+  const storage = appending<
+    Omit<RealStorage, typeof REAL> & PostgresStorage & { readonly [ARBITER]: Arbiter }
+  >({
     // Simulated nodes may use a simulated server.
     ...(database.host?.endsWith('.sim') ? {} : { [REAL]: 'postgres()' }),
     [ARBITER]: hosts.arbiter,

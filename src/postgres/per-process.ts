@@ -1,11 +1,14 @@
 /**
- * Simulated nodes may share one `postgres()`, and a node that restarts gets the same one again. But connections
- * and requests on their way belong to one simulated OS process, and end with it.
+ * Simulated nodes may share one `postgres()`, and a node that restarts gets the same one again. But
+ * connections and requests on their way belong to one simulated OS process, and end with it.
  */
 import { shared } from '../copies.ts';
 
 /** `pglite()` sets `current`. It returns an object that stands for the simulated process whose code runs. */
-export const simulatedProcess: { current?: () => object | undefined } = shared('postgres.process', () => ({}));
+export const simulatedProcess: { current?: () => object | undefined } = shared(
+  'postgres.process',
+  () => ({}),
+);
 
 /** Returns a function that returns the value of the calling process. Outside of simulations, there is one. */
 export function perProcess<T>(make: () => T): () => T {

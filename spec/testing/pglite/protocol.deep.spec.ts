@@ -27,7 +27,10 @@ const run = (sql, ...values) => [P(sql), B('', '', ...values), E()];
 
 /** A connection, then SQL or messages, then the type of the answer that ends the step if it is not Z. */
 type Step = [who: string, sent: string | Buffer[], until?: string];
-const both = (sql): Step[] => [['a', sql], ['b', sql]];
+const both = (sql): Step[] => [
+  ['a', sql],
+  ['b', sql],
+];
 
 // biome-ignore format: one line is a few related steps
 const CONVERSATIONS: Record<string, Step[]> = {
@@ -92,7 +95,9 @@ async function open(host: string, port: number, write) {
     const others = answers.filter((answer) => !'SA'.includes(answer[0]!));
     return [...others, ...answers.filter((answer) => answer[0] === 'A')];
   };
-  const startup = message('-', int32(3 << 16), 'user', 'postgres', 'application_name', 'talk', '').subarray(1);
+  const startup = message('-', int32(3 << 16), 'user', 'postgres', 'application_name', 'talk', '').subarray(
+    1,
+  );
   expect(await exchange(startup)).toEqual(['R', 'K', 'Z I']);
   return { socket, exchange };
 }
@@ -102,7 +107,10 @@ async function talk(steps: Step[], host: string, port: number, write) {
   const log: string[] = [];
   for (const [who, sent, until] of steps) {
     connections[who] ??= await open(host, port, write);
-    const answers = await connections[who].exchange(typeof sent === 'string' ? Q(sent) : Buffer.concat(sent), until);
+    const answers = await connections[who].exchange(
+      typeof sent === 'string' ? Q(sent) : Buffer.concat(sent),
+      until,
+    );
     log.push(`${who}: ${(until === 'E' ? answers.slice(-1) : answers).join(', ')}`);
   }
   for (const who in connections) connections[who].socket.destroy();

@@ -35,7 +35,7 @@ const COUNT = 'select count(*)::int from t';
 const INSERT = 'insert into t default values';
 const ask = (cluster, sql) => cluster.as('reader', () => value(sql));
 
-async function cancel({ processID, secretKey }: any, secret = secretKey) {
+async function cancel({ processID, secretKey }, secret = secretKey) {
   await sleep(100);
   net.connect(5432, 'db.sim').end(Buffer.concat([16, 80_877_102, processID, secret].map(int32)));
 }
@@ -52,14 +52,17 @@ describe('transactions of several connections', () => {
     });
   });
 
-  it.each(['end', 'reset'])('a transaction is rolled back at once at the %s of its connection', async (how) => {
-    await using cluster = await start();
-    const client = await cluster.as('app', () => connect('begin', INSERT, 'create temp table x ()'));
-    if (how === 'end') await cluster.as('app', () => client.end());
-    else cluster.reset('app', 'db');
-    expect(await ask(cluster, COUNT)).toBe(0);
-    expect(cluster.timeline.toString()).not.toContain('rolled back');
-  });
+  it.each(['end', 'reset'])(
+    'a transaction is rolled back at once at the %s of its connection',
+    async (how) => {
+      await using cluster = await start();
+      const client = await cluster.as('app', () => connect('begin', INSERT, 'create temp table x ()'));
+      if (how === 'end') await cluster.as('app', () => client.end());
+      else cluster.reset('app', 'db');
+      expect(await ask(cluster, COUNT)).toBe(0);
+      expect(cluster.timeline.toString()).not.toContain('rolled back');
+    },
+  );
 
   it('clients that have vanished in transactions stop the others only once', async () => {
     await using cluster = await start();
@@ -74,20 +77,23 @@ describe('transactions of several connections', () => {
     expect(cluster.timeline.toString().match(/rolled back/g)).toHaveLength(1);
   });
 
-  it.each([INSERT, 'commit'])('a transaction that waits for a second connection fails at: %s', async (sql) => {
-    await using cluster = await start();
-    await cluster.as('app', async () => {
-      const first = await connect('begin', INSERT);
-      expect(await value(COUNT)).toBe(0);
-      await expect(first.query(sql)).rejects.toMatchObject({
-        code: '40P01',
-        message: expect.stringContaining('PGlite has one session'),
+  it.each([INSERT, 'commit'])(
+    'a transaction that waits for a second connection fails at: %s',
+    async (sql) => {
+      await using cluster = await start();
+      await cluster.as('app', async () => {
+        const first = await connect('begin', INSERT);
+        expect(await value(COUNT)).toBe(0);
+        await expect(first.query(sql)).rejects.toMatchObject({
+          code: '40P01',
+          message: expect.stringContaining('PGlite has one session'),
+        });
+        if (sql !== 'commit') await expect(first.query(INSERT)).rejects.toMatchObject({ code: '25P02' });
+        await first.query('commit');
+        expect(await value(COUNT, first)).toBe(0);
       });
-      if (sql !== 'commit') await expect(first.query(INSERT)).rejects.toMatchObject({ code: '25P02' });
-      await first.query('commit');
-      expect(await value(COUNT, first)).toBe(0);
-    });
-  });
+    },
+  );
 
   it('a transaction that has only begun lets others pass, and keeps its mode', async () => {
     await using cluster = await start();
@@ -129,15 +135,19 @@ describe('transactions of several connections', () => {
     await cluster.as('app', async () => {
       await connect('select pg_advisory_lock(7)');
       const client = await connect();
-      await Promise.all([client.query('select pg_sleep(1)'), cancel(client, 1)]);
-      for (const sql of ['select pg_sleep(999)', 'select pg_advisory_lock(7)', 'begin; select pg_sleep(999)']) {
-        void cancel(client);
+      await Promise.all([client.query('select pg_sleep(1)'), cancel(client as never, 1)]);
+      for (const sql of [
+        'select pg_sleep(999)',
+        'select pg_advisory_lock(7)',
+        'begin; select pg_sleep(999)',
+      ]) {
+        void cancel(client as never);
         await expect(client.query(sql)).rejects.toMatchObject({ code: '57014' });
       }
       await expect(client.query(INSERT)).rejects.toMatchObject({ code: '25P02' });
       await client.query('rollback');
       // It has committed, so an error would be a lie.
-      await Promise.all([client.query('insert into t select 1 from pg_sleep(1)'), cancel(client)]);
+      await Promise.all([client.query('insert into t select 1 from pg_sleep(1)'), cancel(client as never)]);
       expect(await value(COUNT, client)).toBe(1);
     });
   });
@@ -147,10 +157,10 @@ describe('the database of a machine', () => {
   it('a crash drops locks, settings and a pipeline without its Sync', async () => {
     await using cluster = await start();
     await cluster.as('app', async () => {
-      const { connection }: any = await connect(INSERT, 'select pg_advisory_lock(7)', 'set work_mem = 999');
-      connection.parse({ text: INSERT });
-      connection.bind({});
-      connection.execute({});
+      const { connection } = await connect(INSERT, 'select pg_advisory_lock(7)', 'set work_mem = 999');
+      connection.parse({ name: '', text: INSERT, types: [] }, false);
+      connection.bind({}, false);
+      connection.execute({}, false);
       connection.flush();
       await sleep(100);
     });
@@ -191,7 +201,10 @@ describe('the database of a machine', () => {
     await using cluster = await start();
     await cluster.advance(3_600_000);
     cluster.clockSkew('db', 86_40_000);
-    const aheadMs = await cluster.as('app', async () => +(await value('select now()') as Date) - Date.now());
+    const aheadMs = await cluster.as(
+      'app',
+      async () => +((await value('select now()')) as Date) - Date.now(),
+    );
     expect(Math.round(aheadMs / 1_000)).toBe(86_400);
     await cluster.as('app', async () => {
       const startMs = Date.now();
@@ -204,7 +217,8 @@ describe('the database of a machine', () => {
     const source = pglite({ sql: 'create table t as select gen_random_uuid(), random(), now()' });
     const run = async (seed) => {
       await using cluster = await start(seed, source);
-      const sql = 'select array[gen_random_uuid()::text, random()::text, clock_timestamp()::text, t::text] from t';
+      const sql =
+        'select array[gen_random_uuid()::text, random()::text, clock_timestamp()::text, t::text] from t';
       const before = await ask(cluster, sql);
       await cluster.restart('db');
       return [before, await ask(cluster, sql), cluster.timeline.toString()];
@@ -253,8 +267,12 @@ describe('the database of a machine', () => {
     expect(() => pglite({ extensions: { vector: 'yes' as never } })).toThrow('extensions.vector');
     await expect(db()).rejects.toThrow('only as a simulated program');
     await using cluster = new SimCluster({ seed: 1 });
+    await cluster.program('dump', pglite({ sql: 'copy t from stdin;\n1\n\\.' })).catch(() => {});
+    expect(cluster.timeline.toString()).toContain('pg_dump --inserts');
     await cluster.program('db', pglite({ sql: 'select 1;\ncreate tabel x ()' })).catch(() => {});
-    expect(cluster.timeline.toString()).toContain('the option sql of pglite() has failed in line 2: syntax error');
+    expect(cluster.timeline.toString()).toContain(
+      'the option sql of pglite() has failed in line 2: syntax error',
+    );
   });
 });
 
@@ -275,7 +293,8 @@ describe('drivers', () => {
       const copy = await sql`copy t from stdin`.writable();
       await new Promise((resolve) => copy.end('40\n', resolve as () => void));
       const read: number[] = [];
-      for await (const rows of sql`select a from t order by a`.cursor(7)) read.push(...rows.map(({ a }) => a));
+      for await (const rows of sql`select a from t order by a`.cursor(7))
+        read.push(...rows.map(({ a }) => a));
       expect(read).toEqual([...numbers, 40]);
       expect(heard).toEqual(['done']);
       await sql.end();
@@ -284,12 +303,17 @@ describe('drivers', () => {
 
   it('a correct service with a pool of pg and transactions passes explore', async () => {
     const shop = () => {
-      const pool = new pg.Pool({ connectionString: URL, query_timeout: 9_000, connectionTimeoutMillis: 9_000 });
+      const pool = new pg.Pool({
+        connectionString: URL,
+        query_timeout: 9_000,
+        connectionTimeoutMillis: 9_000,
+      });
       pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}));
       createServer(async (request, response) => {
         const client = await pool.connect().catch(() => undefined);
         try {
-          for (const sql of ['begin', `insert into t values (${request.url!.slice(1)})`]) await client!.query(sql);
+          for (const sql of ['begin', `insert into t values (${request.url!.slice(1)})`])
+            await client!.query(sql);
           await sleep(200);
           await client!.query('commit');
           client!.release();
@@ -302,7 +326,9 @@ describe('drivers', () => {
     };
     const order = async (_, a) => {
       await sleep(a * 300);
-      const answer = await fetch(`http://shop.sim/${a}`, { signal: AbortSignal.timeout(20_000) }).catch(() => {});
+      const answer = await fetch(`http://shop.sim/${a}`, { signal: AbortSignal.timeout(20_000) }).catch(
+        () => {},
+      );
       return answer?.ok ? [a] : [];
     };
     let acknowledged = 0;
@@ -312,7 +338,9 @@ describe('drivers', () => {
         client: async () => (await Promise.all(Array.from({ length: 30 }, order))).flat(),
         check: async (saved) => {
           acknowledged += saved.length;
-          expect(await value("select coalesce(array_agg(a), '{}') from t")).toEqual(expect.arrayContaining(saved));
+          expect(await value("select coalesce(array_agg(a), '{}') from t")).toEqual(
+            expect.arrayContaining(saved),
+          );
         },
       },
       { seeds: 50, processes: 1 },

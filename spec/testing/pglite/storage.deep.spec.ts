@@ -45,7 +45,11 @@ async function run(kind: string, seed: number) {
     for (const name of NAMES)
       for (const _ of KEYS) {
         const own = item++;
-        const add = (log) => void log.add(own).then(() => acknowledged.push(own), () => {});
+        const add = (log) =>
+          void log.add(own).then(
+            () => acknowledged.push(own),
+            () => {},
+          );
         await on(name, KEYS[own % 3], add);
         await cluster.advance(random.between(0, 40));
       }
@@ -60,7 +64,8 @@ async function run(kind: string, seed: number) {
   for (const name of NAMES) await start(name);
   await cluster.advance(15_000);
   const saved: number[] = [];
-  for (const key of KEYS) await on(NAMES[0], key, (log) => void log.items().then((items) => saved.push(...items)));
+  for (const key of KEYS)
+    await on(NAMES[0], key, (log) => void log.items().then((items) => saved.push(...items)));
   await cluster.advance(5_000);
   expect(acknowledged.length).toBeGreaterThan(item / 4);
   expect(saved).toEqual(expect.arrayContaining(acknowledged));
@@ -68,8 +73,11 @@ async function run(kind: string, seed: number) {
   return cluster.timeline.toString();
 }
 
-it.each(['nodes', 'programs'])('%s lose no acknowledged write when they and the database crash', async (kind) => {
-  const first = await run(kind, 1);
-  await run(kind, 2);
-  expect(await run(kind, 1)).toBe(first);
-});
+it.each(['nodes', 'programs'])(
+  '%s lose no acknowledged write when they and the database crash',
+  async (kind) => {
+    const first = await run(kind, 1);
+    await run(kind, 2);
+    expect(await run(kind, 1)).toBe(first);
+  },
+);

@@ -11,7 +11,7 @@ import { DEVICE, FACTS_FILE, FUNCTIONS } from './functions.ts';
 import { library } from './library.ts';
 import { fieldOf, message, split, typeOf, valuesOf } from './messages.ts';
 import { type Emscripten, type Snapshot, Snapshots } from './snapshot.ts';
-import { literal } from './sql.ts';
+import { literal, readsCopyData, statementsOf } from './sql.ts';
 
 export interface Recipe {
   readonly sql: string;
@@ -258,6 +258,8 @@ class Engine {
   #runRecipe(): void {
     const { sql } = this.recipe;
     try {
+      if (statementsOf(sql).some(readsCopyData))
+        throw new Error('it cannot have COPY FROM STDIN. Use INSERT, as pg_dump --inserts does');
       this.#current.query(sql);
     } catch (error) {
       const { message, position } = error as Error & { position?: string };

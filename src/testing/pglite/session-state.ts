@@ -10,7 +10,8 @@ import { identifier, literal, settingsOf } from './sql.ts';
 const ROLES = ['session_authorization', 'role'];
 
 /** RESET SESSION AUTHORIZATION does nothing in PGlite, but empty the setting. */
-const AS_SUPERUSER = "select set_config('session_authorization', 'postgres', false), set_config('role', 'none', false)";
+const AS_SUPERUSER =
+  "select set_config('session_authorization', 'postgres', false), set_config('role', 'none', false)";
 
 const LOCKS = `select mode, case objsubid when 1 then (classid::bigint << 32 | objid::bigint)::text
   else classid::int || ',' || objid::int end from pg_locks where locktype = 'advisory' order by 1, 2`;
@@ -116,7 +117,9 @@ export class SessionStates {
         (select source <> 'session' from pg_settings where lower(name) = ${literal(name)}),
         current_setting(${literal(name)}, true) = '')`,
     );
-    this.#database.query([`${AS_SUPERUSER} where current_setting('session_authorization') = ''`, ...statements].join(';'));
+    this.#database.query(
+      [`${AS_SUPERUSER} where current_setting('session_authorization') = ''`, ...statements].join(';'),
+    );
   }
 
   /** Drops the tables of a connection that has ended. They must have been taken out. */

@@ -78,7 +78,8 @@ export function settingsOf(statement: string, parameters: readonly (string | nul
     .filter((name) => !/^(|seed|constraints|transaction(_isolation|_read_only|_deferrable)?)$/.test(name));
 }
 
-export const readsCopyData = (statement: string): boolean => /^copy\b.*\bfrom\s+stdin\b/is.test(statement);
+export const readsCopyData = (statement: string): boolean =>
+  /^copy\b.*\bfrom\s+std(in|out)\b/is.test(statement);
 
 /** Whether a statement opens or configures a transaction, and does nothing else. */
 export const isOpening = (statement: string): boolean =>
