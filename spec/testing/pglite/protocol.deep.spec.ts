@@ -59,7 +59,7 @@ const CONVERSATIONS: Record<string, Step[]> = {
     ['b', 'select pg_try_advisory_lock(-5), pg_try_advisory_xact_lock(-5), pg_try_advisory_lock(5), pg_try_advisory_lock(1, -2), pg_try_advisory_lock_shared(1, -2), pg_advisory_unlock(-5)'],
     ['a', 'select pg_advisory_unlock(-5)'], ['b', 'select pg_try_advisory_lock(-5)'], ['a', 'select pg_advisory_unlock(-5)'], ['b', 'select pg_try_advisory_lock(-5)']],
   'temporary tables': [['a', 'create temp table x (a serial primary key); insert into x default values'], ['b', 'table x'], ['b', 'create temp table x (b text primary key)'], ['a', 'insert into x default values'], ...both('table x')],
-  'DISCARD ALL': [...both('listen n; set work_mem = 999; create temp table x (); prepare p as select 1'), ['a', 'discard all'], ['c', 'notify n'], ...both('show work_mem'), ...both('execute p'), ...both('table x')],
+  'DISCARD ALL': [...both('listen n; set work_mem = 999; create temp table x (); prepare p as select 1'), ['a', 'discard all'], ['c', 'notify n'], ...both('show work_mem'), ...both('execute p'), ['a', 'table x']],
   COPY: [['a', 'copy t from stdin', 'G'], ['b', 'table t'], ['a', [data('1\n2'), data('\n'), DONE]], ['b', 'copy t to stdout'], ['a', 'copy missing from stdin']],
   'COPY that fails': [['a', 'copy t from stdin', 'G'], ['a', [data('x\n'), DONE]], ['a', 'begin'], ['a', 'copy t from stdin', 'G'], ['a', [data('1\n'), message('f', 'no')]], ['a', 'rollback'], ['a', [data('1\n'), DONE, Q('table t')]]],
   'COPY in the extended protocol': [['a', [...run('copy t from stdin'), S], 'G'], ['a', [data('1\n'), DONE, S]], ['b', 'table t']],

@@ -8,7 +8,7 @@ import { outside } from '../../simulation/functions/index.ts';
 import { SeededRandom } from '../../simulation/seeded-random.ts';
 import { EPOCH_MS } from '../../simulation/virtual-clock.ts';
 import { DEVICE, FACTS_FILE, FUNCTIONS } from './functions.ts';
-import { library } from './library.ts';
+import type { Library } from './library.ts';
 import { fieldOf, message, split, typeOf, valuesOf } from './messages.ts';
 import { type Emscripten, type Snapshot, Snapshots } from './snapshot.ts';
 import { literal, readsCopyData, statementsOf } from './sql.ts';
@@ -47,11 +47,16 @@ const REPORTED = `application_name client_encoding DateStyle default_transaction
 const engines: Engine[] = [];
 
 /** Returns a database with what the recipe creates. It must be called outside of the simulation. */
-export async function newDatabase(recipe: Recipe, exists: () => boolean): Promise<Database> {
+export async function newDatabase(
+  library: Library,
+  recipe: Recipe,
+  exists: () => boolean,
+): Promise<Database> {
   const fitting = engines.filter((engine) => isSame(engine.recipe, recipe));
   // Databases that run at the same time can share an instance, but each change between them takes time.
   const engine =
-    fitting.find(({ servers }) => servers === 0) ?? (fitting.length > 1 ? fitting[0]! : new Engine(recipe));
+    fitting.find(({ servers }) => servers === 0) ??
+    (fitting.length > 1 ? fitting[0]! : new Engine(library, recipe));
   const others = engines.filter((other) => other !== engine).slice(1 - MAX_ENGINES);
   engines.splice(0, engines.length, ...others, engine);
   try {
@@ -148,12 +153,12 @@ class Engine {
   #sleptMs = 0;
   #keptBytes = 0;
 
-  constructor(recipe: Recipe) {
+  constructor(library: Library, recipe: Recipe) {
     this.recipe = recipe;
     this.#current = new Database(this, () => false);
     // Some releases of PGlite set it.
     const { exitCode } = process;
-    this.first = this.#start().finally(() => {
+    this.first = this.#start(library).finally(() => {
       process.exitCode ||= exitCode;
     });
   }
@@ -162,8 +167,7 @@ class Engine {
     return this.#pglite.Module as unknown as Emscripten;
   }
 
-  async #start(): Promise<Snapshot> {
-    const { PGlite, emptyDirectory } = await library();
+  async #start({ PGlite, emptyDirectory }: Library): Promise<Snapshot> {
     this.#pglite = new PGlite({
       loadDataDir: emptyDirectory,
       extensions: {

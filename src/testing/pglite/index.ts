@@ -12,8 +12,9 @@
  */
 import { checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
 import { simulatedProcess } from '../../postgres/per-process.ts';
-import { currentGuest, outside, untilDone } from '../../simulation/functions/index.ts';
-import { type Database, newDatabase } from './engine.ts';
+import { currentGuest, type Guest, outside, untilDone } from '../../simulation/functions/index.ts';
+import { type Database, newDatabase, type Recipe } from './engine.ts';
+import { library } from './library.ts';
 import { Server } from './server.ts';
 
 /** Options of `pglite()`. */
@@ -48,6 +49,8 @@ const databases = new WeakMap<object, Database>();
  * temporary tables. All share `lastval()`, `currval()` and cursors `WITH HOLD`, and `pg_stat_activity` has
  * one row.
  *
+ * `DISCARD` drops the temporary tables of all connections. Unlogged tables keep their rows in a crash.
+ *
  * The first start takes seconds, and saves an empty database in `node_modules/.cache/beamish`.
  *
  * @throws OptionsError if an option is wrong. The program fails to start if the package is missing or `sql`
@@ -66,17 +69,19 @@ export function pglite(options: PgliteOptions = {}): () => Promise<void> {
     const guest = currentGuest();
     if (guest?.process === undefined)
       throw new Error("pglite() runs only as a simulated program. Write: cluster.program('db', pglite())");
-    const { disk } = guest;
-    const { path } = disk;
-    const kept = databases.get(disk);
-    const database =
-      (kept?.exists() ? kept : undefined) ??
-      (await untilDone(
-        guest,
-        'the start of PGlite',
-        outside(() => newDatabase({ sql, extensions }, () => disk.has(path))),
-      ));
-    databases.set(disk, database);
+    const kept = databases.get(guest.disk);
+    const database = kept?.exists() ? kept : await create(guest, { sql, extensions });
     await new Server(guest, database).listen();
   };
+}
+
+/** In two steps, because each has a limit of real time, and takes long on a busy machine. */
+async function create(guest: Guest, recipe: Recipe): Promise<Database> {
+  const { disk } = guest;
+  const { path } = disk;
+  const loaded = await untilDone(guest, 'the first database of PGlite', outside(library));
+  const starting = outside(() => newDatabase(loaded, recipe, () => disk.has(path)));
+  const database = await untilDone(guest, 'the start of PGlite', starting);
+  databases.set(disk, database);
+  return database;
 }
