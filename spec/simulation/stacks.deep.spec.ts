@@ -1,11 +1,13 @@
 /** Ordinary apps of popular frameworks, really and in the simulator, with the packed package on Node.js 24. It downloads from npm. */
-import { execFile } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { needs } from '../support/needs.ts';
 import { npmInstall, sharedPackage } from '../support/packed.ts';
+import { freePort } from '../support/ports.ts';
 import { PostgresServer } from '../support/postgres.ts';
 
 const SLOW = { timeout: 900_000 };
@@ -40,6 +42,8 @@ const STACKS = [
 ];
 
 let folder: string;
+/** The process groups of commands that have not ended. */
+const running = new Set<number>();
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'beamish-stacks-'));
@@ -49,10 +53,13 @@ beforeAll(async () => {
   await npmInstall(folder, '--ignore-scripts', node, (await sharedPackage()).filename);
 }, SLOW.timeout);
 
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => {
+  for (const group of running) process.kill(-group, 'SIGKILL');
+  rmSync(folder, { recursive: true, force: true });
+});
 
 /** Runs a command of the shell in the project, without the variables of the test. */
-function shell(command: string, variables = {}): Promise<{ code: number | null; output: string }> {
+async function shell(command: string, variables = {}): Promise<{ code: number | null; output: string }> {
   const env = {
     PATH: `${join(folder, 'node_modules/.bin')}:${process.env.PATH}`,
     HOME: process.env.HOME,
@@ -62,12 +69,16 @@ function shell(command: string, variables = {}): Promise<{ code: number | null; 
     CHECKPOINT_DISABLE: '1',
     ...variables,
   };
-  const options = { cwd: folder, env, maxBuffer: 2 ** 26 };
-  return new Promise((resolve) => {
-    const child = execFile('sh', ['-c', command], options, (_, stdout, stderr) =>
-      resolve({ code: child.exitCode, output: stdout + stderr }),
-    );
-  });
+  const child = spawn('sh', ['-c', command], { cwd: folder, env, detached: true });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output += text;
+    });
+  running.add(child.pid!);
+  const [code] = await once(child, 'close');
+  running.delete(child.pid!);
+  return { code, output };
 }
 
 async function expectSuccess(command: string, variables = {}): Promise<void> {
@@ -88,6 +99,25 @@ describe.each(STACKS)('$title', SLOW, ({ name, build, hasDatabase }) => {
     expectSuccess(`node simulated.js ${name} restart`));
 
   it('the app passes 50 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
+});
+
+describe("socket.io's adapter for PostgreSQL, set up as in its guide", SLOW, () => {
+  it('the server ends when its database restarts', needs('PostgreSQL'), async () => {
+    const server = await PostgresServer.create();
+    onTestFinished(() => server.close());
+    const variables = { DATABASE_URL: server.url, PORT: String(await freePort()) };
+    const ended = shell('node socket.io/as-in-the-guide.js', variables);
+    const listeners = "select from pg_stat_activity where query like 'LISTEN%' and state = 'idle'";
+    await expect.poll(() => server.query(listeners)).toHaveLength(1);
+    await server.restart();
+    expect(await ended).toEqual({ code: 1, output: expect.stringContaining("Unhandled 'error' event") });
+  });
+
+  it('explore finds that bug', async () => {
+    const { code, output } = await shell('node simulated.js socket.io-guide explore');
+    expect(output).toMatch(/ended: uncaught error: .*(ECONNRESET|Connection terminated)/);
+    expect(code).toBe(1);
+  });
 });
 
 describe('explore with its default settings', SLOW, () => {

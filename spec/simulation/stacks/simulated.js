@@ -1,10 +1,9 @@
 /** `node simulated.js STACK restart` and `node simulated.js STACK explore` test an app in the simulator. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as testing from 'beamish/testing';
+import { explore, pglite, SimCluster } from 'beamish/testing';
 import { STACKS } from './stacks.js';
 
-const { explore, pglite, SimCluster } = testing;
 const [name, test] = process.argv.slice(2);
 const stack = await STACKS[name]();
 
@@ -18,7 +17,8 @@ async function timelineOfRestart(seed) {
   const ask = async (word) => {
     // An app may listen or connect after its main module has ended.
     await cluster.advance(5_000);
-    await cluster.as('client', () => stack.ask(at, word));
+    // A new client has no connection to a machine that has crashed.
+    await cluster.as(word, () => stack.ask(at, word));
   };
   try {
     for (const [program, [source, options]] of Object.entries(programs))
@@ -30,7 +30,7 @@ async function timelineOfRestart(seed) {
     for (const app of Object.keys(apps)) await cluster.stop(app);
     for (const app of Object.keys(apps)) await cluster.restart(app);
     await ask('eve');
-    await cluster.as('client', () => stack.kept?.(at, ['ada', 'bob', 'eve']));
+    await cluster.as('eve', () => stack.kept?.(at, ['ada', 'bob', 'eve']));
   } catch (error) {
     console.log(cluster.timeline.toString());
     throw error;
@@ -54,10 +54,16 @@ async function client() {
   return confirmed;
 }
 
-async function check(confirmed) {
+async function check(confirmed, cluster) {
+  const listening = new Set();
+  for (const { node, event, detail } of cluster.timeline.events) {
+    if (event === 'start') listening.delete(node);
+    if (event === 'listen') listening.add(node);
+    if (event === 'crash' && listening.has(node)) assert.doesNotMatch(detail, /uncaught|exit/);
+  }
   await stack.ask(at, 'bob');
   await stack.kept?.(at, [...confirmed, 'bob']);
 }
 
 if (test === 'restart') assert.equal(await timelineOfRestart(1), await timelineOfRestart(1));
-else await explore({ programs, client, check }, { seeds: 50 });
+else await explore({ programs, client, check }, { seeds: 50, recoverMs: stack.recoverMs });

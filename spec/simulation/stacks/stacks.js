@@ -9,6 +9,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
 const PATIENCE_MS = 10_000;
+/** For apps that exit if they cannot prepare their tables. `simulated.js` allows no exit of an app that has listened. */
+const restartAfterMs = 5_000;
 
 async function request(url, body) {
   const response = await fetch(`http://${url}`, {
@@ -46,6 +48,28 @@ const notes = {
   },
 };
 
+async function chat(server) {
+  const { io } = await import('socket.io-client');
+  return {
+    sql: readFileSync('socket.io/tables.sql', 'utf8'),
+    programs: ({ listen, DATABASE_URL }) => ({
+      a: [server, { env: { ...listen('a'), DATABASE_URL } }],
+      b: [server, { env: { ...listen('b'), DATABASE_URL } }],
+    }),
+    async ask(at, name) {
+      const sockets = ['a', 'b'].map((one) => io(`http://${at(one)}`, { forceNew: true }));
+      try {
+        await Promise.all(sockets.map((socket) => next(socket, 'connect')));
+        sockets[0].emit('say', name);
+        // A word of an earlier call may come late.
+        for (let said; said !== name; ) [said] = await next(sockets[1], 'said');
+      } finally {
+        for (const socket of sockets) socket.close();
+      }
+    },
+  };
+}
+
 export const STACKS = {
   nest: () => ({
     programs: ({ listen }) => ({ app: ['nest/src/main.ts', { env: listen('app') }] }),
@@ -58,7 +82,7 @@ export const STACKS = {
   express: () => ({
     sql: '',
     programs: ({ listen, DATABASE_URL }) => ({
-      app: ['express/app.js', { env: { ...listen('app'), DATABASE_URL }, files: 'express' }],
+      app: ['express/app.js', { env: { ...listen('app'), DATABASE_URL }, files: 'express', restartAfterMs }],
     }),
     async ask(at, name) {
       assert.equal((await request(`${at('app')}/users`, { name, password: 'right' })).status, 201);
@@ -71,6 +95,8 @@ export const STACKS = {
   }),
 
   fastify: () => ({
+    // `fetch` keeps a connection to a machine that has crashed for Fastify's 72 seconds of keep-alive.
+    recoverMs: 90_000,
     programs: ({ listen }) => ({ app: ['fastify/server.js', { env: listen('app') }] }),
     async ask(at, name) {
       const url = `${at('app')}/greetings`;
@@ -95,7 +121,10 @@ export const STACKS = {
   drizzle: () => ({
     sql: '',
     programs: ({ listen, DATABASE_URL }) => ({
-      app: ['drizzle/src/index.ts', { env: { ...listen('app'), DATABASE_URL }, files: 'drizzle' }],
+      app: [
+        'drizzle/src/index.ts',
+        { env: { ...listen('app'), DATABASE_URL }, files: 'drizzle', restartAfterMs },
+      ],
     }),
     ...notes,
   }),
@@ -128,31 +157,14 @@ export const STACKS = {
     },
   }),
 
-  async 'socket.io'() {
-    const { io } = await import('socket.io-client');
-    return {
-      sql: readFileSync('socket.io/tables.sql', 'utf8'),
-      programs: ({ listen, DATABASE_URL }) => ({
-        a: ['socket.io/server.js', { env: { ...listen('a'), DATABASE_URL } }],
-        b: ['socket.io/server.js', { env: { ...listen('b'), DATABASE_URL } }],
-      }),
-      async ask(at, name) {
-        const sockets = ['a', 'b'].map((server) => io(`http://${at(server)}`, { forceNew: true }));
-        try {
-          await Promise.all(sockets.map((socket) => next(socket, 'connect')));
-          sockets[0].emit('say', name);
-          // A word of an earlier call may come late.
-          for (let said; said !== name; ) [said] = await next(sockets[1], 'said');
-        } finally {
-          for (const socket of sockets) socket.close();
-        }
-      },
-    };
-  },
+  'socket.io': () => chat('socket.io/server.js'),
+  'socket.io-guide': () => chat('socket.io/as-in-the-guide.js'),
 
   async mqtt() {
     const { default: mqtt } = await import('mqtt');
     return {
+      // An idle client notices a dead broker only by its keepalive, after 90 seconds.
+      recoverMs: 150_000,
       programs: ({ listen, at }) => ({
         broker: ['mqtt/broker.js', { env: listen('broker') }],
         greeter: ['mqtt/greeter.js', { env: { BROKER_URL: `mqtt://${at('broker')}` } }],

@@ -1,12 +1,12 @@
-import { createAdapter } from '@socket.io/postgres-adapter';
 import pg from 'pg';
-import { Server } from 'socket.io';
+import { serveChat } from './chat.js';
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-pool.on('error', (error) => console.error(error.message));
-
-const io = new Server({ adapter: createAdapter(pool) });
-io.on('connection', (socket) => {
-  socket.on('say', (text) => io.emit('said', text));
+const pool = new pg.Pool({
+  connectionString: process.env.DATABASE_URL,
+  // The adapter sends nothing on the connection that listens. After a silent crash of the database it would wait forever.
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 10_000,
 });
-io.listen(Number(process.env.PORT));
+// The adapter has no listener for errors of that connection, so one would end the process.
+pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
+serveChat(pool);
