@@ -13,7 +13,7 @@ const apps = stack.programs({ listen, at, DATABASE_URL: 'postgres://postgres@db.
 const programs = { ...(stack.sql !== undefined && { db: [pglite({ sql: stack.sql }), {}] }), ...apps };
 
 async function timelineOfRestart(seed) {
-  await using cluster = new SimCluster({ seed });
+  const cluster = new SimCluster({ seed });
   const ask = async (word) => {
     // An app may listen or connect after its main module has ended.
     await cluster.advance(5_000);
@@ -35,7 +35,9 @@ async function timelineOfRestart(seed) {
     console.log(cluster.timeline.toString());
     throw error;
   }
-  return cluster.timeline.toString();
+  const timeline = cluster.timeline.toString();
+  cluster.dispose();
+  return timeline;
 }
 
 /** Returns the words that the app has confirmed. A request may fail, but no answer may be wrong. */
