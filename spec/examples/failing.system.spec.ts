@@ -37,22 +37,17 @@ describe('docs/testing/services.md', () => {
   });
 
   it('the script with explore fails if the shop answers with an error', async () => {
-    const ended = await asScript(blockOf('services', 'await explore('), shop(500));
+    const ended = await asScript(blockOf('services', 'programs: { shop'), shop(500));
     expect(ended).toEqual(failure('the shop answers 500 when all faults are over'));
     expect(ended.output).toContain('replay: BEAMISH_SIM_SEED=');
   });
 
+  it('the script with linearizable finds the counter that forgets', async () => {
+    expect(await asScript(blockOf('services', 'linearizable(history'))).toEqual(failure('LinearizableError'));
+  });
+
   describe('the test with a database', () => {
-    // In place of PGlite, which takes seconds to start, a small server speaks the protocol of PostgreSQL.
-    const database = {
-      'node_modules/@electric-sql/pglite/index.js':
-        'exports.PGlite = { create: async () => ({ exec: async () => {} }) };',
-      'node_modules/@electric-sql/pglite-socket/index.js': `
-        const { serveStatements } = require('${new URL('../support/statements.ts', import.meta.url).pathname}');
-        exports.PGLiteSocketServer = class { start = serveStatements };`,
-    };
-    const run = (code: string) =>
-      asTest(blockOf('services', 'PGlite.create'), { ...database, 'shop.ts': code });
+    const run = (code: string) => asTest(blockOf('services', 'pglite('), { 'shop.ts': code });
 
     it('fails with the line that the guide shows', async () => {
       const line = blockOf('services', 'crash uncaught error').trim();

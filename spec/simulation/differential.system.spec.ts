@@ -3,7 +3,7 @@
  * `differential/main.mjs` says how to add one.
  */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -86,6 +86,11 @@ describe.each(areas)('$area', ({ area, batched, alone }) => {
       else for (const [at, run] of runs.entries()) expect(run, `seed ${SEEDS[at]}`).toEqual(real);
     });
   }
+});
+
+it('each known difference is a line in the limits of the manual', () => {
+  const manual = readFileSync(join(import.meta.dirname, '../../docs/testing/services.md'), 'utf8');
+  for (const { limit } of KNOWN) expect(manual).toContain(`- ${limit}`);
 });
 
 it('each known difference names programs that exist', () => {

@@ -221,6 +221,16 @@ it('the exit code of a program is its own', async () => {
   expect(process.exitCode).toBe(before);
 });
 
+it('a program that fails beside another one does not fail the process of the test', async () => {
+  const main = "setTimeout(() => { throw new Error('bad'); }, 100);";
+  const before = process.exitCode;
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.program('other', () => void setInterval(() => {}, 50));
+  await cluster.program('app', join(project({ 'main.cjs': main }), 'main.cjs'), { restartAfterMs: 1_000 });
+  await cluster.advance(3_000);
+  expect([crashesOf(cluster).length, process.exitCode]).toEqual([3, before]);
+});
+
 it('signals and events of a program go to its own listeners, and SIGKILL to none', async () => {
   const source = soon(() => {
     for (const event of ['SIGHUP', 'SIGKILL', 'ready', 'exit'])

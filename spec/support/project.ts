@@ -27,7 +27,7 @@ export class Project {
       mkdirSync(dirname(join(this.#folder, path)), { recursive: true });
       writeFileSync(join(this.#folder, path), content);
     }
-    for (const name of ['fast-check', 'pg', 'tsx', 'vite', 'vitest'])
+    for (const name of ['@electric-sql', 'fast-check', 'pg', 'tsx', 'vite', 'vitest'])
       symlinkSync(join(PACKAGES, name), join(this.#folder, 'node_modules', name));
   }
 

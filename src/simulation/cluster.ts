@@ -12,6 +12,7 @@ import { EscapeError } from './escapes.ts';
 import {
   enter,
   leave,
+  OwnGlobals,
   onStandstill,
   outside,
   releaseTest,
@@ -139,14 +140,14 @@ export class SimCluster {
     this.clock.watch = {
       moving: replaceFunctions,
       begin: () => {
-        exitCode = process.exitCode;
+        exitCode = OwnGlobals.sharedExitCode;
         enter(simulation);
       },
       abandon: () => leave(simulation),
       end: () => {
         leave(simulation);
         // `process.exitCode` cannot be replaced, so a program could erase the failure of a test.
-        if (exitCode && !process.exitCode && this.clock.isCalling) process.exitCode = exitCode;
+        if (exitCode && !OwnGlobals.sharedExitCode && this.clock.isCalling) process.exitCode = exitCode;
         const error = first;
         first = undefined;
         if (error !== undefined && escapes !== 'record') throw error;

@@ -8,7 +8,7 @@
  * | Simulated | File |
  * |---|---|
  * | time | `virtual-clock.ts` |
- * | the network, and its faults | `network.ts`, `links.ts`, with `sim-streams.ts` for TCP and `sim-datagrams.ts` for UDP |
+ * | the network, and its faults | `network.ts`, `links.ts`, with `sim-streams.ts` and `socket-end.ts` for TCP, and `sim-datagrams.ts` for UDP |
  * | machines and their OS processes | `machine.ts`, `process.ts` |
  * | the platform of one node | `sim-env.ts` |
  * | an ordinary program, and the loading of its modules | `program.ts`, `loader/` |

@@ -1,7 +1,8 @@
 /**
  * The functions of Node.js for simulated code: clocks, timers, randomness, network, files. While a simulation
  * moves time, they ask which simulated program calls them, and use its clock, its network and its random
- * numbers. Start with `guest.ts` and `replace.ts`.
+ * numbers. Start with `guest.ts` and `replace.ts`. `time/`, `net/` and `disk/` each tell their own story, and
+ * `own-globals.ts` keeps a program's patches of these functions from the others.
  */
 import { replaceDisk } from './disk/index.ts';
 import { replaceNetwork } from './net/index.ts';

@@ -174,6 +174,11 @@ export class OwnGlobals {
     needsFullLook = true;
   }
 
+  /** The exit code of the test, also while a program has its own. */
+  static get sharedExitCode(): typeof process.exitCode {
+    return active !== undefined && active.#ownsExitCode ? active.#absentExitCode : process.exitCode;
+  }
+
   /** The exit code that the running program has set. */
   get exitCode(): number | undefined {
     return this.#ownsExitCode && active === this ? Number(process.exitCode ?? 0) : undefined;
