@@ -200,7 +200,7 @@ describe('the database of a machine', () => {
   it('now() and pg_sleep() follow the clock of the machine', async () => {
     await using cluster = await start();
     await cluster.advance(3_600_000);
-    cluster.clockSkew('db', 86_40_000);
+    cluster.clockSkew('db', 86_400_000);
     const aheadMs = await cluster.as(
       'app',
       async () => +((await value('select now()')) as Date) - Date.now(),
@@ -259,7 +259,8 @@ describe('the database of a machine', () => {
       return heapUsed + arrayBuffers;
     };
     const before = await after(10);
-    expect((await after(200)) - before).toBeLessThan(20e6);
+    // Vitest keeps each cluster until the test ends, about 0.1 MB. A database is many times that.
+    expect((await after(200)) - before).toBeLessThan(60e6);
   });
 
   it('wrong options are named', async () => {
