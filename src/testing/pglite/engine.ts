@@ -152,6 +152,8 @@ class Engine {
   /** How long the present message has slept in `pg_sleep`. */
   #sleptMs = 0;
   #keptBytes = 0;
+  #compiling = 0;
+  #compiled = (): void => {};
 
   constructor(library: Library, recipe: Recipe) {
     this.recipe = recipe;
@@ -178,6 +180,11 @@ class Engine {
       startParams: [...(PGlite.defaultStartParams ?? []), '-c', 'shared_buffers=8MB'],
     });
     await this.#pglite.waitReady;
+    // PGlite 0.3 does not wait until the libraries of extensions are compiled.
+    if (this.#compiling > 0)
+      await new Promise<void>((resolve) => {
+        this.#compiled = resolve;
+      });
     const database = this.#current;
     this.#addDevices();
     database.setFacts('0 ');
@@ -229,7 +236,11 @@ class Engine {
             done(instance, module);
           });
         };
-        return { emscriptenOpts: { ...options, instantiateWasm } };
+        const monitorRunDependencies = (count: number): void => {
+          this.#compiling = count;
+          if (count === 0) this.#compiled();
+        };
+        return { emscriptenOpts: { ...options, instantiateWasm, monitorRunDependencies } };
       },
     };
   }
@@ -255,7 +266,7 @@ class Engine {
   #loadLibraries(): void {
     const folder = this.#current.query("select setting from pg_config where name = 'PKGLIBDIR'")[0]![0]!;
     for (const file of this.#module.FS.readdir(folder).sort())
-      if (file.endsWith('.so') && !UNUSABLE.test(file))
+      if (/^[^.]+$|\.so$/.test(file) && !UNUSABLE.test(file))
         this.#current.send(message('Q', `load ${literal(file)}`));
   }
 

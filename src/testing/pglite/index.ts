@@ -51,6 +51,8 @@ const databases = new WeakMap<object, Database>();
  *
  * `DISCARD` drops the temporary tables of all connections. Unlogged tables keep their rows in a crash.
  *
+ * `COPY FROM STDIN` does not work with the first releases of PGlite 0.3.
+ *
  * The first start takes seconds, and saves an empty database in `node_modules/.cache/beamish`.
  *
  * @throws OptionsError if an option is wrong. The program fails to start if the package is missing or `sql`
