@@ -176,7 +176,8 @@ export class OwnGlobals {
 
   /** The exit code of the test, also while a program has its own. */
   static get sharedExitCode(): typeof process.exitCode {
-    return active !== undefined && active.#ownsExitCode ? active.#absentExitCode : process.exitCode;
+    if (active === undefined) return process.exitCode;
+    return active.#ownsExitCode ? active.#absentExitCode : process.exitCode;
   }
 
   /** The exit code that the running program has set. */
