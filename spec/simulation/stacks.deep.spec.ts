@@ -86,20 +86,21 @@ async function expectSuccess(command: string, variables = {}): Promise<void> {
   expect(code, output).toBe(0);
 }
 
-describe.each(STACKS)('$title', SLOW, ({ name, build, hasDatabase }) => {
-  if (build !== undefined) beforeAll(() => expectSuccess(build), SLOW.timeout);
+for (const { title, name, build, hasDatabase } of STACKS)
+  describe(title, SLOW, () => {
+    if (build !== undefined) beforeAll(() => expectSuccess(build), SLOW.timeout);
 
-  it('the app works without the simulator', hasDatabase ? needs('PostgreSQL') : {}, async () => {
-    const server = hasDatabase ? await PostgresServer.create() : undefined;
-    onTestFinished(() => server?.close());
-    await expectSuccess(`node really.js ${name}`, { DATABASE_URL: server?.url });
+    it('the app works without the simulator', hasDatabase ? needs('PostgreSQL') : {}, async () => {
+      const server = hasDatabase ? await PostgresServer.create() : undefined;
+      onTestFinished(() => server?.close());
+      await expectSuccess(`node really.js ${name}`, { DATABASE_URL: server?.url });
+    });
+
+    it('the app answers, also after a crash and after a stop, and one seed gives one timeline', () =>
+      expectSuccess(`node simulated.js ${name} restart`));
+
+    it('the app passes 50 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
   });
-
-  it('the app answers, also after a crash and after a stop, and one seed gives one timeline', () =>
-    expectSuccess(`node simulated.js ${name} restart`));
-
-  it('the app passes 50 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
-});
 
 describe("socket.io's adapter for PostgreSQL, set up as in its guide", SLOW, () => {
   it('the server ends when its database restarts', needs('PostgreSQL'), async () => {
