@@ -43,7 +43,13 @@ describe('docs/testing/services.md', () => {
   });
 
   it('the script with linearizable finds the counter that forgets', async () => {
-    expect(await asScript(blockOf('services', 'linearizable(history'))).toEqual(failure('LinearizableError'));
+    const project = new Project({ 'script.ts': blockOf('services', 'linearizable(history') });
+    const ended = await project.run('--import', 'tsx', 'script.ts', 'an argument');
+    expect(ended).toEqual(failure('LinearizableError'));
+    // Shrinking has run other plans after the one that fails.
+    expect([...new Set(ended.output.match(/^replay: .*/gm))]).toEqual([
+      expect.stringMatching(/script\.ts 'an argument'$/),
+    ]);
   });
 
   describe('the test with a database', () => {

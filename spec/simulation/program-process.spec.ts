@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { argv, env } from 'node:process';
@@ -23,6 +24,9 @@ function project(files) {
   }
   return folder;
 }
+
+/** Returns the path of a program that runs the text of a function. */
+const asFile = (fn) => join(project({ 'main.cjs': `const fs = require('node:fs'); (${fn})();` }), 'main.cjs');
 
 /** Runs a program for a second. */
 async function run(source, options = {}) {
@@ -56,16 +60,66 @@ it('each start has its own additions to globalThis, also in later callbacks', as
   expect(outputOf(cluster)).toEqual(['one one 1', 'two two 1', 'two two 2', 'one one 1']);
 });
 
-it('the test gets its own globals back while another wait still moves time', async () => {
+it('the test and its predicates have their own globals while a program runs', async () => {
   await using cluster = new SimCluster({ seed: 1 });
-  await cluster.program('a', () => void setInterval(() => (globalThis.ticks = 1), 10));
+  await cluster.program(
+    'a',
+    asFile(() => void setInterval(() => Object.assign(globalThis, { ticks: 1 }), 10)),
+  );
+  onTestFinished(() => void delete globalThis.ofTest);
   const long = cluster.advance(1_000);
   await cluster.advance(100);
   expect(globalThis.ticks).toBeUndefined();
-  globalThis.ofTest = 1;
-  onTestFinished(() => void delete globalThis.ofTest);
+  globalThis.ofTest = 0;
+  await cluster.until(() => ++globalThis.ofTest >= 5 && !('ticks' in globalThis), { withinMs: 500 });
   await long;
-  expect(globalThis.ofTest).toBe(1);
+  expect(globalThis.ofTest).toBeGreaterThanOrEqual(5);
+});
+
+it('a polyfill that a function imports stays, because its module stays', async () => {
+  const polyfill = join(project({ 'polyfill.mjs': 'globalThis.filled = true;' }), 'polyfill.mjs');
+  onTestFinished(() => void delete globalThis.filled);
+  const load = createRequire(import.meta.url);
+  const source = async () => {
+    await null;
+    load(polyfill);
+    console.log(globalThis.filled);
+  };
+  for (const _ of [1, 2]) expect((await run(source)).output).toEqual(['true']);
+  expect(globalThis.filled).toBe(true);
+});
+
+it('prototypes, other built-in modules and settings of Node.js are new at each start', async () => {
+  const main = asFile(() => {
+    const [util, { EventEmitter }] = [require('node:util'), require('node:events')];
+    console.log([].last, util.extra, EventEmitter.defaultMaxListeners, process.umask() === 0o77);
+    Object.defineProperty(Error.prototype, 'toJSON', { value: () => 'error' });
+    Array.prototype.last = 1;
+    util.extra = 1;
+    EventEmitter.defaultMaxListeners = 99;
+    process.umask(0o77);
+    console.log(new Date(0).getHours());
+    process.env.TZ = 'Etc/GMT-3';
+    setTimeout(() => console.log(new Date(0).getHours(), JSON.stringify(new Error()), [].last), 10);
+  });
+  const hours = new Date(0).getHours();
+  for (const _ of [1, 2])
+    expect(await run(main, { env: { TZ: 'Asia/Tokyo' } })).toEqual({
+      output: ['undefined undefined 10 false', '9', '3 "error" 1'],
+      crashes: [],
+    });
+  expect([new Date(0).getHours(), [].last, 'toJSON' in new Error()]).toEqual([hours, undefined, false]);
+});
+
+it("a program's capture callback gets its errors, and none of the test", async () => {
+  const source = soon(() => {
+    process.setUncaughtExceptionCaptureCallback((error) => console.log('captured', error.message));
+    process.on('warning', ({ name, code }) => console.log(name, code, structuredClone(process.env)));
+    process.emitWarning('old', 'DeprecationWarning', 'DEP1');
+    throw new Error('bad');
+  });
+  expect(await run(source)).toEqual({ output: ['captured bad', 'DeprecationWarning DEP1 {}'], crashes: [] });
+  expect(process.hasUncaughtExceptionCaptureCallback()).toBe(false);
 });
 
 it('what a program does to Date, process and fs stays with it', async () => {
@@ -90,10 +144,10 @@ it('what a program does to Date, process and fs stays with it', async () => {
     Math.random = () => 4;
     BigInt.prototype.toJSON = () => 'big';
     delete globalThis.fetch;
+    Error.prepareStackTrace = () => 'none';
     setTimeout(() => {
       console.log(Date.now(), fs.readFileSync(), process.cwd(), env.A, argv[0], Math.random(), typeof fetch);
-      Error.prepareStackTrace = () => 'none';
-      globalThis.Date = class {};
+      Date.now = () => 8;
       process.stdout.write = () => {};
     }, 10);
   });
@@ -215,10 +269,15 @@ it('nothing that a program does after process.exit() shows', async () => {
 });
 
 it('the exit code of a program is its own', async () => {
-  const main = 'setTimeout(() => { process.exitCode = 3; setTimeout(() => process.exit(), 10); }, 10);';
+  const main = () => {
+    setTimeout(() => Object.assign(process, { exitCode: 3 }), 10);
+    setTimeout(() => process.exit(), 20);
+  };
   const before = process.exitCode;
-  expect((await run(join(project({ 'main.cjs': main }), 'main.cjs'))).crashes).toEqual(['exit with code 3']);
-  expect(process.exitCode).toBe(before);
+  for (const [source, options] of [[asFile(main)], [asFile(main), { shared: true }], [main]]) {
+    expect((await run(source, options)).crashes).toEqual(['exit with code 3']);
+    expect(process.exitCode).toBe(before);
+  }
 });
 
 it('a program that fails beside another one does not fail the process of the test', async () => {
@@ -250,4 +309,10 @@ it('process.chdir() refuses a folder that is missing', async () => {
   expect((await run(soon(() => process.chdir('nowhere')))).crashes).toEqual([
     expect.stringContaining('ENOENT'),
   ]);
+});
+
+it('crash() refuses an option that it does not know', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.program('app', () => {});
+  expect(() => cluster.crash('app', { loseUnsyncd: true })).toThrow('loseUnsynced');
 });

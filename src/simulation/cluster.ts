@@ -18,6 +18,7 @@ import {
   releaseTest,
   replaceFunctions,
   tellOfStandstill,
+  withTestGlobals,
 } from './functions/index.ts';
 import { IdleTime } from './idle-time.ts';
 import type { LinkSettings } from './links.ts';
@@ -288,7 +289,10 @@ export class SimCluster {
    * and its machine closes the connections. With `loseUnsynced`, files can lose what was not synced.
    */
   crash(name: string, options: CrashOptions = {}): void {
-    const { silently = true, loseUnsynced = silently && this.#loseUnsynced } = options;
+    const { silently = true, loseUnsynced = silently && this.#loseUnsynced } = checkOptions('', options, [
+      'silently',
+      'loseUnsynced',
+    ]);
     if (checkBoolean('loseUnsynced', loseUnsynced) && !silently)
       throw new OptionsError('loseUnsynced', 'only a loss of power loses writes. Remove `silently: false`');
     const member = this.#alive(name);
@@ -592,13 +596,17 @@ export class SimCluster {
     const holds = (): boolean => {
       this.#checkAlways();
       const reads = this.#timeReads;
-      reason = this.whileUnchanged('busy', () => this.#describeBusy()) || findReason(predicate, this);
+      reason = this.whileUnchanged('busy', () => this.#describeBusy()) || this.#reasonAgainst(predicate);
       // A predicate that reads the time may begin to hold without any event.
       if (this.#timeReads !== reads) this.#idle.postpone();
       return reason === '';
     };
     if (await this.clock.runUntil(holds, { withinMs })) return;
     throw new ConvergenceError(this, `${nameOf(predicate)} did not hold within ${withinMs} ms`, reason);
+  }
+
+  #reasonAgainst(predicate: Predicate): string {
+    return withTestGlobals(() => findReason(predicate, this));
   }
 
   #describeBusy(): string {
@@ -649,7 +657,7 @@ export class SimCluster {
 
   #checkEach(): void {
     for (const predicate of this.#always) {
-      const reason = findReason(predicate, this);
+      const reason = this.#reasonAgainst(predicate);
       if (reason === '') continue;
       // Report a failed predicate once, not again after every further step.
       this.#always.delete(predicate);

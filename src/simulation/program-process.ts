@@ -6,7 +6,7 @@ import { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import { OWN_FOLDER } from '../platform/own-files.ts';
-import { currentGuest, type GuestProcess, type OwnGlobals } from './functions/index.ts';
+import { currentGuest, exitCodeOfTest, type GuestProcess, type OwnGlobals } from './functions/index.ts';
 import { toOriginalPlaces } from './loader/index.ts';
 import type { Machine } from './machine.ts';
 
@@ -53,6 +53,7 @@ export class ProgramProcess implements GuestProcess {
   readonly events = new EventEmitter();
   readonly properties: Record<string, unknown>;
   readonly #host: ProcessHost;
+  capture: ((error: unknown) => void) | null = null;
   #folder: string | undefined;
   #isExiting = false;
 
@@ -113,7 +114,7 @@ export class ProgramProcess implements GuestProcess {
   }
 
   exit(given: number | undefined): never {
-    const code = this.#lastListeners(given ?? this.globals?.exitCode ?? 0);
+    const code = this.#lastListeners(given ?? this.#takeExitCode() ?? 0);
     this.#host.ended({ why: `exit with code ${code}`, isError: code !== 0 });
     throw new Exit();
   }
@@ -127,14 +128,24 @@ export class ProgramProcess implements GuestProcess {
   #lastListeners(code: number): number {
     if (this.#isExiting || !this.#host.isAlive()) return code;
     this.#isExiting = true;
-    if (this.globals?.exitCode !== undefined) process.exitCode = code;
+    if (this.globals?.ownsExitCode) process.exitCode = code;
     try {
       // Packages such as signal-exit wrap this function.
       process.emit('exit', code);
     } catch (error) {
       this.#crash(error);
     }
-    return this.globals?.exitCode ?? code;
+    return this.#takeExitCode() ?? code;
+  }
+
+  /** Returns the value that the program has given to `process.exitCode`. */
+  #takeExitCode(): number | undefined {
+    const { exitCode } = process;
+    if (!this.globals?.ownsExitCode) {
+      if (this.#host.isTest || exitCode === exitCodeOfTest()) return undefined;
+      process.exitCode = exitCodeOfTest();
+    }
+    return exitCode === undefined || exitCode === null ? undefined : Number(exitCode);
   }
 
   kill(pid: number, given: string | number): true {
@@ -169,7 +180,8 @@ export class ProgramProcess implements GuestProcess {
     const uncaught = isRejection ? errorOfRejection(error) : error;
     try {
       this.events.emit('uncaughtExceptionMonitor', uncaught, event);
-      if (this.events.emit('uncaughtException', uncaught, event)) return;
+      this.capture?.(uncaught);
+      if (this.capture !== null || this.events.emit('uncaughtException', uncaught, event)) return;
     } catch (thrown) {
       this.#crash(thrown, `, exit code ${LISTENER_FAILED}`);
       return;

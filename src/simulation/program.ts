@@ -135,7 +135,9 @@ export class Program extends Member {
       },
       variables,
       [globalThis.process.execPath, typeof source === 'string' ? source : '', ...args],
-      source === undefined || shared === true ? undefined : new OwnGlobals(typeof source === 'string'),
+      source === undefined || shared === true
+        ? undefined
+        : new OwnGlobals(typeof source === 'string', given.TZ),
     );
     this.#process = process;
     const env: SimEnv = simEnv(this.network, this.name, {
@@ -195,8 +197,12 @@ export class Program extends Member {
   protected override async boot(env: SimEnv): Promise<void> {
     const { source } = this;
     if (source === undefined) return;
-    const run = (): unknown =>
-      typeof source === 'string' ? runProgram(source, env.guest, this.settings.shared ?? false) : source();
+    const run = (): unknown => {
+      if (typeof source === 'string') return runProgram(source, env.guest, this.settings.shared ?? false);
+      const result = source();
+      env.guest.process!.globals?.shareFurtherChanges();
+      return result;
+    };
     await new Promise<void>((started) => {
       env.clock.setTimeout(started, START_MS);
       env.clock.setImmediate(() => {

@@ -44,13 +44,24 @@ export function callersFile(): string | undefined {
 const quoted = (word: string): string =>
   /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
+/** From Node.js 24 on, its test runner passes all options on, also those with their default value. */
+function givenOptions(): string[] {
+  if (process.env.NODE_TEST_CONTEXT === undefined) return process.execArgv;
+  const isKept = /^--(?:import|require|(?:experimental-)?loader|conditions|env-file[\w-]*)=/;
+  const isDefault = /^--(?:[\w-]+=|node-snapshot$|experimental-addon-modules$)/;
+  return process.execArgv.filter((option) => isKept.test(option) || !isDefault.test(option));
+}
+
 export function replayCommand(seed: number, file: string | undefined, faults?: object): string {
   const main = process.argv[1] ?? '';
   const isVitest = process.env.VITEST !== undefined || main.includes('vitest');
-  const program = file ?? main;
+  // Arguments belong to the main module, which may import the file of the test.
+  const args = process.argv.slice(2);
+  const program =
+    !isVitest && args.length > 0 && !main.includes('/node_modules/') ? [main, ...args] : [file ?? main];
   const run = isVitest
-    ? `npx vitest run ${quoted(program)}`
-    : `${process.argv0} ${[...process.execArgv, program].map(quoted).join(' ')}`;
+    ? `npx vitest run ${quoted(program[0]!)}`
+    : `${process.argv0} ${[...givenOptions(), ...program].map(quoted).join(' ')}`;
   const rest =
     faults === undefined ? '' : ` ${FAULTS_VARIABLE}='${JSON.stringify(faults).replaceAll("'", '\\u0027')}'`;
   return `${SEED_VARIABLE}=${seed}${rest} ${run}`;

@@ -78,6 +78,8 @@ export interface GuestProcess {
   /** An error that the program has not handled. */
   failed(error: unknown, event: string, promise?: unknown): void;
   output(text: string): void;
+  /** What `process.setUncaughtExceptionCaptureCallback` has got. */
+  capture: ((error: unknown) => void) | null;
   exit(code: number | undefined): never;
   /** Ends it without its listeners. */
   die(signal: string): never;
@@ -182,5 +184,15 @@ export function releaseTest(hasWaitEnded?: boolean): () => void {
   released += 1;
   return () => {
     released -= 1;
+    if (hasWaitEnded) testWaits();
   };
 }
+
+let exitCode: typeof process.exitCode;
+
+export function testWaits(): void {
+  exitCode = OwnGlobals.sharedExitCode;
+}
+
+/** Returns the value that `process.exitCode` had when the test last began to wait. */
+export const exitCodeOfTest = (): typeof process.exitCode => exitCode;

@@ -16,6 +16,7 @@ export * from './disk/index.ts';
 export {
   currentGuest,
   enter,
+  exitCodeOfTest,
   type Guest,
   type GuestProcess,
   leave,
@@ -26,7 +27,7 @@ export {
   within,
 } from './guest.ts';
 export * from './net/index.ts';
-export { forEveryone, OwnGlobals } from './own-globals.ts';
+export { forEveryone, OwnGlobals, withTestGlobals } from './own-globals.ts';
 export { put } from './replace.ts';
 export { onStandstill, STANDSTILL, tellOfStandstill } from './standstill.ts';
 export * from './time/index.ts';

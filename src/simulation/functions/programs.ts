@@ -63,13 +63,38 @@ export const PROGRAMS: readonly Replacement[] = [
   {
     object: process,
     name: 'emitWarning',
-    simulated: forProgram(({ output }, [warning, options]) => {
-      const { name = 'Warning' } = warning as Partial<Error>;
-      const type = typeof options === 'string' ? options : ((options as { type?: string })?.type ?? name);
+    simulated: forProgram(({ output, events }, [given, second, third]) => {
+      const options = (
+        typeof second === 'string' ? { type: second, code: third } : (second ?? {})
+      ) as NodeJS.EmitWarningOptions;
+      const { type: name = 'Warning', code, detail } = options;
+      const warning =
+        given instanceof Error
+          ? given
+          : Object.assign(new Error(String(given)), { name }, code && { code }, detail && { detail });
+      process.nextTick(() => events.emit('warning', warning));
       // Node.js gives these warnings only once, so they would make the first run of a test different from the
       // others.
-      if (!ONCE.includes(type)) output(`${type}: ${warning instanceof Error ? warning.message : warning}`);
+      if (!ONCE.includes(warning.name)) output(`${warning.name}: ${warning.message}`);
     }),
+  },
+  {
+    object: process,
+    name: 'setUncaughtExceptionCaptureCallback',
+    simulated: forProgram((program, [capture]) => {
+      program.capture = capture as GuestProcess['capture'];
+    }),
+  },
+  {
+    object: process,
+    name: 'hasUncaughtExceptionCaptureCallback',
+    simulated: forProgram(({ capture }) => capture !== null),
+  },
+  // It refuses a proxy.
+  {
+    object: globalThis,
+    name: 'structuredClone',
+    simulated: ({ args, real }) => real(args[0] === process.env ? [{ ...process.env }] : args),
   },
   { object: process.stdout, name: 'write', simulated: write },
   { object: process.stderr, name: 'write', simulated: write },
@@ -137,14 +162,17 @@ function viewOf(current: () => object, isEnv: boolean): object {
     value: current,
     configurable: true,
   });
-  const stored = (value: unknown): unknown => (isEnv ? String(value) : value);
+  const store = (name: PropertyKey, value: unknown): boolean => {
+    if (isEnv && name === 'TZ') ownProcess()?.globals?.setTimeZone(String(value));
+    return Reflect.set(current(), name, isEnv ? String(value) : value);
+  };
   return new Proxy(target, {
     get: (_, name) => Reflect.get(current(), name),
     has: (_, name) => Reflect.has(current(), name),
     ownKeys: () => Reflect.ownKeys(current()),
     getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(current(), name),
-    set: (_, name, value) => Reflect.set(current(), name, stored(value)),
-    defineProperty: (_, name, { value }) => Reflect.set(current(), name, stored(value)),
+    set: (_, name, value) => store(name, value),
+    defineProperty: (_, name, { value }) => store(name, value),
     deleteProperty: (_, name) => Reflect.deleteProperty(current(), name),
   });
 }

@@ -5,7 +5,7 @@
 import { syncBuiltinESMExports } from 'node:module';
 import { promisify } from 'node:util';
 import { isCalledByXState, whereCalled } from './callers.ts';
-import { currentGuest, currentSimulation, type Guest } from './guest.ts';
+import { currentGuest, currentSimulation, type Guest, testWaits } from './guest.ts';
 import { forEveryone, isOwnedNow, OwnGlobals } from './own-globals.ts';
 
 export type AnyFunction = (this: unknown, ...args: never[]) => unknown;
@@ -46,7 +46,7 @@ export function put(object: object, name: PropertyKey, value: unknown): () => vo
 
 function putNow(object: object, name: PropertyKey, value: unknown): () => void {
   const own = Object.getOwnPropertyDescriptor(object, name);
-  Object.defineProperty(object, name, {
+  Reflect.defineProperty(object, name, {
     value,
     configurable: true,
     writable: true,
@@ -102,6 +102,7 @@ export function replaceAll(install: () => (() => void)[]): () => void {
     syncBuiltinESMExports();
   }
   users += 1;
+  testWaits();
   let isOver = false;
   return () => {
     if (isOver) return;
@@ -115,7 +116,12 @@ export function replaceAll(install: () => (() => void)[]): () => void {
 }
 
 function restoreAll(): void {
-  for (const restore of restores.reverse()) restore();
-  restores = [];
+  for (const restore of restores.splice(0).reverse()) {
+    try {
+      restore();
+    } catch {
+      // The object was frozen. The replacement stays, and calls the real function for the test.
+    }
+  }
   syncBuiltinESMExports();
 }

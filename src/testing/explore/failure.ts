@@ -1,5 +1,7 @@
 /** Turns a run that has failed into an error, with the fewest faults that it finds for the failure. */
+
 import { messageOf } from '../../errors.ts';
+import { showIfItFails } from '../../simulation/replay.ts';
 import { describePlan } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import type { Progress } from './progress.ts';
@@ -117,6 +119,8 @@ export class Explainer {
     const { error, hint } = failure!;
     const what = `${typeof error === 'string' ? error : messageOf(error)}${hint ? `\nhint: ${hint}` : ''}`;
     const replay = replayOf(this.#runner.script, plan);
+    // The last simulation may have been a smaller plan that passed.
+    showIfItFails(replay);
     return new ExploreError(what, plan, replay, timeline, error, {
       crashPoint,
       reached: this.reached,
