@@ -270,8 +270,7 @@ it('nothing that a program does after process.exit() shows', async () => {
 
 it('the exit code of a program is its own', async () => {
   const main = () => {
-    setTimeout(() => Object.assign(process, { exitCode: 3 }), 10);
-    setTimeout(() => process.exit(), 20);
+    setTimeout(() => Object.assign(process, { exitCode: 3 }).exit(), 10);
   };
   const before = process.exitCode;
   for (const [source, options] of [[asFile(main)], [asFile(main), { shared: true }], [main]]) {
