@@ -183,3 +183,39 @@ it.each([
   expect(failure).toMatchObject({ what, where: expect.stringMatching(/functions\.spec\.ts:\d+:\d+$/) });
   expect((failure as Error).message).toMatch(/This cannot be simulated: .* has a real clock/);
 });
+
+it('generated keys follow from the seed, and work', async () => {
+  const { subtle } = globalThis.crypto;
+  const data = Buffer.from('tea');
+  const generate = async () => {
+    const pairs = [
+      crypto.generateKeyPairSync('ed25519'),
+      await promisify(crypto.generateKeyPair)('ec', { namedCurve: 'P-521' }),
+      crypto.generateKeyPairSync('ec', { namedCurve: 'secp256k1' }),
+    ];
+    for (const { publicKey, privateKey } of pairs)
+      expect(crypto.verify(null, data, publicKey, crypto.sign(null, data, privateKey))).toBe(true);
+    const ecdsa = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+    const web = await subtle.generateKey(ecdsa, false, ['sign', 'verify']);
+    const signature = await subtle.sign(ecdsa, web.privateKey, data);
+    expect(await subtle.verify(ecdsa, web.publicKey, signature, data)).toBe(true);
+    expect(web.privateKey.extractable).toBe(false);
+    const hmac = await subtle.generateKey({ name: 'HMAC', hash: 'SHA-256' }, true, ['sign']);
+    const aes = await subtle.generateKey({ name: 'AES-GCM', length: 256 }, true, ['encrypt']);
+    const { privateKey: pem } = crypto.generateKeyPairSync('x25519', {
+      publicKeyEncoding: { type: 'spki', format: 'pem' },
+      privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+    });
+    expect(pem).toContain('BEGIN PRIVATE KEY');
+    return [
+      pem,
+      ...pairs.map(({ publicKey }) => publicKey.export({ format: 'pem', type: 'spki' })),
+      crypto.generateKeySync('hmac', { length: 64 }).export().toString('hex'),
+      (await promisify(crypto.generateKey)('aes', { length: 128 })).export().toString('hex'),
+      ...(await Promise.all([web.publicKey, hmac, aes].map((key) => subtle.exportKey('jwk', key)))),
+    ].map((key) => JSON.stringify(key));
+  };
+  const keys = await simulate(generate);
+  expect(await simulate(generate)).toEqual(keys);
+  expect((await simulate(generate, 2)).filter((key) => keys.includes(key))).toEqual([]);
+});

@@ -1,5 +1,4 @@
 /** The clock of a simulation, which jumps from one timer to the next. */
-import { nextTick } from 'node:process';
 import * as xstate from 'xstate';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import { provideXState } from '../platform/xstate.ts';
@@ -433,8 +432,9 @@ function callAndSettle(fn: () => void): Promise<void> {
 const SETTLED = Promise.resolve();
 const toNextTick = (resolve: () => void): void => nextTick(resolve);
 
-/** Kept here, because tests and `escapes.ts` replace the global function. */
+/** Kept here, because fake timers and the simulation replace these functions. */
 const realImmediate = setImmediate;
+const { nextTick } = process;
 
 /** Waits for one turn of the real event loop, in which Node.js reports unhandled rejections. */
 function realTurn(): Promise<void> {

@@ -5,12 +5,15 @@
  * `own-globals.ts` keeps a program's patches of these functions from the others.
  */
 import { replaceDisk } from './disk/index.ts';
+import { releaseTest as release } from './guest.ts';
+import { KEYS } from './keys.ts';
 import { replaceNetwork } from './net/index.ts';
+import { OBSERVERS } from './observers.ts';
 import { PROGRAMS, replaceProperties } from './programs.ts';
 import { RANDOM } from './random.ts';
 import { REFUSED, replaceWorker } from './refused.ts';
 import { replace, replaceAll } from './replace.ts';
-import { replaceTime } from './time/index.ts';
+import { followFakeTimers, replaceTime } from './time/index.ts';
 
 export * from './disk/index.ts';
 export {
@@ -21,7 +24,6 @@ export {
   type GuestProcess,
   leave,
   outside,
-  releaseTest,
   reportToGuest,
   type Simulation,
   within,
@@ -34,12 +36,22 @@ export * from './time/index.ts';
 
 /** Returns a function that restores the functions when no simulation needs them any more. */
 export function replaceFunctions(): () => void {
+  followFakeTimers();
   return replaceAll(() => [
     ...replaceTime(),
     ...replaceNetwork(),
     ...replaceDisk(),
     replaceWorker(),
     ...replaceProperties(),
-    ...[...RANDOM, ...REFUSED, ...PROGRAMS].map(replace),
+    ...[...RANDOM, ...KEYS, ...OBSERVERS, ...REFUSED, ...PROGRAMS].map(replace),
   ]);
+}
+
+/** As in `guest.ts`. The test may turn fake timers on or off before it waits again. */
+export function releaseTest(hasWaitEnded?: boolean): () => void {
+  const end = release(hasWaitEnded);
+  return () => {
+    if (hasWaitEnded) followFakeTimers();
+    end();
+  };
 }

@@ -5,11 +5,13 @@
 import { createHook } from 'node:async_hooks';
 import type { IncomingMessage } from 'node:http';
 import type net from 'node:net';
-import { nextTick } from 'node:process';
 import tls from 'node:tls';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { currentGuest, type Guest } from '../guest.ts';
 import { hidden, inContext, symbolOf } from './internals.ts';
+
+/** Kept here, because fake timers may replace it. */
+const { nextTick } = process;
 
 interface RealTimer {
   /** `clearTimeout` sets it to null. */

@@ -3,6 +3,10 @@ import { currentGuest, type Guest } from '../guest.ts';
 import { put, type Replacement, reportEscape, type Simulated } from '../replace.ts';
 import { replaceClass } from './classes.ts';
 
+/** Kept here, because fake timers replace the global objects. */
+const { performance } = globalThis;
+const { DateTimeFormat } = Intl;
+
 const NS_PER_MS = 1e6;
 const NS_PER_S = 1_000_000_000n;
 
@@ -97,7 +101,7 @@ export function replaceDate(): (() => void)[] {
 
 /** Without a date, these functions format the present time. */
 export function replaceIntl(): () => void {
-  const { prototype } = Intl.DateTimeFormat;
+  const { prototype } = DateTimeFormat;
   const format = Object.getOwnPropertyDescriptor(prototype, 'format')!;
   const { formatToParts } = prototype;
   const present = (): number | undefined => {

@@ -10,6 +10,7 @@ import {
   replaceTimeOrigin,
 } from './clocks.ts';
 import { compressionStreams } from './compression.ts';
+import { overFakeTimers } from './fake-timers.ts';
 import { replaceMessages } from './messages.ts';
 import { replaceRefresh } from './shared-timer.ts';
 import { THREADS } from './threads.ts';
@@ -17,21 +18,25 @@ import { TIMER_PROMISES } from './timer-promises.ts';
 import { replaceClearing, TIMERS } from './timers.ts';
 import { replaceWebAssembly } from './web-assembly.ts';
 
+export { followFakeTimers } from './fake-timers.ts';
 export { RealWork } from './real-work.ts';
 export { untilDone } from './threads.ts';
 
 export function replaceTime(): (() => void)[] {
   return [
-    ...replaceDate(),
-    replaceHrtime(),
     replaceTimeOrigin(),
     replaceIntl(),
     replaceTemporal(),
     replaceRefresh(),
     followAddons(),
     ...replaceWebAssembly(),
-    ...replaceClearing(),
     ...replaceMessages(),
-    ...[...CLOCKS, ...TIMERS, ...TIMER_PROMISES, ...THREADS, ...compressionStreams()].map(replace),
+    ...[...CLOCKS, ...THREADS, ...compressionStreams()].map(replace),
+    overFakeTimers(() => [
+      ...replaceDate(),
+      replaceHrtime(),
+      ...replaceClearing(),
+      ...[...TIMERS, ...TIMER_PROMISES].map(replace),
+    ]),
   ];
 }
