@@ -108,7 +108,8 @@ it('virtual time waits for files, compression and cryptography, which end in the
     seen.push(await readFile(file, 'utf8'));
     return [...seen, performance.now() - since];
   });
-  expect(order).toEqual(['scrypt', 'gzip', 'digest', 'write', 'text', 0]);
+  // The number of steps of `writeFile` depends on the release of Node.js.
+  expect(order.filter((step) => step !== 'write')).toEqual(['scrypt', 'gzip', 'digest', 'text', 0]);
 });
 
 it('actors call each other with HTTP and fetch on the simulated network', async () => {
@@ -218,4 +219,18 @@ it('generated keys follow from the seed, and work', async () => {
   const keys = await simulate(generate);
   expect(await simulate(generate)).toEqual(keys);
   expect((await simulate(generate, 2)).filter((key) => keys.includes(key))).toEqual([]);
+});
+
+it('a program uses no CPU time, and a fixed amount of memory', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const [cpu, memory, rss, resources] = await cluster.as('a', () => [
+    process.cpuUsage(process.cpuUsage()),
+    process.memoryUsage(),
+    process.memoryUsage.rss(),
+    process.resourceUsage(),
+  ]);
+  expect(cpu).toEqual({ user: 0, system: 0 });
+  expect(memory).toMatchObject({ rss, heapUsed: 2 ** 24 });
+  expect(resources).toMatchObject({ userCPUTime: 0, maxRSS: 2 ** 16 });
+  expect(process.cpuUsage().user).toBeGreaterThan(0);
 });

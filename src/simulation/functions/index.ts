@@ -14,6 +14,7 @@ import { RANDOM } from './random.ts';
 import { REFUSED, replaceWorker } from './refused.ts';
 import { replace, replaceAll } from './replace.ts';
 import { followFakeTimers, replaceTime } from './time/index.ts';
+import { USAGE } from './usage.ts';
 
 export * from './disk/index.ts';
 export {
@@ -43,7 +44,7 @@ export function replaceFunctions(): () => void {
     ...replaceDisk(),
     replaceWorker(),
     ...replaceProperties(),
-    ...[...RANDOM, ...KEYS, ...OBSERVERS, ...REFUSED, ...PROGRAMS].map(replace),
+    ...[...RANDOM, ...KEYS, ...USAGE, ...OBSERVERS, ...REFUSED, ...PROGRAMS].map(replace),
   ]);
 }
 
