@@ -146,9 +146,106 @@ describe('transactions of several connections', () => {
       }
       await expect(client.query(INSERT)).rejects.toMatchObject({ code: '25P02' });
       await client.query('rollback');
-      // It has committed, so an error would be a lie.
-      await Promise.all([client.query('insert into t select 1 from pg_sleep(1)'), cancel(client as never)]);
-      expect(await value(COUNT, client)).toBe(1);
+    });
+  });
+});
+
+describe.each([
+  [`${INSERT}; select pg_sleep(10)`, 0],
+  [`begin; ${INSERT}; select pg_sleep(10); commit`, 0],
+  [{ name: 'slow', text: 'insert into t select $1 from pg_sleep(10)', values: [1] }, 0],
+  ['select slow()', 0],
+  [`do $$ begin perform pg_sleep(0.01); ${INSERT}; commit; perform slow(); end $$`, 1],
+])('a query that sleeps before its commit: %j', (sql, early) => {
+  const SLOW = `create function slow() returns void language sql as '${INSERT}; select pg_sleep(10)'`;
+  const begin = async (cluster) => {
+    const client = await cluster.as('app', () => connect(...(/slow\(/.test(`${sql}`) ? [SLOW] : [])));
+    let code: unknown;
+    await cluster.as('app', async () => {
+      code = client.query(sql).catch((error) => error.code);
+    });
+    await cluster.advance(1_000);
+    return { client, code };
+  };
+
+  it('a crash drops what it has not committed yet', async () => {
+    await using cluster = await start();
+    await begin(cluster);
+    cluster.crash('db');
+    await cluster.restart('db');
+    expect(await ask(cluster, COUNT)).toBe(early);
+  });
+
+  it('a cancel request drops what it has not committed yet', async () => {
+    await using cluster = await start();
+    const { client, code } = await begin(cluster);
+    await cluster.as('app', async () => {
+      await cancel(client);
+      expect(await code).toBe('57014');
+      if (`${sql}`.startsWith('begin')) {
+        await expect(client.query(COUNT)).rejects.toMatchObject({ code: '25P02' });
+        await client.query('rollback');
+      }
+      expect(await value(COUNT, client)).toBe(early);
+      await client.query(sql);
+      expect(await value(COUNT)).toBe(2 * early + 1);
+    });
+  });
+
+  it('statement_timeout drops what it has not committed yet', async () => {
+    await using cluster = await start();
+    await cluster.as('app', async () => {
+      const client = await connect(SLOW, 'set statement_timeout = 1000');
+      await expect(client.query(sql)).rejects.toMatchObject({ code: '57014' });
+      await client.query('rollback');
+      expect(await value(COUNT)).toBe(early);
+    });
+  });
+
+  it.each([false, true])('others see it only after the sleep, with a cut connection: %s', async (cuts) => {
+    await using cluster = await start();
+    await begin(cluster);
+    if (cuts) cluster.reset('app', 'db');
+    let count: unknown;
+    await cluster.as('reader', async () => {
+      void value(COUNT).then((seen) => {
+        count = seen;
+      });
+    });
+    await cluster.advance(8_000);
+    expect(count).toBeUndefined();
+    await cluster.advance(2_000);
+    expect(count).toBe(early + 1);
+  });
+});
+
+describe('other effects behind a sleep', () => {
+  it.each(['notify news', 'select pg_terminate_backend(PID)'])('%s waits for the sleep', async (sql) => {
+    await using cluster = await start();
+    await cluster.as('app', async () => {
+      const events: unknown[] = [];
+      const other = await connect('listen news');
+      other.on('notification', (one) => events.push(one)).on('error', (one) => events.push(one));
+      const pid = await value('select pg_backend_pid()', other);
+      void connect(`select pg_sleep(10); ${sql.replace('PID', `${pid}`)}`);
+      await sleep(9_000);
+      expect(events).toEqual([]);
+      await sleep(2_000);
+      expect(events).not.toEqual([]);
+    });
+  });
+
+  it('an advisory lock is held during the sleep, and a sleep alone stops nobody', async () => {
+    await using cluster = await start();
+    await cluster.as('app', async () => {
+      const steps: string[] = [];
+      const alone = connect('select pg_sleep(30)').then(() => steps.push('alone'));
+      void connect('select pg_advisory_xact_lock(7), pg_sleep(10)');
+      await sleep(1_000);
+      setTimeout(() => steps.push('held'), 8_000);
+      await connect('select pg_advisory_lock(7)').then(() => steps.push('taken'));
+      await alone;
+      expect(steps).toEqual(['held', 'taken', 'alone']);
     });
   });
 });
@@ -244,6 +341,22 @@ describe('the database of a machine', () => {
       expect((await client.query('select generate_series(1, 200000)')).rowCount).toBe(200_000);
       for (let count = 0; count < 3_000; count++)
         await expect(client.query('select 1/0')).rejects.toMatchObject({ code: '22012' });
+    });
+  });
+
+  it.each([
+    'create function f() returns int language plpgsql as $$ begin return f(); end $$; select f()',
+    `create function f() returns trigger language plpgsql as $$ begin ${INSERT}; return new; end $$;
+      create trigger f after insert on t for each row execute function f(); ${INSERT}`,
+    'create function f() returns int language plpgsql as $$ begin return (select f() from pg_am limit 1); end $$; select f()',
+    'create function f() returns void language plpgsql as $$ begin perform f(); end $$; select f()',
+  ])('endless recursion fails with 54001, and the connection goes on: %s', async (sql) => {
+    await using cluster = await start();
+    await cluster.restart('db');
+    await cluster.as('app', async () => {
+      const client = await connect('discard all');
+      for (const _ of [1, 2]) await expect(client.query(sql)).rejects.toMatchObject({ code: '54001' });
+      expect(await value(COUNT, client)).toBe(0);
     });
   });
 

@@ -7,7 +7,7 @@ import { OptionsError } from '../../errors.ts';
 import { outside } from '../../simulation/functions/index.ts';
 import { SeededRandom } from '../../simulation/seeded-random.ts';
 import { EPOCH_MS } from '../../simulation/virtual-clock.ts';
-import { DEVICE, FACTS_FILE, FUNCTIONS } from './functions.ts';
+import { DEVICE, FACTS_FILE, FUNCTIONS, INTERRUPT } from './functions.ts';
 import type { Library } from './library.ts';
 import { fieldOf, message, split, typeOf, valuesOf } from './messages.ts';
 import { type Emscripten, type Snapshot, Snapshots } from './snapshot.ts';
@@ -26,6 +26,12 @@ export interface Host {
   told(words: readonly string[]): void;
 }
 
+/**
+ * Takes recorded work back, and does it again up to the `pg_sleep` in which it is after `ms`. This one fails.
+ * Returns the answers of the repeated work.
+ */
+export type Rewind = (ms: number) => Buffer[];
+
 export type Row = readonly (string | null)[];
 type Functions = Record<string, (...args: number[]) => unknown>;
 
@@ -35,6 +41,11 @@ const MAX_ENGINES = 4;
 const TICK_MS = 0.001;
 /** PGlite keeps a parsed copy of all answers, until `execProtocol` is called. */
 const MAX_KEPT_BYTES = 65_536;
+/**
+ * Less memory makes snapshots faster. PostgreSQL measures only the stack in the memory of WebAssembly. That
+ * of V8 is full much earlier, and its overflow ends the database.
+ */
+const SETTINGS = ['shared_buffers=8MB', 'max_stack_depth=200kB'];
 const FLUSH = message('H');
 /** For replication. They lack symbols, and no library loads after one has failed. */
 const UNUSABLE = /^(libpqwalreceiver|pgoutput|pgrepack)\./;
@@ -89,6 +100,8 @@ export class Database {
   readonly definitions = new Set<string>();
   #lastWallMs = 0;
   #nowMs = 0;
+  #facts = '';
+  #recorded: Buffer[] | undefined;
 
   constructor(engine: Engine, exists: () => boolean, snapshot?: Snapshot) {
     this.exists = exists;
@@ -122,7 +135,41 @@ export class Database {
 
   /** @param bytes - one message. A statement that reads COPY data needs all of them behind it */
   send(bytes: Buffer): Buffer[] {
+    this.#recorded?.push(bytes);
     return outside(() => this.#engine.send(this, bytes));
+  }
+
+  /** PGlite cannot pause in a statement. So work that sleeps runs to its end, and may have to be rewound. */
+  record<T>(work: () => T): readonly [T, Rewind] {
+    const snapshot = outside(() => this.#engine.save(this));
+    const [startMs, facts] = [this.host.wallMs(), this.#facts];
+    const recorded: Buffer[] = [];
+    const rewind: Rewind = (ms) => {
+      const { host } = this;
+      const answers: Buffer[][] = [];
+      let sleptMs = 0;
+      outside(() => this.#engine.restore(this, snapshot));
+      this.host = {
+        ...host,
+        wallMs: () => startMs,
+        told: ([what, one]) => {
+          if (what !== 'sleep' || !(Number(one) > 0)) return;
+          sleptMs += Number(one);
+          if (sleptMs >= ms) this.setFacts(facts + INTERRUPT);
+        },
+      };
+      this.setFacts(facts);
+      for (const bytes of recorded) if (this.#facts === facts) answers.push(this.send(bytes));
+      this.setFacts(facts);
+      this.host = host;
+      return answers.flat();
+    };
+    this.#recorded = recorded;
+    try {
+      return [work(), rewind];
+    } finally {
+      this.#recorded = undefined;
+    }
   }
 
   /** Returns the rows of all statements. @throws Error with the `code` of PostgreSQL */
@@ -135,6 +182,7 @@ export class Database {
   }
 
   setFacts(text: string): void {
+    this.#facts = text;
     outside(() => this.#engine.use(this).FS.writeFile(FACTS_FILE, text));
   }
 }
@@ -176,8 +224,8 @@ class Engine {
         ...this.recipe.extensions,
         beamish: this.#isolation(),
       } as PGliteOptions['extensions'] & {},
-      // Less memory makes snapshots faster. PGlite 0.3 ignores this.
-      startParams: [...(PGlite.defaultStartParams ?? []), '-c', 'shared_buffers=8MB'],
+      // PGlite 0.3 ignores these.
+      startParams: [...(PGlite.defaultStartParams ?? []), ...SETTINGS.flatMap((one) => ['-c', one])],
     });
     await this.#pglite.waitReady;
     // PGlite 0.3 does not wait until the libraries of extensions are compiled.
@@ -300,6 +348,16 @@ class Engine {
       database.snapshot = undefined;
     }
     return this.#module;
+  }
+
+  save(database: Database): Snapshot {
+    this.use(database);
+    return this.#snapshots.take(this.#usedBytes());
+  }
+
+  restore(database: Database, snapshot: Snapshot): void {
+    this.use(database);
+    this.#snapshots.exchange(snapshot, this.#usedBytes());
   }
 
   send(database: Database, bytes: Buffer): Buffer[] {

@@ -8,6 +8,8 @@ export const DEVICE = 'beamish';
 export const FACTS_FILE = '/tmp/beamish';
 /** The code of the error of a statement that must wait for an advisory lock. */
 export const MUST_WAIT = 'BM001';
+/** At the end of the facts, it lets `pg_sleep` fail as a cancel request does. */
+export const INTERRUPT = '!';
 export const NEXT_XID = 'pg_snapshot_xmax(pg_current_snapshot())';
 
 const define = (name: string, parameters: string, returns: string, body: string, more = ''): string =>
@@ -41,6 +43,7 @@ const SLEEP = `declare timeout float8 := extract(epoch from current_setting('sta
   late boolean := timeout > 0 and $1 > remaining;
   begin
     perform beamish_tell(format('sleep %s %s', 1000 * case when late then remaining else $1 end, ${NEXT_XID}));
+    if right(beamish_facts(), 1) = '${INTERRUPT}' then raise query_canceled; end if;
     if late then raise query_canceled using message = 'canceling statement due to statement timeout'; end if;
   end;`;
 

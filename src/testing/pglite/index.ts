@@ -45,6 +45,13 @@ const databases = new WeakMap<object, Database>();
  * isolation levels. If a transaction is idle for 5 seconds while another connection waits, it is rolled back:
  * its next statement fails with the code 40P01, and the timeline says why.
  *
+ * A query that commits after a `pg_sleep()`, or uses advisory locks beside it, counts as a transaction:
+ * others wait until it ends, also to call `pg_cancel_backend()`. A crash or a cancel request drops what comes
+ * after.
+ *
+ * Recursion in PL/pgSQL and in triggers fails with the code 54001 at about 250 levels. Other endless
+ * recursion, as in a function of the language SQL, can crash the server. With PGlite 0.3, each kind can.
+ *
  * Each connection has its own prepared statements, settings, channels of `LISTEN`, advisory locks and
  * temporary tables. All share `lastval()`, `currval()` and cursors `WITH HOLD`, and `pg_stat_activity` has
  * one row.

@@ -5,10 +5,10 @@
 import { createServer } from 'node:net';
 import type { Guest } from '../../simulation/functions/index.ts';
 import { Connection, type Listener } from './connection.ts';
-import type { Database } from './engine.ts';
+import type { Database, Rewind } from './engine.ts';
 import { NEXT_XID } from './functions.ts';
 import { errorResponse, HEADER_BYTES, stringsOf, typeOf } from './messages.ts';
-import { type Client, Session } from './session.ts';
+import { type Client, type Outcome, Session } from './session.ts';
 
 const PORT = 5_432;
 const FIRST_PID = 100;
@@ -20,16 +20,23 @@ const IDLE_MS = 5_000;
 const ROLLED_BACK = `pglite() has rolled back a transaction that was idle for ${IDLE_MS / 1_000} s while another connection waited. PGlite has one session, so a transaction must not wait for a query on another connection`;
 const CANCELED = errorResponse('57014', 'canceling statement due to user request');
 
-/** The answers of a statement that has called `pg_sleep`. It has run, and they are held back. */
+/** A line that a function of `functions.ts` has written. */
+type Told = readonly string[];
+
+const isSleep = ([what, ms]: Told): boolean => what === 'sleep' && Number(ms) > 0;
+
+/** A request that has called `pg_sleep`. It has run, and its answers and effects are held back. */
 interface Sleep {
   readonly timer: unknown;
   readonly answers: readonly Buffer[];
-  readonly hasCommitted: boolean;
+  /** Only if others could see what it has done. They wait, until it ends or is rewound to the present. */
+  readonly rewind: (() => Buffer[]) | undefined;
 }
 
 export class Server implements Listener {
   readonly reported: ReadonlyMap<string, string>;
   readonly #guest: Guest;
+  readonly #database: Database;
   readonly #session: Session;
   readonly #connections = new Map<number, Connection>();
   /** Those with a whole request, the oldest first. */
@@ -40,7 +47,7 @@ export class Server implements Listener {
   /** Clients that have ended, and are cleaned up when the session is free. */
   readonly #ended: Client[] = [];
   /** What the running request has written to the device. */
-  #told: (readonly string[])[] = [];
+  #told: Told[] = [];
   #nextPid = FIRST_PID;
   #idleTimer: unknown;
   #isServing = false;
@@ -48,13 +55,16 @@ export class Server implements Listener {
   constructor(guest: Guest, database: Database) {
     this.#guest = guest;
     this.reported = database.reported;
-    guest.onEnd(
-      database.serve({
-        wallMs: () => guest.env.clock.wallMs(),
-        randomBytes: (count) => guest.random.bytes(count),
-        told: (words) => void this.#told.push(words),
-      }),
-    );
+    this.#database = database;
+    const release = database.serve({
+      wallMs: () => guest.env.clock.wallMs(),
+      randomBytes: (count) => guest.random.bytes(count),
+      told: (words) => void this.#told.push(words),
+    });
+    guest.onEnd(() => {
+      for (const { rewind } of this.#sleeping.values()) rewind?.();
+      release();
+    });
     this.#session = new Session(database);
     database.query(`select setseed(${guest.random.fraction()})`);
   }
@@ -78,8 +88,9 @@ export class Server implements Listener {
 
   closed(connection: Connection): void {
     const { client, pid } = connection;
-    this.#guest.env.clock.clearTimeout(this.#sleeping.get(connection)?.timer);
-    for (const all of [this.#waiting, this.#blocked, this.#sleeping]) all.delete(connection);
+    // PostgreSQL does not notice the end of a client in a statement, which goes on and may commit.
+    if (this.#sleeping.get(connection)?.rewind === undefined) this.#endSleep(connection);
+    for (const all of [this.#waiting, this.#blocked]) all.delete(connection);
     this.#connections.delete(pid);
     if (client === undefined || !this.#guest.isAlive()) return;
     this.#session.clients.delete(client);
@@ -102,8 +113,10 @@ export class Server implements Listener {
       client.failure ??= CANCELED;
       this.#enqueue(connection);
       this.#serve();
-    } else if (!sleep.hasCommitted)
-      this.#wake(connection, this.#session.interrupt(client, CANCELED, sleep.answers));
+    } else {
+      this.#interrupt(connection);
+      this.#answer(connection, this.#session.interrupt(client, CANCELED, sleep.answers));
+    }
   }
 
   #enqueue(connection: Connection): void {
@@ -127,6 +140,7 @@ export class Server implements Listener {
 
   #next(): Connection | undefined {
     const session = this.#session;
+    if ([...this.#sleeping.values()].some(({ rewind }) => rewind !== undefined)) return undefined;
     if (this.#ended.includes(session.owner!)) session.vacate();
     const owner = this.#connections.get(session.owner?.pid ?? 0);
     if (session.isHeld) {
@@ -166,7 +180,11 @@ export class Server implements Listener {
       return;
     }
     this.#told = [];
-    const { answers, count, notifications } = session.run(request);
+    const maySleep = session.mayCall(/pg_sleep/i, request);
+    const mayLock = maySleep && session.mayCall(/advisory/i, request);
+    const run = (): Outcome => session.run(request);
+    const [outcome, rewind] = maySleep ? this.#database.record(run) : [run()];
+    const { answers, count, notifications } = outcome;
     const told = this.#told;
     connection.consume(count);
     if (count === 0) {
@@ -174,46 +192,81 @@ export class Server implements Listener {
       this.#blocked.set(connection, this.#locks());
       return;
     }
-    for (const notification of notifications) this.#notify(connection, notification, answers);
-    for (const [what, pid] of told) {
-      if (what === 'cancel') this.cancel(Number(pid));
-      if (what === 'terminate')
-        this.#connections
-          .get(Number(pid))
-          ?.fail('57P01', 'terminating connection due to administrator command');
+    const at = told.findIndex(isSleep);
+    if (at < 0) {
+      this.#notify(connection, notifications, answers);
+      this.#signal(told);
+      this.#answer(connection, answers);
+      return;
     }
-    const sleeps = told.filter(([what, ms]) => what === 'sleep' && Number(ms) > 0);
-    if (sleeps.length > 0) this.#sleep(connection, sleeps, answers);
-    else connection.send(answers);
-    this.#enqueue(connection);
+    const hasEffects = session.isHeld
+      ? answers.some((answer) => typeOf(answer) === 'C' && stringsOf(answer, 1)[0] === 'COMMIT')
+      : mayLock || session.select(NEXT_XID) !== told[at]![2];
+    this.#sleep(connection, outcome, told.slice(at), hasEffects ? rewind : undefined);
+    this.#signal(told.slice(0, at));
   }
 
-  /** The sender gets it among its `answers`, before ReadyForQuery. */
-  #notify(sender: Connection, notification: Buffer, answers: Buffer[]): void {
-    const [channel] = stringsOf(notification, 1, HEADER_BYTES + 4);
-    notification.writeInt32BE(sender.pid, HEADER_BYTES);
-    for (const connection of this.#connections.values()) {
-      if (!connection.client?.channels.has(channel!)) continue;
-      if (connection === sender) answers.splice(-1, 0, notification);
-      else connection.send([notification]);
-    }
-  }
-
-  #sleep(connection: Connection, sleeps: readonly (readonly string[])[], answers: readonly Buffer[]): void {
-    const ms = sleeps.reduce((sum, [, one]) => sum + Number(one), 0);
-    this.#sleeping.set(connection, {
-      answers,
-      hasCommitted: !this.#session.isHeld && this.#session.select(NEXT_XID) !== sleeps[0]![2],
-      timer: this.#guest.env.clock.setTimeout(() => this.#wake(connection, answers), ms),
-    });
-  }
-
-  #wake(connection: Connection, answers: readonly Buffer[]): void {
-    this.#guest.env.clock.clearTimeout(this.#sleeping.get(connection)?.timer);
-    this.#sleeping.delete(connection);
+  #answer(connection: Connection, answers: readonly Buffer[]): void {
     connection.send(answers);
     this.#enqueue(connection);
     this.#serve();
+  }
+
+  #signal(told: readonly Told[]): void {
+    for (const [what, pid] of told) {
+      if (what === 'cancel') this.cancel(Number(pid));
+      const connection = this.#connections.get(Number(pid));
+      if (what !== 'terminate' || connection === undefined) continue;
+      this.#interrupt(connection);
+      connection.fail('57P01', 'terminating connection due to administrator command');
+    }
+  }
+
+  /** The sender gets them among its `answers`, before ReadyForQuery. */
+  #notify(sender: Connection, notifications: readonly Buffer[], answers: Buffer[]): void {
+    for (const notification of notifications) {
+      const [channel] = stringsOf(notification, 1, HEADER_BYTES + 4);
+      notification.writeInt32BE(sender.pid, HEADER_BYTES);
+      for (const connection of this.#connections.values()) {
+        if (!connection.client?.channels.has(channel!)) continue;
+        if (connection === sender) answers.splice(-1, 0, notification);
+        else connection.send([notification]);
+      }
+    }
+  }
+
+  #sleep(connection: Connection, outcome: Outcome, told: readonly Told[], rewind: Rewind | undefined): void {
+    const { clock } = this.#guest.env;
+    const { answers, notifications } = outcome;
+    const ms = told.filter(isSleep).reduce((sum, [, one]) => sum + Number(one), 0);
+    const startMs = clock.nowMs();
+    if (rewind === undefined) this.#notify(connection, notifications, answers);
+    const wake = (): void => {
+      this.#endSleep(connection);
+      if (rewind !== undefined) this.#notify(connection, notifications, answers);
+      this.#signal(told);
+      this.#answer(connection, answers);
+    };
+    this.#sleeping.set(connection, {
+      answers,
+      rewind: rewind && (() => rewind(Math.min(clock.nowMs() - startMs, ms))),
+      timer: clock.setTimeout(wake, ms),
+    });
+  }
+
+  /** Ends a sleep early. What the request would have done after this moment is undone. */
+  #interrupt(connection: Connection): void {
+    const repeated = this.#sleeping.get(connection)?.rewind?.();
+    this.#endSleep(connection);
+    if (repeated === undefined) return;
+    this.#session.rewound();
+    const notifications = repeated.filter((answer) => typeOf(answer) === 'A');
+    this.#notify(connection, notifications, []);
+  }
+
+  #endSleep(connection: Connection): void {
+    this.#guest.env.clock.clearTimeout(this.#sleeping.get(connection)?.timer);
+    this.#sleeping.delete(connection);
   }
 
   #evict(): void {

@@ -58,7 +58,7 @@ export class SessionStates {
     for (const name of settingsOf(statement, parameters)) this.#names.add(name);
     this.#hasLocks ||= /advisory_lock/i.test(statement);
     this.#hasTables ||= /\b(temp|temporary|pg_temp)\b/i.test(statement);
-    if (/^create\s+(or\s+replace\s+)?(function|procedure)/i.test(statement))
+    if (/^create\s+(or\s+replace\s+)?(function|procedure)|^(create|alter)\b.*pg_sleep/is.test(statement))
       this.#database.definitions.add(statement);
   }
 

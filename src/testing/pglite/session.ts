@@ -152,6 +152,28 @@ export class Session {
     return [...parsed, error, ...(client.skips ? [] : [readyForQuery(client.status)])];
   }
 
+  /** Whether a request of the owner may call a function, itself or through what it names. */
+  mayCall(name: RegExp, request: readonly Buffer[]): boolean {
+    const { prepared } = this.owner!;
+    const texts = request.flatMap((sent) => {
+      const type = typeOf(sent);
+      if (!'QPBE'.includes(type)) return [];
+      const [first, second] = stringsOf(sent, 2) as [string, string];
+      return this.#statementsOf(this.owner!, type, first, second).map((statement) => {
+        const [verb, executed] = commandOf(statement);
+        return statement + (verb === 'execute' ? prepared.get(executed!)?.statement : '');
+      });
+    });
+    return [...texts, ...this.#database.definitions].some((text) => name.test(text));
+  }
+
+  /** Follows the database, after the last request of the owner was rewound. */
+  rewound(): void {
+    this.#send(this.owner!, SYNC, []);
+    // A copy differs from what each client has, so it is prepared again at its next use.
+    for (const [name, prepared] of this.#prepared) this.#prepared.set(name, { ...prepared });
+  }
+
   /** Runs messages of the owner. */
   run(request: readonly Buffer[]): Outcome {
     const client = this.owner!;
@@ -250,7 +272,9 @@ export class Session {
       }
     }
     if (!isExtended && typeOf(answers.findLast((one) => typeOf(one) !== 'A') ?? sent) !== 'Z')
-      throw new Error(`PGlite has crashed in the statement: ${statements.join('; ').slice(0, 200)}`);
+      throw new Error(
+        `PGlite has crashed, perhaps of too deep a recursion, in the statement: ${statements.join('; ').slice(0, 200)}`,
+      );
     return answers;
   }
 
