@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { explore as exploreHere } from '../../src/testing/index.ts';
 import { project } from '../simulation/loader/project.ts';
 
 const SCRIPT = fileURLToPath(new URL('explore/growing.ts', import.meta.url));
@@ -29,6 +30,13 @@ it.each(['1', '2'])(
     expect(processes).toBeGreaterThan(2);
   },
 );
+
+it('with processes: 1, a test that has much memory in use still does its runs itself', async () => {
+  const kept = Buffer.alloc(2 ** 30);
+  let runs = 0;
+  await exploreHere({ programs: { app: () => {} }, client: () => runs++ }, { seeds: 3, processes: 1 });
+  expect([runs, kept.length]).toEqual([3, 2 ** 30]);
+});
 
 it('a first process that is large hands over all runs, also those that shrink the faults', async () => {
   const alone = await explore('1', 'small');

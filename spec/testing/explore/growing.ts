@@ -11,7 +11,7 @@ const kept: unknown[] = [];
 let starts = 0;
 // Then the first process is large before its first run.
 if (fails === 'large' && process.env.BEAMISH_EXPLORE_SHARE === undefined)
-  kept.push(new Array(12_000_000).fill(0.5));
+  kept.push(new Array(18_000_000).fill(0.5));
 
 await explore(
   {

@@ -53,7 +53,11 @@ export interface ExploreOptions {
   readonly crashPoints?: boolean;
   /** Whether a stuck task counts as ended. Otherwise it fails the run. @default false */
   readonly allowStuck?: boolean;
-  /** Number of processes that work at the same time. @default the number of cores */
+  /**
+   * Number of processes that work at the same time. Large ones are replaced, because Node.js never frees an
+   * ES module. With 1, all runs happen in the test's own process, until half of its heap limit is in use.
+   * @default the number of cores
+   */
   readonly processes?: number;
   /** Options of the simulated clusters. Here `loseUnsynced` is true by default. */
   readonly cluster?: Omit<SimClusterOptions, 'seed'>;
@@ -213,7 +217,9 @@ async function search(
   const call = await naming;
   const shared = SharedRuns.join(call, seeds);
   if (shared === 'other') return points.explored;
-  const isLarge = (): boolean => hasGrownLarge(processes);
+  // A test that asks for one process may collect results in its variables.
+  const mustStay = shared === undefined && processes === 1;
+  const isLarge = (): boolean => hasGrownLarge(mustStay ? undefined : processes);
   if (shared?.isDeputy) {
     const { exitCode } = process;
     await shared.serve((question) => runner.answer(question), isLarge);
