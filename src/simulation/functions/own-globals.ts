@@ -110,7 +110,7 @@ export class OwnGlobals {
   #enter(hasTestCodeRun: boolean): void {
     const isNew = this.#phase === 'new';
     for (const one of watched!.values()) {
-      if (needsFullLook) one.expectAny();
+      if (needsFullLook && one.isBusy) one.expectAny();
       if (isNew || one.isExpecting || (hasTestCodeRun && one.isBusy) || this.#absent.has(one))
         one.compare(() => {});
     }

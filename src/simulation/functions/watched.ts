@@ -63,13 +63,12 @@ export class Watched {
   compare(changed: (key: PropertyKey, before: Property) => void): void {
     if (this.#looksSame()) return;
     const object = this.#object;
-    for (const key of new Set([
-      ...this.#known.keys(),
-      ...Object.keys(object),
-      ...getOwnPropertySymbols(object),
-    ])) {
-      const before = this.#known.get(key);
-      if (!isSame(before, this.#read(key)) && !isCommon(object, key)) changed(key, before);
+    for (const key of [...Object.keys(object), ...getOwnPropertySymbols(object)])
+      if (!this.#known.has(key)) this.#known.set(key, undefined);
+    for (const [key, before] of this.#known) {
+      if (isSame(before, getOwnPropertyDescriptor(object, key))) continue;
+      this.#read(key);
+      if (!isCommon(object, key)) changed(key, before);
     }
     this.#remember();
   }
