@@ -307,7 +307,8 @@ describe('HTTP', () => {
     for (const name of ['one', 'two']) await cluster.program(name, ignore);
     expect(new Set([ofTest, await cluster.as('one', find), await cluster.as('two', find)]).size).toBe(3);
     const failure = await cluster.as('one', () => {
-      for (const one of keys) Reflect.set(globalThis, one, { dispatch: fail });
+      for (const one of keys.filter((known) => known in globalThis))
+        Reflect.set(globalThis, one, { dispatch: fail });
       return get().catch((error) => error.cause.message);
     });
     expect(failure).toBe('no tea');

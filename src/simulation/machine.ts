@@ -16,7 +16,7 @@ export class Machine {
   /** The host part of its nodes' names. */
   readonly name: string;
   readonly address: string;
-  /** Relative paths of its programs begin here. */
+  /** Relative paths of its programs begin here. @internal */
   readonly folder = new Folder();
   readonly listeners: SimListener[] = [];
   readonly sockets: SimUdpSocket[] = [];

@@ -42,7 +42,7 @@ export interface Guest {
    */
   readonly pools: GuestRandom;
   readonly work: RealWork;
-  /** The disk of its machine. */
+  /** The disk of its machine. @internal */
   readonly disk: Folder;
   /** Its timers stay when the program ends. */
   readonly sharedClock: SharedClock;
