@@ -1,12 +1,18 @@
 // Keeps orders in a file, and tells all connected shops when they change.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import * as net from 'node:net';
 import { json } from 'node:stream/consumers';
 
 const { BUG } = process.env;
 let orders = existsSync('orders.json') ? JSON.parse(readFileSync('orders.json', 'utf8')) : {};
-const write = () => writeFileSync('orders.json', JSON.stringify(orders));
+function write() {
+  writeFileSync('next.json', JSON.stringify(orders), { flush: true });
+  renameSync('next.json', 'orders.json');
+  const folder = openSync('.', 'r');
+  fsyncSync(folder);
+  closeSync(folder);
+}
 
 const shops = new Set();
 net
