@@ -95,12 +95,13 @@ const OUTSIDE = [
 ];
 
 /**
- * Files that may use sockets, clocks, randomness and files directly. One is a program, two are storages. The
- * others belong to the simulation: they detect simulated code that uses the real platform, read the seed from
+ * Files that may use sockets, clocks, randomness and files directly. One is a program, one is the client of
+ * the Kubernetes API, two are storages. The others belong to the simulation: they detect simulated code that uses the real platform, read the seed from
  * the environment, write a report, load fast-check, and share runs between processes.
  */
 const OUTSIDE_FILES = [
   'beamish-epmd.ts',
+  'discovery/kubernetes-api.ts',
   'entity/states/access.ts',
   'entity/storage/files/alarm-files.ts',
   'entity/storage/files/disk.ts',
@@ -154,6 +155,7 @@ const OUTSIDE_MODULES = [
   'os',
   'tls',
   'http',
+  'https',
   'child_process',
   'worker_threads',
   'perf_hooks',

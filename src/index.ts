@@ -29,13 +29,14 @@ export type {
   GossipOptions,
   HostAt,
   HostsOptions,
+  KubernetesOptions,
   Strategy,
   StrategyContext,
   StrategyHandle,
   Topology,
   Whereabouts,
 } from './discovery/index.ts';
-export { dns, epmd, gossip, hosts } from './discovery/index.ts';
+export { dns, epmd, gossip, hosts, kubernetes } from './discovery/index.ts';
 export type { JoinedOptions } from './discovery/joined.ts';
 export {
   type AnyEntity,
