@@ -9,6 +9,8 @@ export interface PeerAddress {
   readonly version?: HandshakeVersion;
   /** Whether discovery is sure of it. */
   readonly certain?: boolean;
+  /** Whether the user has given it to a strategy. */
+  readonly isConfigured?: boolean;
 }
 
 export interface PeerAddressesOptions {
@@ -60,8 +62,9 @@ export class PeerAddresses {
     this.#set.set(nodeName, { host, port });
   }
 
+  /** Whether the address of the node comes from the user, through `set` or through a strategy. */
   isSet(nodeName: string): boolean {
-    return this.#set.has(nodeName);
+    return this.#set.has(nodeName) || this.#discovered.get(nodeName)?.isConfigured === true;
   }
 
   discovered(nodeName: string, address: PeerAddress): void {

@@ -5,6 +5,8 @@
  * - A name never has two attempts at a time.
  * - After a failure, the name waits for a backoff that doubles each time. It is retried only if a strategy
  *   has found it again in the meantime. So the attempts end when a node is gone.
+ * - While a node is away, its backoff stays short: an attempt disturbs nobody, and the node should be
+ *   connected soon after its return.
  * - When a node has restarted, its earlier failures do not count.
  *
  * Anybody on the network can send forged names. So the table has a fixed size, and three rules make sure that
@@ -25,6 +27,8 @@ import type { Whereabouts } from './strategy.ts';
 
 export const FIRST_BACKOFF_MS = 500;
 export const LONGEST_BACKOFF_MS = 60_000;
+/** The longest backoff for a node that is away. It ends before the next poll of a strategy. */
+export const AWAY_BACKOFF_MS = 4_000;
 /**
  * If no attempt has ended for this long, the oldest attempts no longer count against
  * `limits.connectAttempts`. Otherwise attempts with forged names, which get no answer, would block real
@@ -68,6 +72,8 @@ interface Entry {
   origin: Origin;
   phase: 'new' | 'trying' | 'failed' | 'up';
   failures: number;
+  /** The failures that were not caused by a node that is away. */
+  refusals: number;
   creation: number | undefined;
   /** How often the name was found since the last attempt began. */
   found: number;
@@ -141,9 +147,10 @@ export class ConnectQueue {
   }
 
   #foundAgain(entry: Entry, nowMs: number, origin: Origin): void {
-    const { port, creation } = origin.whereabouts ?? {};
-    // A restarted node may have another port.
-    if (port !== undefined) entry.origin = { ...entry.origin, whereabouts: origin.whereabouts };
+    const { port, creation, aliases } = origin.whereabouts ?? {};
+    // A restarted node may have another port or address.
+    if (port !== undefined || aliases !== undefined)
+      entry.origin = { ...entry.origin, whereabouts: origin.whereabouts };
     const hasRestarted =
       creation !== undefined && entry.creation !== undefined && creation !== entry.creation;
     const isForgotten = entry.found === 0 && nowMs - entry.retryAtMs >= FORGET_MS;
@@ -152,7 +159,7 @@ export class ConnectQueue {
     entry.foundAtMs = nowMs;
     entry.hasRestarted ||= hasRestarted;
     if (hasRestarted || isForgotten) {
-      entry.failures = 0;
+      entry.failures = entry.refusals = 0;
       entry.retryAtMs = nowMs;
     }
   }
@@ -214,13 +221,16 @@ export class ConnectQueue {
     entry.error = undefined;
   }
 
-  /** Returns the backoff until the next attempt, in ms. */
-  failed(name: string, nowMs: number, error?: unknown): number {
+  /**
+   * Returns the backoff until the next attempt, in ms.
+   * @param isAway - whether no node has answered
+   */
+  failed(name: string, nowMs: number, error?: unknown, isAway = false): number {
     this.#endedAtMs = nowMs;
     const entry = this.#settle(name, 'failed');
     entry.error = error;
     // If the node has restarted since the attempt began, the failure says nothing about the new start.
-    return entry.hasRestarted ? 0 : this.#backOff(entry, nowMs);
+    return entry.hasRestarted ? 0 : this.#backOff(entry, nowMs, isAway);
   }
 
   /** Reports that a name from `take` was not tried. */
@@ -260,6 +270,7 @@ export class ConnectQueue {
       origin,
       phase: 'new',
       failures: 0,
+      refusals: 0,
       creation,
       found: isAgain ? 2 : 1,
       waitsIn: undefined,
@@ -347,14 +358,17 @@ export class ConnectQueue {
     return entry;
   }
 
-  #backOff(entry: Entry, nowMs: number): number {
+  #backOff(entry: Entry, nowMs: number, isAway = false): number {
     entry.phase = 'failed';
     entry.failures++;
-    const mostMs = backoffMs(entry.failures, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
+    const mostMs = isAway
+      ? backoffMs(entry.failures, FIRST_BACKOFF_MS, AWAY_BACKOFF_MS)
+      : backoffMs(++entry.refusals, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
     // Half of the pause is random. Otherwise nodes that have failed to connect at the same time would also
     // retry at the same time.
     const pauseMs = this.#between(Math.ceil(mostMs / 2), mostMs);
-    entry.retryAtMs = nowMs + pauseMs;
-    return pauseMs;
+    // An attempt that has waited for a timeout was a pause already.
+    entry.retryAtMs = Math.max(nowMs, (isAway ? entry.triedAtMs : nowMs) + pauseMs);
+    return entry.retryAtMs - nowMs;
   }
 }

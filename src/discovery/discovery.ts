@@ -7,7 +7,7 @@
  * Two nodes that find each other at the same moment both connect, and the handshake closes one of the two
  * connections. On both nodes, the attempt counts as a success, because the nodes are connected.
  */
-import { BeamishError, ConnectionError, HandshakeError, messageOf } from '../errors.ts';
+import { ConnectionError, messageOf } from '../errors.ts';
 import { isNodeName } from '../node-name.ts';
 import { otherCookie, reportOtherCookie, unresolvableHost } from '../platform/advice.ts';
 import { type Clock, upkeepOf } from '../platform/clock.ts';
@@ -15,9 +15,9 @@ import type { Telemetry } from '../platform/events.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
-import { OTHER_KEY } from '../platform/streams.ts';
-import { isOtherCookie } from '../wire/handshake/handshake.ts';
 import { ConnectQueue, type MissingNode } from './connect-queue.ts';
+import { isAway, isOtherName, kindOf, OTHER_COOKIE, UNRESOLVED } from './failures.ts';
+import { watchOwnHost } from './own-host.ts';
 import type { SelfNode, Strategy, StrategyContext, Topology, Whereabouts } from './strategy.ts';
 import { SupervisedStrategy } from './supervised-strategy.ts';
 
@@ -43,6 +43,8 @@ export interface DiscoveryOptions {
   readonly connectedNodes: () => number;
   readonly cookieIsNew?: boolean;
   readonly names: StrategyContext['names'];
+  readonly isHidden?: StrategyContext['isHidden'];
+  readonly peers?: StrategyContext['peers'];
 }
 
 /**
@@ -70,6 +72,7 @@ export class Discovery {
    */
   readonly #made = new Map<string, { readonly topology: string; readonly atMs: number }>();
   #timer: { readonly handle: TimerHandle; readonly atMs: number } | undefined;
+  #unwatch: (() => void) | undefined;
   #isSoon = false;
   #running = false;
   #startedAtMs = 0;
@@ -79,6 +82,7 @@ export class Discovery {
   constructor(options: DiscoveryOptions) {
     this.#options = options;
     const { self, topologies, env, telemetry, logger, connectedNodes, names } = options;
+    const { isHidden = () => Promise.resolve(false), peers = () => [] } = options;
     this.#clock = upkeepOf(env.clock);
     const limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#maxReported = limits.connectQueueNames;
@@ -97,13 +101,16 @@ export class Discovery {
         logger,
         connectedNodes,
         names,
+        isHidden,
+        peers,
         datagramBytes: limits.datagramBytes,
         found: (nodeName, whereabouts) => {
           this.#hasFound = true;
           const port = whereabouts?.port;
           if (port !== undefined) options.heard(nodeName, { ...whereabouts, port });
           // Almost all names belong to connected nodes, so this check comes first.
-          const isConnected = this.#connected(nodeName, topology, own);
+          const isConnected =
+            this.#connected(nodeName, topology, own) || this.#hasAlias(whereabouts, topology);
           const isNew = isConnected
             ? options.hasRestarted?.(nodeName, whereabouts?.creation) === true
             : this.#queue.originOf(nodeName) === undefined;
@@ -125,6 +132,9 @@ export class Discovery {
   async start(): Promise<void> {
     this.#running = true;
     this.#startedAtMs = this.#clock.nowMs();
+    const { self, env, logger } = this.#options;
+    const strategies = [...this.#topologies.values()].map(({ strategy }) => strategy);
+    this.#unwatch = watchOwnHost(self.name, strategies, env, logger);
     try {
       for (const strategy of this.#strategies) await strategy.start();
     } catch (error) {
@@ -136,6 +146,7 @@ export class Discovery {
   /** Attempts under way continue until the node ends them. */
   async stop(): Promise<void> {
     this.#running = false;
+    this.#unwatch?.();
     this.#clearTimer();
     await Promise.all(this.#strategies.map((strategy) => strategy.stop()));
   }
@@ -170,7 +181,12 @@ export class Discovery {
   }
 
   missing(): MissingNode[] {
-    return this.#queue.missing().filter(({ name }) => !this.#options.connected(name));
+    return this.#queue
+      .missing()
+      .filter(
+        ({ name, origin }) =>
+          !this.#options.connected(name) && !this.#hasAlias(origin.whereabouts, origin.topology),
+      );
   }
 
   /**
@@ -214,6 +230,11 @@ export class Discovery {
       );
       return this.#options.connected(nodeName);
     }
+  }
+
+  /** A node closes its connection to this node if this node connects again, under whatever name. */
+  #hasAlias(whereabouts: Whereabouts | undefined, topology: string): boolean {
+    return whereabouts?.aliases?.some((alias) => this.#connected(alias, topology)) === true;
   }
 
   #found(nodeName: string, topology: string, whereabouts: Whereabouts | undefined): void {
@@ -325,31 +346,43 @@ export class Discovery {
 
   async #attempt(nodeName: string): Promise<void> {
     const { connected, telemetry } = this.#options;
-    const topology = this.#queue.originOf(nodeName)?.topology ?? '';
+    const { topology = '', whereabouts } = this.#queue.originOf(nodeName) ?? {};
+    const names = [nodeName, ...(whereabouts?.aliases ?? [])];
+    const connectedName = () => names.find((name) => this.#connected(name, topology));
     // The node may have connected to this node while its name was in the queue.
-    if (this.#connected(nodeName, topology)) {
+    if (connectedName() !== undefined) {
       this.#queue.dropped(nodeName);
       this.#reportUp(nodeName);
       return;
     }
     const startedAtMs = this.#clock.nowMs();
+    // A port from gossip may be out of date. So every second attempt asks the port mapper.
+    const usesPort = whereabouts?.certain === true || this.#queue.failures(nodeName) % 2 === 0;
     let problem: unknown;
-    let ok = false;
-    try {
-      await this.#connect(nodeName, topology);
-      ok = true;
-    } catch (error) {
-      problem = error;
+    let peer: string | undefined;
+    for (const name of names) {
+      try {
+        await this.#connect(name, topology, usesPort ? whereabouts : undefined);
+        peer = name;
+      } catch (error) {
+        if (problem === undefined || isOtherName(problem)) problem = error;
+        peer = connectedName();
+      }
+      if (peer !== undefined || !this.#running) break;
     }
     const nowMs = this.#clock.nowMs();
     const durationMs = nowMs - startedAtMs;
-    if (ok || this.#connected(nodeName, topology)) {
+    if (peer !== undefined) {
       this.#queue.succeeded(nodeName, nowMs);
-      if (connected(nodeName)) this.#made.set(nodeName, { topology, atMs: nowMs });
-      telemetry.emit('discovery.connected', () => ({ topology, peer: nodeName, durationMs }));
+      // The queue would never hear of the end of this connection.
+      if (peer !== nodeName) this.#queue.forget(nodeName);
+      if (connected(peer)) this.#made.set(peer, { topology, atMs: nowMs });
+      telemetry.emit('discovery.connected', () => ({ topology, peer, durationMs }));
       this.#reportUp(nodeName);
     } else {
-      const restMs = this.#queue.failed(nodeName, nowMs, problem);
+      // The user's `connect` can fail for any reason.
+      const isOwn = this.#topologies.get(topology)?.connect !== undefined;
+      const restMs = this.#queue.failed(nodeName, nowMs, problem, !isOwn && isAway(problem, whereabouts));
       telemetry.emit('discovery.connect_failed', () => ({
         topology,
         peer: nodeName,
@@ -362,17 +395,14 @@ export class Discovery {
     if (this.#running) this.#connectSoon();
   }
 
-  async #connect(nodeName: string, topology: string): Promise<void> {
+  async #connect(nodeName: string, topology: string, whereabouts: Whereabouts | undefined): Promise<void> {
     const own = this.#topologies.get(topology);
     if (own?.connect !== undefined) {
       if ((await own.connect(nodeName)) === false)
         throw new ConnectionError(`the connect function of topology ${topology} refused ${nodeName}`);
       return;
     }
-    // A port from gossip may be out of date. So every second attempt asks the port mapper.
-    const whereabouts = this.#queue.originOf(nodeName)?.whereabouts;
-    const usesPort = whereabouts?.certain === true || this.#queue.failures(nodeName) % 2 === 0;
-    await this.#options.connect(nodeName, usesPort ? whereabouts : undefined);
+    await this.#options.connect(nodeName, whereabouts);
   }
 
   #reportUp(nodeName: string): void {
@@ -413,19 +443,3 @@ export class Discovery {
 const MAX_IGNORED = 20;
 /** A node that no strategy has found for so long has probably ended. */
 const GONE_MS = 30_000;
-const OTHER_COOKIE = 'other cookie';
-const UNRESOLVED = 'unresolved host';
-
-function kindOf(problem: unknown): string {
-  if (isOtherCookie(problem) || hasCode(problem, OTHER_KEY)) return OTHER_COOKIE;
-  if (hasCode(problem, 'ENOTFOUND', 'EAI_AGAIN')) return UNRESOLVED;
-  if (problem instanceof HandshakeError) return `${problem.code} ${problem.stage}`;
-  if (problem instanceof BeamishError) return problem.code;
-  return problem instanceof Error ? problem.name : typeof problem;
-}
-
-function hasCode(problem: unknown, ...codes: readonly string[]): boolean {
-  if (!(problem instanceof Error)) return false;
-  const { code = '' } = problem as NodeJS.ErrnoException;
-  return codes.includes(code) || hasCode(problem.cause, ...codes);
-}

@@ -1,6 +1,7 @@
-import { checkBoolean, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
-import { hostOf, isNodeName } from '../node-name.ts';
-import { checkInterval, poll } from './polling.ts';
+import { checkBoolean, checkOneOf, checkOptions, checkText } from '../checks.ts';
+import { hostOf } from '../node-name.ts';
+import { checkBasename, pollHosts } from './host-scan.ts';
+import { checkInterval } from './polling.ts';
 import type { Strategy } from './strategy.ts';
 
 /** Options of `dns()`. */
@@ -10,13 +11,17 @@ export interface DnsOptions {
    * name such as `shop` can belong to a search domain of the system.
    */
   readonly query: string;
-  /** The part of the node names before the `@`. */
-  readonly basename: string;
+  /**
+   * The part of the node names before the `@`. With a regular expression, the port mapper of each address is
+   * asked for its nodes, and those that match are used. Hidden nodes, such as remote shells, are left out.
+   * @default all nodes that the port mappers list
+   */
+  readonly basename?: string | RegExp;
   /**
    * Which DNS records lead to the nodes. `"addresses"`: A and AAAA records, for nodes called
    * `basename@address`. If there are both, a node with an IPv4 address in its name uses only A records, and a
    * node with an IPv6 address only AAAA records. `"services"`: SRV records, for nodes called
-   * `basename@target`. @default "addresses"
+   * `basename@target`, or `basename@address` with an address of the target. @default "addresses"
    */
   readonly records?: 'addresses' | 'services';
   /** Interval between two lookups, in ms. @default 5000 */
@@ -29,7 +34,7 @@ export interface DnsOptions {
 }
 
 /**
- * Polls a DNS name, and finds one node for each of its records.
+ * Polls a DNS name, and finds the nodes at each of its records.
  *
  * ```js
  * const discovery = dns({ query: 'shop.default.svc.cluster.local', basename: 'shop' });
@@ -45,30 +50,17 @@ export function dns(options: DnsOptions): Strategy {
   checkOptions('dns', options, ['query', 'basename', 'records', 'interval', 'disconnectRemoved']);
   const { basename, records = 'addresses', disconnectRemoved = false } = options;
   const query = checkText('dns.query', options.query, 'a DNS name');
-  if (typeof basename !== 'string' || !isNodeName(`${basename}@host`))
-    throw wrongOption(
-      'dns.basename',
-      'the part of the node names before the @, such as "app"',
-      show(basename),
-    );
+  checkBasename('dns.basename', basename);
   checkOneOf('dns.records', records, ['addresses', 'services']);
   checkBoolean('dns.disconnectRemoved', disconnectRemoved);
   const intervalMs = checkInterval('dns.interval', options.interval);
   return {
     kind: 'dns',
-    start(context) {
-      const { env, found, gone, self } = context;
-      let names: ReadonlySet<string> = new Set();
-      return poll(context, 'dns', intervalMs, async () => {
-        const hosts =
-          records === 'services'
-            ? (await env.resolver.services(query)).map(({ host }) => host.replace(/\.$/, ''))
-            : await env.resolver.addresses(query, hostOf(self.name));
-        const before = names;
-        names = new Set(hosts.map((host) => `${basename}@${host}`));
-        for (const name of names) found(name);
-        if (disconnectRemoved) for (const name of before) if (!names.has(name)) gone(name);
-      });
-    },
+    start: (context) =>
+      pollHosts(context, { kind: 'dns', intervalMs, basename, disconnectRemoved }, async () => {
+        const { env, self } = context;
+        if (records === 'addresses') return await env.resolver.addresses(query, hostOf(self.name));
+        return (await env.resolver.services(query)).map(({ host }) => host.replace(/\.$/, ''));
+      }),
   };
 }

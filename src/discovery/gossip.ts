@@ -28,7 +28,13 @@ import {
   SLOWEST_AT_NODES,
   shortestPauseMs,
 } from './gossip-machine.ts';
-import { checkGossipOptions, GOSSIP_DEFAULTS, type GossipOptions, secretsOf } from './gossip-options.ts';
+import {
+  checkGossipOptions,
+  GOSSIP_DEFAULTS,
+  type GossipOptions,
+  secretsOf,
+  targetsOf,
+} from './gossip-options.ts';
 import {
   allowedSenders,
   destinationOf,
@@ -67,6 +73,7 @@ export function gossip(options: GossipOptions = {}): Strategy {
   const strategy: Strategy = {
     kind: 'gossip',
     towards: (interfaces) => destinationOf(options, interfaces),
+    interfaceName: options.multicastIf ?? zoneOf(targetsOf(options)[0]!),
     start(context) {
       checkMachine(options, context);
       const wire = new GossipWire(context.self, open, sealed, context.datagramBytes);

@@ -1,7 +1,8 @@
 import { checkInteger, checkOptions, checkText, isPlain, show, wrongOption } from '../checks.ts';
 import { hostOf, isNodeName } from '../node-name.ts';
 import { familyOf, isLoopback } from '../platform/address.ts';
-import { checkInterval, poll } from './polling.ts';
+import { pollHosts } from './host-scan.ts';
+import { checkInterval } from './polling.ts';
 import type { Strategy } from './strategy.ts';
 
 /** Options of `hosts()`. */
@@ -21,45 +22,65 @@ export interface HostAt {
 }
 
 /**
- * Connects to a fixed list of nodes. As long as a node is not connected, it is retried with a growing backoff
- * of at most one minute.
+ * Connects to a fixed list of nodes, and retries those that are not connected. For a host without a node
+ * name, it asks the port mapper there, and connects to all nodes that are not hidden.
  *
  * ```js
- * const discovery = hosts(['app@10.0.0.5', { name: 'app@10.0.0.6', port: 4370 }]);
+ * const discovery = hosts(['app@10.0.0.5', { name: 'app@10.0.0.6', port: 4370 }, '10.0.0.7']);
  * const node = await startNode({ discovery });
  * ```
  *
- * @param nodes - names, or names with their ports
+ * @param nodes - names, names with their ports, or hosts. Write a host without a dot as `{ host: 'db1' }`
  * @throws OptionsError if a name, a port or an option has a wrong value
  */
-export function hosts(nodes: readonly (string | HostAt)[], options: HostsOptions = {}): Strategy {
+export function hosts(
+  nodes: readonly (string | HostAt | { readonly host: string })[],
+  options: HostsOptions = {},
+): Strategy {
   if (!Array.isArray(nodes))
     throw wrongOption('hosts', 'a list of node names such as ["app@10.0.0.5"]', show(nodes));
   const wanted = nodes.map((node, index) => checkHost(`hosts[${index}]`, node));
+  const named = wanted.filter((one) => typeof one !== 'string');
+  const unnamed = wanted.filter((one) => typeof one === 'string');
   checkOptions('hosts', options, ['interval']);
   const intervalMs = checkInterval('hosts.interval', options.interval);
   return {
     kind: 'hosts',
     towards: () => {
-      const addresses = wanted.map(({ name }) => hostOf(name));
+      const addresses = wanted.map((one) => (typeof one === 'string' ? one : hostOf(one.name)));
       const outer = addresses.filter((host) => !isLoopback(host));
       return outer.length === 0 ? addresses[0] : outer.find((host) => familyOf(host) !== undefined);
     },
     start(context) {
-      return poll(context, 'hosts', intervalMs, () => {
-        for (const { name, ...whereabouts } of wanted)
+      return pollHosts(context, { kind: 'hosts', intervalMs }, () => {
+        for (const { name, ...whereabouts } of named)
           context.found(name, 'port' in whereabouts ? { ...whereabouts, certain: true } : undefined);
+        return unnamed;
       });
     },
   };
 }
 
-function checkHost(option: string, node: string | HostAt): HostAt | { readonly name: string } {
+const isHost = (text: unknown): text is string =>
+  typeof text === 'string' && (familyOf(text) !== undefined || /^[\w-]+(\.[\w-]+)*$/.test(text));
+
+/** Returns a string for a host without a node name. */
+function checkHost(
+  option: string,
+  node: string | Partial<HostAt>,
+): HostAt | { readonly name: string } | string {
+  // A single word is more likely a node name whose host was forgotten.
+  if (isHost(node) && /[.:]|^localhost$/.test(node)) return node;
   const { name, port, host }: Partial<HostAt> = isPlain(node)
     ? checkOptions(option, node, ['name', 'port', 'host'])
     : { name: node };
+  if (name === undefined && port === undefined && isHost(host)) return host;
   if (typeof name !== 'string' || !isNodeName(name))
-    throw wrongOption(option, 'a node name such as "app@10.0.0.5"', show(name));
+    throw wrongOption(
+      option,
+      `a node name such as "app@10.0.0.5", or a host such as "10.0.0.5" or { host: 'db1' }`,
+      show(name ?? node),
+    );
   if (port === undefined && host === undefined) return { name };
   return {
     name,

@@ -1,4 +1,4 @@
-/** Looks for nodes at regular intervals, for `hosts()`, `dns()` and `epmd()`. */
+/** Looks for nodes at regular intervals, for all strategies but `gossip()`. */
 import { show, wrongOption } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import { upkeepOf } from '../platform/clock.ts';

@@ -3,8 +3,8 @@ import type { Env, NetworkInterface } from '../platform/index.ts';
 import type { Logger } from '../platform/logger.ts';
 
 /**
- * A discovery strategy. `gossip()`, `hosts()`, `dns()` and `epmd()` return strategies. You can write your
- * own:
+ * A discovery strategy. `gossip()`, `hosts()`, `dns()`, `kubernetes()` and `epmd()` return strategies. You
+ * can write your own:
  *
  * ```ts
  * import { readFile, writeFile } from 'node:fs/promises';
@@ -52,6 +52,8 @@ export interface Strategy {
    * @default the interface of the default route
    */
   towards?(interfaces: readonly NetworkInterface[]): string | undefined;
+  /** The network interface that the options of the strategy name. @internal */
+  readonly interfaceName?: string | undefined;
   /**
    * Starts to look for nodes. It is called again, with a new context, after the strategy has failed.
    * @throws OptionsError if an option is impossible on this machine. Then the node does not start. After any
@@ -112,10 +114,15 @@ export interface StrategyContext {
   /** Returns the number of connected nodes. In a large cluster, a strategy can send less often. */
   connectedNodes(): number;
   /**
-   * Returns the names and ports that this node's port mapper knows. The names have no `@` and no host.
+   * Returns the names and ports that a port mapper knows. The names have no `@` and no host.
    * Rejects if the port mapper does not answer.
+   * @param host - the machine of the port mapper. By default, this machine
    */
-  names(): Promise<readonly { readonly name: string; readonly port: number }[]>;
+  names(host?: string): Promise<readonly { readonly name: string; readonly port: number }[]>;
+  /** Asks the port mapper of a host whether one of its `names` is a hidden node. @internal */
+  isHidden(name: string, host: string): Promise<boolean>;
+  /** Returns the connected nodes, each with the IP address of its connection. @internal */
+  peers(): readonly { readonly name: string; readonly address: string }[];
   /**
    * Reports that the strategy cannot continue. Discovery stops it, and starts it again with a growing
    * backoff.
@@ -141,7 +148,7 @@ export interface Whereabouts {
   readonly host?: string;
   /**
    * Whether `port` is always right, as in a configuration. Otherwise every second attempt asks the port
-   * mapper.
+   * mapper. Without `creation`, the port may be that of a tunnel or a proxy, so no connection bypasses it.
    * @default false
    */
   readonly certain?: boolean;
@@ -155,6 +162,10 @@ export interface Whereabouts {
    * address can block the others.
    */
   readonly from?: string;
+  /** Whether `from` has answered a request of this node, so that nobody can have forged it. @internal */
+  readonly wasAsked?: boolean;
+  /** Other names of which one may be the real name of the node. They are tried in this order. @internal */
+  readonly aliases?: readonly string[];
 }
 
 /**

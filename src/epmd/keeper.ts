@@ -34,7 +34,7 @@ import {
   type NodeToRegister,
   type WaitOptions,
 } from './client.ts';
-import { LOWEST_CREATION, type NameAndPort, type Registration } from './messages.ts';
+import { LOWEST_CREATION, type NameAndPort, NODE_TYPE_NORMAL, type Registration } from './messages.ts';
 import { type EmbeddedEpmd, isLoopback, isThisMachine, ownAddresses, startEmbeddedEpmd } from './server.ts';
 
 /**
@@ -195,6 +195,11 @@ export class EpmdKeeper {
   /** If `host` is undefined, asks this machine. */
   async names(host?: string, options: WaitOptions = {}): Promise<readonly NameAndPort[]> {
     return this.#retryHere(host, options, (wait) => this.#client.names(host, wait));
+  }
+
+  /** A node that has ended in the meantime counts as hidden too. */
+  async isHidden(name: string, host: string): Promise<boolean> {
+    return (await this.lookup(name, host))?.nodeType !== NODE_TYPE_NORMAL;
   }
 
   stop(): Promise<void> {

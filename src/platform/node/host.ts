@@ -1,5 +1,5 @@
 import { createSocket } from 'node:dgram';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -19,7 +19,7 @@ import { projectCookie } from './project-cluster.ts';
  */
 const LOOP_RESOLUTION_MS = 100;
 
-export const host: Host = {
+export const host: Host & { links(): readonly string[] } = {
   hostname: () => hostname().split('.', 1)[0] ?? '',
   variable: (name) => process.env[name],
   cookie: (created) => projectCookie(accountCookie((name) => process.env[name], created)),
@@ -40,6 +40,7 @@ export const host: Host = {
   sourceAddress,
   // `networkInterfaces()` lists only interfaces that are up. Linux has a file for each interface.
   hasInterface: (name) => /^(?!\.+$)[^/\s]+$/.test(name) && existsSync(`/sys/class/net/${name}`),
+  links,
   memory: () => {
     const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
     return { residentBytes: rss, heapBytes: heapTotal, heapUsedBytes: heapUsed, externalBytes: external };
@@ -52,6 +53,19 @@ export const host: Host = {
   watchLoop,
   output: (text) => print(process.stdout, text).catch(() => {}),
 };
+
+/** The names come from `/proc`, because in a network namespace `/sys` may still show those of the machine. */
+function links(): readonly string[] {
+  const read = (file: string): string => {
+    try {
+      return readFileSync(file, 'utf8');
+    } catch {
+      return '';
+    }
+  };
+  const names = read('/proc/net/dev').match(/[^\s:]+(?=:)/g) ?? [];
+  return names.filter((name) => read(`/sys/class/net/${name}/operstate`) === 'up\n');
+}
 
 function softwareOf({ bun, deno, node }: NodeJS.ProcessVersions): string {
   if (bun !== undefined) return `Bun ${bun}`;
