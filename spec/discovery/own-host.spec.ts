@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { ownHost } from '../../src/discovery/own-host.ts';
-import { dns, epmd, gossip, hosts } from '../../src/index.ts';
+import { ADDRESS_WAIT_MS, ownHost, waitForAddress, watchOwnHost } from '../../src/discovery/own-host.ts';
+import { dns, epmd, gossip, hosts, type Strategy } from '../../src/index.ts';
 import type { Host, NetworkInterface } from '../../src/platform/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
+import { world } from './virtual.ts';
 
 const nic = (name: string, address: string, internal = false): NetworkInterface => ({
   name,
@@ -45,5 +46,54 @@ describe('the host of a node without a name', () => {
 
   it('can be found on a real system, because `sourceAddress` works there', async () => {
     expect(await platformEnv().host.sourceAddress?.('127.0.0.1')).toBe('127.0.0.1');
+  });
+});
+
+describe('a node that starts before its network', () => {
+  const ETH0 = nic('eth0', '10.0.0.5');
+
+  /** Returns how long the start waits. `eth0` gets its address at `atMs`. */
+  async function waited(strategy: Strategy, before: NetworkInterface[], links: string[], atMs = 3_000) {
+    const { clock } = world();
+    const host = {
+      ...machine([]),
+      interfaces: () => (clock.nowMs() < atMs ? before : [...before, ETH0]),
+      hasInterface: (name: string) => name === 'eth0',
+      links: () => links,
+    };
+    const lines: string[] = [];
+    const done = waitForAddress([strategy], { host, clock }, (text) => lines.push(text)).then(() =>
+      clock.nowMs(),
+    );
+    await clock.advance(ADDRESS_WAIT_MS + 1_000);
+    return [await done, lines.length];
+  }
+
+  it('waits for an interface that has a link, or that its options name', async () => {
+    for (const strategy of [gossip(), dns({ query: 'q' }), hosts(['10.0.0.6'])])
+      expect(await waited(strategy, [LOOPBACK], ['eth0'])).toEqual([3_000, 1]);
+    const others = [LOOPBACK, nic('docker0', '172.17.0.1'), nic('eth0', 'fe80::1')];
+    expect(await waited(gossip({ multicastIf: 'eth0' }), others, [])).toEqual([3_000, 1]);
+    expect(await waited(gossip(), [LOOPBACK], ['eth0'], Number.POSITIVE_INFINITY)).toEqual([
+      ADDRESS_WAIT_MS,
+      2,
+    ]);
+  });
+
+  it('does not wait if the machine is offline, or discovery stays on it', async () => {
+    expect(await waited(gossip(), [LOOPBACK], [])).toEqual([0, 0]);
+    for (const strategy of [epmd(), hosts(['a@127.0.0.1']), gossip({ multicastIf: 'lo' })])
+      expect(await waited(strategy, [LOOPBACK], ['eth0'])).toEqual([0, 0]);
+  });
+
+  it('warns once that its name is useless when the network comes later', async () => {
+    const interfaces = [LOOPBACK];
+    const { env, logger, clock, lines } = world({ host: machine(interfaces) });
+    for (const strategy of [gossip(), epmd()]) watchOwnHost('a@127.0.0.1', [strategy], env, logger);
+    await clock.advance(20_000);
+    expect(lines).toEqual([]);
+    interfaces.push(ETH0);
+    await clock.advance(20_000);
+    expect(lines.map(({ message }) => message)).toEqual([expect.stringContaining('cannot reach this node')]);
   });
 });
