@@ -1,6 +1,6 @@
 /** The end of a host: a drain moves its keys to other hosts, and the processes that are left save and end. */
 import { atMost } from '../platform/wait.ts';
-import type { ProcessSystem } from '../process/index.ts';
+import type { Process, ProcessSystem } from '../process/index.ts';
 import { STOP_MS } from '../process/shutdown.ts';
 import type { HostedEntity } from './hosted-entity.ts';
 import type { Outbox } from './key/outbox.ts';
@@ -13,6 +13,7 @@ import type { CopyKeeper } from './storage/copy-keeper.ts';
 
 /** After the limit of a drain, keys with open streams have this time to move. */
 const LAST_MOVES_MS = 3_000;
+const CHECK_MS = 10;
 
 interface Links {
   readonly system: ProcessSystem;
@@ -22,6 +23,8 @@ interface Links {
   readonly outbox: Outbox;
   readonly copies: CopyKeeper;
   peers(): readonly string[];
+  /** The process that answers the requests of other nodes. */
+  service(): Process | undefined;
   step(event: HostEvent): void;
   /** Returns a promise if a search is opening a key. */
   reads(): Promise<unknown> | undefined;
@@ -36,6 +39,8 @@ export class Departure {
   /** Set while a drain waits for the moves. */
   #left: (() => void) | undefined;
   #isDrained = false;
+  /** Whether the host drains or stops. */
+  hasBegun = false;
 
   constructor(links: Links) {
     this.#links = links;
@@ -49,10 +54,30 @@ export class Departure {
    * open streams move last, at the latest then.
    */
   async leave(limitMs: number): Promise<void> {
-    if (!this.#machine.isOpen) return;
+    this.hasBegun = true;
+    const endMs = this.#system.clock.nowMs() + limitMs;
+    if (this.#machine.isOpen) await this.#moveKeys(limitMs, endMs);
+    await this.#finishCallsOfElixir(endMs);
+  }
+
+  /**
+   * `Beamish.Entity` in Elixir monitors the service from before it asks whether this host stays, until its
+   * call is answered. This host may have passed that call on, and the answer comes back through it.
+   */
+  async #finishCallsOfElixir(endMs: number): Promise<void> {
+    const { clock } = this.#system;
+    const watchers = () => this.#links.service()?.info(undefined).monitoredBy ?? [];
+    let open = watchers().filter((pid) => this.#system.isBeam(pid));
+    while (open.length > 0 && clock.nowMs() < endMs) {
+      await new Promise<void>((resolve) => clock.setTimeout(resolve, CHECK_MS));
+      const still = new Set(watchers());
+      open = open.filter((pid) => still.has(pid));
+    }
+  }
+
+  async #moveKeys(limitMs: number, endMs: number): Promise<void> {
     this.#isDrained = true;
     const { clock } = this.#system;
-    const endMs = clock.nowMs() + limitMs;
     const moved = new Promise<void>((resolve) => {
       this.#left = resolve;
       this.#links.step({ type: 'leave' });
@@ -95,6 +120,7 @@ export class Departure {
    */
   async finish(): Promise<void> {
     const system = this.#system;
+    this.hasBegun = true;
     if (this.#left !== undefined) this.#reportUnmoved();
     const running = [...this.#hosted.values()].flatMap((hosted) => hosted.shutDown(this.#isDrained));
     const reads = this.#links.reads();

@@ -240,6 +240,7 @@ export class Entities {
       outbox: this.#outbox,
       copies: this.#copies,
       peers: options.peers,
+      service: () => system.named(ENTITIES),
       step: (event) => this.#step(event),
       reads: () => this.search.scan.ended(),
       tellLeft: (peer, table, timeout) => this.#call(peer, 'left', [node, table], timeout),
@@ -250,6 +251,7 @@ export class Entities {
       routes: this.#routes,
       moves: this.#moves,
       coordinator: () => this.#hearing.view(this.#upkeep.nowMs(), this.#machine.isOpen)?.coordinator,
+      isLeaving: () => this.departure.hasBegun,
       peers: () => options.peers(),
       call: (peer, method, args) => this.#call(peer, method as HostMethod, args),
     });

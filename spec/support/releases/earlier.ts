@@ -51,7 +51,7 @@ export class EarlierRelease {
         contents: ['.', ...entries].map((entry) => `export * from './${entry}/index.ts';`).join('\n'),
         resolveDir: join(folder, 'src'),
       },
-      outfile: release.#file,
+      outfile: release.file,
       bundle: true,
       platform: 'node',
       format: 'esm',
@@ -66,10 +66,10 @@ export class EarlierRelease {
 
   /** Loads it into the test's own process. */
   load<Exports>(): Promise<Exports> {
-    return import(this.#file);
+    return import(this.file);
   }
 
-  get #file(): string {
+  get file(): string {
     return join(this.#folder, 'beamish.mjs');
   }
 
@@ -83,7 +83,7 @@ export class EarlierRelease {
   ): Promise<ChildProcess> {
     const child = spawn(
       process.execPath,
-      [compiled('spec/support/releases/program'), this.#file, JSON.stringify(options), ...entities],
+      [compiled('spec/support/releases/program'), this.file, JSON.stringify(options), ...entities],
       {
         stdio: ['ignore', 'pipe', 'pipe'],
       },

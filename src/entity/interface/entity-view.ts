@@ -90,6 +90,9 @@ export interface KeysPage {
 interface KeyHere {
   /** For `beamish states`. Empty if only nodes keep the states, and undefined if the place has no name. */
   readonly place?: string | undefined;
+  /** These two are for `Beamish.Entity` in Elixir. Absent in older releases. */
+  readonly isSingleton?: boolean;
+  readonly isLeaving?: boolean;
   readonly isOwner: boolean;
   readonly since: number | undefined;
   readonly hasLease: boolean;
@@ -112,6 +115,7 @@ export interface EntityViewOptions {
   readonly routes: Routes;
   readonly moves: Moves;
   coordinator(): string | undefined;
+  isLeaving(): boolean;
   peers(): readonly string[];
   call(node: string, method: string, args: readonly unknown[]): Promise<unknown>;
 }
@@ -224,6 +228,8 @@ export class EntityView {
     const behaviour = hosted.behaviourOf(key);
     return {
       place: hosted.hasPlace ? hosted.definition.options.storage!.place : '',
+      isSingleton: hosted.definition.isSingleton,
+      isLeaving: this.#options.isLeaving(),
       isOwner: hosted.owns(key),
       since: behaviour?.hasBegun ? behaviour.startedAtMs : undefined,
       hasLease: system.clock.nowMs() < hosted.leaseMs && hosted.mayOpen(key),

@@ -258,7 +258,7 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * elsewhere: its pid, links, monitors and groups do not move. If the connection is lost during a drain, the
  * calls on it fail, but the states still move if the nodes reconnect within 10 seconds.
  *
- * Erlang and Elixir nodes call an entity by its name:
+ * Elixir has `Beamish.Entity`, which finds a host. Without it, a BEAM node calls the entity's name on a host:
  * `GenServer.call({:account, node}, {"ada", {:deposit, 20}})`. If the method throws, the call exits with
  * `{undone, Reason}`. The names `beamish`, `epmd`, `logger`, `pg`, `rex` and `user` are taken on each node,
  * and get a suffix there, as in `user_entity`.

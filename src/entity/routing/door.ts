@@ -187,10 +187,16 @@ function textOf(key: unknown): string | undefined {
   return isText ? key.map((code) => String.fromCodePoint(code)).join('') : undefined;
 }
 
+/** The last element of a request with an idempotency key is the request itself. */
+function onceToJson(request: unknown): unknown {
+  const [once, inner] = Once.unwrap(request, 0);
+  return once === undefined ? requestToJson(request) : once.wrap(requestToJson(inner));
+}
+
 function keyedToJson(message: unknown): unknown {
   const convert = (content: unknown): unknown =>
     content instanceof Tuple && content.length === 2
-      ? tuple(content.at(0), requestToJson(content.at(1)))
+      ? tuple(content.at(0), onceToJson(content.at(1)))
       : content;
   return messageToJson(message, convert, requestToJson);
 }
@@ -198,6 +204,6 @@ function keyedToJson(message: unknown): unknown {
 export function doorOf(definition: Definition, router: Router): AnyActor {
   const behave = (process: Process): Door => new Door(definition, router, process);
   const { name, isSingleton, usesJson } = definition;
-  const fromBeam = isSingleton ? messageToJson : keyedToJson;
+  const fromBeam = isSingleton ? (message: unknown) => messageToJson(message, onceToJson) : keyedToJson;
   return asService({ name, behave, ...(usesJson && { fromBeam }) } as unknown as AnyActor);
 }

@@ -11,6 +11,7 @@
  * | actor | `{'$stream', Producer}` | the handle |
  * | actor | `{'$stream', Producer, Address, Position, Missed}` | the handle of a stream that resumes |
  * | reader | `{more, Reader, Count}` | send that many more items. The first names the reader, also with 0 |
+ * | reader | `{more, Reader, 0, positions}` | the first message of an Elixir reader that understands `at` |
  * | reader | `{from, Position}` | begin after this position. Sent before any item is asked for |
  * | reader | `{from, {resume, Position, First}}` | the same, if the method chose "only new events": see `floor.ts` |
  * | reader | `stop` | stop, as when the reader ends |

@@ -26,6 +26,7 @@ import {
   ITEM,
   MORE,
   PASS,
+  POSITIONS,
   RESUMES,
   type Resumable,
   SHARE,
@@ -73,6 +74,8 @@ export class Producer implements OpenStream {
   #unread: TimerHandle;
   #reader: Pid | undefined;
   #isForBrowser = false;
+  /** A reader on an Erlang node may not expect `at`, which would then stay in its mailbox. */
+  #wantsPositions = false;
   /** The number of the last event that the reader may take from a relay. Set when the stream ends. */
   #until: number | undefined;
   /** How many items the reader has asked for and not got. */
@@ -140,10 +143,10 @@ export class Producer implements OpenStream {
     void this.#options.within(() => this.#produce());
   }
 
-  /** Tells the reader that it has come further without an item. Readers on Erlang nodes do not resume. */
+  /** Tells the reader that it has come further without an item. */
   tellPosition(): void {
     const { pid, system } = this.#process;
-    if (system.isBeam(this.#reader!)) return;
+    if (system.isBeam(this.#reader!) && !this.#wantsPositions) return;
     const message = tuple(AT, pid, this.#items.position, this.#items.missed);
     const send = (): void => void (this.#process.alive && this.#send(message));
     if (this.#options.gate === undefined) send();
@@ -299,6 +302,7 @@ export class Producer implements OpenStream {
     }
     const [what, first, count, kind] = message instanceof Tuple ? message.elements : [];
     if (kind === BROWSER) this.#isForBrowser = true;
+    if (kind === POSITIONS) this.#wantsPositions = true;
     if (what === MORE && first instanceof Pid && typeof count === 'number') this.#more(first, count);
     else if (what === PASS && this.#closed === undefined) this.#shared?.pass(first as number);
     else if (message === SHARE && this.#isForBrowser && this.#shared !== undefined) this.#share(this.#shared);

@@ -17,6 +17,7 @@ export const AT = atom('at');
 export const DONE = atom('done');
 export const ERROR = atom('error');
 export const BROWSER = atom('browser');
+export const POSITIONS = atom('positions');
 export const SKIPPED = atom('skipped');
 export const SHARE = atom('share');
 export const PASS = atom('pass');

@@ -21,61 +21,163 @@ defmodule Beamish.Stream do
   @window 64
   # A producer ends if no reader has come after this many milliseconds.
   @unread_ms 5_000
+  @ask_ms 5_000
+
+  defguardp is_handle(term) when elem(term, 0) == :"$stream" and is_pid(elem(term, 1))
 
   @typedoc "The reply of a generator method."
   @type handle :: tuple()
 
+  @type option ::
+          {:timeout, timeout()}
+          | {:positions, boolean}
+          | {:from, String.t() | non_neg_integer | nil}
+          | {:on_missed, (pos_integer -> term)}
+
   @doc """
   Returns the items of a handle as a `Stream`. Enumerate it only once, starting within five seconds.
 
-  If the method fails or its node is lost, the reading process exits with `{reason, {Beamish.Stream, :read, [handle]}}`. This also
-  holds for a feed: only readers on Beamish nodes and in browsers retry their call.
+  If the method fails or its node is lost, the reading process exits with `{reason, {Beamish.Stream, :read, [handle]}}`. For a
+  feed that resumes instead, use `Beamish.Entity.stream/3`.
 
-  The option `:timeout` limits the wait for each item, in milliseconds. Defaults to `:infinity`.
+  Options:
+
+    * `:timeout` - limits the wait for each item, in milliseconds. Defaults to `:infinity`
+    * `:positions` - with `true`, each item is `{item, position}`. The position is `nil` if the stream has none
+    * `:from` - begins after this position of a feed
+    * `:on_missed` - a function that gets the number of events that the feed no longer keeps, or 1 if it does not know the
+      position. The stream then goes on. Without it, the reader exits with `{:missed, count}`; but `read/2` skips such events
+      unless it has `:positions` or `:from`
   """
-  @spec read(handle, timeout: timeout()) :: Enumerable.t()
+  @spec read(handle, [option]) :: Enumerable.t()
   def read(handle, options \\ [])
 
-  def read(handle, options) when elem(handle, 0) == :"$stream" and is_pid(elem(handle, 1)) do
-    [timeout: timeout] = Keyword.validate!(options, timeout: :infinity)
-    Stream.resource(fn -> open(elem(handle, 1)) end, &next(&1, handle, timeout), &close/1)
+  def read(handle, options) when is_handle(handle) do
+    reader = reader(options, nil, {__MODULE__, :read, [handle]})
+    reader = if reader.positions or reader.from, do: reader, else: %{reader | on_missed: reader.on_missed || (& &1)}
+    Stream.resource(fn -> attach(reader, handle) end, &next/1, &close/1)
   end
 
   def read(other, _options) do
     raise ArgumentError, "expected the reply of a generator method, got: #{inspect(other)}"
   end
 
-  defp open(producer) do
+  @doc false
+  # `ask` gets a timeout and returns a handle. It is called again whenever the producer of a stream that resumes is lost.
+  def follow(ask, options, location) do
+    reader = reader(options, ask, location)
+    Stream.resource(fn -> reader end, &next/1, &close/1)
+  end
+
+  defp reader(options, ask, location) do
+    options = Keyword.validate!(options, timeout: :infinity, positions: false, from: nil, on_missed: nil)
+    from = options[:from]
+
+    unless from == nil or is_binary(from) or (is_integer(from) and from >= 0),
+      do: raise(ArgumentError, "expected :from to be the position of an item, got: #{inspect(from)}")
+
+    Enum.into(options, %{
+      ask: ask,
+      location: location,
+      position: from,
+      # Nil before the first call, and between two producers.
+      producer: nil,
+      monitor: nil,
+      resumes?: false,
+      # What this producer has reported as missed, and the items since the last request for more.
+      missed: 0,
+      taken: 0,
+      # The lost producers and failed calls since the last item, and when the wait for the next item ends.
+      failures: 0,
+      deadline: nil
+    })
+  end
+
+  defp attach(reader, handle) do
+    [_, producer | rest] = Tuple.to_list(handle)
     monitor = Process.monitor(producer)
+    # Only the handle of a stream that resumes has more elements: its address and its position.
+    if rest != [], do: send(producer, {:more, self(), 0, :positions})
+    if rest != [] and reader.position, do: send(producer, {:from, reader.position})
     send(producer, {:more, self(), @window})
-    {producer, monitor, 0}
+
+    resumes? = reader.ask != nil and Enum.at(rest, 0, "") != ""
+    position = if rest != [], do: reader.position || position(Enum.at(rest, 1))
+    %{reader | producer: producer, monitor: monitor, resumes?: resumes?, position: position, missed: 0, taken: 0}
   end
 
-  defp next({producer, monitor, taken}, handle, timeout) when 2 * taken >= @window do
-    send(producer, {:more, self(), taken})
-    next({producer, monitor, 0}, handle, timeout)
-  end
+  defp next(%{deadline: nil, timeout: timeout} = reader) when timeout != :infinity,
+    do: next(%{reader | deadline: now() + timeout})
 
-  defp next({producer, monitor, taken} = state, handle, timeout) do
-    receive do
-      item when elem(item, 0) == :item and elem(item, 1) == producer ->
-        {[elem(item, 2)], {producer, monitor, taken + 1}}
+  defp next(%{producer: nil} = reader) do
+    if reader.failures > 0, do: Process.sleep(min(pause(reader.failures), left(reader)))
+    if left(reader) == 0, do: fail(reader, :timeout)
 
-      {:done, ^producer, _value} ->
-        {:halt, state}
-
-      {:error, ^producer, reason} ->
-        exit({reason, {__MODULE__, :read, [handle]}})
-
-      {:DOWN, ^monitor, _, _, reason} ->
-        exit({reason, {__MODULE__, :read, [handle]}})
-    after
-      timeout -> exit({:timeout, {__MODULE__, :read, [handle]}})
+    case ask(reader) do
+      {:ok, handle} when is_handle(handle) -> {[], attach(reader, handle)}
+      {:ok, {:error, _} = error} -> fail(reader, error)
+      {:ok, value} -> fail(reader, {:not_a_stream, value})
+      {:exit, {:undef, _} = reason} -> fail(reader, reason)
+      {:exit, reason} when reader.resumes? or reason in [:noconnection, :shutdown] -> {[], lost(reader)}
+      {:exit, reason} -> fail(reader, reason)
     end
   end
 
+  defp next(%{taken: taken} = reader) when 2 * taken >= @window do
+    send(reader.producer, {:more, self(), taken})
+    next(%{reader | taken: 0})
+  end
+
+  defp next(%{producer: producer, monitor: monitor} = reader) do
+    receive do
+      {:item, ^producer, item} -> give(reader, item)
+      {:item, ^producer, item, position, missed} -> reader |> advance(position, missed) |> give(item)
+      {:at, ^producer, position, missed} -> {[], advance(reader, position, missed)}
+      {:done, ^producer, _value} -> {:halt, reader}
+      {:error, ^producer, reason} -> fail(reader, reason)
+      {:DOWN, ^monitor, _, _, reason} -> if reader.resumes?, do: {[], lost(reader)}, else: fail(reader, reason)
+    after
+      left(reader) -> fail(reader, :timeout)
+    end
+  end
+
+  defp ask(reader) do
+    {:ok, reader.ask.(min(@ask_ms, left(reader)))}
+  catch
+    :exit, {reason, _call} -> {:exit, reason}
+  end
+
+  defp give(reader, item) do
+    item = if reader.positions, do: {item, reader.position}, else: item
+    {[item], %{reader | taken: reader.taken + 1, failures: 0, deadline: nil}}
+  end
+
+  defp advance(reader, position, missed) do
+    count = missed - reader.missed
+
+    cond do
+      # Who names no position begins with the first event that is kept.
+      count <= 0 or (reader.from == nil and reader.position == "0@") -> :ok
+      reader.on_missed -> reader.on_missed.(count)
+      true -> fail(reader, {:missed, count})
+    end
+
+    %{reader | position: position(position), missed: missed}
+  end
+
+  defp lost(reader), do: %{reader | producer: nil, failures: reader.failures + 1}
+  defp fail(reader, reason), do: exit({reason, reader.location})
+  defp position(term), do: if(is_binary(term), do: term)
+  # With jitter, because all readers of a node lose it together.
+  defp pause(failures), do: :rand.uniform(min(20 * 2 ** min(failures, 6), 1_000))
+  defp left(%{deadline: nil}), do: :infinity
+  defp left(%{deadline: deadline}), do: max(deadline - now(), 0)
+  defp now, do: System.monotonic_time(:millisecond)
+
+  defp close(%{producer: nil}), do: :ok
+
   # Items may be on their way. They arrive before the end of the producer, and must not stay in the mailbox.
-  defp close({producer, monitor, _taken}) do
+  defp close(%{producer: producer, monitor: monitor}) do
     Process.demonitor(monitor, [:flush])
     last = Process.monitor(producer)
     send(producer, :stop)
@@ -91,7 +193,7 @@ defmodule Beamish.Stream do
 
   defp flush(producer) do
     receive do
-      message when elem(message, 0) in [:item, :done, :error] and elem(message, 1) == producer -> flush(producer)
+      message when elem(message, 0) in [:item, :at, :done, :error] and elem(message, 1) == producer -> flush(producer)
     after
       0 -> :ok
     end

@@ -1,0 +1,112 @@
+/** `Beamish.Entity` while hosts come and go. */
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { ElixirCluster } from '../interop/elixir-cluster.ts';
+import { needs } from '../support/needs.ts';
+import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
+
+const LAST_RELEASE = '12f086f1';
+
+describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 180_000 }, () => {
+  let cluster: ElixirCluster;
+  const run = (code: string) => cluster.run(code);
+
+  beforeEach(async () => {
+    cluster = await ElixirCluster.open();
+  });
+  afterEach(() => cluster?.close());
+
+  /**
+   * While `faults` runs, 16 processes call an account each, and 4 write to a feed that has a reader. Each checks that its calls
+   * count once, and each reader that it gets each event once. @param call - Elixir code with `address` and `request`
+   */
+  async function underLoad(call: string, faults: () => Promise<void>): Promise<void> {
+    await run(`
+      call = fn address, request -> ${call} end
+      loop = fn step ->
+        Stream.iterate(1, &(&1 + 1)) |> Enum.find(fn n -> step.(n); receive do: (:stop -> true), after: (0 -> false) end)
+      end
+      deposit = fn key -> loop.(fn n -> ^n = call.({"account", key}, {:slowDeposit, 100}) end) end
+      chat = fn key ->
+        follow.(Beamish.Entity.stream({"room", key}, :messages))
+        last = loop.(fn n -> call.({"room", key}, {:say, n}); Process.sleep(50) end)
+        true = events.(last) == Enum.to_list(1..last)
+      end
+      Beamish.Entity.call({"plain", "a"}, :get, timeout: 60_000)
+      workers = for n <- 1..20, do: spawn_monitor(fn -> if n > 4, do: deposit.("a#{n}"), else: chat.("r#{n}") end)
+      until.(fn -> Beamish.Entity.call({"account", "a20"}, :balance, timeout: 60_000) > 1 end)`);
+    await faults();
+    expect(
+      await run(`
+        for {pid, monitor} <- workers, send(pid, :stop), uniq: true do
+          receive do: ({:DOWN, ^monitor, _, _, reason} -> reason)
+        end`),
+    ).toBe('[:normal]');
+  }
+
+  const RETRY = 'Beamish.Entity.call(address, request, retry: true, timeout: 60_000)';
+
+  async function join(alive: string): Promise<void> {
+    await cluster.start(alive);
+    await run(`key_on.("account", "${alive}")`);
+  }
+
+  it('a rolling deploy fails no call, applies none twice, and leaves no gap in a feed', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    await underLoad('GenServer.call(via.(address), request, 60_000)', async () => {
+      for (const [next, old] of ['ca', 'ab']) {
+        await join(next!);
+        await cluster.stop(old!, 'SIGTERM');
+      }
+    });
+  });
+
+  it('a draining host waits for a call that it has passed on to another host', async () => {
+    await join('a');
+    await cluster.start('b');
+    await run(`
+      keys = for _ <- 1..16, do: key_on.("account", "b")
+      calls = for key <- keys, do: Task.async(fn ->
+        try do GenServer.call(via.({"account", key}), {:slowDeposit, 3_000}, 60_000) catch :exit, {why, _} -> why end
+      end)
+      Beamish.Entity.call({"account", key_on.("account", "b")}, {:slowDeposit, 200})`);
+    await cluster.stop('a', 'SIGTERM');
+    expect(await run('calls |> Task.await_many(60_000) |> Enum.uniq()')).toBe('[1]');
+  });
+
+  it('calls with idempotency keys and feeds survive a killed host and a frozen one', async () => {
+    for (const alive of ['a', 'b', 'c']) await join(alive);
+    await underLoad(RETRY, async () => {
+      await cluster.stop('a', 'SIGKILL');
+      await run('key_on.("account", "c")');
+      cluster.freeze('c');
+      const balances = `for n <- 5..20, do: call.({"account", "a#{n}"}, :balance)`;
+      await run(`frozen = ${balances}`);
+      await run(
+        `until.(fn -> (${balances}) |> Enum.zip(frozen) |> Enum.all?(fn {now, old} -> now > old + 1 end) end)`,
+      );
+      expect(await run(':"c@127.0.0.1" in Node.list(:connected)')).toBe('true');
+      await cluster.stop('c', 'SIGKILL');
+    });
+  });
+
+  it(
+    'a host of the last release takes calls, and its feed resumes on a newer one',
+    needsCommit(LAST_RELEASE),
+    async () => {
+      const release = await EarlierRelease.build(LAST_RELEASE);
+      onTestFinished(() => release.remove());
+      await cluster.start('old', 'earlier-host', release.file);
+      expect(
+        await run(`
+        rooms = for _ <- 1..4, do: {"room", key_on.("room", "old")}
+        say = fn text -> Enum.each(rooms, &GenServer.cast(via.(&1), {:say, text})); events.(4) end
+        for room <- rooms, do: follow.(Beamish.Entity.stream(room, :messages))
+        say.(1)`),
+      ).toBe('[1, 1, 1, 1]');
+      await cluster.start('new', 'earlier-host');
+      await run('key_on.("room", "new")');
+      await cluster.stop('old', 'SIGTERM');
+      expect(await run('say.(2)')).toBe('[2, 2, 2, 2]');
+    },
+  );
+});

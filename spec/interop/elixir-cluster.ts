@@ -1,0 +1,101 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { compiled } from '../support/compiled.ts';
+import { spawnElixir } from '../support/elixir.ts';
+import { keepErrorsOf } from '../support/output.ts';
+import { Lab } from './lab.ts';
+
+const path = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+const MODULES = ['stream', 'entity/hosts', 'entity/call', 'entity'];
+
+const HELPERS = `
+  via = &{:via, Beamish.Entity, &1}
+  until = fn check -> Stream.repeatedly(fn -> Process.sleep(10) && check.() end) |> Enum.find(& &1) end
+  key_on = fn entity, node ->
+    until.(fn ->
+      key = "k#{System.unique_integer([:positive])}"
+      Beamish.Entity.call({entity, key}, :where, timeout: 60_000) == node <> "@127.0.0.1" && key
+    end)
+  end
+  follow = fn stream ->
+    parent = self()
+    spawn_link(fn -> Enum.each(stream, &send(parent, {:event, &1})) end)
+  end
+  events = fn count -> for _ <- 1..count, do: (receive do: ({:event, event} -> event)) end
+  :ok`;
+
+/** An Elixir node with `Beamish.Entity`, and hosts of `fixtures/entity-host.mjs`, each in an OS process. */
+export class ElixirCluster {
+  readonly lab: Lab;
+  readonly #folder: string;
+  readonly #shell: ChildProcess;
+  readonly #lines: AsyncIterator<string>;
+  readonly #hosts = new Map<string, ChildProcess>();
+
+  private constructor(lab: Lab, folder: string, shell: ChildProcess) {
+    this.lab = lab;
+    this.#folder = folder;
+    this.#shell = shell;
+    this.#lines = createInterface({ input: shell.stdout! })[Symbol.asyncIterator]();
+    keepErrorsOf(shell);
+  }
+
+  static async open(): Promise<ElixirCluster> {
+    const lab = await Lab.open();
+    const { cookie, epmdPort } = lab;
+    const script = path('fixtures/shell.exs');
+    const shell = await spawnElixir({ name: 'app@127.0.0.1', cookie, epmdPort, script, args: [] });
+    const cluster = new ElixirCluster(lab, await mkdtemp(join(tmpdir(), 'beamish-')), shell);
+    for (const name of MODULES)
+      await cluster.run(await readFile(path(`../../src/elixir/lib/beamish/${name}.ex`), 'utf8'));
+    await cluster.run(HELPERS);
+    return cluster;
+  }
+
+  /** Returns the value as `inspect` prints it, `{:exit, reason}`, or `{:error, message}`. */
+  async run(code: string): Promise<string> {
+    this.#shell.stdin!.write(`${Buffer.from(code).toString('base64')}\n`);
+    for (;;) {
+      const { done, value } = await this.#lines.next();
+      if (done) throw new Error('the Elixir node has ended');
+      if (value.startsWith('=> ')) return value.slice(3);
+    }
+  }
+
+  /** Resolves when the host is connected to all nodes. @param release - the bundled file of Beamish */
+  async start(alive: string, program = 'entity-host', release = compiled('src/index')): Promise<void> {
+    const { cookie, epmdPort: port } = this.lab;
+    const options = { name: `${alive}@127.0.0.1`, cookie, epmd: { mode: 'external', port } };
+    const peers = [...this.#hosts.keys(), 'app'].map((peer) => `${peer}@127.0.0.1`);
+    const args = [path(`fixtures/${program}.mjs`), release, JSON.stringify(options), this.#folder, ...peers];
+    const child = spawn(process.execPath, args);
+    keepErrorsOf(child);
+    this.#hosts.set(alive, child);
+    await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);
+    if (child.exitCode !== null) throw new Error(`${alive} has not started`);
+  }
+
+  /** With SIGTERM, the host drains. */
+  async stop(alive: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    const child = this.#hosts.get(alive)!;
+    this.#hosts.delete(alive);
+    if (child.kill(signal)) await once(child, 'exit');
+  }
+
+  freeze(alive: string): void {
+    this.#hosts.get(alive)!.kill('SIGSTOP');
+  }
+
+  async close(): Promise<void> {
+    this.#shell.stdin!.end();
+    this.#shell.kill('SIGKILL');
+    for (const alive of [...this.#hosts.keys()]) await this.stop(alive, 'SIGKILL');
+    await this.lab.close();
+    await rm(this.#folder, { recursive: true });
+  }
+}

@@ -1,0 +1,140 @@
+/** `Beamish.Entity`. Rolling deploys and crashes are in `spec/elixir/entities.deep.spec.ts`. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { entityAt } from '../../src/index.ts';
+import { needs } from '../support/needs.ts';
+import { ElixirCluster } from './elixir-cluster.ts';
+
+describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
+  let cluster: ElixirCluster;
+  const run = (code: string) => cluster.run(code);
+  const call = (args: string) => run(`Beamish.Entity.call(${args})`);
+
+  beforeAll(async () => {
+    cluster = await ElixirCluster.open();
+    await cluster.start('one');
+    await call('{"plain", "a"}, :get, timeout: 60_000');
+  });
+  afterAll(() => cluster?.close());
+
+  it('GenServer calls and casts need no node, and keep their order', async () => {
+    expect(await run('GenServer.call({:via, Beamish.Entity, {"account", "ada"}}, {:deposit, 20})')).toBe(
+      '20',
+    );
+    expect(
+      await run(`
+        for address <- [{"account", "zoë/1"}, {"user", "bob"}, "bank"] do
+          for _ <- 1..10, do: :ok = GenServer.cast(via.(address), {:deposit, 1})
+          :gen_server.call(via.(address), :balance)
+        end`),
+    ).toBe('[10, 10, 10]');
+  });
+
+  it('each failure has a reason of its own', async () => {
+    expect(await call('{"account", "a"}, :refuse')).toBe('{:error, "no credit"}');
+    expect(await call('{"account", "a"}, :crash')).toMatch(/^{:exit, {:undone, .*ledger burnt/);
+    expect(await call('{"account", "a"}, :nope')).toBe('{:exit, {:undef, :nope}}');
+    expect(await call('"account", :balance')).toContain('account is no singleton, and needs a key');
+    expect(await call('{"bank", "crash"}, :balance')).toContain('bank is a singleton, and takes no key');
+    expect(await call('{"plain", "a"}, :get, retry: true')).toBe('{:exit, :idempotency_unsupported}');
+    expect(await call('{:account, 5}, :balance')).toMatch(/expected an entity and a key .*{:account, 5}/);
+    expect(await call('"bank", :balance, idempotency_key: 5')).toMatch(/:idempotency_key .* got: 5/);
+    expect(
+      await run(`
+        for _ <- 1..3, do: GenServer.cast(via.({"narrow", "a"}), {:wait, 60_000})
+        GenServer.call(via.({"narrow", "a"}), {:wait, 0})`),
+    ).toBe('{:exit, :mailbox_full}');
+  });
+
+  it('an unknown entity is named in the reason, and does not become an atom', async () => {
+    expect(await call('{"acount", "a"}, :balance, timeout: 1_000')).toBe('{:exit, {:no_host, "acount"}}');
+    expect(await run('GenServer.cast(via.({"acount", "a"}), :balance)')).toBe(':ok');
+    expect(await run('String.to_existing_atom("acount")')).toMatch(/^{:error/);
+  });
+
+  it('no late answer reaches the caller, and no process stays', async () => {
+    await run('before = Process.list()');
+    expect(await call('{"account", "slow"}, {:slowDeposit, 200}, timeout: 50')).toBe('{:exit, :timeout}');
+    await call('{"account", "slow"}, :balance');
+    await run('Task.start(fn -> Beamish.Entity.call({"narrow", "b"}, {:wait, 600_000}, timeout: 50) end)');
+    await run('for n <- 1..50, do: GenServer.call(via.({"plain", "k#{n}"}), :get)');
+    await run('until.(fn -> Process.list() -- before == [] end)');
+    expect(await run('Process.info(self(), :messages)')).toBe('{:messages, []}');
+  });
+
+  it('an idempotency key means the same in Elixir and in JavaScript', async () => {
+    const node = await cluster.lab.node('caller');
+    await node.connect('one@127.0.0.1');
+    // The last two are just short enough, and just too long, to be stored as they are.
+    for (const [at, idempotencyKey] of ['order-1', '😀'.repeat(48), `${'😀'.repeat(48)}x`].entries()) {
+      const options = `idempotency_key: "${idempotencyKey}"`;
+      const balance = await node.client(entityAt('account', 'both'), { idempotencyKey }).deposit(5);
+      expect(balance).toBe(5 * (at + 1));
+      expect(await call(`{"account", "both"}, {:deposit, 5}, ${options}`)).toBe(String(balance));
+      expect(await call(`{"account", "both"}, {:deposit, 6}, ${options}`)).toBe(
+        '{:exit, :idempotency_conflict}',
+      );
+    }
+  });
+
+  it("with values: 'json', the arguments of a call with an idempotency key become JSON", async () => {
+    for (const address of ['{"user", "a"}', '"bank"'])
+      expect(await call(`${address}, {:kind, {1, 2}}, retry: true`)).toBe('"array"');
+  });
+
+  it('a reader learns its position, and begins after it', async () => {
+    expect(
+      await run(`
+        room = {"room", "a"}
+        for n <- 1..100, do: Beamish.Entity.call(room, {:say, n})
+        [{1, _}, {2, position}] = room |> Beamish.Entity.stream(:messages, positions: true) |> Enum.take(2)
+        handle = Beamish.Entity.call(room, :messages)
+        {
+          room |> Beamish.Entity.stream(:news, from: position) |> Enum.take(98) == Enum.to_list(3..100),
+          handle |> Beamish.Stream.read(from: position) |> Enum.take(1),
+          room |> Beamish.Entity.stream(:count, positions: true) |> Enum.to_list(),
+          Process.info(self(), :messages)
+        }`),
+    ).toBe('{true, [3], [{1, nil}, {2, nil}, {3, nil}], {:messages, []}}');
+  });
+
+  it('a position that is too old ends the reader, unless it has on_missed', async () => {
+    const first = (options: string) =>
+      run(`room |> Beamish.Entity.stream(:recent, ${options}) |> Enum.take(1)`);
+    await run('room = {"room", "b"}; for n <- 1..10, do: Beamish.Entity.call(room, {:say, n})');
+    expect(await first('[]')).toBe('[8]');
+    expect(await first('from: 2')).toBe('{:exit, {:missed, 5}}');
+    expect(await first('from: "9@other"')).toBe('{:exit, {:missed, 1}}');
+    expect(await first('from: 2, on_missed: &Process.put(:missed, &1)')).toBe('[8]');
+    expect(await run('Process.get(:missed)')).toBe('5');
+  });
+
+  it('a stream that cannot begin, or has no item in time, says why', async () => {
+    const read = (args: string) => run(`Beamish.Entity.stream({"room", "c"}, ${args}) |> Enum.to_list()`);
+    expect(await read(':closed')).toBe('{:exit, {:error, "closed"}}');
+    expect(await read(':nope')).toBe('{:exit, {:undef, :nope}}');
+    expect(await read(':where')).toBe('{:exit, {:not_a_stream, "one@127.0.0.1"}}');
+    expect(await read(':messages, timeout: 50')).toBe('{:exit, :timeout}');
+  });
+
+  it('a reader with a filter resumes after a lost connection, and its end stops the producer', async () => {
+    expect(
+      await run(`
+        say = &Beamish.Entity.call({"room", "d"}, {:say, &1})
+        reader = follow.(Beamish.Entity.stream({"room", "d"}, :marked))
+        say.("mark")
+        events.(1)
+        for n <- 1..10, do: say.(n)
+        Node.disconnect(:"one@127.0.0.1")
+        say.("mark")
+        events.(1)`),
+    ).toBe('["mark"]');
+    expect(
+      await run(`
+        {:monitors, [process: producer]} = Process.info(reader, :monitors)
+        monitor = Process.monitor(producer)
+        Process.unlink(reader)
+        Process.exit(reader, :kill)
+        receive do: ({:DOWN, ^monitor, _, _, _} -> Process.info(self(), :messages))`),
+    ).toBe('{:messages, []}');
+  });
+});

@@ -1,0 +1,97 @@
+defmodule Beamish.Entity do
+  @moduledoc """
+  Calls the entities of connected Beamish nodes, without naming a node. It needs no process in your supervision tree.
+
+      GenServer.call({:via, Beamish.Entity, {"account", "ada"}}, {:deposit, 20})
+      GenServer.cast({:via, Beamish.Entity, {"account", "ada"}}, {:deposit, 20})
+
+  An address is `{entity, key}`, or the name of a singleton. A node that drains answers its open calls, and later calls go to
+  other nodes. A cast waits until a host has been found, and is dropped if there is none. Casts keep their order, except while
+  hosts come or go.
+
+  `GenServer.whereis/1` returns a local process that takes one message. Do not keep or monitor it.
+
+  ## Errors
+
+  A `ReplyError` is returned as `{:error, data_or_message}`. Otherwise the caller exits, as with any GenServer:
+
+    * `{:no_host, entity}` - no connected node hosts this entity. The call has waited for one for 4 seconds; with `call/3`, for
+      four fifths of its timeout
+    * `{:undef, method}` - the entity has no such method
+    * `{:undone, error}` - the method of an entity with `state` has thrown, and its changes are undone
+    * `{:badarg, why}` - an entity got no key, or a singleton got one
+    * `:mailbox_full` - the key is overloaded, and the method has not run
+    * `:timeout` - the method may have run, or may still run
+    * `:noconnection`, `:shutdown` - a node was lost, or stopped without a drain. The method may have run
+    * `:idempotency_conflict` - the idempotency key was used with another method or other arguments
+    * `:idempotency_begun` - an earlier call with this idempotency key has committed changes, but left no answer
+    * `:idempotency_unsupported` - the entity has no option `state`
+  """
+
+  import Kernel, except: [send: 2]
+  alias Beamish.Entity.{Call, Hosts}
+
+  @typedoc "The name of an entity and a key, or the name of a singleton."
+  @type address :: {String.t(), String.t()} | String.t()
+
+  @default_timeout 5_000
+
+  @doc """
+  Like `GenServer.call/3`, with options:
+
+    * `:timeout` - in milliseconds, or `:infinity`. Defaults to 5000
+    * `:idempotency_key` - a string. The call commits at most once, and is repeated after a lost node until its timeout. A
+      repetition gets the first answer, also if that call came from JavaScript with the same `idempotencyKey`
+    * `:retry` - `true` gives the call a new idempotency key. With a timeout above 15 seconds, it then survives the crash of a host
+  """
+  @spec call(address, term, timeout: timeout(), idempotency_key: String.t() | nil, retry: boolean) :: term
+  def call(address, request, options \\ []) do
+    options = Keyword.validate!(options, timeout: @default_timeout, idempotency_key: nil, retry: false)
+    Enum.each(options, &check_option/1)
+    {entity, key} = parse(address)
+    GenServer.call({:via, __MODULE__, {entity, key, options}}, request, options[:timeout])
+  end
+
+  @doc """
+  Returns the items of a method as a `Stream`. Each enumeration calls the method.
+
+      Beamish.Entity.stream({"room", "lobby"}, :messages) |> Enum.each(&IO.inspect/1)
+
+  A feed resumes after a move, a crash or a lost connection, without a gap or a duplicate: the method is then called again. So do
+  `self.latest()` and lists of users. It takes the options of `Beamish.Stream.read/2`.
+
+  The reader exits if the first call fails, and with `{:error, data_or_message}` if the method throws a `ReplyError`.
+  """
+  @spec stream(address, term, [Beamish.Stream.option()]) :: Enumerable.t()
+  def stream(address, request, options \\ []) do
+    parse(address)
+    Beamish.Stream.follow(&call(address, request, timeout: &1), options, {__MODULE__, :stream, [address, request]})
+  end
+
+  @doc false
+  def whereis_name({entity, key, options}) when is_list(options), do: Call.start({entity, key}, options)
+  def whereis_name(address), do: Call.start(parse(address), timeout: @default_timeout)
+
+  @doc false
+  def send(address, message), do: Hosts.deliver(parse(address), message)
+
+  defp parse(singleton) when is_binary(singleton), do: {singleton, ""}
+  defp parse({entity, key}) when is_binary(entity) and is_binary(key) and key != "", do: {entity, key}
+
+  defp parse(other) do
+    raise ArgumentError,
+          ~s(expected an entity and a key as strings, such as {"account", "ada"}, or the name of a singleton, got: ) <>
+            inspect(other)
+  end
+
+  defp check_option({:timeout, ms}) when ms == :infinity or (is_integer(ms) and ms >= 0), do: :ok
+  defp check_option({:retry, retry}) when is_boolean(retry), do: :ok
+  defp check_option({:idempotency_key, nil}), do: :ok
+
+  defp check_option({name, value}) do
+    expected = [timeout: "milliseconds or :infinity", retry: "a boolean", idempotency_key: "a string that is not empty"]
+
+    unless name == :idempotency_key and is_binary(value) and value != "" and String.valid?(value),
+      do: raise(ArgumentError, "expected #{inspect(name)} to be #{expected[name]}, got: #{inspect(value)}")
+  end
+end

@@ -1,0 +1,95 @@
+defmodule Beamish.Entity.Call do
+  @moduledoc false
+  # The process of one call to an entity. To the caller it is a GenServer, which answers or exits. It sends the request to a host,
+  # and to another one if the request has not run, or if an idempotency key makes that safe. Late answers end with this process.
+
+  alias Beamish.Entity.Hosts
+
+  @unused_ms 5_000
+  @pause_ms 50
+  @check_ms 1_000
+  @lost [:noconnection, :noproc, :shutdown, :killed]
+  # These three are the same as in `src/process/once.ts`.
+  @longest_repeat_ms 86_400_000
+  @late_ms 120_000
+  @longest_id 100
+
+  def start(address, options) do
+    spawn(fn ->
+      receive do
+        {:"$gen_call", from, request} ->
+          ms = if options[:timeout] == :infinity, do: @longest_repeat_ms, else: options[:timeout]
+          request = Hosts.with_key(address, once(request, options, ms + @late_ms))
+          repeats? = options[:idempotency_key] != nil or options[:retry] == true
+          # The caller must hear that there is no host before its timeout.
+          attempt(%{address: address, from: from, request: request, repeats?: repeats?, until: now() + div(4 * ms, 5)})
+
+        message ->
+          Hosts.deliver(address, message)
+      after
+        @unused_ms -> :ok
+      end
+    end)
+  end
+
+  defp attempt(call) do
+    case Hosts.with_host(call.address, &request(&1, call)) do
+      {:ok, {:reply, reply}} -> GenServer.reply(call.from, reply)
+      {:ok, {:exit, reason}} -> if call.repeats? and reason in @lost, do: again(call), else: exit(reason)
+      {:badarg, _why} = reason -> exit(reason)
+      :none -> if now() < call.until, do: again(call), else: exit({:no_host, elem(call.address, 0)})
+      :silent -> again(call)
+    end
+  end
+
+  defp again(call) do
+    Process.sleep(@pause_ms)
+    end_if_unwanted(call)
+    attempt(call)
+  end
+
+  defp request(door, call) do
+    end_if_unwanted(call)
+    monitor = Process.monitor(door)
+    send(door, {:"$gen_call", {self(), monitor}, call.request})
+    await(door, monitor, call)
+  end
+
+  defp await({_name, node} = door, monitor, call) do
+    receive do
+      {^monitor, reply} -> {:reply, reply}
+      {:DOWN, ^monitor, _, _, reason} -> {:exit, reason}
+    after
+      @check_ms ->
+        end_if_unwanted(call)
+
+        # The connection to a machine that has died closes only after `net_ticktime`.
+        if call.repeats? and Hosts.ask(node, call.address) == :silent,
+          do: {:exit, :noconnection},
+          else: await(door, monitor, call)
+    end
+  end
+
+  # `GenServer.call` does not tell its timeout, but it removes its monitor when it gives up.
+  defp end_if_unwanted(%{from: {caller, _tag}}) do
+    {:monitored_by, watchers} = Process.info(self(), :monitored_by)
+    if caller not in watchers, do: exit(:normal)
+  end
+
+  defp once(request, options, keep_ms) do
+    cond do
+      key = options[:idempotency_key] -> {:"$beamish:once", id("key:" <> key), keep_ms, true, request}
+      options[:retry] -> {:"$beamish:once", Base.encode64(:crypto.strong_rand_bytes(15)), keep_ms, false, request}
+      true -> request
+    end
+  end
+
+  # JavaScript counts the length in units of UTF-16.
+  defp id(text) do
+    if byte_size(:unicode.characters_to_binary(text, :utf8, :utf16)) > 2 * @longest_id,
+      do: Base.encode64(:crypto.hash(:sha256, text)),
+      else: text
+  end
+
+  defp now, do: System.monotonic_time(:millisecond)
+end

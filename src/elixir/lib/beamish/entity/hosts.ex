@@ -1,0 +1,90 @@
+defmodule Beamish.Entity.Hosts do
+  @moduledoc false
+  # Chooses the node that gets a message for an entity. Any host will do, because it passes the message on to the key's owner.
+  #
+  # Before each message, we monitor the host's process `beamish_entities`, and ask it whether the host stays. A host that begins
+  # to drain later waits until that monitor is gone (`src/entity/departure.ts`). So no message meets a closing connection.
+
+  @service :beamish_entities
+  @answer_ms 2_000
+  # The same list is in `src/process/destination.ts`.
+  @taken_names ~w(beamish epmd logger pg rex user)
+
+  @doc """
+  Calls `fun` with the process that takes the entity's messages on a host, and returns `{:ok, result}`. Otherwise returns
+  `:none`, or `:silent` if a node that may be a host has not answered.
+  """
+  def with_host({entity, _key} = address, fun) do
+    connected = Enum.sort(Node.list(:connected))
+    {searched, known} = :persistent_term.get({__MODULE__, entity}, {nil, []})
+
+    with miss when is_atom(miss) <- if(searched == connected, do: visit(known, address, fun), else: :none),
+         hosts when is_list(hosts) <- search(address, connected, known) do
+      # It changes only when nodes come or go.
+      :persistent_term.put({__MODULE__, entity}, {connected, hosts})
+      visit(hosts, address, fun)
+    end
+  end
+
+  @doc "Sends a cast or a plain message. It returns when that is on its way, so that the caller's next message comes after it."
+  def deliver(address, message) do
+    keyed =
+      case message do
+        {:"$gen_cast", request} -> {:"$gen_cast", with_key(address, request)}
+        other -> with_key(address, other)
+      end
+
+    # In a process of its own, so that no late answer reaches the caller.
+    {pid, monitor} = spawn_monitor(fn -> with_host(address, &send(&1, keyed)) end)
+    receive do: ({:DOWN, ^monitor, _, _, _} -> pid)
+  end
+
+  def with_key({_singleton, ""}, request), do: request
+  def with_key({_entity, key}, request), do: {key, request}
+
+  @doc "Returns `:host`, `:none` (also for a host that drains), `:silent`, or `{:badarg, why}`."
+  def ask(node, {entity, key}) do
+    case GenServer.call({@service, node}, {:keyHere, entity, key}, @answer_ms) do
+      %{"isSingleton" => true} when key != "" -> {:badarg, "#{entity} is a singleton, and takes no key"}
+      %{"isSingleton" => false} when key == "" -> {:badarg, "#{entity} is no singleton, and needs a key"}
+      %{"isLeaving" => true} -> :none
+      %{} -> :host
+      _ -> :none
+    end
+  catch
+    :exit, {:timeout, _} -> :silent
+    :exit, _ -> :none
+  end
+
+  # A key always takes the same host, which keeps its messages in order.
+  defp visit(hosts, {entity, key} = address, fun) do
+    node = Enum.max_by(hosts, &:erlang.phash2({&1, key}))
+    monitor = Process.monitor({@service, node})
+
+    try do
+      with :host <- ask(node, address), do: {:ok, fun.({door(entity), node})}
+    after
+      Process.demonitor(monitor, [:flush])
+    end
+  end
+
+  # Only a name that a host has confirmed becomes an atom.
+  defp door(entity) when entity in @taken_names, do: :"#{entity}_entity"
+  defp door(entity), do: String.to_atom(entity)
+
+  # Asking a former host connects to it again.
+  defp search(address, connected, known) do
+    with miss when is_atom(miss) <- hosts_among(connected, address),
+         other when is_atom(other) <- hosts_among(known -- connected, address),
+         do: miss
+  end
+
+  defp hosts_among(nodes, address) do
+    answers = nodes |> Enum.map(&Task.async(fn -> {&1, ask(&1, address)} end)) |> Task.await_many(:infinity)
+
+    case for {node, answer} <- answers, answer not in [:none, :silent], do: node do
+      [] -> if List.keymember?(answers, :silent, 1), do: :silent, else: :none
+      hosts -> hosts
+    end
+  end
+end
