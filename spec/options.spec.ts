@@ -305,7 +305,7 @@ describe('an option `env` with only some parts', () => {
 describe('the defaults', () => {
   it('are the values in DEFAULT_OPTIONS', () => {
     expect(resolve({ cookie: 'c' })).toMatchObject({
-      cookie: { text: 'c', isNew: false },
+      cookie: { all: ['c'], isNew: false },
       hidden: DEFAULT_OPTIONS.hidden,
       listen: { host: '127.0.0.1', port: undefined },
       epmd: { mode: 'auto', port: 4369, host: undefined },
@@ -323,9 +323,12 @@ describe('the defaults', () => {
   });
 
   it('take the cookie from BEAMISH_COOKIE, else from the cookie file', () => {
-    expect(resolve({}, { BEAMISH_COOKIE: 'fromenv' }).cookie.text).toBe('fromenv');
-    expect(resolve({ cookie: 'given' }, { BEAMISH_COOKIE: 'fromenv' }).cookie.text).toBe('given');
-    expect(resolve().cookie.text).toBe('FILECOOKIE');
+    expect(resolve({}, { BEAMISH_COOKIE: 'fromenv' }).cookie.all).toEqual(['fromenv']);
+    expect(resolve({ cookie: 'given' }, { BEAMISH_COOKIE: 'fromenv' }).cookie.all).toEqual(['given']);
+    expect(resolve().cookie.all).toEqual(['FILECOOKIE']);
+    expect(resolve({}, { BEAMISH_COOKIE: 'typed\n' }).cookie.warning).toMatch(
+      /^BEAMISH_COOKIE has a line end/,
+    );
   });
 
   it('take the port mapper from ERL_EPMD_PORT and ERL_EPMD_ADDRESS', () => {
@@ -358,7 +361,9 @@ describe('the name of a node', () => {
     expect(await host({ BEAMISH_HOST: '', POD_IP: '10.0.0.5' })).toBe('10.0.0.5');
     expect(await host({})).toBe('127.0.0.1');
     expect(await host({ POD_IP: '10.0.0.5' }, { name: 'a' })).toBeUndefined();
-    await expect(host({ BEAMISH_HOST: 'a@b' })).rejects.toThrow('BEAMISH_HOST: expected a host name');
+    expect(await host({ POD_IP: 'fd00::5' })).toBe('fd00::5');
+    for (const BEAMISH_HOST of ['a@b', '"10.0.0.5"', '10.0.0.5:9000', '[::1]'])
+      await expect(host({ BEAMISH_HOST })).rejects.toThrow('BEAMISH_HOST: expected a host name');
     expect(resolveOptions({}, machine(), 'api').listen).toEqual({ host: undefined, port: undefined });
   });
 

@@ -324,3 +324,10 @@ function textOf(read: () => unknown): string {
     return 'a value that cannot be shown';
   }
 }
+
+/** Whether an error or one of its causes has one of these codes. */
+export function hasCode(problem: unknown, ...codes: readonly string[]): boolean {
+  if (!(problem instanceof Error)) return false;
+  const { code = '' } = problem as NodeJS.ErrnoException;
+  return codes.includes(code) || hasCode(problem.cause, ...codes);
+}

@@ -22,6 +22,11 @@ export function isHost(text: string): boolean {
   return isShort(text) && HOST.test(text);
 }
 
+/** Whether a host or a node name has quotes, brackets or a port. No resolver finds such a host. */
+export function isMistyped(text: string): boolean {
+  return /["'[\]]|^[^:]*:[^:]*$/.test(text);
+}
+
 export function hostOf(nodeName: string): string {
   return nodeName.slice(nodeName.indexOf('@') + 1);
 }

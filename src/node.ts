@@ -561,6 +561,21 @@ export class Node {
   }
 
   /**
+   * Replaces the cookie, or the list of cookies, of the running node, like Erlang's `erlang:set_cookie/1`.
+   * Open connections stay. The change is not stored: also change the option `cookie` for the next start.
+   *
+   * ```js
+   * await node.setCookie(['old', 'new']); // accepts both
+   * await node.setCookie('new');
+   * ```
+   *
+   * @throws OptionsError if the option `cookie` would not accept the value
+   */
+  setCookie(cookie: string | readonly string[]): Promise<void> {
+    return this.#runtime.setCookie(cookie);
+  }
+
+  /**
    * Asks whether a node is alive, like Erlang's `net_adm:ping/1`. Connects first if necessary; `timeout`
    * applies to each of the two steps. Returns `'pang'` if the node cannot be reached, refuses the cookie or
    * does not answer.

@@ -134,10 +134,13 @@ export interface NodeOptions {
    * Without this option and without `BEAMISH_COOKIE`, the cookie comes from the file `~/.erlang.cookie`,
    * which is created if it does not exist. If the project's `package.json` has
    * `"beamish": { "cluster": "shop-1f9a" }`, as `beamish new` writes it, this file and this name give the
-   * project a cookie of its own. So several projects on one machine stay apart. @default `BEAMISH_COOKIE`,
-   * else the cookie of the project, else the file `~/.erlang.cookie`
+   * project a cookie of its own. So several projects on one machine stay apart.
+   *
+   * To rotate the cookie, give a list of up to four. The node accepts each of them. When it connects, it
+   * tries them in this order. See also `node.setCookie()`. @default `BEAMISH_COOKIE`, else the cookie of the
+   * project, else the file `~/.erlang.cookie`
    */
-  readonly cookie?: string;
+  readonly cookie?: string | readonly string[];
   /**
    * The cookies of nodes whose cookie differs from the cookie of this node, by full node name. @default none
    */

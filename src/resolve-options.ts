@@ -17,13 +17,21 @@ import {
   show,
   wrongOption,
 } from './checks.ts';
+import { checkCookie, checkOwnCookies, warningFor } from './cluster/cookies.ts';
 import { checkTls } from './cluster/tls.ts';
 import { ownHost } from './discovery/own-host.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
 import { checkEntities, checkStorage } from './entity/interface/entity.ts';
 import { checkExports } from './erlang/exports.ts';
 import { OptionsError } from './errors.ts';
-import { aliveOf, hostOf, isLongName, isNodeName, MAX_NODE_NAME_CHARACTERS } from './node-name.ts';
+import {
+  aliveOf,
+  hostOf,
+  isLongName,
+  isMistyped,
+  isNodeName,
+  MAX_NODE_NAME_CHARACTERS,
+} from './node-name.ts';
 import type { AdminOptions, EpmdOptions, ListenOptions, NodeOptions, StopOptions } from './options.ts';
 import { familyOf, findInterface } from './platform/address.ts';
 import { addressElsewhere } from './platform/advice.ts';
@@ -187,7 +195,12 @@ export async function defaultHost(options: NodeOptions, env: Env): Promise<strin
   for (const variable of ['BEAMISH_HOST', 'POD_IP']) {
     const host = env.host.variable(variable);
     if (host === undefined || host === '') continue;
-    if (!/^[^\s\p{Cc}@]+$/u.test(host)) throw wrongOption(variable, 'a host name or an address', show(host));
+    if (!/^[^\s\p{Cc}@]+$/u.test(host) || isMistyped(host))
+      throw wrongOption(
+        variable,
+        'a host name or an address, without quotes, brackets or a port',
+        show(host),
+      );
     return host;
   }
   const topologies = Object.values(checkDiscovery('discovery', options.discovery));
@@ -247,26 +260,15 @@ function checkUndefinedName(option: string, given: string | undefined, namedBy: 
   throw wrongOption(option, `"undefined@host" with a ${kind} host, as ${namedBy} has`, show(given));
 }
 
-function checkOwnCookie(option: string, given: string | undefined, { env }: Start) {
+function checkOwnCookie(option: string, given: NodeOptions['cookie'], { env }: Start) {
   /** Whether the cookie file was created just now, so that no other machine has this cookie. */
   let isNew = false;
   const fromFile = (): string =>
     env.host.cookie(() => {
       isNew = true;
     });
-  const text = checkCookie(option, given ?? env.host.variable('BEAMISH_COOKIE') ?? fromFile());
-  return { text, isNew };
-}
-
-function checkCookie(option: string, cookie: string): string {
-  // The cookie must never appear in an error message.
-  if (typeof cookie !== 'string') throw wrongOption(option, 'text', cookie === null ? 'null' : typeof cookie);
-  if (cookie.length === 0 || cookie.length > 255)
-    throw wrongOption(option, '1 to 255 characters', cookie.length);
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: the whole of Latin-1 is allowed, as in an Erlang atom
-  if (!/^[\u0000-\u00ff]*$/.test(cookie))
-    throw new OptionsError(option, `${option}: expected Latin-1 characters only, like cookies of Erlang`);
-  return cookie;
+  const all = checkOwnCookies(option, given ?? env.host.variable('BEAMISH_COOKIE') ?? fromFile());
+  return { all, isNew, warning: warningFor(given === undefined ? 'BEAMISH_COOKIE' : option, all) };
 }
 
 function checkCookies(option: string, given: NodeOptions['cookies'] = {}): ReadonlyMap<string, string> {

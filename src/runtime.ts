@@ -17,7 +17,9 @@ import {
   type Connection,
   type ConnectionSettings,
   Connections,
+  Cookies,
   CookieTls,
+  checkOwnCookies,
   type GivenName,
   Inbound,
   isListening,
@@ -25,6 +27,7 @@ import {
   Outbound,
   PeerAddresses,
   peerInfo,
+  warningFor,
 } from './cluster/index.ts';
 import { Discovery, type Whereabouts } from './discovery/index.ts';
 import { type JoinedOptions, type JoiningNode, joined } from './discovery/joined.ts';
@@ -96,6 +99,7 @@ export class Runtime {
   readonly logger: Logger;
   readonly events: NodeEvents;
   readonly addresses: PeerAddresses;
+  readonly cookies: Cookies;
   readonly inbound = new Map<Connection, Inbound>();
   connections!: Connections;
   processes!: ProcessSystem;
@@ -110,6 +114,7 @@ export class Runtime {
   creation = 0;
   /** Returns the functions that answer questions of other nodes. Can be called when the processes exist. */
   readonly viewOf: () => NodeView;
+  #cookieTls: CookieTls | undefined;
   #epmd: EpmdKeeper;
   /** Whether the system process `epmd` has taken over `#epmd`. */
   #epmdOwned = false;
@@ -136,6 +141,7 @@ export class Runtime {
     this.logger = new Logger(env.log, env.clock, options.name, this.telemetry, options.log);
     this.events = new NodeEvents(this.logger);
     this.viewOf = viewOf;
+    this.cookies = new Cookies(options.cookie.all, options.cookies);
     this.#epmd = this.#makeKeeper();
     this.addresses = new PeerAddresses({
       nodePort: options.epmd.nodePort,
@@ -162,7 +168,6 @@ export class Runtime {
       allow,
       tls,
       cookie,
-      cookies,
       authentication,
       netTickTime,
       netTickIntensity,
@@ -171,23 +176,22 @@ export class Runtime {
       payload,
     } = this.options;
     const env = this.env;
-    const cookieFor = (peer: string) => cookies.get(peer) ?? cookie.text;
+    if (cookie.warning !== undefined) this.logger.warn('node', cookie.warning);
+    if (tls === 'cookie') this.#cookieTls = await CookieTls.create(this.cookies, env.streams);
     const settings: ConnectionSettings & { name: string; creation: number } = {
       name: this.name,
       creation: 0,
       flags: offeredFlags(hidden),
       tls:
-        tls === undefined
-          ? undefined
-          : tls === 'cookie'
-            ? await CookieTls.create(cookieFor, [cookie.text, ...cookies.values()], env.streams)
-            : new CertificateTls(tls, env.streams, ({ message }) =>
-                this.logger.error(
-                  'connection',
-                  `cannot reload TLS files, keeping the previous ones: ${message}`,
-                ),
+        tls === undefined || tls === 'cookie'
+          ? this.#cookieTls
+          : new CertificateTls(tls, env.streams, ({ message }) =>
+              this.logger.error(
+                'connection',
+                `cannot reload TLS files, keeping the previous ones: ${message}`,
               ),
-      cookieFor,
+            ),
+      cookies: this.cookies,
       authentication,
       netTickTimeMs: netTickTime,
       netTickIntensity,
@@ -249,6 +253,14 @@ export class Runtime {
     }
   }
 
+  async setCookie(given: string | readonly string[]): Promise<void> {
+    const own = checkOwnCookies('cookie', given);
+    const warning = warningFor('cookie', own);
+    if (warning !== undefined) this.logger.warn('node', warning);
+    await this.cookies.change(own, this.#cookieTls?.prepare.bind(this.#cookieTls));
+    this.logger.info('node', 'the cookie was changed');
+  }
+
   /**
    * If the user chooses no port, the node may need another one than the first: `nodePort` may be taken, or
    * the operating system may give it the port of the port mapper, which could then not start.
@@ -279,7 +291,8 @@ export class Runtime {
     const peers = () => [...connections.all()].map(({ peer }) => peer);
     const exports = new Exports();
     const nodes = () => peers().flatMap(({ hidden, name }) => (hidden ? [] : [name]));
-    exports.add(alwaysExported({ processes, netTickTimeMs, nodes }, exports));
+    const setCookie = (cookie: string) => this.setCookie(cookie);
+    exports.add(alwaysExported({ processes, netTickTimeMs, nodes, setCookie }, exports));
     exports.add(given);
     const statistics = new Statistics(processes, () => connections.all());
     const view = { processes, host, highWaterBytes: limits.highWaterBytes, peers, statistics };

@@ -5,6 +5,7 @@ import { connect, createServer, type TlsOptions as ServerOptions, type TLSSocket
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CookieTls } from '../../src/cluster/cookie-tls.ts';
+import { Cookies } from '../../src/cluster/cookies.ts';
 import { CertificateTls, checkTls, type Tls, type TlsSettings } from '../../src/cluster/tls.ts';
 import { actor, at, gossip, type Node, type NodeOptions, type TlsOptions } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
@@ -16,6 +17,7 @@ import { compiled } from '../support/compiled.ts';
 import { collector, Nodes, once } from '../support/nodes.ts';
 import { freeUdpPort } from '../support/ports.ts';
 import { Relay } from '../support/relay.ts';
+import { itRotatesCookies } from './cookies.ts';
 
 const authority = new Authority();
 const certificate = authority.issue({ commonName: 'node', hosts: ['127.0.0.1'] });
@@ -40,7 +42,7 @@ async function refusal(from: Node, to: Node): Promise<string> {
 }
 
 async function keyOf(cookie: string): Promise<SharedKey> {
-  const tls = await CookieTls.create(() => cookie, [cookie], platformEnv().streams);
+  const tls = await CookieTls.create(new Cookies([cookie]), platformEnv().streams);
   return tls.client('any@host').sharedKey;
 }
 
@@ -51,6 +53,8 @@ async function tlsServer(options: ServerOptions): Promise<number> {
   await event(server, 'listening');
   return (server.address() as AddressInfo).port;
 }
+
+describe("with tls: 'cookie'", () => itRotatesCookies({ tls: 'cookie' }));
 
 describe("two nodes with tls: 'cookie'", () => {
   it('can connect and share global names', async () => {

@@ -44,6 +44,20 @@ describeBeam('a wrong cookie', () => {
     expect(await beam.eval(`net_adm:ping('${other.name}')`)).toBe('pong');
   });
 
+  it('is followed by the next one of the list', async () => {
+    const both = await lab.node('both', { cookie: ['other_cookie', lab.cookie], hidden: true });
+    expect(await both.ping(beam.name)).toBe('pong');
+  });
+
+  it('is what a node has after an Erlang node has called erlang:set_cookie on it', async () => {
+    const changed = await lab.node('changed', { cookie: ['first', lab.cookie], hidden: true });
+    const set = (cookie: string) => beam.eval(`rpc:call('${changed.name}', erlang, set_cookie, [${cookie}])`);
+    for (const wrong of ["''", '"text"']) expect(await set(wrong)).toContain('badarg');
+    expect(await set('other_cookie')).toBe('true');
+    expect(await outsider.ping(changed.name)).toBe('pong');
+    expect(changed.nodes('connected')).toContain(beam.name);
+  });
+
   it('does not prevent later connections between nodes with equal cookies', async () => {
     const member = await lab.node('member');
     expect(await member.ping(beam.name)).toBe('pong');

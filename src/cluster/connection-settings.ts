@@ -5,6 +5,7 @@ import type { Limits } from '../platform/limits.ts';
 import type { BufferPool } from '../term/bytes/buffer-pool.ts';
 import type { DistFlags } from '../wire/handshake/flags.ts';
 import type { Authentication } from '../wire/handshake/handshake.ts';
+import type { Cookies } from './cookies.ts';
 import type { Tls } from './tls.ts';
 
 export interface ConnectionSettings {
@@ -12,7 +13,7 @@ export interface ConnectionSettings {
   readonly creation: number;
   readonly flags: DistFlags;
   readonly tls: Tls | undefined;
-  readonly cookieFor: (peer: string) => string;
+  readonly cookies: Cookies;
   readonly authentication: Authentication;
   readonly netTickTimeMs: number;
   /** How many times per `netTickTimeMs` a connection checks whether its peer is silent. */

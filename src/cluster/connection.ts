@@ -102,7 +102,7 @@ export class Connection {
     owner: ConnectionOwner,
     dialled?: Dialled,
   ) {
-    const { limits, clock, random, cookieFor } = settings;
+    const { limits, clock, random, cookies } = settings;
     this.#settings = settings;
     const stream = new SwitchingStream(first);
     this.#stream = stream;
@@ -127,11 +127,20 @@ export class Connection {
       extension: { capabilities, nonce: random.bytes(NONCE_BYTES) },
     };
     const authentication = settings.tls?.binds(this.outgoing) ? 'cookie' : settings.authentication;
-    const common = { local, cookieFor, challenge: ourChallenge(random.u32()), authentication };
+    const common = { local, challenge: ourChallenge(random.u32()), authentication };
     const machine =
       dialled !== undefined
-        ? new Initiator({ ...common, peer: dialled.name, version: dialled.version ?? 6 })
-        : new Acceptor({ ...common, address: this.remoteAddress });
+        ? new Initiator({
+            ...common,
+            cookieFor: (peer) => cookies.offered(peer),
+            peer: dialled.name,
+            version: dialled.version ?? 6,
+          })
+        : new Acceptor({
+            ...common,
+            cookieFor: (peer) => cookies.accepted(peer),
+            address: this.remoteAddress,
+          });
     this.#handshake = new HandshakeDriver(
       machine,
       stream,

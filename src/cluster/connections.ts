@@ -245,10 +245,15 @@ export class Connections {
 
   #add(name: string): Peer {
     const { settings } = this.#options;
-    const { limits } = settings;
+    const { limits, cookies } = settings;
     const peer: Peer = {
       name,
-      machine: new PeerMachine({ peer: name, self: settings, setupMs: limits.setupMs }),
+      machine: new PeerMachine({
+        peer: name,
+        self: settings,
+        setupMs: limits.setupMs,
+        triesAgain: (error) => cookies.failed(name, error),
+      }),
       signals: new WaitingSignals(limits),
       connects: new Set(),
       hasAnswered: false,
@@ -266,6 +271,7 @@ export class Connections {
       isPeerConnecting: this.#incoming.isConnecting(name),
     });
     if (machine.attempt !== attempt) peer.cancel();
+    if (machine.attempt === undefined) this.#options.settings.cookies.forget(name);
     if (machine.state.name === 'apart') this.#peers.delete(name);
     for (const action of actions) this.#perform(peer, action);
   }

@@ -12,6 +12,7 @@ import type {
   TlsListenOptions,
   TlsPeer,
 } from '../platform/streams.ts';
+import type { Cookies } from './cookies.ts';
 import { NO_TLS, type Tls } from './tls.ts';
 
 /**
@@ -23,45 +24,49 @@ const SECRET_BYTES = 32;
 const ID_BYTES = 16;
 
 export class CookieTls implements Tls {
-  readonly #cookieFor: (peer: string) => string;
-  readonly #keys: ReadonlyMap<string, SharedKey>;
+  readonly #cookies: Cookies;
+  readonly #keys = new Map<string, SharedKey>();
 
-  private constructor(cookieFor: (peer: string) => string, keys: ReadonlyMap<string, SharedKey>) {
-    this.#cookieFor = cookieFor;
-    this.#keys = keys;
+  private constructor(cookies: Cookies) {
+    this.#cookies = cookies;
   }
 
-  /**
-   * `cookies` must contain all cookies that `cookieFor` can return.
-   * @throws OptionsError if the streams do not support TLS with shared keys
-   */
-  static async create(
-    cookieFor: (peer: string) => string,
-    cookies: Iterable<string>,
-    streams: Streams,
-  ): Promise<CookieTls> {
+  /** @throws OptionsError if the streams do not support TLS with shared keys */
+  static async create(cookies: Cookies, streams: Streams): Promise<CookieTls> {
     if (streams.secure === undefined) throw new OptionsError('tls', NO_TLS);
     if (streams.sharesKeys === false)
       throw new OptionsError(
         'tls',
         "tls: 'cookie' needs Node.js: Bun and Deno do not support shared keys in TLS. Use certificates: tls: { cert, key, ca }",
       );
-    const keys = new Map<string, SharedKey>();
+    const tls = new CookieTls(cookies);
+    await tls.prepare(cookies.all);
+    return tls;
+  }
+
+  /** Must have resolved before the node uses these cookies. */
+  async prepare(cookies: readonly string[]): Promise<void> {
     // Computes one key after the other, because each needs 32 MiB of memory.
-    for (const cookie of new Set(cookies)) keys.set(cookie, await keyOf(cookie));
-    return new CookieTls(cookieFor, keys);
+    for (const cookie of cookies) if (!this.#keys.has(cookie)) this.#keys.set(cookie, await keyOf(cookie));
   }
 
   client(nodeName: string): SharedKeyClientOptions {
-    return { sharedKey: this.#keyFor(nodeName) };
+    return { sharedKey: this.#keyFor(this.#cookies.offered(nodeName)) };
   }
 
   server(callers: TlsListenOptions): SharedKeyServerOptions {
-    return { ...callers, sharedKeys: [...this.#keys.values()] };
+    const keys = () => this.#cookies.all.map((cookie) => this.#keyFor(cookie));
+    return {
+      ...callers,
+      get sharedKeys() {
+        return keys();
+      },
+    };
   }
 
   mismatch(nodeName: string, peer: TlsPeer | undefined): string | undefined {
-    if (peer?.keyId === this.#keyFor(nodeName).id) return undefined;
+    if (this.#cookies.accepted(nodeName).some((cookie) => this.#keyFor(cookie).id === peer?.keyId))
+      return undefined;
     return 'it has proven another cookie than the one that this node expects for its name (option cookies)';
   }
 
@@ -69,10 +74,8 @@ export class CookieTls implements Tls {
     return true;
   }
 
-  #keyFor(nodeName: string): SharedKey {
-    const key = this.#keys.get(this.#cookieFor(nodeName));
-    if (key === undefined) throw new Error(`no key was computed for the cookie of ${nodeName}`);
-    return key;
+  #keyFor(cookie: string): SharedKey {
+    return this.#keys.get(cookie)!;
   }
 }
 

@@ -36,6 +36,7 @@ export type { Connection } from './connection.ts';
 export type { ConnectionSettings } from './connection-settings.ts';
 export { Connections, type GivenName } from './connections.ts';
 export { CookieTls } from './cookie-tls.ts';
+export { Cookies, checkOwnCookies, warningFor } from './cookies.ts';
 export { Inbound } from './inbound.ts';
 export { isListening } from './is-listening.ts';
 export { NodeEvents, peerInfo } from './node-events.ts';

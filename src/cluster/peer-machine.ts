@@ -126,6 +126,8 @@ export interface PeerMachineOptions {
   readonly self: { readonly name: string };
   /** After this time, the peer must have connected if it refuses the connections of this node. */
   readonly setupMs: number;
+  /** Whether the attempt goes on after this failure, because this node has another cookie to offer. */
+  triesAgain?(error: unknown): boolean;
 }
 
 export class PeerMachine<C extends PeerConnection> {
@@ -252,6 +254,7 @@ export class PeerMachine<C extends PeerConnection> {
 
   /** The connection that the peer opens may still succeed. */
   private failed(error: unknown, { isPeerConnecting }: Around): readonly PeerAction<C>[] {
+    if (this.options.triesAgain?.(error)) return this.wait(REPEAT_MS[0]!);
     return isPeerConnecting ? this.wait(WAIT_FOR_PEER_MS, error) : this.giveUp(error);
   }
 

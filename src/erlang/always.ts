@@ -1,7 +1,7 @@
 /**
  * The functions that every node exports, even without the option `exports`. Tools and libraries on Erlang and
  * Elixir nodes call them first, to find out what a node can do. If a function is missing, some tools continue
- * as if it had returned true.
+ * as if it had returned true. `set_cookie` lets one `multicall` rotate the cookie of a mixed cluster.
  */
 import type { ProcessSystem } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
@@ -17,16 +17,19 @@ export interface AlwaysView {
   readonly netTickTimeMs: number;
   /** Names of the connected nodes that are not hidden. */
   readonly nodes: () => Iterable<string>;
+  readonly setCookie: (cookie: string) => Promise<void>;
 }
 
 export function alwaysExported(
-  { processes, netTickTimeMs, nodes }: AlwaysView,
+  { processes, netTickTimeMs, nodes, setCookie }: AlwaysView,
   exports: Exports,
 ): ExportOptions {
   const isAlive = (pid: unknown): boolean =>
     pid instanceof Pid && processes.isLocal(pid) ? processes.isAlive(pid) : badarg();
   const here = atom(processes.node);
   const isLoaded = (module: unknown): boolean => exports.hasModule(atomName(module));
+  const changeCookie = (cookie: unknown): Promise<boolean> =>
+    setCookie(atomName(cookie)).then(() => true, badarg);
   return {
     ...remoteShell,
     code: otpModule({
@@ -52,11 +55,13 @@ export function alwaysExported(
       module_loaded: [[1], isLoaded],
       is_process_alive: [[1], isAlive],
       node: [[0], () => here],
+      set_cookie: [[1], changeCookie],
     }),
     net_kernel: otpModule({ get_net_ticktime: [[0], () => Math.max(1, Math.round(netTickTimeMs / 1_000))] }),
     'Elixir.Process': otpModule({ 'alive?': [[1], isAlive] }),
     'Elixir.Node': otpModule({
       self: [[0], () => here],
+      set_cookie: [[1], changeCookie],
       list: [[0], () => Array.from(nodes(), atom)],
     }),
   };

@@ -150,7 +150,7 @@ export interface SharedKeyClientOptions {
 
 /** Options of a TLS listener whose callers must prove one of these keys. */
 export interface SharedKeyServerOptions extends TlsListenOptions {
-  /** The keys that callers may use. */
+  /** The keys that callers may use. They can change, so read them for each caller. */
   readonly sharedKeys: readonly SharedKey[];
 }
 

@@ -191,7 +191,7 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
  */
 function isCommonJs(folder: string): boolean {
   const file = join(folder, 'package.json');
-  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8')).type === 'commonjs';
+  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8').trim()).type === 'commonjs';
   return dirname(folder) !== folder && isCommonJs(dirname(folder));
 }
 

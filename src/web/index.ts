@@ -160,7 +160,7 @@ class PageServer implements Serving, Pages {
   constructor(runtime: Runtime, server: Server, settings: Settings) {
     this.#runtime = runtime;
     this.#settings = settings;
-    this.#tickets = new Tickets(runtime.options.cookie.text);
+    this.#tickets = new Tickets(runtime.cookies);
     this.#log = new PageLog(runtime.logger, runtime.env.clock);
     const maxPayload = settings.limits.messageBytes;
     this.#upgrader = new WebSocketServer({

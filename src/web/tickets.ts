@@ -3,6 +3,7 @@
  * cluster. `process/streams/floor.ts` decides what that permits. A ticket is `position.signature`.
  */
 import { createHmac, scryptSync, timingSafeEqual } from 'node:crypto';
+import type { Cookies } from '../cluster/cookies.ts';
 
 const SALT = 'beamish feed ticket 1';
 const TICKET = /^([\w@]+)\.[\w-]{43}$/;
@@ -18,23 +19,27 @@ function keyOf(cookie: string): Buffer {
 
 /** Issues and verifies tickets. A `subject` names the user and the call for which a ticket is valid. */
 export class Tickets {
-  readonly #cookie: string;
-  #key: Buffer | undefined;
+  readonly #cookies: Cookies;
+  readonly #keys = new Map<string, Buffer>();
 
-  constructor(cookie: string) {
-    this.#cookie = cookie;
+  constructor(cookies: Cookies) {
+    this.#cookies = cookies;
   }
 
-  issue(subject: string, position: string): string {
-    this.#key ??= keyOf(this.#cookie);
-    return `${position}.${createHmac('sha256', this.#key).update(`${position} ${subject}`).digest('base64url')}`;
+  issue(subject: string, position: string, cookie = this.#cookies.own[0]!): string {
+    const key = this.#keys.get(cookie) ?? keyOf(cookie);
+    this.#keys.set(cookie, key);
+    return `${position}.${createHmac('sha256', key).update(`${position} ${subject}`).digest('base64url')}`;
   }
 
-  /** Returns the position in a valid ticket, else undefined. */
+  /** Returns the position in a ticket that is signed with a cookie of this node, else undefined. */
   verify(subject: string, ticket = ''): string | undefined {
     const position = TICKET.exec(ticket)?.[1];
     if (position === undefined) return undefined;
-    const [given, right] = [Buffer.from(ticket), Buffer.from(this.issue(subject, position))];
-    return given.length === right.length && timingSafeEqual(given, right) ? position : undefined;
+    const isSignedWith = (cookie: string): boolean => {
+      const [given, right] = [Buffer.from(ticket), Buffer.from(this.issue(subject, position, cookie))];
+      return given.length === right.length && timingSafeEqual(given, right);
+    };
+    return this.#cookies.own.some(isSignedWith) ? position : undefined;
   }
 }

@@ -32,6 +32,11 @@ describe("a project's cluster", () => {
     expect(projectCluster([join(folder, 'shop/src')])?.id).toBe('inner');
   });
 
+  it('is found in a package.json that begins with a byte order mark', () => {
+    write('package.json', '\ufeff{ "beamish": { "cluster": "shop" } }');
+    expect(projectCluster([folder])?.id).toBe('shop');
+  });
+
   it('is looked for in the next folder if the first one has none', () => {
     write('a/package.json', {});
     write('b/package.json', { beamish: { cluster: 'b' } });

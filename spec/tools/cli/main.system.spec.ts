@@ -131,6 +131,22 @@ describe('beamish start --cores', () => {
     expect((await run('epmd')).out).not.toContain('shop');
   });
 
+  it('stops all nodes and says why if the second one cannot start', async () => {
+    const taken = new Running(['--name', 'taken-2@127.0.0.1', '--no-gossip']);
+    await taken.eventOf('up');
+    const child = launch(['start', '--cores', '--name', 'taken@127.0.0.1', '--no-gossip'], env);
+    const [out, err, [code]] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'close'),
+    ]);
+    await taken.end('SIGTERM');
+    expect(err).toMatch(/taken-2[\s\S]*\nbeamish: a node could not start; see the error above\n$/);
+    expect(err).not.toMatch(/^\s+at /m);
+    expect(out).toContain('taken@127.0.0.1 has stopped');
+    expect(code).toBe(1);
+  });
+
   it('stops all nodes when it is killed itself', async () => {
     const all = new Running(['--cores', '--name', 'killed@127.0.0.1', '--no-gossip'], env);
     await all.eventOf('nodeup');

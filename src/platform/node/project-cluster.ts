@@ -61,7 +61,9 @@ function workingFolder(): string {
  */
 function clusterIn(file: string): unknown {
   try {
-    return (JSON.parse(readFileSync(file, 'utf8')) as { beamish?: { cluster?: unknown } }).beamish?.cluster;
+    // `trim` removes a byte order mark, which Node.js and npm accept.
+    return (JSON.parse(readFileSync(file, 'utf8').trim()) as { beamish?: { cluster?: unknown } }).beamish
+      ?.cluster;
   } catch {
     return undefined;
   }

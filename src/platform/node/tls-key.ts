@@ -66,18 +66,18 @@ export function notProven(): Error {
 }
 
 /** The server has no certificate, so the handshake fails for a caller without one of the keys. */
-export function serverWithKeys({ sharedKeys, timeoutMs }: SharedKeyServerOptions): ServerSide {
-  const secrets = new Map(sharedKeys.map(({ id, secret }) => [id, secret]));
+export function serverWithKeys(options: SharedKeyServerOptions): ServerSide {
+  const secretOf = (id: string) => options.sharedKeys.find((key) => key.id === id)?.secret;
   const offered = new WeakMap<TLSSocket, string>();
   const server = createServer({
     ...PROTOCOL,
-    handshakeTimeout: timeoutMs,
+    handshakeTimeout: options.timeoutMs,
     // Without tickets, no session can be resumed, so a caller must prove for each connection that it has the
     // key.
     secureOptions: constants.SSL_OP_NO_TICKET,
     pskCallback: (socket, id) => {
       offered.set(socket, id);
-      return secrets.get(id) ?? null;
+      return secretOf(id) ?? null;
     },
   });
   return {
@@ -88,7 +88,7 @@ export function serverWithKeys({ sharedKeys, timeoutMs }: SharedKeyServerOptions
     },
     explain(error, socket): Error {
       const id = offered.get(socket);
-      if (id !== undefined && !secrets.has(id)) return otherKey(OTHER_KEY, error);
+      if (id !== undefined && secretOf(id) === undefined) return otherKey(OTHER_KEY, error);
       // OpenSSL reports one of these errors if the caller expects a certificate.
       if (
         id === undefined &&

@@ -23,7 +23,7 @@ export const NODE_FLAGS = {
 } as const satisfies Record<string, Flag>;
 
 /** `startNode` refuses all values except `cookie`. */
-export function tlsOf(input: Input): NodeOptions {
+export function tlsOf(input: Input): Pick<NodeOptions, 'tls'> {
   const tls = input.text('tls');
   return tls === undefined ? {} : { tls: tls as 'cookie' };
 }

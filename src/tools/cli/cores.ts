@@ -44,14 +44,20 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
   };
   const release = io.onStop(stopAll);
 
+  let failure: unknown;
+  /** Never rejects. If a node cannot start, all stop. */
   const run = async (flags: readonly string[], up?: (name: string) => void): Promise<void> => {
-    for (;;) {
-      const { wasUp, code } = await runOnce([...flagsOf(command, input), ...flags], up);
-      if (code === 0 || isStopping) return;
-      if (!wasUp) throw new Error('a node could not start; see the error above');
-      io.err(`beamish: one of the nodes has crashed; starting it again`);
-      await new Promise((resolve) => setTimeout(resolve, RESTART_MS));
-      if (isStopping) return;
+    try {
+      while (!isStopping) {
+        const { wasUp, code } = await runOnce([...flagsOf(command, input), ...flags], up);
+        if (code === 0 || isStopping) return;
+        if (!wasUp) throw new Error('a node could not start; see the error above');
+        io.err(`beamish: one of the nodes has crashed; starting it again`);
+        await new Promise((resolve) => setTimeout(resolve, RESTART_MS));
+      }
+    } catch (error) {
+      failure ??= error;
+      stopAll();
     }
   };
 
@@ -107,18 +113,12 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
     for (const name of names.slice(1))
       others.push(run(['--name', name, ...names.flatMap((peer) => (peer === name ? [] : ['--peer', peer]))]));
   };
-  try {
-    // The others start when the first node is up. Its name tells their host, and it has started the port
-    // mapper for them.
-    const first = run(given === undefined ? [] : ['--name', given], startOthers);
-    await first;
-    await Promise.all(others);
-  } catch (error) {
-    stopAll();
-    throw error;
-  } finally {
-    release();
-  }
+  // The others start when the first node is up. Its name tells their host, and it has started the port mapper
+  // for them.
+  await run(given === undefined ? [] : ['--name', given], startOthers);
+  await Promise.all(others);
+  release();
+  if (failure !== undefined) throw failure;
 }
 
 /** Returns the flags of the command line that all nodes get unchanged. */

@@ -13,24 +13,33 @@ export type StartNode = (options: ResolvedOptions, env: Env) => Promise<Node>;
  * Describes the node that serves the dashboard. The checks of missing nodes use its cookie, its TLS options
  * and its discovery.
  */
-export function checkingNode({ name, options, env, addresses }: Runtime, start: StartNode): CheckingProgram {
-  const { epmd, cookie, tls, discovery } = options;
+export function checkingNode(
+  { name, options, env, addresses, cookies }: Runtime,
+  start: StartNode,
+): CheckingProgram {
+  const { epmd, tls, discovery } = options;
   const strategies = Object.values(discovery).map((one) => ('strategy' in one ? one.strategy : one));
   return {
     env,
     self: name,
     epmdPort: epmd.port,
-    cookie: cookie.text,
+    get cookie() {
+      return cookies.own[0];
+    },
     gossip: strategies.flatMap((strategy) => gossipOptionsOf(strategy) ?? []),
     usesDatabase: strategies.some(({ kind }) => kind === 'postgres'),
     usesTls: tls !== undefined,
     addressOf: (peer) => addresses.known(peer),
     async connect(peer, at, signal) {
+      const cookie = { ...options.cookie, all: cookies.own };
       // A node of its own, because this node must not join the cluster of the peer.
-      const temporary = await start(temporaryOptions(options, peer, env), {
-        ...env,
-        log: { write: () => {} },
-      });
+      const temporary = await start(
+        { ...temporaryOptions(options, peer, env), cookie },
+        {
+          ...env,
+          log: { write: () => {} },
+        },
+      );
       try {
         await temporary.connect(peer, { ...(at && { host: at.host, port: at.port }), signal });
       } finally {

@@ -1,3 +1,4 @@
+import { warningFor } from '../../cluster/cookies.ts';
 import { messageOf } from '../../errors.ts';
 import { aliveOf, hostOf } from '../../node-name.ts';
 import { addressElsewhere, unresolvableHost } from '../../platform/advice.ts';
@@ -70,8 +71,10 @@ export function checkCookie(
   source = '--cookie',
 ): 'new' | 'generated' | 'chosen' {
   const { ok, fails } = reporter(report, 'cookie');
-  if (given !== undefined || host.variable('BEAMISH_COOKIE') !== undefined) {
-    ok(`comes from ${given === undefined ? 'BEAMISH_COOKIE' : source}`);
+  const chosen = given ?? host.variable('BEAMISH_COOKIE');
+  if (chosen !== undefined) {
+    const from = given === undefined ? 'BEAMISH_COOKIE' : source;
+    ok(warningFor(from, [chosen]) ?? `comes from ${from}`);
     return 'chosen';
   }
   try {

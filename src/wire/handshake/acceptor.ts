@@ -33,7 +33,8 @@ export interface AcceptorOptions {
   readonly local: LocalNode;
   /** For errors: the peer's name is not known before its first message. */
   readonly address: string;
-  readonly cookieFor: (peer: string) => string;
+  /** The peer may prove any of several cookies. */
+  readonly cookieFor: (peer: string) => string | readonly string[];
   readonly challenge: number;
   readonly authentication?: Authentication;
 }
@@ -83,7 +84,6 @@ export class Acceptor {
   #challengeVersion: HandshakeVersion = 6;
   #dynamic = false;
   #replacesOld = false;
-  #cookie = '';
   /** Undefined if the peer is not a Beamish node. */
   #capabilities: number | undefined;
   readonly #transcript = new Transcript();
@@ -209,8 +209,7 @@ export class Acceptor {
   }
 
   #accept(status: Uint8Array | undefined): readonly AcceptorAction[] {
-    const { local, challenge, cookieFor } = this.#options;
-    this.#cookie = cookieFor(this.#peerName);
+    const { local, challenge } = this.#options;
     this.#stage = this.#challengeVersion === this.#version ? 'recv_challenge_reply' : 'recv_complement';
     const actions: AcceptorAction[] = status === undefined ? [ARM] : [ARM, this.#send(status)];
     const body = encodeChallenge({
@@ -239,14 +238,15 @@ export class Acceptor {
 
   #challengeReply(body: Uint8Array): readonly AcceptorAction[] {
     const { challenge, digest } = decodeChallengeReply(body);
-    const proofs =
+    const proofsOf = (cookie: string) =>
       this.#capabilities === undefined
-        ? {
-            initiator: genDigest(this.#cookie, this.#options.challenge),
-            acceptor: genDigest(this.#cookie, challenge),
-          }
-        : this.#transcript.proofs(this.#cookie, challenge);
-    if (!equalDigests(digest, proofs.initiator)) return this.#fail(COOKIES_DIFFER);
+        ? { initiator: genDigest(cookie, this.#options.challenge), acceptor: genDigest(cookie, challenge) }
+        : this.#transcript.proofs(cookie, challenge);
+    const proofs = [this.#options.cookieFor(this.#peerName)]
+      .flat()
+      .map(proofsOf)
+      .find(({ initiator }) => equalDigests(digest, initiator));
+    if (proofs === undefined) return this.#fail(COOKIES_DIFFER);
     const ack: AcceptorAction = { type: 'send', body: encodeChallengeAck(proofs.acceptor) };
     const peer = peerNode(
       this.#peerName,
@@ -255,7 +255,7 @@ export class Acceptor {
       this.#challengeVersion,
       this.#capabilities,
     );
-    this.#end();
+    this.#stage = 'done';
     return [ack, { type: 'up', peer, replacesOld: this.#replacesOld }];
   }
 
@@ -273,11 +273,6 @@ export class Acceptor {
     return [{ type: 'send', body: encodeStatus({ status }) }, ...this.#fail(message, undefined, status)];
   }
 
-  #end(): void {
-    this.#stage = 'done';
-    this.#cookie = '';
-  }
-
   #closed(cause: unknown): readonly AcceptorAction[] {
     const guess = this.#stage === 'recv_challenge_reply' ? '; it may not allow this node' : '';
     return this.#fail(closedMessage(cause, guess), cause);
@@ -287,7 +282,7 @@ export class Acceptor {
     const { address } = this.#options;
     const peer = this.#peerName === '' ? address : `${this.#peerName} (${address})`;
     const stage = this.#stage;
-    this.#end();
+    this.#stage = 'done';
     return [failure(stage, peer, message, cause, status)];
   }
 }

@@ -57,7 +57,7 @@ export class Transcript {
   }
 
   /**
-   * Call it once, after all calls of `add`. `challenge` is the initiator's challenge, which is sent together
+   * Call it after all calls of `add`. `challenge` is the initiator's challenge, which is sent together
    * with its proof.
    */
   proofs(
@@ -66,7 +66,7 @@ export class Transcript {
   ): { readonly initiator: Uint8Array; readonly acceptor: Uint8Array } {
     const last = new DataView(new ArrayBuffer(4));
     last.setUint32(0, challenge);
-    const transcript = this.#hash.update(last).digest();
+    const transcript = this.#hash.copy().update(last).digest();
     const key = createHmac('sha256', cookieBytes(cookie)).update(KEY_LABEL).digest();
     const proof = (role: string) =>
       createHmac('sha256', key).update(`${role}\0`).update(transcript).digest().subarray(0, DIGEST_BYTES);

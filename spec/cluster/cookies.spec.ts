@@ -1,0 +1,50 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { at } from '../../src/index.ts';
+import { collector, Nodes } from '../support/nodes.ts';
+import { itRotatesCookies } from './cookies.ts';
+
+describe('without TLS', () => itRotatesCookies({}));
+
+describe('a cookie', () => {
+  let nodes: Nodes;
+  beforeEach(async () => {
+    nodes = await Nodes.open();
+  });
+  afterEach(() => nodes.close());
+
+  it.each([
+    ['sesame\n', 'a line end'],
+    ['sesame\r\n', 'a line end'],
+    ['"sesame"', 'quotes'],
+  ])(
+    'such as %j stays the first, causes a warning, and can be corrected node by node',
+    async (cookie, what) => {
+      const node = await nodes.start({ cookie, hidden: true });
+      expect(await nodes.logged(/cookie has/)).toContain(what);
+      // `cookies` takes a value as it is, like an Erlang node or an earlier release.
+      const exact = await nodes.start({ cookies: { [node.name]: cookie } });
+      expect(await node.ping(exact.name)).toBe('pong');
+      expect(nodes.log.filter(({ message }) => /another cookie, so/.test(message))).toEqual([]);
+      expect(await (await nodes.start({ cookie: 'sesame' })).ping(node.name)).toBe('pong');
+      expect(JSON.stringify(nodes.log)).not.toContain('sesame');
+    },
+  );
+
+  it('is not changed by a wrong value', async () => {
+    const node = await nodes.start();
+    await expect(node.setCookie([])).rejects.toThrow('cookie: expected 1 to 4 cookies, got 0');
+    await expect(node.setCookie(['new', ''])).rejects.toThrow('cookie[1]: expected 1 to 255 characters');
+    await expect(node.setCookie(undefined as never)).rejects.toThrow('cookie: expected text, got undefined');
+    expect(await (await nodes.start()).ping(node.name)).toBe('pong');
+  });
+
+  it('that is refused first loses no message that waits for the connection', async () => {
+    const [node, peer] = [
+      await nodes.start({ cookie: ['old', 'new'] }),
+      await nodes.start({ cookie: 'new' }),
+    ];
+    const sink = collector(peer, 'sink');
+    for (const number of [1, 2]) node.send(at(peer.name, 'sink'), number);
+    expect(await sink.take(2)).toEqual([1, 2]);
+  });
+});

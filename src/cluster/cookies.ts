@@ -1,0 +1,108 @@
+/**
+ * The cookies of a node. It accepts all its own cookies. When it opens a connection, it must choose one
+ * before the peer has proven any. So it offers the first, and the next one after a refusal.
+ */
+import { wrongOption } from '../checks.ts';
+import { hasCode, OptionsError } from '../errors.ts';
+import { OTHER_KEY } from '../platform/streams.ts';
+import { isOtherCookie } from '../wire/handshake/handshake.ts';
+
+/** Each one costs a failed handshake with a node of another cluster. */
+const MAX_COOKIES = 4;
+
+export function checkCookie(option: string, cookie: string): string {
+  // The cookie must never appear in an error message.
+  if (typeof cookie !== 'string') throw wrongOption(option, 'text', cookie === null ? 'null' : typeof cookie);
+  if (cookie.length === 0 || cookie.length > 255)
+    throw wrongOption(option, '1 to 255 characters', cookie.length);
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the whole of Latin-1 is allowed, as in an Erlang atom
+  if (!/^[\u0000-\u00ff]*$/.test(cookie))
+    throw new OptionsError(option, `${option}: expected Latin-1 characters only, like cookies of Erlang`);
+  return cookie;
+}
+
+export function checkOwnCookies(option: string, given: string | readonly string[]): readonly string[] {
+  if (!Array.isArray(given)) return [checkCookie(option, given as string)];
+  if (given.length === 0 || given.length > MAX_COOKIES)
+    throw wrongOption(option, `1 to ${MAX_COOKIES} cookies`, given.length);
+  return Array.from(given, (cookie, index) => checkCookie(`${option}[${index}]`, cookie));
+}
+
+/**
+ * Removes what files add to a value: the line end of `echo`, and the quotes that `docker --env-file` keeps.
+ */
+const asMeant = (cookie: string): string =>
+  cookie.replace(/[\r\n]+$/, '').replace(/^(["'])(.+)\1$/, '$2') || cookie;
+
+const withMeant = (cookies: readonly string[]): readonly string[] => [
+  ...new Set(cookies.flatMap((cookie) => [cookie, asMeant(cookie)])),
+];
+
+/** Returns a warning if a cookie probably has characters that nobody meant. */
+export function warningFor(source: string, cookies: readonly string[]): string | undefined {
+  const cookie = cookies.find((one) => asMeant(one) !== one);
+  if (cookie === undefined) return undefined;
+  const what = /[\r\n]$/.test(cookie) ? 'a line end' : 'quotes';
+  return `${source} has ${what}, so it is another cookie than the bare value. This node accepts both: correct it node by node`;
+}
+
+/** Whether a connection that this node has opened has probably failed because of the cookie. */
+export const isCookieRefused = (error: unknown): boolean => isOtherCookie(error) || hasCode(error, OTHER_KEY);
+
+export class Cookies {
+  #own: readonly string[];
+  #changed: Promise<void> = Promise.resolve();
+  /** The option `cookies`. */
+  readonly #ofPeers: ReadonlyMap<string, string>;
+  /** The cookies that each peer has refused in the current attempt to connect. */
+  readonly #refused = new Map<string, readonly string[]>();
+
+  constructor(own: readonly string[], ofPeers: ReadonlyMap<string, string> = new Map()) {
+    this.#ofPeers = ofPeers;
+    this.#own = withMeant(own);
+  }
+
+  get own(): readonly string[] {
+    return this.#own;
+  }
+
+  get all(): readonly string[] {
+    return [...this.#own, ...this.#ofPeers.values()];
+  }
+
+  /** @param prepare - is awaited before the cookies are used. If calls overlap, the last one wins */
+  change(own: readonly string[], prepare?: (cookies: readonly string[]) => Promise<void>): Promise<void> {
+    const wanted = withMeant(own);
+    const before = this.#changed;
+    this.#changed = (async () => {
+      if (prepare !== undefined) await Promise.all([before.catch(() => {}), prepare(wanted)]);
+      this.#own = wanted;
+    })();
+    return this.#changed;
+  }
+
+  accepted(peer: string): readonly string[] {
+    const cookie = this.#ofPeers.get(peer);
+    return cookie === undefined ? this.#own : [cookie];
+  }
+
+  offered(peer: string): string {
+    return this.#untried(peer) ?? this.accepted(peer)[0]!;
+  }
+
+  /** Call it when a connection to the peer has failed. Returns whether another cookie is worth a try. */
+  failed(peer: string, error: unknown): boolean {
+    if (!isCookieRefused(error)) return false;
+    this.#refused.set(peer, [...(this.#refused.get(peer) ?? []), this.offered(peer)]);
+    return this.#untried(peer) !== undefined;
+  }
+
+  /** Call it when the attempt to connect has ended. */
+  forget(peer: string): void {
+    this.#refused.delete(peer);
+  }
+
+  #untried(peer: string): string | undefined {
+    return this.accepted(peer).find((cookie) => !this.#refused.get(peer)?.includes(cookie));
+  }
+}
