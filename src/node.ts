@@ -158,7 +158,7 @@ export interface NodeSnapshot {
 export async function startNode(options: NodeOptions = {}): Promise<Node> {
   const env = resolveEnv(options, simulated.env?.() ?? platformEnv());
   if (pendingXState() !== undefined) await pendingXState();
-  return await startWith(resolveOptions(options, env, await defaultHost(options, env)), env);
+  return await startWith(resolveOptions(options, env, await defaultHost(options, env, true)), env);
 }
 
 async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {

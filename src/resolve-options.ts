@@ -19,7 +19,7 @@ import {
 } from './checks.ts';
 import { checkCookie, checkOwnCookies, warningFor } from './cluster/cookies.ts';
 import { checkTls } from './cluster/tls.ts';
-import { ownHost } from './discovery/own-host.ts';
+import { ownHost, waitForAddress } from './discovery/own-host.ts';
 import type { Strategy, Topology } from './discovery/strategy.ts';
 import { checkEntities, checkStorage } from './entity/interface/entity.ts';
 import { checkExports } from './erlang/exports.ts';
@@ -37,7 +37,7 @@ import { familyOf, findInterface } from './platform/address.ts';
 import { addressElsewhere } from './platform/advice.ts';
 import type { AppLogger, Env, LogLevel } from './platform/index.ts';
 import { checkLimits, DEFAULT_LIMITS } from './platform/limits.ts';
-import { LOG_LEVELS, logTo } from './platform/logger.ts';
+import { LOG_LEVELS, Logger, logTo } from './platform/logger.ts';
 import type { AroundCall } from './process/around-call.ts';
 import type { AnyActor } from './process/index.ts';
 
@@ -190,7 +190,12 @@ export function resolveEnv(options: NodeOptions, platform: Env): Env {
   return env;
 }
 
-export async function defaultHost(options: NodeOptions, env: Env): Promise<string | undefined> {
+/** @param waits - whether to wait for a network that is still coming up */
+export async function defaultHost(
+  options: NodeOptions,
+  env: Env,
+  waits = false,
+): Promise<string | undefined> {
   if (!isPlain(options) || options.name !== undefined || options.namedBy !== undefined) return undefined;
   for (const variable of ['BEAMISH_HOST', 'POD_IP']) {
     const host = env.host.variable(variable);
@@ -204,10 +209,13 @@ export async function defaultHost(options: NodeOptions, env: Env): Promise<strin
     return host;
   }
   const topologies = Object.values(checkDiscovery('discovery', options.discovery));
-  return await ownHost(
-    topologies.map((topology) => ('strategy' in topology ? topology.strategy : topology)),
-    env.host,
-  );
+  const strategies = topologies.map((topology) => ('strategy' in topology ? topology.strategy : topology));
+  if (waits)
+    await waitForAddress(strategies, env, (text) => {
+      const level = checkLog('log', options.log ?? 'warn', { options, env, ownHost: '' });
+      new Logger(env.log, env.clock, env.host.hostname(), undefined, level).warn('discovery', text);
+    });
+  return await ownHost(strategies, env.host);
 }
 
 function checkName(option: string, given: string | undefined, start: Start): string {

@@ -538,12 +538,21 @@ export class Runtime {
         const known = this.connections.up(nodeName)?.peer.creation;
         return known !== undefined && creation !== undefined && known !== creation;
       },
-      heard: (nodeName, { host = hostOf(nodeName), port, certain = false }) =>
-        this.addresses.discovered(nodeName, { host, port, certain }),
+      heard: (nodeName, { host = hostOf(nodeName), port, certain = false, creation }) =>
+        // Only a port that the node itself has announced comes with a creation.
+        this.addresses.discovered(nodeName, {
+          host,
+          port,
+          certain,
+          isConfigured: certain && creation === undefined,
+        }),
       disconnect: (nodeName) => void this.connections.disconnect(nodeName),
       connectedNodes: () => this.inbound.size,
       cookieIsNew: this.options.cookie.isNew,
-      names: () => this.#epmd.names(),
+      names: (host) => this.#epmd.names(host),
+      isHidden: (name, host) => this.#epmd.isHidden(name, host),
+      peers: () =>
+        Array.from(this.connections.all(), (one) => ({ name: one.peerName, address: one.remoteHost })),
     });
     return this.discovery;
   }

@@ -55,10 +55,7 @@ export async function waitForAddress(
 }
 
 /** Returns the name of an interface that discovery needs, and that has no address yet. */
-function lateInterface(
-  strategies: readonly Strategy[],
-  host: Host & { links?(): readonly string[] },
-): string | undefined {
+function lateInterface(strategies: readonly Strategy[], host: Host): string | undefined {
   if (strategies.length === 0) return undefined;
   const interfaces = interfacesOf(host);
   // Some sandboxes list nothing.

@@ -157,6 +157,8 @@ export interface Host {
    * that out.
    */
   hasInterface?(name: string): boolean;
+  /** Returns the names of the interfaces that have a link, with or without an address. @internal */
+  links?(): readonly string[];
   /** Whether Erlang is installed, so that Erlang nodes may start on this machine. @default false */
   readonly hasErlang?: boolean;
   /** Returns how much memory the OS process uses. */

@@ -19,7 +19,7 @@ import { projectCookie } from './project-cluster.ts';
  */
 const LOOP_RESOLUTION_MS = 100;
 
-export const host: Host & { links(): readonly string[] } = {
+export const host: Host = {
   hostname: () => hostname().split('.', 1)[0] ?? '',
   variable: (name) => process.env[name],
   cookie: (created) => projectCookie(accountCookie((name) => process.env[name], created)),

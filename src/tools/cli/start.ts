@@ -125,7 +125,7 @@ async function nodeOptions(input: Input): Promise<NodeOptions> {
   const discovery = Object.keys(topologies).length === 0 ? undefined : topologies;
   return {
     log: 'info',
-    ...(name === undefined ? {} : { name: await fullName(name, discovery) }),
+    ...(name === undefined ? {} : { name: await fullName(name, discovery, true) }),
     ...(cookie === undefined ? {} : { cookie }),
     ...tlsOf(input),
     ...(input.on('hidden') ? { hidden: true } : {}),

@@ -60,9 +60,13 @@ export async function registeredNodes(at: PortMapperAddress): Promise<readonly N
  * Returns the full name of a node that `beamish start` starts on this machine. @param discovery - the option
  * of that node
  */
-export async function fullName(name: string, discovery: NodeOptions['discovery']): Promise<string> {
+export async function fullName(
+  name: string,
+  discovery: NodeOptions['discovery'],
+  waits = false,
+): Promise<string> {
   if (name.includes('@')) return name;
-  return `${name}@${await defaultHost(discovery === undefined ? {} : { discovery }, platformEnv())}`;
+  return `${name}@${await defaultHost(discovery === undefined ? {} : { discovery }, platformEnv(), waits)}`;
 }
 
 /** If the user names no peer, we check at most this many of the nodes that we find. */
