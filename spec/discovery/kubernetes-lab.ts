@@ -73,9 +73,16 @@ export async function lab(setup: Setup = {}) {
   const events: string[] = [];
   const context: Partial<StrategyContext> = {
     ...parts,
-    env: { ...env, host: { ...env.host, variable: (name) => variables[name] } },
+    env: {
+      ...env,
+      resolver: { ...env.resolver, lookup: async () => [] },
+      host: { ...env.host, variable: (name) => variables[name] },
+    },
     self: { name: 'shop@10.0.0.1', port: 1, creation: 1 },
     topology: 'pods',
+    peers: () => [],
+    names: async (host) => ['shop-1', 'office'].map((name) => ({ name: `${name}-of-${host}`, port: 1 })),
+    isHidden: async () => false,
     found: (name) => void events.push(name),
     gone: (name) => void events.push(`gone ${name}`),
     ignored: (name, reason) => void events.push(`ignored ${name}: ${reason}`),
@@ -103,6 +110,8 @@ export async function lab(setup: Setup = {}) {
     if (handle === undefined) handle = await strategy.start(context as StrategyContext);
     else await clock.advance(INTERVAL_MS);
     await done;
+    // The names of hosts follow in later promise callbacks.
+    await new Promise(setImmediate);
     return [...events.splice(0), ...lines.splice(0).map(({ message }) => message)];
   }
   return { look, requests, write, folder, clock, lines, stop: () => handle?.stop() };

@@ -75,12 +75,18 @@ describe('kubernetes() with a real API server', { ...needsConda, timeout: 300_00
       ...options,
     });
 
-  /** Collects the names that a node finds. It connects to none of them. */
+  /** Collects the names that a node finds. It neither resolves them nor connects to them. */
   async function watch(options: Partial<KubernetesOptions> = {}): Promise<Set<string>> {
     const names = new Set<string>();
     const inner = strategy(options);
     const found = (name: string) => void names.add(name);
-    await nodes.start({ discovery: { ...inner, start: (context) => inner.start({ ...context, found }) } });
+    const start: typeof inner.start = ({ env, ...context }) =>
+      inner.start({
+        ...context,
+        found,
+        env: { ...env, resolver: { ...env.resolver, lookup: async () => [] } },
+      });
+    await nodes.start({ discovery: { ...inner, start } });
     return names;
   }
 

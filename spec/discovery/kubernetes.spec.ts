@@ -158,6 +158,11 @@ describe('the names of kubernetes()', () => {
     expect(await look(page([...wrong, endpoints]))).toEqual(['shop@10.0.0.2']);
   });
 
+  it('come from the port mapper of each pod without an exact `basename`', async () => {
+    const { look } = await lab({ basename: /^shop-/ });
+    expect(await look(page([member]))).toEqual(['shop-1-of-10.0.0.2@10.0.0.2']);
+  });
+
   it('cover thousands of pods', async () => {
     const pods = Array.from({ length: 5_000 }, (_, index) => pod(`10.1.${index >> 8}.${index & 255}`));
     const { look } = await lab();
@@ -173,14 +178,9 @@ describe('the names of kubernetes()', () => {
     await look(page([pod('10.0.0.2'), pod('10.0.0.3')]));
     const expired = json({ message: 'too old', metadata: { continue: 'inconsistent' } }, 410);
     expect(await look(page([pod('10.0.0.4')], 'next'), expired)).toEqual([
-      'shop@10.0.0.4',
       failure('410 (too old). The list has expired'),
     ]);
-    expect(await look(page([pod('10.0.0.2')]))).toEqual([
-      'shop@10.0.0.2',
-      'gone shop@10.0.0.3',
-      'gone shop@10.0.0.4',
-    ]);
+    expect(await look(page([pod('10.0.0.2')]))).toEqual(['shop@10.0.0.2', 'gone shop@10.0.0.3']);
     expect(requests.at(-1)!.query.continue).toBeUndefined();
     expect(await look(page([pod('10.0.0.2')]))).toEqual(['shop@10.0.0.2']);
   });

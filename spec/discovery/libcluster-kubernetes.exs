@@ -14,7 +14,7 @@ topology = [
   strategy: Cluster.Strategy.Kubernetes,
   connect: if(action == "print", do: {Printer, :connect, []}, else: {:net_kernel, :connect_node, []}),
   config: [
-    kubernetes_master: "localhost:#{port}",
+    kubernetes_master: "127.0.0.1:#{port}",
     kubernetes_service_account_path: account,
     kubernetes_selector: "app=shop",
     kubernetes_node_basename: "shop",

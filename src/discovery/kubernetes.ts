@@ -1,18 +1,21 @@
 import { checkBoolean, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
-import { isNodeName } from '../node-name.ts';
 import { familyOf } from '../platform/address.ts';
 import type { Host } from '../platform/index.ts';
+import { checkBasename, pollHosts } from './host-scan.ts';
 import { list } from './kubernetes-api.ts';
-import { checkInterval, poll } from './polling.ts';
+import { checkInterval } from './polling.ts';
 import type { Strategy } from './strategy.ts';
 
 /** Options of `kubernetes()`. */
 export interface KubernetesOptions {
   /** Label selector, as for `kubectl get pods -l`: `app=shop`. */
   readonly selector: string;
-  /** The part of the node names before the `@`. */
-  readonly basename: string;
+  /**
+   * The part of the node names before the `@`. With a regular expression, or without this option, the port
+   * mapper of each pod is asked for its nodes. @default all nodes of each pod
+   */
+  readonly basename?: string | RegExp;
   /** Namespace in which to look. @default the namespace of this pod */
   readonly namespace?: string;
   /**
@@ -71,7 +74,7 @@ const OPTIONS = [
 ];
 
 /**
- * Polls the Kubernetes API, and finds one node for each pod that matches a label selector. The names are
+ * Polls the Kubernetes API, and finds the nodes of the pods that match a label selector. The names are
  * those of libcluster's strategy `Kubernetes`.
  *
  * ```js
@@ -97,12 +100,7 @@ export function kubernetes(options: KubernetesOptions): Strategy {
     cached: checkBoolean('kubernetes.cached', cached),
     serviceAccountPath: checkText('kubernetes.serviceAccountPath', serviceAccountPath, 'a folder'),
   };
-  if (typeof basename !== 'string' || !isNodeName(`${basename}@host`))
-    throw wrongOption(
-      'kubernetes.basename',
-      'the part of the node names before the @, such as "app"',
-      show(basename),
-    );
+  checkBasename('kubernetes.basename', basename);
   checkOneOf('kubernetes.mode', mode, ['ip', 'dns', 'hostname']);
   checkBoolean('kubernetes.disconnectRemoved', disconnectRemoved);
   const serviceName = checkDnsName('serviceName', options.serviceName);
@@ -120,32 +118,24 @@ export function kubernetes(options: KubernetesOptions): Strategy {
   return {
     kind: 'kubernetes',
     start(context) {
-      const { env, found, gone, ignored } = context;
+      const { env, ignored } = context;
       const server = givenServer ?? serverOfPod(env.host);
       const stopped = new AbortController();
-      /** The names of the last complete list, and of the incomplete lists after it. */
-      let known = new Set<string>();
-      const polling = poll(context, 'kubernetes', intervalMs, async () => {
-        const names = new Set<string>();
+      const scan = { kind: 'kubernetes', intervalMs, basename, disconnectRemoved };
+      const polling = pollHosts(context, scan, async () => {
+        const hosts: string[] = [];
         for await (const items of list({ ...listing, server }, env.clock, stopped.signal))
           for (const member of items.flatMap(lookup === 'pods' ? membersOfPod : membersOfEndpoints)) {
             const host = hostOf(member);
-            if (host === undefined) {
-              ignored(`?@${member.ip}`, NO_HOSTNAME);
-              continue;
-            }
-            const name = `${basename}@${host}`;
-            names.add(name);
-            if (disconnectRemoved) known.add(name);
-            found(name);
+            if (host === undefined) ignored(`?@${member.ip}`, NO_HOSTNAME);
+            else hosts.push(host);
           }
-        if (disconnectRemoved) for (const name of known) if (!names.has(name)) gone(name);
-        known = names;
+        return hosts;
       });
       return {
         stop() {
-          polling.stop();
           stopped.abort();
+          return polling.stop();
         },
       };
     },
