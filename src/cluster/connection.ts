@@ -330,7 +330,7 @@ export class Connection {
       this.close(
         new LimitError(
           'unsentBytes',
-          `${this.peerName} reads too slowly: more than twice ${unsentBytes} bytes are unsent (limits.unsentBytes)`,
+          `${this.peerName} reads too slowly: more than twice ${unsentBytes} bytes are unsent (limits.unsentBytes). Await each broadcast(), and await drained() when send() returns false`,
         ),
         'unsent_limit',
       );
@@ -369,6 +369,7 @@ export class Connection {
     }
     if (this.#session === undefined) return;
     this.#session.decoder.release();
+    this.#session.heard();
     if (chunk.length >= FULL_READ_BYTES && this.#stream.allocatesReads && !this.#stream.isSwitching)
       this.#owner.readFully?.(this);
     if (this.#settings.isBehind()) this.#pauseForOneTurn();

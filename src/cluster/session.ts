@@ -1,6 +1,8 @@
 import { type TimerHandle, upkeepOf } from '../platform/clock.ts';
 import type { Stream } from '../platform/streams.ts';
+import { atom } from '../term/atom.ts';
 import { TermDecoder } from '../term/etf/decode.ts';
+import { Pid, Ref } from '../term/identifiers.ts';
 import { AtomWriter } from '../wire/control/atom-cache.ts';
 import { BulkQueue } from '../wire/control/bulk.ts';
 import { DistDecoder } from '../wire/control/decode.ts';
@@ -15,6 +17,7 @@ import { SendBuffer } from './send-buffer.ts';
 
 /** A tick is an empty frame: only its length is sent. */
 const TICK_BYTES = 4;
+const NOBODY = atom('$beamish_probe');
 
 export interface SessionOwner {
   reads(): number;
@@ -105,13 +108,33 @@ export class Session {
         this.#owner.silent();
         return;
       }
-      if (decision === 'tick') {
-        this.encoder.tick(buffer.writer);
-        this.#tickBytes += TICK_BYTES;
-        buffer.wrote();
-      }
+      if (decision === 'tick') this.#tick();
+      if (this.#ticker.shouldProbe) this.#probe();
       this.startTicks();
     }, this.#ticker.intervalMs);
+  }
+
+  /** Called after each chunk from the peer. */
+  heard(): void {
+    const { writtenBytes, unsentBytes } = this.buffer;
+    if (unsentBytes === 0 && this.#ticker.answers(writtenBytes, this.#settings.clock.nowMs())) this.#tick();
+  }
+
+  #tick(): void {
+    this.encoder.tick(this.buffer.writer);
+    this.#tickBytes += TICK_BYTES;
+    this.buffer.wrote();
+  }
+
+  /**
+   * Erlang does not answer ticks, but it answers a monitor on a name that no process has. No process of this
+   * node has the reference, so the answer is dropped.
+   */
+  #probe(): void {
+    const { name, creation } = this.#settings;
+    const from = new Pid(name, 0, 0, creation);
+    this.encoder.monitor(this.buffer.writer, from, NOBODY, new Ref(name, creation, [0, 0, 0]));
+    this.buffer.wrote();
   }
 
   close(): void {

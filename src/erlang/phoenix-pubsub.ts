@@ -1,17 +1,28 @@
 import { actor } from '../actor/actor.ts';
-import { child } from '../actor/child.ts';
-import { supervisor } from '../actor/supervisor.ts';
+import { type ChildSpec, child } from '../actor/child.ts';
+import { type SupervisorMethods, supervisor } from '../actor/supervisor.ts';
 import { checkInteger, checkText } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
-import type { Groups } from '../process/groups.ts';
-import { type AnyActor, type AnyDestination, asService, at, type SpawnOptions } from '../process/index.ts';
-import { atom } from '../term/atom.ts';
+import type { Groups, Scope } from '../process/groups.ts';
+import {
+  type AnyActor,
+  type AnyDestination,
+  asService,
+  at,
+  type ProcessSystem,
+  type Self,
+  type SpawnOptions,
+} from '../process/index.ts';
+import { Atom, atom } from '../term/atom.ts';
 import { text } from '../term/binary.ts';
+import type { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 
 const FORWARD = atom('forward_to_local');
 const MAX_POOL_SIZE = 1_024;
 const MAX_BACKOFF_MS = 1_000;
+/** After this many broadcasts, a sender waits for one turn of the event loop, so that it blocks nothing. */
+const BROADCASTS_PER_TURN = 256;
 
 /** The parts of a `Node` that `phoenixPubSub()` uses. */
 export interface PubSubNode {
@@ -20,9 +31,11 @@ export interface PubSubNode {
   /** The process groups of the node. */
   readonly groups: Groups;
   /** Spawns a process. */
-  spawn(program: AnyActor | (() => unknown), args: readonly [], options: SpawnOptions): unknown;
+  spawn(program: AnyActor | ((self: Self) => unknown), args: readonly [], options: SpawnOptions): unknown;
   /** Sends a message. */
   send(to: AnyDestination, message: unknown): boolean;
+  /** Waits until the send buffer for a node has room. Without it, broadcasts never pause. */
+  drained?(node: string): Promise<void>;
   /** Describes the node. */
   inspect(): { readonly hidden: boolean };
 }
@@ -39,10 +52,12 @@ export interface PhoenixPubSub {
    * Sends a message to the subscribers on all nodes, this node included.
    * @param dispatcher - the Elixir module that dispatches the message to the subscribers on each node. For
    *   Phoenix Channels, it is `Phoenix.Channel.Server`. @default "Phoenix.PubSub"
+   * @returns a promise for backpressure: it resolves when each node can take more, or is lost. It never
+   *   rejects, and does not confirm delivery
    */
-  broadcast(topic: string, message: unknown, dispatcher?: string): void;
-  /** Sends a message to the subscribers on one node. */
-  directBroadcast(node: string, topic: string, message: unknown, dispatcher?: string): void;
+  broadcast(topic: string, message: unknown, dispatcher?: string): Promise<void>;
+  /** Like `broadcast`, but only to the subscribers on one node. */
+  directBroadcast(node: string, topic: string, message: unknown, dispatcher?: string): Promise<void>;
   /** Returns the nodes of the PubSub, this node included. */
   nodes(): string[];
 }
@@ -58,12 +73,13 @@ export interface PhoenixPubSub {
  * ```
  *
  * @param name - the name in `{Phoenix.PubSub, name: MyApp.PubSub}`
- * @param poolSize - the same number as the option `pool_size` there. @default 1
+ * @param poolSize - the option `pool_size` there. The pool grows to the size that other nodes have, but may
+ *   miss their broadcasts while it grows. @default 1
  * @throws OptionsError if an argument is wrong, or if the node is hidden
  */
-export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): PhoenixPubSub {
+export function phoenixPubSub(node: PubSubNode, name: string, poolSize?: number): PhoenixPubSub {
   checkText('name', name, 'the name of a Phoenix.PubSub, such as "MyApp.PubSub"');
-  checkInteger('poolSize', poolSize, 1, MAX_POOL_SIZE);
+  if (poolSize !== undefined) checkInteger('poolSize', poolSize, 1, MAX_POOL_SIZE);
   if (node.inspect().hidden)
     throw new OptionsError(
       'hidden',
@@ -74,7 +90,6 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
   // `{:forward_to_local, Topic, Message, Dispatcher}` to its members on other nodes.
   const scope = node.groups.scope('Elixir.Phoenix.PubSub');
   const adapter = `Elixir.${name}.Adapter`;
-  const groups = Array.from({ length: poolSize }, (_, i) => (i === 0 ? adapter : `${adapter}_${i + 1}`));
   const subscribers = new Map<string, Set<(message: never) => unknown>>();
   const deliver = (topic: string, message: unknown): void => {
     // Each listener runs in a process of its own, so that it can fail alone.
@@ -90,11 +105,9 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
     await scope.join(atom(group), self.pid);
     return {};
   });
-  // Nothing would start this supervisor again, so it never gives up.
-  const workers = supervisor(`${adapter}_supervisor`, { maxBackoff: MAX_BACKOFF_MS }, () =>
-    groups.map((group) => child(asService(worker), [group], { id: group, name: group })),
-  );
-  node.spawn(workers, [], { name: `${adapter}_supervisor` });
+  const specOf = (group: string) => child(asService(worker), [group], { id: group, name: group });
+  startPool(node, scope, adapter, specOf, poolSize);
+  const pace = pacer(node);
 
   const forward = (topic: string, message: unknown, dispatcher = 'Phoenix.PubSub') =>
     tuple(FORWARD, topic, message, atom(`Elixir.${dispatcher}`));
@@ -108,14 +121,81 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
       };
     },
     broadcast(topic, message, dispatcher) {
+      // Each node is in the first group, whatever its `pool_size` and `broadcast_pool_size` are.
+      const full: string[] = [];
       for (const pid of scope.members(atom(adapter)))
-        if (pid.node !== node.name) node.send(pid, forward(topic, message, dispatcher));
+        if (pid.node !== node.name && !node.send(pid, forward(topic, message, dispatcher)))
+          full.push(pid.node);
       deliver(topic, message);
+      return pace(full);
     },
     directBroadcast(to, topic, message, dispatcher) {
       if (to === node.name) deliver(topic, message);
-      else node.send(at(to, adapter), forward(topic, message, dispatcher));
+      else if (!node.send(at(to, adapter), forward(topic, message, dispatcher))) return pace([to]);
+      return pace([]);
     },
     nodes: () => scope.members(atom(adapter)).map((pid) => pid.node),
+  };
+}
+
+/** Starts a worker for each group of the pool, and later for each further group that another node joins. */
+function startPool(
+  node: PubSubNode,
+  scope: Scope,
+  adapter: string,
+  specOf: (group: string) => ChildSpec,
+  size: number | undefined,
+): void {
+  const groupAt = (number: number): string => (number === 1 ? adapter : `${adapter}_${number}`);
+  const groups = new Set(Array.from({ length: size ?? 1 }, (_, i) => groupAt(i + 1)));
+  const name = `${adapter}_supervisor`;
+  const first = [...groups].map(specOf);
+  // Nothing would start this supervisor again, so it never gives up.
+  const pool = node.spawn(
+    supervisor(name, { maxBackoff: MAX_BACKOFF_MS }, () => first),
+    [],
+    { name },
+  );
+
+  const follow = (group: unknown, [member]: readonly Pid[]): void => {
+    if (!(group instanceof Atom) || member === undefined || groups.has(group.name)) return;
+    const number = Number(group.name.slice(adapter.length + 1));
+    if (!Number.isInteger(number) || number < 2 || number > MAX_POOL_SIZE || group.name !== groupAt(number))
+      return;
+    groups.add(group.name);
+    const grow = async (self: Self): Promise<void> => {
+      const system = self.pid.process!.system as ProcessSystem;
+      if (size !== undefined)
+        system.logger.oncePerMinute(
+          'otp',
+          `pool of ${adapter}`,
+          `${member.node} has a larger pool_size than the ${size} given to phoenixPubSub(), so this node joins ${group.name} too. Pass the same size, or none`,
+        );
+      const method: keyof SupervisorMethods = 'startChild';
+      await system.ask(system.outside, pool as Pid, method, [specOf(group.name)], {
+        timeout: Number.POSITIVE_INFINITY,
+      });
+    };
+    node.spawn(grow, [], {});
+  };
+  scope.on('join', follow);
+  for (const group of scope.which()) follow(group, scope.members(group));
+}
+
+/** Returns a function that waits until the given nodes can take more messages. */
+function pacer(node: PubSubNode): (full: readonly string[]) => Promise<void> {
+  /** All broadcasts share one wait for each node, because their callers may not await them. */
+  const waits = new Map<string, Promise<unknown>>();
+  let count = 0;
+  const drained = (name: string): Promise<unknown> => {
+    const forget = () => waits.delete(name);
+    // The wait fails if this node stops. Then there is nothing left to wait for.
+    const wait = waits.get(name) ?? Promise.resolve(node.drained?.(name)).then(forget, forget);
+    waits.set(name, wait);
+    return wait;
+  };
+  return async (full) => {
+    if (full.length > 0) await Promise.all(full.map(drained));
+    else if (++count % BROADCASTS_PER_TURN === 0) await drained(node.name);
   };
 }

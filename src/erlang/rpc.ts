@@ -72,7 +72,7 @@ export class Rpc {
       },
     );
     if (outcome.kind === 'return') return outcome.value;
-    throw failure(target, outcome);
+    throw failure(target, outcome, this.#processes.lossCauses.get(node));
   }
 
   async multicall(
@@ -153,7 +153,7 @@ function elixirAdvice(module: string): string {
   return /^(?!Elixir\.)[A-Z]/.test(module) ? `. If it is an Elixir module, call "Elixir.${module}"` : '';
 }
 
-function failure(target: Target, outcome: Exclude<Outcome, { kind: 'return' }>): ExitError {
+function failure(target: Target, outcome: Exclude<Outcome, { kind: 'return' }>, lossCause = ''): ExitError {
   const reason = exitReason(outcome);
   const { text } = target;
   const message = (): string => {
@@ -168,7 +168,7 @@ function failure(target: Target, outcome: Exclude<Outcome, { kind: 'return' }>):
         return `${text} exited with ${describeReason(outcome.reason)}`;
       case 'signal':
         return outcome.reason === NOCONNECTION
-          ? `the connection was lost while ${text} ran (noconnection)`
+          ? `the connection was lost while ${text} ran (noconnection)${lossCause}`
           : `${text} was stopped: ${describeReason(outcome.reason)}`;
     }
   };

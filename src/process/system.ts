@@ -84,6 +84,8 @@ export interface ProcessSystemOptions {
 }
 
 export class ProcessSystem {
+  /** For each node that has expelled this node, the end of the error message that explains why. */
+  readonly lossCauses = new Map<string, string>();
   readonly node: string;
   readonly creation: number;
   readonly clock: Clock;
@@ -506,7 +508,7 @@ export class ProcessSystem {
   }
 
   nodeDown(node: string, reason: unknown, hidden = false): void {
-    const why = `the connection to ${node} was lost (${describeReason(reason)})`;
+    const why = `the connection to ${node} was lost (${describeReason(reason)})${this.lossCauses.get(node) ?? ''}`;
     this.signals.nodeDown(node, new ConnectionError(why));
     this.nodeMonitors.down(node, reason, hidden);
   }

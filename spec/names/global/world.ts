@@ -406,6 +406,8 @@ export class World {
       case 'disconnect':
         this.disconnect(name, action.node);
         return;
+      case 'expelled':
+        return;
       case 'resolve': {
         const answers = action.clashes.map(({ ours, theirs, ourResolver }) => {
           if (ourResolver === NOTIFY_ALL) return atom('none');

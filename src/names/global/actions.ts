@@ -54,6 +54,8 @@ export type Action =
   /** The event `unreachable` reports a failure. */
   | { readonly type: 'connect'; readonly node: string }
   | { readonly type: 'disconnect'; readonly node: string }
+  /** `node` has asked this node to disconnect. */
+  | { readonly type: 'expelled'; readonly node: string }
   /** The event `clashes_resolved` returns the answers of the resolvers. */
   | {
       readonly type: 'resolve';

@@ -66,6 +66,8 @@ export interface InitConnect {
   readonly vsn: number;
   readonly tag: unknown;
   readonly locker: Pid;
+  /** The other members of the sender's partition. */
+  readonly members: readonly string[];
 }
 
 /**
@@ -213,10 +215,17 @@ function readInitConnect(args: readonly unknown[]): InitConnect | undefined {
   const [vsn, tag] = version.elements;
   if (typeof vsn !== 'number' || !Number.isSafeInteger(vsn) || vsn < OLDEST_VSN || !isTag(tag))
     return undefined;
-  const [kind, , , locker] = lockerInfo.elements;
+  const [kind, , known, locker] = lockerInfo.elements;
   if (kind !== LOCKER || lockerInfo.length !== 4 || !(locker instanceof Pid) || locker.node !== node)
     return undefined;
-  return { type: 'init_connect', node, vsn, tag, locker };
+  return { type: 'init_connect', node, vsn, tag, locker, members: readKnown(known) };
+}
+
+/** `Known` is a map with nodes as its keys. Old peers send a list. */
+function readKnown(known: unknown): string[] {
+  if (Array.isArray(known)) return known.flatMap((one) => nodeName(one) ?? []);
+  if (known instanceof Map) return readKnown([...known.keys()]);
+  return typeof known === 'object' && known !== null ? Object.keys(known).filter(isNodeName) : [];
 }
 
 /** `[Locker, IsSet, Known, Tag]`. Old peers send no tag. */

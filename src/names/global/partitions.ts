@@ -135,10 +135,7 @@ export class Partitions {
    */
   removeConnection(node: string): void {
     const { actions } = this.#o;
-    actions.add({
-      type: 'info',
-      text: `disconnecting ${node}: it has asked for this, because a connection in the cluster was lost`,
-    });
+    actions.add({ type: 'expelled', node });
     actions.add({ type: 'disconnect', node });
     this.#remove(node);
   }

@@ -36,6 +36,7 @@ import { Tuple, tuple } from '../../term/tuple.ts';
 import type { Action, Clash, Role } from './actions.ts';
 import { NO_ANSWER } from './joins.ts';
 import { hold } from './locks.ts';
+import { ConnectFirst, cannotReach, expulsionCause } from './loopback-name.ts';
 import { type GlobalEvent, GlobalMachine, MALFORMED, MS_PER_NAME } from './machine.ts';
 import { GLOBAL_NAME_SERVER, inSync } from './messages.ts';
 import type { NameTable } from './names.ts';
@@ -76,6 +77,8 @@ export interface ServerOptions {
 /** The reason of a `NodeDown` if a new connection has replaced the old connection. */
 const REPLACED = atom('replaced');
 
+const MAX_LOSS_CAUSES = 1_024;
+
 const CASTS = ['init_connect', 'exchange', 'resolved', 'new_nodes', 'in_sync', 'lock_set'] as const;
 const CALLS = [
   'register',
@@ -99,6 +102,7 @@ class NameServer {
   readonly #machine: GlobalMachine;
   readonly #roles: Readonly<Record<Role, Process>>;
   readonly #newMembers: NewMembers;
+  readonly #connectFirst: ConnectFirst;
   readonly #monitors = new Map<Pid, Ref>();
   readonly #timers = new Map<number, unknown>();
   readonly #requests = new Map<number, Deferred>();
@@ -142,6 +146,9 @@ class NameServer {
       isMember: (node) => this.#machine.known.includes(node),
       unreachable: (node, error) => this.#stepLater({ type: 'unreachable', node, why: messageOf(error) }),
     });
+    this.#connectFirst = new ConnectFirst(self.node, net, (message) =>
+      this.#stepLater({ type: 'message', message }),
+    );
     self.signal.addEventListener('abort', () => this.#stopTimers());
     self.onDown((down) => this.#down(down));
     self.onMessage((message) => this.#receive(message));
@@ -171,7 +178,7 @@ class NameServer {
     const handlers: Record<string, (...args: unknown[]) => unknown> = {};
     for (const name of CASTS) {
       const tag = atom(name);
-      handlers[name] = (...args) => this.#step({ type: 'message', message: new Tuple([tag, ...args]) });
+      handlers[name] = (...args) => this.#receive(new Tuple([tag, ...args]));
     }
     for (const name of CALLS) handlers[name] = (...args) => this.#serve(atom(name), args);
     handlers.beamish_change = (request, kind, name, pid, resolver) => {
@@ -218,11 +225,14 @@ class NameServer {
   }
 
   #receive(message: unknown): void {
-    if (message instanceof NodeUp) this.#step({ type: 'nodeup', node: message.node });
-    else if (message instanceof NodeDown) {
+    if (message instanceof NodeUp) {
+      this.#o.processes.lossCauses.delete(message.node);
+      this.#step({ type: 'nodeup', node: message.node });
+    } else if (message instanceof NodeDown) {
+      this.#connectFirst.nodeDown(message.node);
       this.#step({ type: 'nodedown', node: message.node, replaced: message.reason === REPLACED });
       if (this.#reconnect.delete(message.node)) this.#o.net.connect(message.node).catch(() => {});
-    } else this.#step({ type: 'message', message });
+    } else if (!this.#connectFirst.holds(message)) this.#step({ type: 'message', message });
   }
 
   #down({ pid, ref, reason }: Down): void {
@@ -311,6 +321,9 @@ class NameServer {
       case 'connect':
         this.#newMembers.connect(action.node);
         return;
+      case 'expelled':
+        this.#explainExpulsion(action.node);
+        return;
       case 'disconnect':
         net.disconnect(action.node);
         return;
@@ -347,6 +360,18 @@ class NameServer {
       default:
         action satisfies never;
     }
+  }
+
+  #explainExpulsion(node: string): void {
+    const { processes, logger, net } = this.#o;
+    const { lossCauses } = processes;
+    const cause = expulsionCause(processes.node, node);
+    if (lossCauses.size >= MAX_LOSS_CAUSES) lossCauses.clear();
+    lossCauses.set(node, `: ${cause}`);
+    const text = `disconnecting ${node}: ${cause}`;
+    // Among Beamish nodes, this is an ordinary step of healing a network partition.
+    if (net.isBeamish(node) && !cannotReach(node, processes.node)) logger.info('registry', text);
+    else logger.oncePerMinute('registry', 'expelled', text);
   }
 
   #call({ id, from, nodes, request }: Extract<Action, { type: 'call' }>): void {

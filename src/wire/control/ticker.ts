@@ -10,12 +10,18 @@ export interface TickerOptions {
   readonly tickIntensity?: number;
 }
 
+/** A peer that keeps sending gets at most one answer in this time. */
+const ANSWER_AFTER_MS = 100;
+
 export type TickDecision = 'tick' | 'net_tick_timeout' | 'nothing';
 
 /**
  * Decides when to send a tick and when a silent peer counts as dead, like `send_tick` in OTP's dist_util.
  * Call `check` every `intervalMs`. With 4 checks, the connection closes 1 to 1.25 times `netTickTimeMs` after
  * the peer's last byte.
+ *
+ * The handshake does not tell the peer's tick time. `answers` covers a shorter one, and `shouldProbe` a
+ * longer one.
  */
 export class Ticker {
   readonly intervalMs: number;
@@ -27,6 +33,10 @@ export class Ticker {
   /** Starts below 0, so that the first check counts the handshake as new bytes. */
   #read = -1;
   #written = 0;
+  #silentChecks = 0;
+  /** What was written when bytes last arrived, and when that number was first seen. */
+  #writtenAtRead = -1;
+  #quietSinceMs = 0;
 
   constructor(options: TickerOptions) {
     this.#intensity = options.tickIntensity ?? 4;
@@ -47,6 +57,26 @@ export class Ticker {
     this.#read = read;
     this.#written = written;
     if (heard) this.#lastHeard = check;
+    this.#silentChecks = heard ? 0 : this.#silentChecks + 1;
     return silent || (this.#hidden && !heard) ? 'tick' : 'nothing';
+  }
+
+  /** Whether the last check found the peer silent for half of `netTickTimeMs`. True once for each silence. */
+  get shouldProbe(): boolean {
+    return this.#silentChecks === Math.ceil(this.#intensity / 2);
+  }
+
+  /**
+   * Call this when bytes arrive. Returns whether to answer them with a tick: only if nothing was written
+   * since the bytes before them. Here `written` counts ticks too, so the peer's answer to a tick gets no
+   * answer.
+   */
+  answers(written: number, nowMs: number): boolean {
+    if (written !== this.#writtenAtRead) {
+      this.#writtenAtRead = written;
+      this.#quietSinceMs = nowMs;
+      return false;
+    }
+    return nowMs - this.#quietSinceMs >= ANSWER_AFTER_MS;
   }
 }
