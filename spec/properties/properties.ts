@@ -410,7 +410,8 @@ async function costsAreBounded(seed: number): Promise<void> {
   for (const count of [3, 6, 12]) {
     const members = names(count);
     const emptyBytes = usedBytes();
-    using cluster = simulate(seed);
+    // Skipped time would cost nothing.
+    using cluster = simulate(seed, { skipIdle: false });
     await Promise.all(members.map((name) => cluster.start(name)));
     await cluster.until(converged, { withinMs: 30_000 });
     await cluster.advance(60_000);

@@ -31,15 +31,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'no backoff between two attempts to connect',
     file: 'discovery/connect-queue.ts',
-    find: 'entry.retryAtMs = nowMs + pauseMs;',
+    find: 'entry.retryAtMs = Math.max(nowMs, (isAway ? entry.triedAtMs : nowMs) + pauseMs);',
     replace: 'entry.retryAtMs = nowMs + 1;',
     caughtBy: 'foreignNodesStayOut',
   },
   {
     bug: 'a node is never tried again after four failed attempts to connect',
     file: 'discovery/connect-queue.ts',
-    find: 'entry.retryAtMs = nowMs + pauseMs;',
-    replace: 'entry.retryAtMs = entry.failures > 3 ? Number.MAX_SAFE_INTEGER : nowMs + pauseMs;',
+    find: 'entry.retryAtMs = Math.max(',
+    replace: 'entry.retryAtMs = entry.failures > 3 ? Number.MAX_SAFE_INTEGER : Math.max(',
     caughtBy: 'portMapperOutagesEnd',
   },
   {
