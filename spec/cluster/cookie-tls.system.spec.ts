@@ -298,7 +298,7 @@ describe('a TLS stream', () => {
     new CertificateTls(checkTls({ ...certificates, ...more }) as TlsSettings, streams, () => {});
 
   it.each([
-    ['with the cookie', 'key', () => CookieTls.create(() => 'cookie', ['cookie'], streams)],
+    ['with the cookie', 'key', () => CookieTls.create(new Cookies(['cookie']), streams)],
     ['with a certificate', 'certificate', () => certified({})],
     ['with a certificate that is not checked', undefined, () => certified({ verify: false })],
   ])('reports how its peer was verified: %s', async (_, verifiedBy, make) => {

@@ -189,6 +189,17 @@ describe('idle time', () => {
     expect(await run()).toBe(await run());
   });
 
+  it('a node that was dead for days is connected within seconds after its return', async () => {
+    const { cluster, start } = simulate();
+    await start(A, { discovery: hosts([B]) });
+    await start(B, { discovery: {} });
+    cluster.crash(B);
+    await cluster.advance(DAY);
+    expect(cluster.clock.fired).toBeLessThan(FEW_CALLBACKS);
+    const back = await start(B, { discovery: {} });
+    await cluster.until(() => back.nodes().includes(A), { withinMs: 6_000 });
+  });
+
   it('a node that joins after days gets keys, and leases still end', async () => {
     const { cluster, warnings, start } = simulate();
     const { Reminder, lives } = reminders(Number.POSITIVE_INFINITY);

@@ -15,7 +15,7 @@ import type { Telemetry } from '../platform/events.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
-import { ConnectQueue, type MissingNode } from './connect-queue.ts';
+import { AWAY_BACKOFF_MS, ConnectQueue, type MissingNode } from './connect-queue.ts';
 import { isAway, isOtherName, kindOf, OTHER_COOKIE, UNRESOLVED } from './failures.ts';
 import { watchOwnHost } from './own-host.ts';
 import type { SelfNode, Strategy, StrategyContext, Topology, Whereabouts } from './strategy.ts';
@@ -58,6 +58,11 @@ const SETTLED_MS = 2_000;
 const REPORTED_FAILURES = 5;
 
 export class Discovery {
+  /**
+   * A simulation sets this while no attempt can succeed. An attempt that has timed out then waits for it, so
+   * that the endless attempts to reach a dead machine do not prevent skips (`simulation/idle-time.ts`).
+   */
+  nextChange: Promise<void> | undefined;
   readonly #options: DiscoveryOptions;
   readonly #queue: ConnectQueue;
   readonly #clock: Clock;
@@ -382,6 +387,7 @@ export class Discovery {
     } else {
       // The user's `connect` can fail for any reason.
       const isOwn = this.#topologies.get(topology)?.connect !== undefined;
+      if (!isOwn && durationMs >= AWAY_BACKOFF_MS && this.nextChange !== undefined) await this.nextChange;
       const restMs = this.#queue.failed(nodeName, nowMs, problem, !isOwn && isAway(problem, whereabouts));
       telemetry.emit('discovery.connect_failed', () => ({
         topology,

@@ -1,5 +1,5 @@
 /** Tells from the error of an attempt to connect what is wrong with the other node. */
-import { BeamishError, ConnectionError, HandshakeError } from '../errors.ts';
+import { BeamishError, ConnectionError, HandshakeError, hasCode } from '../errors.ts';
 import { OTHER_KEY } from '../platform/streams.ts';
 import { isOtherCookie, NO_ANSWER } from '../wire/handshake/handshake.ts';
 import type { Whereabouts } from './strategy.ts';
@@ -35,10 +35,4 @@ export function isAway(problem: unknown, whereabouts: Whereabouts | undefined): 
   return (
     problem.message.includes(NO_ANSWER) || (whereabouts?.certain === true && /closed/.test(problem.message))
   );
-}
-
-function hasCode(problem: unknown, ...codes: readonly string[]): boolean {
-  if (!(problem instanceof Error)) return false;
-  const { code = '' } = problem as NodeJS.ErrnoException;
-  return codes.includes(code) || hasCode(problem.cause, ...codes);
 }

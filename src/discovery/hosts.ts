@@ -1,5 +1,5 @@
 import { checkInteger, checkOptions, checkText, isPlain, show, wrongOption } from '../checks.ts';
-import { hostOf, isNodeName } from '../node-name.ts';
+import { hostOf, isMistyped, isNodeName } from '../node-name.ts';
 import { familyOf, isLoopback } from '../platform/address.ts';
 import { pollHosts } from './host-scan.ts';
 import { checkInterval } from './polling.ts';
@@ -80,6 +80,12 @@ function checkHost(
       option,
       `a node name such as "app@10.0.0.5", or a host such as "10.0.0.5" or { host: 'db1' }`,
       show(name ?? node),
+    );
+  if (host === undefined && isMistyped(name))
+    throw wrongOption(
+      option,
+      'a node name without quotes, brackets or a port (for a port, use { name, port })',
+      show(name),
     );
   if (port === undefined && host === undefined) return { name };
   return {

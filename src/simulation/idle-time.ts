@@ -69,7 +69,10 @@ export class IdleTime {
     const processes = this.#network.machines.flatMap((one) => one.processes.filter(({ isAlive }) => isAlive));
     const workers = processes.flatMap(({ upkeepWorkers }) => [...upkeepWorkers]);
     for (const worker of workers) worker.dropIdleTimers();
-    if (clock.freeMs < SHORTEST_MS) return;
+    if (clock.freeMs < SHORTEST_MS) {
+      this.#holdAttempts(processes);
+      return;
+    }
     if (!this.#isSettled(processes)) {
       this.postpone(SHORTEST_MS);
       return;
@@ -83,6 +86,21 @@ export class IdleTime {
       timeline.trace('network', 'skip', () => `${skipMs} ms without events`);
       clock.skip(skipMs);
       this.postpone();
+    }
+  }
+
+  /** Discovery tries a dead machine without a pause, so the timeout of an attempt is always near. */
+  #holdAttempts(processes: readonly SimProcess[]): void {
+    for (const { node } of this.#members.values()) {
+      const discovery = node && runtimeOf(node).discovery;
+      if (!discovery?.state.trying || discovery.nextChange !== undefined) continue;
+      if (!this.#isSettled(processes)) return;
+      discovery.nextChange = new Promise((resolve) =>
+        this.#network.onNextChange.add(() => {
+          discovery.nextChange = undefined;
+          runtimeOf(node!).env.clock.setImmediate(resolve);
+        }),
+      );
     }
   }
 

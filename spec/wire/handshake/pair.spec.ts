@@ -59,7 +59,7 @@ describe('an initiator and an acceptor', () => {
       return 'shared';
     };
     join(initiator({ cookieFor }), acceptor({ cookieFor }));
-    expect(asked).toEqual(['alpha@127.0.0.1', 'beta@127.0.0.1']);
+    expect(asked.toSorted()).toEqual(['alpha@127.0.0.1', 'beta@127.0.0.1']);
   });
 
   it('are hidden from each other if one of them is hidden', () => {

@@ -50,11 +50,9 @@ function listenTcp(options: StreamListenOptions, onStream: (stream: Stream) => v
       tls === undefined
         ? createServer({ noDelay: true }, (socket) => onStream(new TcpStream(socket)))
         : secureServer(
-            {
-              ...tls,
-              failed: (caller, cause) => tls.failed(caller, new ConnectionError(reasonOf(cause), { cause })),
-            },
+            tls,
             (socket, peer) => onStream(new TcpStream(socket, { secured: { socket, peer } })),
+            (caller, cause) => tls.failed(caller, new ConnectionError(reasonOf(cause), { cause })),
           );
     const refused = (cause: Error): void => {
       const where = `${options.host ?? 'all interfaces'}, port ${options.port}`;

@@ -94,6 +94,7 @@ const ALERT = Buffer.of(0x15, 3, 1, 0, 2, 2, 40);
 export function secureServer(
   options: TlsServerOptions | SharedKeyServerOptions,
   onSecure: (socket: TLSSocket, peer: TlsPeer) => void,
+  onFailed = options.failed,
 ): Server {
   const makeSide = (): ServerSide =>
     'sharedKeys' in options ? serverWithKeys(options) : serverWithCertificate(options);
@@ -121,7 +122,7 @@ export function secureServer(
     side.renew?.();
     const { server } = side;
     const failed = (secured: TLSSocket, error: Error): void => {
-      if (!isRefused) options.failed(caller, error);
+      if (!isRefused) onFailed(caller, error);
       if (socket.writable && speaksNoTls(error)) socket.write(ALERT, () => secured.destroy());
       else secured.destroy();
     };
