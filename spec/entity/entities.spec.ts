@@ -408,6 +408,29 @@ describe('a saved entity', () => {
     }
   });
 
+  for (const slow of ['storage', 'setup'])
+    it(`loses no answered call if its node stops while it waits for its ${slow}`, async () => {
+      const sleep = (ms: number) => new Promise<void>((resolve) => clock(ms, resolve));
+      const states = memory();
+      const open = (key: string) => sleep(slow === 'storage' ? 50 : 0).then(() => states.open(key));
+      const setup = async (self: EntitySelf<number>, _key: string, count = 0) => {
+        if (slow === 'setup') await sleep(50);
+        self.onSave(() => count);
+        self.onStop(() => sleep(100));
+        return { add: (more: number) => (count += more) };
+      };
+      const Counter = entity('counter', setup, { storage: { ...states, open } });
+      const [a] = await start([A], { entities: [Counter] });
+      // This key delays the stop, so that the other one gets ready meanwhile.
+      await cluster.run(a!.call(Counter('running'), 'add', 1));
+      const answer = a!.call(Counter('starting'), 'add', 1).catch(() => 0);
+      await cluster.advance(10);
+      await cluster.stop(A);
+      const [b] = await start([B], { entities: [Counter] });
+      expect(await cluster.run(b!.call(Counter('starting'), 'add', 0))).toBe(await answer);
+      expect(cluster.timeline.toString()).not.toContain('was not saved');
+    });
+
   it('lets its node stop after 5 s, and the log names its key, if its storage or its method hangs', async () => {
     const hanging: Storage = { ...storage, save: () => new Promise(() => {}) };
     const [node] = await start([A], { entities: [Account.with({ storage: hanging })] });

@@ -224,12 +224,29 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
   check();
 }
 
+async function compareInNewCluster(all: Value<typeof steps>, plans: readonly KeyPlan[]) {
+  const cluster = new SimCluster({ seed: 1, record: false });
+  await compare(cluster, all, plans).finally(() => cluster.dispose());
+}
+
+it('a key that is loaded for its alarm while its node stops leaves the alarm to the next node', () =>
+  compareInNewCluster(
+    [
+      { do: 'stop', downMs: 0 },
+      { do: 'move' },
+      { do: 'wait', ms: 0 },
+      { do: 'stop', downMs: 10_000 },
+      { do: 'stop', downMs: 0 },
+    ],
+    [
+      { calls: [[[{ do: 'alarm', name: 'a', inMs: 8_000 }]]], rings: [[{ do: 'sleep' }]], onStop: 'nothing' },
+      { calls: [[], [], [], [[]]], rings: [], onStop: 'nothing' },
+      { calls: [], rings: [], onStop: 'nothing' },
+    ],
+  ));
+
 const numRuns = runs(60);
 
 it('each key has the states and the alarms of its model', { timeout: numRuns * 60_000 }, async () => {
-  const property = fc.asyncProperty(steps, keyPlans, async (all, plans) => {
-    const cluster = new SimCluster({ seed: 1, record: false });
-    await compare(cluster, all, plans).finally(() => cluster.dispose());
-  });
-  await fc.assert(property, { numRuns });
+  await fc.assert(fc.asyncProperty(steps, keyPlans, compareInNewCluster), { numRuns });
 });

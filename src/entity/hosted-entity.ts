@@ -353,7 +353,7 @@ export class HostedEntity implements EntityOwner {
     this.holdings.owned.clear();
     this.alarms.times.clear();
     const ending = [...this.behaviours()].filter(
-      ({ state }) => isDrained || (this.storage !== undefined && state.keepsState),
+      ({ mayKeepState }) => isDrained || (this.storage !== undefined && mayKeepState),
     );
     for (const { key } of ending) this.step(key, { type: 'order', why: 'shutdown' });
     for (const { begin } of this.#turns.values()) begin();

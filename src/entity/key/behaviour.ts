@@ -127,6 +127,11 @@ export class EntityBehaviour implements Behaviour, Life {
     return this.#inner !== undefined;
   }
 
+  /** Only the stored state and the end of the setup show that a process has nothing to save. */
+  get mayKeepState(): boolean {
+    return !this.#machine.hasOpened || this.state.keepsState;
+  }
+
   readState(): unknown {
     return this.#inner?.readState?.();
   }

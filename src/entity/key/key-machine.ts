@@ -152,13 +152,14 @@ export class KeyMachine<Process = unknown> {
   order: Leave | undefined = undefined;
   /** The host that gets the state when the process has ended. */
   heir: string | undefined = undefined;
+  /** Whether the process has loaded its state and finished its setup. */
+  hasOpened = false;
   /** The hosts whose states are on their way here. */
   private expected: readonly Expected[] = NONE;
   /** States that no process has used yet. Without the option `merge`, the first one wins. */
   private states: readonly Envelope[] = NONE;
   /** The host that the last action `send` has not reached yet. */
   private sendsTo: string | undefined = undefined;
-  private hasOpened = false;
   private hasRead = false;
 
   get hasProcess(): boolean {
