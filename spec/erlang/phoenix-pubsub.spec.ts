@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { at, atom, phoenixPubSub, tuple } from '../../src/index.ts';
-import { runtimeOf } from '../../src/node.ts';
 import { converged, SimCluster } from '../../src/testing/index.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
@@ -17,32 +16,27 @@ async function pair() {
 
 describe('the pool of a Phoenix.PubSub', () => {
   it.each([
-    [undefined, 'before', 0],
-    [undefined, 'after', 0],
-    [2, 'after', 1],
-    [4, 'after', 0],
-  ])(
-    'of size %s grows to that of a node that starts %s it, with %i warnings',
-    async (size, when, warnings) => {
-      await using cluster = await pair();
-      const { a, b } = cluster;
-      if (when === 'before') phoenixPubSub(b, 'Shop.PubSub', 4);
-      phoenixPubSub(b, 'Shop.PubSux', 6);
-      await cluster.advance(1_000);
-      const got: unknown[] = [];
-      phoenixPubSub(a, 'Shop.PubSub', size).subscribe('orders', (order) => got.push(order));
-      if (when === 'after') phoenixPubSub(b, 'Shop.PubSub', 4);
-      await cluster.advance(1_000);
-      const message = tuple(atom('forward_to_local'), 'orders', 1, atom('Elixir.Phoenix.PubSub'));
-      for (const group of [ADAPTER, `${ADAPTER}_2`, `${ADAPTER}_3`, `${ADAPTER}_4`])
-        b.send(at(A, group), message);
-      await cluster.advance(1_000);
-      expect(got).toHaveLength(4);
-      expect(a.groups.scope('Elixir.Phoenix.PubSub').whichLocal()).toHaveLength(4);
-      const lines = runtimeOf(a).logger.recent(0);
-      expect(lines.filter(({ message }) => message.includes('pool_size'))).toHaveLength(warnings);
-    },
-  );
+    [undefined, 'before'],
+    [undefined, 'after'],
+    [2, 'after'],
+    [4, 'after'],
+  ])('of size %s grows to that of a node that starts %s it', async (size, when) => {
+    await using cluster = await pair();
+    const { a, b } = cluster;
+    if (when === 'before') phoenixPubSub(b, 'Shop.PubSub', 4);
+    phoenixPubSub(b, 'Shop.PubSux', 6);
+    await cluster.advance(1_000);
+    const got: unknown[] = [];
+    phoenixPubSub(a, 'Shop.PubSub', size).subscribe('orders', (order) => got.push(order));
+    if (when === 'after') phoenixPubSub(b, 'Shop.PubSub', 4);
+    await cluster.advance(1_000);
+    const message = tuple(atom('forward_to_local'), 'orders', 1, atom('Elixir.Phoenix.PubSub'));
+    for (const group of [ADAPTER, `${ADAPTER}_2`, `${ADAPTER}_3`, `${ADAPTER}_4`])
+      b.send(at(A, group), message);
+    await cluster.advance(1_000);
+    expect(got).toHaveLength(4);
+    expect(a.groups.scope('Elixir.Phoenix.PubSub').whichLocal()).toHaveLength(4);
+  });
 });
 
 describe('a burst of broadcasts', () => {

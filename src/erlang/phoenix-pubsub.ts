@@ -1,21 +1,12 @@
 import { actor } from '../actor/actor.ts';
-import { type ChildSpec, child } from '../actor/child.ts';
-import { type SupervisorMethods, supervisor } from '../actor/supervisor.ts';
+import { child } from '../actor/child.ts';
+import { supervisor } from '../actor/supervisor.ts';
 import { checkInteger, checkText } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import type { Groups, Scope } from '../process/groups.ts';
-import {
-  type AnyActor,
-  type AnyDestination,
-  asService,
-  at,
-  type ProcessSystem,
-  type Self,
-  type SpawnOptions,
-} from '../process/index.ts';
+import { type AnyActor, type AnyDestination, asService, at, type SpawnOptions } from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { text } from '../term/binary.ts';
-import type { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 
 const FORWARD = atom('forward_to_local');
@@ -31,7 +22,7 @@ export interface PubSubNode {
   /** The process groups of the node. */
   readonly groups: Groups;
   /** Spawns a process. */
-  spawn(program: AnyActor | ((self: Self) => unknown), args: readonly [], options: SpawnOptions): unknown;
+  spawn(program: AnyActor | (() => unknown), args: readonly [], options: SpawnOptions): unknown;
   /** Sends a message. */
   send(to: AnyDestination, message: unknown): boolean;
   /** Waits until the send buffer for a node has room. Without it, broadcasts never pause. */
@@ -77,9 +68,9 @@ export interface PhoenixPubSub {
  *   miss their broadcasts while it grows. @default 1
  * @throws OptionsError if an argument is wrong, or if the node is hidden
  */
-export function phoenixPubSub(node: PubSubNode, name: string, poolSize?: number): PhoenixPubSub {
+export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): PhoenixPubSub {
   checkText('name', name, 'the name of a Phoenix.PubSub, such as "MyApp.PubSub"');
-  if (poolSize !== undefined) checkInteger('poolSize', poolSize, 1, MAX_POOL_SIZE);
+  checkInteger('poolSize', poolSize, 1, MAX_POOL_SIZE);
   if (node.inspect().hidden)
     throw new OptionsError(
       'hidden',
@@ -105,8 +96,7 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize?: number)
     await scope.join(atom(group), self.pid);
     return {};
   });
-  const specOf = (group: string) => child(asService(worker), [group], { id: group, name: group });
-  startPool(node, scope, adapter, specOf, poolSize);
+  startPool(node, scope, adapter, asService(worker), poolSize);
   const pace = pacer(node);
 
   const forward = (topic: string, message: unknown, dispatcher = 'Phoenix.PubSub') =>
@@ -139,47 +129,26 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize?: number)
 }
 
 /** Starts a worker for each group of the pool, and later for each further group that another node joins. */
-function startPool(
-  node: PubSubNode,
-  scope: Scope,
-  adapter: string,
-  specOf: (group: string) => ChildSpec,
-  size: number | undefined,
-): void {
+function startPool(node: PubSubNode, scope: Scope, adapter: string, worker: AnyActor, size: number): void {
   const groupAt = (number: number): string => (number === 1 ? adapter : `${adapter}_${number}`);
-  const groups = new Set(Array.from({ length: size ?? 1 }, (_, i) => groupAt(i + 1)));
-  const name = `${adapter}_supervisor`;
-  const first = [...groups].map(specOf);
-  // Nothing would start this supervisor again, so it never gives up.
-  const pool = node.spawn(
-    supervisor(name, { maxBackoff: MAX_BACKOFF_MS }, () => first),
-    [],
-    { name },
-  );
-
-  const follow = (group: unknown, [member]: readonly Pid[]): void => {
-    if (!(group instanceof Atom) || member === undefined || groups.has(group.name)) return;
-    const number = Number(group.name.slice(adapter.length + 1));
-    if (!Number.isInteger(number) || number < 2 || number > MAX_POOL_SIZE || group.name !== groupAt(number))
-      return;
-    groups.add(group.name);
-    const grow = async (self: Self): Promise<void> => {
-      const system = self.pid.process!.system as ProcessSystem;
-      if (size !== undefined)
-        system.logger.oncePerMinute(
-          'otp',
-          `pool of ${adapter}`,
-          `${member.node} has a larger pool_size than the ${size} given to phoenixPubSub(), so this node joins ${group.name} too. Pass the same size, or none`,
-        );
-      const method: keyof SupervisorMethods = 'startChild';
-      await system.ask(system.outside, pool as Pid, method, [specOf(group.name)], {
-        timeout: Number.POSITIVE_INFINITY,
-      });
-    };
-    node.spawn(grow, [], {});
+  const started = new Set<string>();
+  const start = (groups: readonly string[]): void => {
+    const name = `${groups[0]}_supervisor`;
+    // Nothing would start this supervisor again, so it never gives up.
+    const workers = supervisor(name, { maxBackoff: MAX_BACKOFF_MS }, () =>
+      groups.map((group) => child(worker, [group], { id: group, name: group })),
+    );
+    node.spawn(workers, [], { name });
+    for (const group of groups) started.add(group);
   };
+  const follow = (group: unknown): void => {
+    if (!(group instanceof Atom) || started.has(group.name)) return;
+    const number = Math.trunc(Number(group.name.slice(adapter.length + 1)));
+    if (number > 1 && number <= MAX_POOL_SIZE && group.name === groupAt(number)) start([group.name]);
+  };
+  start(Array.from({ length: size }, (_, i) => groupAt(i + 1)));
   scope.on('join', follow);
-  for (const group of scope.which()) follow(group, scope.members(group));
+  for (const group of scope.which()) follow(group);
 }
 
 /** Returns a function that waits until the given nodes can take more messages. */
