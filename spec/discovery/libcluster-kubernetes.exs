@@ -14,7 +14,8 @@ topology = [
   strategy: Cluster.Strategy.Kubernetes,
   connect: if(action == "print", do: {Printer, :connect, []}, else: {:net_kernel, :connect_node, []}),
   config: [
-    kubernetes_master: "127.0.0.1:#{port}",
+    # On OTP 25, libcluster cannot match an IP address with the certificate.
+    kubernetes_master: "localhost:#{port}",
     kubernetes_service_account_path: account,
     kubernetes_selector: "app=shop",
     kubernetes_node_basename: "shop",

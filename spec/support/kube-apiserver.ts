@@ -17,7 +17,7 @@ export type ApiServer = Awaited<ReturnType<typeof startApiServer>>;
 export async function startApiServer() {
   const files = new Files();
   const authority = new Authority();
-  const { cert, key } = authority.issue({ hosts: ['127.0.0.1'] });
+  const { cert, key } = authority.issue({ hosts: ['127.0.0.1', 'localhost'] });
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
   const signingKey = files.write('signing.key', privateKey.export({ type: 'sec1', format: 'pem' }) as string);
   const admin = randomUUID();
