@@ -89,6 +89,31 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     });
   });
 
+  it('a frozen node that hosts nothing holds up no call', async () => {
+    await join('a');
+    const bystander = await cluster.lab.beam('bystander');
+    await bystander.eval("net_kernel:connect_node('app@127.0.0.1')");
+    bystander.signal('SIGSTOP');
+    onTestFinished(() => bystander.kill());
+    // The call is answered while the question to the frozen node is still open.
+    expect(
+      await run(`
+        Beamish.Entity.call({"plain", "a"}, :get, timeout: 60_000)
+        Enum.any?(Process.list(), fn pid ->
+          Process.info(pid, :monitors) == {:monitors, [process: {:beamish_entities, :"bystander@127.0.0.1"}]}
+        end)`),
+    ).toBe('true');
+    bystander.signal('SIGCONT');
+  });
+
+  it('a cast to the only host is not lost while that host is paused', async () => {
+    await join('a');
+    cluster.freeze('a');
+    await run('GenServer.cast(via.({"account", "ada"}), {:deposit, 20})');
+    cluster.thaw('a');
+    expect(await run('GenServer.call(via.({"account", "ada"}), :balance, 60_000)')).toBe('20');
+  });
+
   it(
     'a host of the last release takes calls, and its feed resumes on a newer one',
     needsCommit(LAST_RELEASE),

@@ -91,6 +91,10 @@ export class ElixirCluster {
     this.#hosts.get(alive)!.kill('SIGSTOP');
   }
 
+  thaw(alive: string): void {
+    this.#hosts.get(alive)!.kill('SIGCONT');
+  }
+
   async close(): Promise<void> {
     this.#shell.stdin!.end();
     this.#shell.kill('SIGKILL');

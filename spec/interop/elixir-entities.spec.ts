@@ -37,6 +37,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await call('{"bank", "crash"}, :balance')).toContain('bank is a singleton, and takes no key');
     expect(await call('{"plain", "a"}, :get, retry: true')).toBe('{:exit, :idempotency_unsupported}');
     expect(await call('{:account, 5}, :balance')).toMatch(/expected an entity and a key .*{:account, 5}/);
+    expect(await call('{"account", <<255>>}, :balance, timeout: 100')).toMatch(/UTF-8 .*<<255>>/);
     expect(await call('"bank", :balance, idempotency_key: 5')).toMatch(/:idempotency_key .* got: 5/);
     expect(
       await run(`
@@ -108,11 +109,41 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await run('Process.get(:missed)')).toBe('5');
   });
 
+  it('a reader that began on an empty feed hears of a gap after a lost connection', async () => {
+    expect(
+      await run(`
+        room = {"room", "e"}
+        parent = self()
+        stream = Beamish.Entity.stream(room, :recent, on_missed: &send(parent, {:event, {:missed, &1}}))
+        reader = follow.(stream)
+        until.(fn -> match?({_, [process: pid]} when is_pid(pid) and node(pid) != node(), Process.info(reader, :monitors)) end)
+        :erlang.suspend_process(reader)
+        Node.disconnect(:"one@127.0.0.1")
+        for n <- 1..10, do: Beamish.Entity.call(room, {:say, n})
+        :erlang.resume_process(reader)
+        events.(3)`),
+    ).toBe('[{:missed, 7}, 8, 9]');
+    await run('events.(1)');
+  });
+
+  it('a call whose host is lost names that host, and the first call of a stream is not repeated', async () => {
+    expect(
+      await run(`
+        room = {"room", "f"}
+        {_, monitor} = spawn_monitor(fn -> room |> Beamish.Entity.stream(:answer) |> Enum.to_list() end)
+        room |> Beamish.Entity.stream(:messages) |> Enum.take(1)
+        Node.disconnect(:"one@127.0.0.1")
+        Beamish.Entity.call(room, :release)
+        receive do: ({:DOWN, ^monitor, _, _, reason} -> with({why, _} <- reason, do: why))`),
+    ).toBe('{:nodedown, :"one@127.0.0.1"}');
+  });
+
   it('a stream that cannot begin, or has no item in time, says why', async () => {
     const read = (args: string) => run(`Beamish.Entity.stream({"room", "c"}, ${args}) |> Enum.to_list()`);
     expect(await read(':closed')).toBe('{:exit, {:error, "closed"}}');
     expect(await read(':nope')).toBe('{:exit, {:undef, :nope}}');
     expect(await read(':where')).toBe('{:exit, {:not_a_stream, "one@127.0.0.1"}}');
+    expect(await read(':count, on_missed: :skip')).toMatch(/:on_missed .* got: :skip/);
     expect(await read(':messages, timeout: 50')).toBe('{:exit, :timeout}');
   });
 

@@ -22,7 +22,8 @@ defmodule Beamish.Entity do
     * `{:badarg, why}` - an entity got no key, or a singleton got one
     * `:mailbox_full` - the key is overloaded, and the method has not run
     * `:timeout` - the method may have run, or may still run
-    * `:noconnection`, `:shutdown` - a node was lost, or stopped without a drain. The method may have run
+    * `{:nodedown, host}`, `:shutdown` - the host that took the call, or the key's owner, was lost or stopped without a drain. The
+      method may have run
     * `:idempotency_conflict` - the idempotency key was used with another method or other arguments
     * `:idempotency_begun` - an earlier call with this idempotency key has committed changes, but left no answer
     * `:idempotency_unsupported` - the entity has no option `state`
@@ -75,14 +76,19 @@ defmodule Beamish.Entity do
   @doc false
   def send(address, message), do: Hosts.deliver(parse(address), message)
 
-  defp parse(singleton) when is_binary(singleton), do: {singleton, ""}
-  defp parse({entity, key}) when is_binary(entity) and is_binary(key) and key != "", do: {entity, key}
+  defp parse(address) do
+    parts = with {entity, key} <- address, do: [entity, key], else: (singleton -> [singleton])
 
-  defp parse(other) do
-    raise ArgumentError,
-          ~s(expected an entity and a key as strings, such as {"account", "ada"}, or the name of a singleton, got: ) <>
-            inspect(other)
+    unless Enum.all?(parts, &text?/1) do
+      raise ArgumentError,
+            ~s(expected an entity and a key as UTF-8 strings, such as {"account", "ada"}, or the name of a singleton, got: ) <>
+              inspect(address)
+    end
+
+    if is_binary(address), do: {address, ""}, else: address
   end
+
+  defp text?(term), do: is_binary(term) and term != "" and String.valid?(term)
 
   defp check_option({:timeout, ms}) when ms == :infinity or (is_integer(ms) and ms >= 0), do: :ok
   defp check_option({:retry, retry}) when is_boolean(retry), do: :ok
@@ -91,7 +97,7 @@ defmodule Beamish.Entity do
   defp check_option({name, value}) do
     expected = [timeout: "milliseconds or :infinity", retry: "a boolean", idempotency_key: "a string that is not empty"]
 
-    unless name == :idempotency_key and is_binary(value) and value != "" and String.valid?(value),
+    unless name == :idempotency_key and text?(value),
       do: raise(ArgumentError, "expected #{inspect(name)} to be #{expected[name]}, got: #{inspect(value)}")
   end
 end

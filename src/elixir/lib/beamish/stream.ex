@@ -76,6 +76,13 @@ defmodule Beamish.Stream do
     unless from == nil or is_binary(from) or (is_integer(from) and from >= 0),
       do: raise(ArgumentError, "expected :from to be the position of an item, got: #{inspect(from)}")
 
+    unless options[:on_missed] == nil or is_function(options[:on_missed], 1),
+      do:
+        raise(
+          ArgumentError,
+          "expected :on_missed to be a function of one argument, got: #{inspect(options[:on_missed])}"
+        )
+
     Enum.into(options, %{
       ask: ask,
       location: location,
@@ -118,7 +125,7 @@ defmodule Beamish.Stream do
       {:ok, {:error, _} = error} -> fail(reader, error)
       {:ok, value} -> fail(reader, {:not_a_stream, value})
       {:exit, {:undef, _} = reason} -> fail(reader, reason)
-      {:exit, reason} when reader.resumes? or reason in [:noconnection, :shutdown] -> {[], lost(reader)}
+      {:exit, reason} when reader.resumes? -> {[], lost(reader)}
       {:exit, reason} -> fail(reader, reason)
     end
   end
@@ -156,8 +163,9 @@ defmodule Beamish.Stream do
     count = missed - reader.missed
 
     cond do
-      # Who names no position begins with the first event that is kept.
-      count <= 0 or (reader.from == nil and reader.position == "0@") -> :ok
+      count <= 0 -> :ok
+      # A reader that names no position begins with the first event that its first producer keeps.
+      reader.from == nil and reader.position == "0@" and reader.failures == 0 -> :ok
       reader.on_missed -> reader.on_missed.(count)
       true -> fail(reader, {:missed, count})
     end

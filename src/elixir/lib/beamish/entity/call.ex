@@ -35,7 +35,10 @@ defmodule Beamish.Entity.Call do
   defp attempt(call) do
     case Hosts.with_host(call.address, &request(&1, call)) do
       {:ok, {:reply, reply}} -> GenServer.reply(call.from, reply)
-      {:ok, {:exit, reason}} -> if call.repeats? and reason in @lost, do: again(call), else: exit(reason)
+      {:ok, {:exit, reason, _host}} when call.repeats? and reason in @lost -> again(call)
+      # `GenServer.call` would turn this reason into a `:nodedown` of the caller's own node.
+      {:ok, {:exit, :noconnection, host}} -> exit({:nodedown, host})
+      {:ok, {:exit, reason, _host}} -> exit(reason)
       {:badarg, _why} = reason -> exit(reason)
       :none -> if now() < call.until, do: again(call), else: exit({:no_host, elem(call.address, 0)})
       :silent -> again(call)
@@ -58,14 +61,14 @@ defmodule Beamish.Entity.Call do
   defp await({_name, node} = door, monitor, call) do
     receive do
       {^monitor, reply} -> {:reply, reply}
-      {:DOWN, ^monitor, _, _, reason} -> {:exit, reason}
+      {:DOWN, ^monitor, _, _, reason} -> {:exit, reason, node}
     after
       @check_ms ->
         end_if_unwanted(call)
 
         # The connection to a machine that has died closes only after `net_ticktime`.
         if call.repeats? and Hosts.ask(node, call.address) == :silent,
-          do: {:exit, :noconnection},
+          do: {:exit, :noconnection, node},
           else: await(door, monitor, call)
     end
   end

@@ -7,6 +7,8 @@ defmodule Beamish.Entity.Hosts do
 
   @service :beamish_entities
   @answer_ms 2_000
+  # When a search has found a host, it waits only this long for the other nodes. One of them may be frozen.
+  @others_ms 200
   # The same list is in `src/process/destination.ts`.
   @taken_names ~w(beamish epmd logger pg rex user)
 
@@ -16,7 +18,7 @@ defmodule Beamish.Entity.Hosts do
   """
   def with_host({entity, _key} = address, fun) do
     connected = Enum.sort(Node.list(:connected))
-    {searched, known} = :persistent_term.get({__MODULE__, entity}, {nil, []})
+    {searched, known} = last_search(entity)
 
     with miss when is_atom(miss) <- if(searched == connected, do: visit(known, address, fun), else: :none),
          hosts when is_list(hosts) <- search(address, connected, known) do
@@ -27,7 +29,7 @@ defmodule Beamish.Entity.Hosts do
   end
 
   @doc "Sends a cast or a plain message. It returns when that is on its way, so that the caller's next message comes after it."
-  def deliver(address, message) do
+  def deliver({entity, _key} = address, message) do
     keyed =
       case message do
         {:"$gen_cast", request} -> {:"$gen_cast", with_key(address, request)}
@@ -35,7 +37,14 @@ defmodule Beamish.Entity.Hosts do
       end
 
     # In a process of its own, so that no late answer reaches the caller.
-    {pid, monitor} = spawn_monitor(fn -> with_host(address, &send(&1, keyed)) end)
+    {pid, monitor} =
+      spawn_monitor(fn ->
+        # A host that is only paused reads the message later.
+        with :silent <- with_host(address, &send(&1, keyed)),
+             {_, [_ | _] = known} <- last_search(entity),
+             do: send({door(entity), choose(known, address)}, keyed)
+      end)
+
     receive do: ({:DOWN, ^monitor, _, _, _} -> pid)
   end
 
@@ -56,9 +65,13 @@ defmodule Beamish.Entity.Hosts do
     :exit, _ -> :none
   end
 
+  defp last_search(entity), do: :persistent_term.get({__MODULE__, entity}, {nil, []})
+
   # A key always takes the same host, which keeps its messages in order.
-  defp visit(hosts, {entity, key} = address, fun) do
-    node = Enum.max_by(hosts, &:erlang.phash2({&1, key}))
+  defp choose(hosts, {_entity, key}), do: Enum.max_by(hosts, &:erlang.phash2({&1, key}))
+
+  defp visit(hosts, {entity, _key} = address, fun) do
+    node = choose(hosts, address)
     monitor = Process.monitor({@service, node})
 
     try do
@@ -80,11 +93,20 @@ defmodule Beamish.Entity.Hosts do
   end
 
   defp hosts_among(nodes, address) do
-    answers = nodes |> Enum.map(&Task.async(fn -> {&1, ask(&1, address)} end)) |> Task.await_many(:infinity)
+    {searcher, tag} = {self(), make_ref()}
+    for node <- nodes, do: spawn(fn -> send(searcher, {tag, node, ask(node, address)}) end)
+    collect(tag, length(nodes), :none)
+  end
 
-    case for {node, answer} <- answers, answer not in [:none, :silent], do: node do
-      [] -> if List.keymember?(answers, :silent, 1), do: :silent, else: :none
-      hosts -> hosts
+  defp collect(_tag, 0, found), do: found
+
+  defp collect(tag, open, found) do
+    receive do
+      {^tag, _node, :none} -> collect(tag, open - 1, found)
+      {^tag, _node, :silent} -> collect(tag, open - 1, if(is_list(found), do: found, else: :silent))
+      {^tag, node, _host} -> collect(tag, open - 1, if(is_list(found), do: Enum.sort([node | found]), else: [node]))
+    after
+      if(is_list(found), do: @others_ms, else: :infinity) -> found
     end
   end
 end
