@@ -125,7 +125,7 @@ defmodule Beamish.Stream do
       {:ok, {:error, _} = error} -> fail(reader, error)
       {:ok, value} -> fail(reader, {:not_a_stream, value})
       {:exit, {:undef, _} = reason} -> fail(reader, reason)
-      {:exit, reason} when reader.resumes? -> {[], lost(reader)}
+      {:exit, _reason} when reader.resumes? -> {[], lost(reader)}
       {:exit, reason} -> fail(reader, reason)
     end
   end
