@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_NODES_PER_HOST, MAX_SCANS } from '../../src/discovery/host-scan.ts';
 import { ConnectionError } from '../../src/errors.ts';
 import { dns, hosts } from '../../src/index.ts';
@@ -86,7 +86,7 @@ describe('discovery without node names', () => {
     await discovery.stop();
   });
 
-  it('disconnects a node with disconnectRemoved when its address is gone, but not when its port mapper fails', async () => {
+  it('disconnects a node with disconnectRemoved when its address is gone, but not when its port mapper fails or forgets it', async () => {
     let addresses = ['10.0.0.1'];
     const resolver = { lookup: async () => [], addresses: async () => addresses, services: async () => [] };
     const strategy = dns({ query: 'app', disconnectRemoved: true });
@@ -95,7 +95,10 @@ describe('discovery without node names', () => {
     await discovery.start();
     await clock.advance(100);
     peers.names = () => Promise.reject(new ConnectionError('refused'));
-    await clock.advance(10_000);
+    await clock.advance(5_000);
+    // A port mapper that has restarted does not know its nodes at once.
+    peers.names = async () => [];
+    await clock.advance(5_000);
     expect([...peers.up]).toEqual(['app@10.0.0.1']);
     expect(discovery.missingReasons()).toEqual([
       { name: '?@10.0.0.1', reason: expect.stringContaining('refused') },
@@ -104,5 +107,66 @@ describe('discovery without node names', () => {
     await clock.advance(5_000);
     expect([...peers.up]).toEqual([]);
     await discovery.stop();
+  });
+
+  it('finds a node that its port mapper has once reported as hidden or as ended', async () => {
+    const { discovery, peers, clock } = start({ all: hosts(['10.0.0.1']) });
+    peers.names = async () => [{ name: 'app', port: 4370 }];
+    peers.isHidden = async () => true;
+    await discovery.start();
+    await clock.advance(1_000);
+    peers.isHidden = async () => false;
+    await clock.advance(6_000);
+    expect([...peers.up]).toEqual(['app@10.0.0.1']);
+    await discovery.stop();
+  });
+});
+
+describe('a target of an SRV record', () => {
+  async function withTargets(...targets: string[]) {
+    const zone = { targets, lookup: vi.fn(async (_: string) => ['10.0.0.1']) };
+    const services = async () => zone.targets.map(target);
+    const resolver = { lookup: zone.lookup, addresses: async () => [], services };
+    const strategy = dns({ query: 'app', basename: 'app', records: 'services', disconnectRemoved: true });
+    const started = start({ strategy }, world({ resolver }));
+    onTestFinished(() => started.discovery.stop());
+    return { zone, ...started };
+  }
+
+  it('keeps its node with disconnectRemoved if its lookup fails, or another target takes its place', async () => {
+    const { zone, discovery, peers, clock } = await withTargets('a.test');
+    peers.up.add('app@10.0.0.1');
+    await discovery.start();
+    await clock.advance(1_000);
+    zone.lookup.mockRejectedValueOnce(new Error('EAI_AGAIN'));
+    await clock.advance(5_000);
+    zone.targets = ['b.test'];
+    await clock.advance(5_000);
+    expect([[...peers.up], peers.attempts]).toEqual([['app@10.0.0.1'], []]);
+    zone.targets = [];
+    await clock.advance(5_000);
+    expect([...peers.up]).toEqual([]);
+  });
+
+  it('is not looked up while its node is connected under that name', async () => {
+    const { zone, discovery, peers, clock } = await withTargets('a.test');
+    await discovery.start();
+    await clock.advance(30_000);
+    expect([[...peers.up], zone.lookup.mock.calls]).toEqual([['app@a.test'], [['a.test']]]);
+  });
+
+  it('is found before the node counts as alone, even if its lookup hangs', async () => {
+    const { zone, discovery, peers, clock } = await withTargets('a.test');
+    zone.lookup.mockReturnValue(new Promise(() => {}));
+    await discovery.start();
+    await clock.advance(1_900);
+    expect([...peers.up]).toEqual(['app@a.test']);
+  });
+
+  it('is neither looked up nor tried if it is no host', async () => {
+    const { zone, discovery, peers, clock } = await withTargets('.', 'a\u001b[2J.test', 'a@b');
+    await discovery.start();
+    await clock.advance(10_000);
+    expect([zone.lookup.mock.calls, peers.attempts]).toEqual([[], []]);
   });
 });

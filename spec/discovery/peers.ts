@@ -2,6 +2,7 @@ import { SLOW_MS } from '../../src/discovery/connect-queue.ts';
 import { Discovery } from '../../src/discovery/discovery.ts';
 import type { Strategy, StrategyContext, Topology, Whereabouts } from '../../src/discovery/strategy.ts';
 import { ConnectionError, HandshakeError } from '../../src/errors.ts';
+import { hostOf } from '../../src/node-name.ts';
 import { type World, world } from './virtual.ts';
 
 /** A strategy that does nothing by itself. The test calls `found` and `gone` of its contexts. */
@@ -41,6 +42,7 @@ export class Peers {
   readonly connected = (name: string): boolean => this.up.has(name);
 
   names: () => Promise<{ name: string; port: number }[]> = async () => [];
+  isHidden = async () => false;
 
   readonly connect = (name: string, whereabouts?: Whereabouts): Promise<void> => {
     const port = whereabouts?.port;
@@ -88,6 +90,8 @@ export function start(
     },
     connectedNodes: () => peers.up.size,
     names: () => peers.names(),
+    isHidden: () => peers.isHidden(),
+    peers: () => [...peers.up].map((name) => ({ name, address: hostOf(name) })),
   });
   return { discovery, peers, ...inWorld };
 }

@@ -7,7 +7,7 @@
  */
 import { show, wrongOption } from '../checks.ts';
 import { messageOf } from '../errors.ts';
-import { aliveOf, isNodeName } from '../node-name.ts';
+import { aliveOf, isHost, isNodeName } from '../node-name.ts';
 import { familyOf } from '../platform/address.ts';
 import { poll } from './polling.ts';
 import type { StrategyContext, StrategyHandle, Whereabouts } from './strategy.ts';
@@ -17,6 +17,8 @@ export const MAX_SCANS = 128;
 /** Enough for one node on each core of a large machine. */
 export const MAX_NODES_PER_HOST = 256;
 const MAX_ADDRESSES_PER_HOST = 4;
+/** Less than the time after which a node that has found no other counts as alone. */
+const SLOW_LOOKUP_MS = 1_000;
 
 export interface HostScanOptions {
   /** The `kind` of the strategy, for its counter `kind.failed`. */
@@ -56,11 +58,12 @@ export function pollHosts(
 interface Listed {
   readonly name: string;
   readonly port: number;
-  readonly isHidden: boolean;
 }
 
 /** What the last successful scan of a host has found. */
 interface HostState {
+  addresses: readonly string[];
+  /** Without hidden nodes. */
   listed: readonly Listed[];
   /** Full names, with their aliases. */
   names: readonly string[];
@@ -72,6 +75,8 @@ class HostScan {
   #hosts = new Map<string, HostState>();
   readonly #waiting = new Set<string>();
   readonly #scanning = new Set<string>();
+  /** Names that a host has lost. They may belong to a host whose scan has not ended. */
+  readonly #lost = new Set<string>();
   #isStopped = false;
 
   constructor(context: StrategyContext, options: HostScanOptions) {
@@ -82,28 +87,34 @@ class HostScan {
   /** Reports the nodes of these hosts, and forgets all other hosts. */
   update(hosts: readonly string[]): void {
     if (this.#isStopped) return;
+    this.#disconnectLost();
     const before = this.#hosts;
-    this.#hosts = new Map(hosts.map((host) => [host, before.get(host) ?? { listed: [], names: [] }]));
+    const fresh = (): HostState => ({ addresses: [], listed: [], names: [] });
+    this.#hosts = new Map(hosts.map((host) => [host, before.get(host) ?? fresh()]));
     const { basename } = this.#options;
+    // Discovery reports a name that is not valid.
     for (const [host, state] of this.#hosts)
-      if (typeof basename === 'string' && familyOf(host) !== undefined) {
+      if (!isHost(host)) this.#context.found(`?@${host}`);
+      else if (typeof basename === 'string' && familyOf(host) !== undefined) {
         state.names = [`${basename}@${host}`];
         this.#context.found(`${basename}@${host}`);
       } else this.#waiting.add(host);
-    this.#removed([...before].flatMap(([host, { names }]) => (this.#hosts.has(host) ? [] : names)));
+    for (const [host, { names }] of before) if (!this.#hosts.has(host)) this.#lose(names);
     this.#scanNext();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#hosts.clear();
+    this.#lost.clear();
   }
 
   #scanNext(): void {
     for (const host of this.#waiting) {
+      if (this.#scanning.size >= MAX_SCANS) return;
       const state = this.#hosts.get(host);
       if (state === undefined) this.#waiting.delete(host);
-      else if (this.#scanning.size < MAX_SCANS && !this.#scanning.has(host)) {
+      else if (!this.#scanning.has(host)) {
         this.#waiting.delete(host);
         this.#scanning.add(host);
         void this.#scan(host, state)
@@ -114,47 +125,59 @@ class HostScan {
           });
       }
     }
+    if (this.#scanning.size === 0) this.#disconnectLost();
   }
 
   async #scan(host: string, state: HostState): Promise<void> {
     const { basename } = this.#options;
     const { self, found } = this.#context;
-    const addresses = await this.#addressesOf(host);
+    if (familyOf(host) === undefined) await this.#lookUp(host, state);
+    else state.addresses = [host];
     const nodes = new Map<string, Whereabouts>();
     if (typeof basename === 'string') nodes.set(basename, {});
     else {
       state.listed = await this.#list(host, basename, state.listed);
-      for (const { name, port, isHidden } of state.listed)
-        if (!isHidden) nodes.set(name, { port, from: host, wasAsked: true });
+      for (const { name, port } of state.listed) nodes.set(name, { port, from: host, wasAsked: true });
     }
     if (this.#hosts.get(host) !== state) return;
-    const peers = this.#context.peers();
-    const before = state.names;
-    state.names = [...nodes].flatMap(([alive, whereabouts]) => {
+    const { addresses, names: before } = state;
+    const peers = this.#context
+      .peers()
+      .flatMap(({ name, address }) => (addresses.includes(address) ? [name] : []));
+    const listed = [...nodes].flatMap(([alive, whereabouts]) => {
       const name = `${alive}@${host}`;
-      // A connected node of this machine may have yet another host in its name.
-      const connected = peers.filter(
-        (peer) => aliveOf(peer.name) === alive && addresses.includes(peer.address),
-      );
       const all = new Set([name, ...addresses.map((address) => `${alive}@${address}`)]);
-      const names = [...new Set([...all, ...connected.map((peer) => peer.name)])];
+      // A connected node of this machine may have yet another host in its name.
+      const names = [...new Set([...all, ...peers.filter((peer) => aliveOf(peer) === alive)])];
       // The node is ready as soon as any name is found. So its own name must not come before the others.
       if (!all.has(self.name)) found(name, { ...whereabouts, aliases: names.slice(1) });
       else if (this.#hosts.size === 1) found(self.name);
       return names;
     });
-    this.#removed(before);
+    // A port mapper that has restarted does not know its nodes at once.
+    const names = new Set([...listed, ...peers.filter((peer) => before.includes(peer))]);
+    state.names = [...names];
+    this.#lose(before.filter((name) => !names.has(name)));
   }
 
-  /** If the lookup fails, the attempt to connect reports that. */
-  async #addressesOf(host: string): Promise<readonly string[]> {
-    if (familyOf(host) !== undefined) return [host];
-    const addresses = await this.#context.env.resolver.lookup(host).catch(() => []);
-    return addresses.slice(0, MAX_ADDRESSES_PER_HOST);
+  /** If the lookup fails, the last addresses stay, and an attempt to connect reports the failure. */
+  async #lookUp(host: string, state: HostState): Promise<void> {
+    const { env, peers, found } = this.#context;
+    const { basename } = this.#options;
+    const name = typeof basename === 'string' ? `${basename}@${host}` : undefined;
+    if (peers().some((peer) => peer.name === name)) return;
+    const timer = env.clock.setTimeout(() => {
+      if (name === undefined || state.names.length > 0 || this.#hosts.get(host) !== state) return;
+      state.names = [name];
+      found(name);
+    }, SLOW_LOOKUP_MS);
+    const addresses = await env.resolver.lookup(host).catch(() => state.addresses);
+    env.clock.clearTimeout(timer);
+    state.addresses = addresses.slice(0, MAX_ADDRESSES_PER_HOST);
   }
 
   /**
-   * Remote shells and tools are hidden nodes. Only a request for each new name tells which ones these are.
+   * Remote shells and tools are hidden nodes. Only a request for each name tells which ones these are.
    */
   async #list(host: string, pattern: RegExp | undefined, known: readonly Listed[]): Promise<Listed[]> {
     const context = this.#context;
@@ -165,17 +188,24 @@ class HostScan {
     if (wanted.length > MAX_NODES_PER_HOST)
       this.#failed(host, `it lists ${wanted.length} nodes, and only ${MAX_NODES_PER_HOST} are used`);
     const listed: Listed[] = [];
-    for (const { name, port } of wanted.slice(0, MAX_NODES_PER_HOST)) {
-      const same = known.find((one) => one.name === name && one.port === port);
-      listed.push(same ?? { name, port, isHidden: await context.isHidden(name, host) });
-    }
+    for (const { name, port } of wanted.slice(0, MAX_NODES_PER_HOST))
+      if (
+        known.some((one) => one.name === name && one.port === port) ||
+        !(await context.isHidden(name, host))
+      )
+        listed.push({ name, port });
     return listed;
   }
 
-  #removed(names: readonly string[]): void {
-    if (!this.#options.disconnectRemoved || names.length === 0) return;
+  #lose(names: readonly string[]): void {
+    if (this.#options.disconnectRemoved) for (const name of names) this.#lost.add(name);
+  }
+
+  #disconnectLost(): void {
+    if (this.#lost.size === 0) return;
     const wanted = new Set([...this.#hosts.values()].flatMap((state) => state.names));
-    for (const name of names) if (!wanted.has(name)) this.#context.gone(name);
+    for (const name of this.#lost) if (!wanted.has(name)) this.#context.gone(name);
+    this.#lost.clear();
   }
 
   #failed(host: string, error: unknown): void {
