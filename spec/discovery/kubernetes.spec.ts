@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
+import https from 'node:https';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -63,6 +64,20 @@ describe('the requests of kubernetes()', () => {
     const { look, requests } = await lab(setup);
     expect(await look(page([pod('10.0.0.2')]))).toEqual([failure('certificate')]);
     expect(requests).toEqual([]);
+  });
+
+  it('do not use the class of a global agent that the program has set for a proxy', async () => {
+    const { globalAgent } = https;
+    onTestFinished(() => {
+      https.globalAgent = globalAgent;
+    });
+    class ProxyAgent extends https.Agent {
+      override createConnection(): never {
+        throw new Error('the proxy was asked');
+      }
+    }
+    https.globalAgent = new ProxyAgent();
+    expect(await (await lab()).look(page([pod('10.0.0.2')]))).toEqual(['shop@10.0.0.2']);
   });
 
   it('carry no token without TLS, and keep the path of the option `server`', async () => {
@@ -212,9 +227,11 @@ describe('a look-up of kubernetes() that fails', () => {
   });
 
   it('shows neither the token nor a long text of the server', async () => {
-    const { look } = await lab();
+    const { look, write } = await lab();
     const [line] = await look(json({ message: `got\n${TOKEN} ${'x'.repeat(10_000)}` }, 500));
     expect(line).toMatch(/answered 500 \(got \[token\] x{1,300}\)$/);
+    write('token', 'secret\nsecret');
+    expect(await look(page([]))).toEqual([expect.not.stringContaining('secret')]);
   });
 
   it('names the file of the service account that is missing', async () => {

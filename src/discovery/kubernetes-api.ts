@@ -102,7 +102,7 @@ async function get(
   ) as typeof import('node:https');
   const headers = { accept: 'application/json', ...(token && { authorization: `Bearer ${token}` }) };
   // Neither the program's global agent nor NODE_TLS_REJECT_UNAUTHORIZED may decide who gets the token.
-  const options = { headers, signal, ca, agent: false, rejectUnauthorized: true };
+  const options = { headers, signal, ca, agent: new client.Agent(), rejectUnauthorized: true };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     client.get(url, options, resolve).on('error', reject);
   });
