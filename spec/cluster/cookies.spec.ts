@@ -1,9 +1,10 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { at } from '../../src/index.ts';
 import { collector, Nodes } from '../support/nodes.ts';
 import { itRotatesCookies } from './cookies.ts';
 
-describe('without TLS', () => itRotatesCookies({}));
+describe('without TLS', () => itRotatesCookies({ authentication: 'bound' }));
 
 describe('a cookie', () => {
   let nodes: Nodes;
@@ -46,5 +47,14 @@ describe('a cookie', () => {
     const sink = collector(peer, 'sink');
     for (const number of [1, 2]) node.send(at(peer.name, 'sink'), number);
     expect(await sink.take(2)).toEqual([1, 2]);
+  });
+
+  it('that is set while the old one is being refused is offered next', async () => {
+    const node = await nodes.start({ cookie: 'old' });
+    const peer = await nodes.start({ cookie: 'new' });
+    const change = () => void node.setCookie('new');
+    subscribe('beamish:handshake.failed', change);
+    nodes.atEnd(() => unsubscribe('beamish:handshake.failed', change));
+    expect(await node.ping(peer.name)).toBe('pong');
   });
 });

@@ -30,6 +30,12 @@ export function itRotatesCookies(common: NodeOptions): void {
     }
   });
 
+  it('two nodes whose first cookies differ can connect to each other at the same time', async () => {
+    const [a, b] = [await start(['old', 'new']), await start(['other', 'new'])];
+    await Promise.all([a.connect(b.name), b.connect(a.name)]);
+    expect([await a.ping(b.name), await b.ping(a.name)]).toEqual(['pong', 'pong']);
+  });
+
   it('setCookie keeps open connections, and then only the new cookie is proven', async () => {
     const [node, member, old, fresh] = [
       await start('old'),

@@ -1,6 +1,6 @@
 import { connect, createServer } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { actor, at, type Node, type NodeOptions } from '../../src/index.ts';
+import { actor, at, hosts, type Node, type NodeOptions } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -106,9 +106,8 @@ it('a node opens no socket to a sender that does not listen', async () => {
   expect(opened).toEqual([]);
 });
 
-it('messages do not bypass a proxy whose address the user has given', async () => {
+it.each(['connect', 'hosts'])('messages do not bypass a proxy whose address %s() has got', async (how) => {
   const { node: b, opened } = await startCounting();
-  const a = await start();
   const proxy = createServer((socket) => {
     const far = connect(b.port!, '127.0.0.1');
     for (const one of [socket, far]) one.on('error', () => {});
@@ -116,7 +115,9 @@ it('messages do not bypass a proxy whose address the user has given', async () =
   });
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
   nodes.atEnd(() => void proxy.close());
-  await a.connect(b.name, { port: (proxy.address() as { port: number }).port });
+  const { port } = proxy.address() as { port: number };
+  const a = await start(how === 'hosts' ? { discovery: hosts([{ name: b.name, port }]) } : {});
+  await (how === 'hosts' ? a.joined() : a.connect(b.name, { port }));
   await stream(a, b);
   await stream(a, b);
   expect(opened).toEqual([]);

@@ -182,6 +182,25 @@ it('a ticket holds only for its user and its call, and only back to the event at
   for (const { read } of forged) expect(await read()).toEqual(['new', expect.toSatisfy((n) => n > 0)]);
 });
 
+it('a ticket holds as long as the node accepts the cookie that was its first one', async () => {
+  const { node, room, url } = await start();
+  const before = await open(`${url}?Ben`, ['tea', 'news', []]);
+  await node.setCookie(['new', nodes.cookie]);
+  const during = await open(`${url}?Ben`, ['tea', 'news', []]);
+  await room.say('gap');
+  const resume = ({ position, ticket }: typeof before) =>
+    open(`${url}?Ben`, ['tea', 'news', [], position, ticket]);
+  const feeds = [await resume(before)];
+  await node.setCookie('new');
+  feeds.push(await resume(during), await resume(before));
+  await room.say('later');
+  expect(await Promise.all(feeds.map(({ read }) => read()))).toEqual([
+    ['gap', 0],
+    ['gap', 0],
+    ['later', 1],
+  ]);
+});
+
 it.each([
   ['join', 'sinceJoin'],
   ['join', 'sinceJoinLater'],

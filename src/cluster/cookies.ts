@@ -56,6 +56,8 @@ export class Cookies {
   readonly #ofPeers: ReadonlyMap<string, string>;
   /** The cookies that each peer has refused in the current attempt to connect. */
   readonly #refused = new Map<string, readonly string[]>();
+  /** The last offer to each peer. The cookies can change before the peer refuses it. */
+  readonly #offered = new Map<string, string>();
 
   constructor(own: readonly string[], ofPeers: ReadonlyMap<string, string> = new Map()) {
     this.#ofPeers = ofPeers;
@@ -87,19 +89,23 @@ export class Cookies {
   }
 
   offered(peer: string): string {
-    return this.#untried(peer) ?? this.accepted(peer)[0]!;
+    const cookie = this.#untried(peer) ?? this.accepted(peer)[0]!;
+    this.#offered.set(peer, cookie);
+    return cookie;
   }
 
   /** Call it when a connection to the peer has failed. Returns whether another cookie is worth a try. */
   failed(peer: string, error: unknown): boolean {
-    if (!isCookieRefused(error)) return false;
-    this.#refused.set(peer, [...(this.#refused.get(peer) ?? []), this.offered(peer)]);
+    const cookie = this.#offered.get(peer);
+    if (cookie === undefined || !isCookieRefused(error)) return false;
+    this.#refused.set(peer, [...(this.#refused.get(peer) ?? []), cookie]);
     return this.#untried(peer) !== undefined;
   }
 
   /** Call it when the attempt to connect has ended. */
   forget(peer: string): void {
     this.#refused.delete(peer);
+    this.#offered.delete(peer);
   }
 
   #untried(peer: string): string | undefined {
