@@ -1,6 +1,11 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { Cookies } from '../../src/cluster/cookies.ts';
+import { HandshakeError } from '../../src/errors.ts';
 import { at } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
+import { checkingNode } from '../../src/tools/doctor/checking-node.ts';
+import { NO_ANSWER } from '../../src/wire/handshake/handshake.ts';
 import { collector, Nodes } from '../support/nodes.ts';
 import { itRotatesCookies } from './cookies.ts';
 
@@ -56,5 +61,27 @@ describe('a cookie', () => {
     subscribe('beamish:handshake.failed', change);
     nodes.atEnd(() => unsubscribe('beamish:handshake.failed', change));
     expect(await node.ping(peer.name)).toBe('pong');
+  });
+
+  it('that was refused is offered again in the next attempt', async () => {
+    const node = await nodes.start({ cookie: ['first', 'second'] });
+    const peer = await nodes.start({ cookie: 'other' });
+    expect(await node.ping(peer.name)).toBe('pang');
+    await peer.setCookie('second');
+    expect(await node.ping(peer.name)).toBe('pong');
+  });
+
+  it('is not followed by the next one if the peer does not answer', () => {
+    const cookies = new Cookies(['first', 'second']);
+    cookies.offered('a@b');
+    expect(cookies.failed('a@b', new HandshakeError('recv_challenge_ack', 'a@b', NO_ANSWER))).toBe(false);
+  });
+
+  it('that setCookie has set is the one with which the dashboard checks other nodes', async () => {
+    const [node, peer] = [await nodes.start({ cookie: 'old' }), await nodes.start({ cookie: 'new' })];
+    const checking = checkingNode(runtimeOf(node), ({ cookie }) => nodes.start({ cookie: cookie.all }));
+    await node.setCookie('new');
+    expect(checking.cookie).toBe('new');
+    await checking.connect(peer.name, undefined, new AbortController().signal);
   });
 });
