@@ -1,7 +1,7 @@
 /** An app of a real framework in a temporary folder, with the packed package and Node.js 24. It downloads from npm. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
@@ -76,9 +76,12 @@ export class WebApp {
     });
   }
 
+  /** Replaces the file atomically. Otherwise Vite may read it while it is empty, and miss the rest of the write. */
   write(file: string, text: string): void {
     mkdirSync(dirname(join(this.folder, file)), { recursive: true });
-    writeFileSync(join(this.folder, file), text);
+    const draft = join(this.#root, 'draft');
+    writeFileSync(draft, text);
+    renameSync(draft, join(this.folder, file));
   }
 
   edit(file: string, from: string | RegExp, to: string): void {
