@@ -89,6 +89,18 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     });
   });
 
+  it('casts keep their order when there are several hosts', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    expect(
+      await run(`
+        for host <- ["a", "b"], uniq: true do
+          room = {"room", key_on.("room", host)}
+          for n <- 1..500, do: GenServer.cast(via.(room), {:say, n})
+          room |> Beamish.Entity.stream(:messages) |> Enum.take(500) == Enum.to_list(1..500)
+        end`),
+    ).toBe('[true]');
+  });
+
   it('a frozen node that hosts nothing holds up no call', async () => {
     await join('a');
     const bystander = await cluster.lab.beam('bystander');

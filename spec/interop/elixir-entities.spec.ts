@@ -109,6 +109,49 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await run('Process.get(:missed)')).toBe('5');
   });
 
+  it('Beamish.Stream.read skips the events that a feed no longer keeps, unless it asks for positions', async () => {
+    const first = (options: string) =>
+      run(`room |> Beamish.Entity.call(:afterTwo) |> Beamish.Stream.read(${options}) |> Enum.take(1)`);
+    await run('room = {"room", "g"}; for n <- 1..10, do: Beamish.Entity.call(room, {:say, n})');
+    expect(await first('[]')).toBe('[8]');
+    expect(await first('positions: true')).toBe('{:exit, {:missed, 5}}');
+  });
+
+  it('a reader of the last release gets only items from a feed with a filter', async () => {
+    expect(
+      await run(`
+        Task.await(Task.async(fn ->
+          producer = elem(Beamish.Entity.call({"room", "h"}, :marked), 1)
+          send(producer, {:more, self(), 64})
+          for text <- [1, 2, 3, "mark"], do: Beamish.Entity.call({"room", "h"}, {:say, text})
+          receive do: (message -> elem(message, 0))
+        end), :infinity)`),
+    ).toBe(':item');
+  });
+
+  it('a reader of self.latest() resumes after a lost connection', async () => {
+    expect(
+      await run(`
+        {"account", "watched"}
+        |> Beamish.Entity.stream(:watch)
+        |> Stream.each(fn balance ->
+          if balance == 0 and Node.disconnect(:"one@127.0.0.1"),
+            do: Beamish.Entity.call({"account", "watched"}, {:deposit, 5}, idempotency_key: "once")
+        end)
+        |> Enum.take(2)`),
+    ).toBe('[0, 5]');
+  });
+
+  it('a reader of a list of users enters it again after a lost connection', async () => {
+    expect(
+      await run(`
+        {"room", "i"}
+        |> Beamish.Entity.stream({:enter, "ada"})
+        |> Stream.each(fn _ -> Node.disconnect(:"one@127.0.0.1") end)
+        |> Enum.take(2)`),
+    ).toBe('[[%{"id" => "ada"}], [%{"id" => "ada"}]]');
+  });
+
   it('a reader that began on an empty feed hears of a gap after a lost connection', async () => {
     expect(
       await run(`

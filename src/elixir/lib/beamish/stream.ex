@@ -159,6 +159,9 @@ defmodule Beamish.Stream do
     {[item], %{reader | taken: reader.taken + 1, failures: 0, deadline: nil}}
   end
 
+  # `self.latest()` has positions, but does not count what it skips.
+  defp advance(reader, position, missed) when not is_integer(missed), do: advance(reader, position, 0)
+
   defp advance(reader, position, missed) do
     count = missed - reader.missed
 
