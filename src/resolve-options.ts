@@ -275,8 +275,10 @@ function checkOwnCookie(option: string, given: NodeOptions['cookie'], { env }: S
     env.host.cookie(() => {
       isNew = true;
     });
-  const all = checkOwnCookies(option, given ?? env.host.variable('BEAMISH_COOKIE') ?? fromFile());
-  return { all, isNew, warning: warningFor(given === undefined ? 'BEAMISH_COOKIE' : option, all) };
+  const variable = env.host.variable('BEAMISH_COOKIE');
+  const all = checkOwnCookies(option, given ?? variable ?? fromFile());
+  const source = variable === undefined ? 'the cookie file' : 'BEAMISH_COOKIE';
+  return { all, isNew, warning: warningFor(given === undefined ? source : option, all) };
 }
 
 function checkCookies(option: string, given: NodeOptions['cookies'] = {}): ReadonlyMap<string, string> {

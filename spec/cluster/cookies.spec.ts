@@ -4,6 +4,7 @@ import { Cookies } from '../../src/cluster/cookies.ts';
 import { HandshakeError } from '../../src/errors.ts';
 import { at } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
+import { platformEnv } from '../../src/platform/node/index.ts';
 import { checkingNode } from '../../src/tools/doctor/checking-node.ts';
 import { NO_ANSWER } from '../../src/wire/handshake/handshake.ts';
 import { collector, Nodes } from '../support/nodes.ts';
@@ -22,6 +23,7 @@ describe('a cookie', () => {
     ['sesame\n', 'a line end'],
     ['sesame\r\n', 'a line end'],
     ['"sesame"', 'quotes'],
+    ['sesame ', 'spaces'],
   ])(
     'such as %j stays the first, causes a warning, and can be corrected node by node',
     async (cookie, what) => {
@@ -35,6 +37,13 @@ describe('a cookie', () => {
       expect(JSON.stringify(nodes.log)).not.toContain('sesame');
     },
   );
+
+  it('from the cookie file is not blamed on BEAMISH_COOKIE', async () => {
+    const { env } = nodes.options();
+    const host = { ...platformEnv().host, variable: () => undefined, cookie: () => 'sesame ' };
+    await nodes.start({ cookie: undefined as never, env: { ...env, host } });
+    await nodes.logged(/the cookie file has spaces/);
+  });
 
   it('is not changed by a wrong value', async () => {
     const node = await nodes.start();

@@ -29,10 +29,10 @@ export function checkOwnCookies(option: string, given: string | readonly string[
 }
 
 /**
- * Removes what files add to a value: the line end of `echo`, and the quotes that `docker --env-file` keeps.
+ * Removes what files add to a value: the line end of `echo`, and the spaces and quotes that
+ * `docker --env-file` keeps.
  */
-const asMeant = (cookie: string): string =>
-  cookie.replace(/[\r\n]+$/, '').replace(/^(["'])(.+)\1$/, '$2') || cookie;
+const asMeant = (cookie: string): string => cookie.trim().replace(/^(["'])(.+)\1$/, '$2') || cookie;
 
 const withMeant = (cookies: readonly string[]): readonly string[] => [
   ...new Set(cookies.flatMap((cookie) => [cookie, asMeant(cookie)])),
@@ -42,7 +42,7 @@ const withMeant = (cookies: readonly string[]): readonly string[] => [
 export function warningFor(source: string, cookies: readonly string[]): string | undefined {
   const cookie = cookies.find((one) => asMeant(one) !== one);
   if (cookie === undefined) return undefined;
-  const what = /[\r\n]$/.test(cookie) ? 'a line end' : 'quotes';
+  const what = /[\r\n]/.test(cookie) ? 'a line end' : cookie === cookie.trim() ? 'quotes' : 'spaces';
   return `${source} has ${what}, so it is another cookie than the bare value. This node accepts both: correct it node by node`;
 }
 
