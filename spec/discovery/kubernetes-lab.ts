@@ -41,7 +41,14 @@ export interface Setup extends Partial<KubernetesOptions> {
 
 /** Runs the strategy as in a pod, with a virtual clock, against a server that gives the answers of the test. */
 export async function lab(setup: Setup = {}) {
-  const { host = '127.0.0.1', plain, certificate: shown = certificate, files, ...options } = setup;
+  const {
+    host = '127.0.0.1',
+    plain,
+    certificate: shown = certificate,
+    files,
+    interval = INTERVAL_MS,
+    ...options
+  } = setup;
   const folder = mkdtempSync(join(tmpdir(), 'beamish-account-'));
   const write = (name: string, text: string) => writeFileSync(join(folder, name), text);
   const all = { token: `${TOKEN}\n`, 'ca.crt': authority.cert, namespace: 'prod', ...files };
@@ -67,7 +74,7 @@ export async function lab(setup: Setup = {}) {
   let ended = () => {};
   const setTimeout = clock.setTimeout.bind(clock);
   clock.setTimeout = (fn, delayMs) => {
-    if (delayMs === INTERVAL_MS) ended();
+    if (delayMs === interval) ended();
     return setTimeout(fn, delayMs);
   };
   const events: string[] = [];
@@ -90,7 +97,7 @@ export async function lab(setup: Setup = {}) {
   const strategy = kubernetes({
     ...SHOP,
     serviceAccountPath: folder,
-    interval: INTERVAL_MS,
+    interval,
     ...(plain && { server: `http://${host}:${port}/clusters/one/` }),
     ...options,
   });
@@ -108,7 +115,7 @@ export async function lab(setup: Setup = {}) {
       ended = resolve;
     });
     if (handle === undefined) handle = await strategy.start(context as StrategyContext);
-    else await clock.advance(INTERVAL_MS);
+    else await clock.advance(interval);
     await done;
     // The names of hosts follow in later promise callbacks.
     await new Promise(setImmediate);

@@ -226,6 +226,13 @@ describe('a look-up of kubernetes() that fails', () => {
     expect(await look(page([pod('10.0.0.2')]))).toEqual(['shop@10.0.0.2']);
   });
 
+  it('is logged again within a minute only if the failure is of another kind', async () => {
+    const { look } = await lab({ interval: 5_000 });
+    expect(await look(json({}, 403))).toEqual([failure('answered 403')]);
+    expect(await look(json({}, 403))).toEqual([]);
+    expect(await look((response) => response.destroy())).toEqual([failure('socket hang up')]);
+  });
+
   it('shows neither the token nor a long text of the server', async () => {
     const { look, write } = await lab();
     const [line] = await look(json({ message: `got\n${TOKEN} ${'x'.repeat(10_000)}` }, 500));

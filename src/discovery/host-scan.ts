@@ -177,7 +177,8 @@ class HostScan {
   }
 
   /**
-   * Remote shells and tools are hidden nodes. Only a request for each name tells which ones these are.
+   * Only a request for each name tells which nodes are hidden. Erlang registers its hidden nodes as normal
+   * ones, so they get a connection, which stays hidden.
    */
   async #list(host: string, pattern: RegExp | undefined, known: readonly Listed[]): Promise<Listed[]> {
     const context = this.#context;

@@ -23,7 +23,7 @@ export interface HostAt {
 
 /**
  * Connects to a fixed list of nodes, and retries those that are not connected. For a host without a node
- * name, it asks the port mapper there, and connects to all nodes that are not hidden.
+ * name, it asks the port mapper there, and connects to all nodes except hidden Beamish nodes.
  *
  * ```js
  * const discovery = hosts(['app@10.0.0.5', { name: 'app@10.0.0.6', port: 4370 }, '10.0.0.7']);

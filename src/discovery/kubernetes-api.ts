@@ -64,7 +64,9 @@ export async function* list(listing: Listing, clock: Clock, signal: AbortSignal)
     const { status, body } = await within([signal], ask, { clock, timeoutMs: REQUEST_TIMEOUT_MS, late });
     if (status !== 200) {
       const advice = adviceFor(status, { ...listing, namespace }, credentials);
-      throw failure(`answered ${status}${quoted(body?.message, credentials)}${advice}`);
+      throw Object.assign(failure(`answered ${status}${quoted(body?.message, credentials)}${advice}`), {
+        status,
+      });
     }
     if (!Array.isArray(body?.items)) throw failure(`answered with something else than a list of ${resource}`);
     yield body.items;

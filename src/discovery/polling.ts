@@ -30,9 +30,11 @@ export function poll(
       // When the node stops, requests under way fail. That needs no log line.
       if (isStopped) return;
       telemetry.count(`${kind}.failed`);
+      // Each HTTP status has its own cure, so one must not hide another in the log.
+      const { status = '' } = Object(error) as { status?: number };
       logger.oncePerMinute(
         'discovery',
-        `${kind}.${topology}`,
+        `${kind}.${topology}.${status}`,
         `topology ${topology}: the look-up with ${kind}() failed, next one in ${intervalMs} ms: ${messageOf(error)}`,
       );
     }
