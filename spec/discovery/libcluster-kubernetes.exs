@@ -7,6 +7,10 @@ defmodule Printer do
   def connect(name), do: IO.puts("found #{name}") == :ok
 end
 
+# The chroot of another OTP release may have no hosts file.
+:inet_db.add_host({127, 0, 0, 1}, [~c"localhost"])
+:inet_db.set_lookup([:file, :native])
+
 # libcluster appends the cluster's domain to the server's name, unless the name ends with it.
 System.put_env("CLUSTER_DOMAIN", port)
 
