@@ -18,6 +18,7 @@ export const anchorOf = (heading) =>
 export const ELIXIR = [
   'src/elixir/lib/beamish.ex',
   'src/elixir/lib/beamish/encoder.ex',
+  'src/elixir/lib/beamish/entity.ex',
   'src/elixir/lib/beamish/error.ex',
   'src/elixir/lib/beamish/stream.ex',
   'src/elixir/nodejs/lib/nodejs.ex',
