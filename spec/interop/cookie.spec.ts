@@ -53,6 +53,9 @@ describeBeam('a wrong cookie', () => {
     const changed = await lab.node('changed', { cookie: ['first', lab.cookie], hidden: true });
     const set = (cookie: string) => beam.eval(`rpc:call('${changed.name}', erlang, set_cookie, [${cookie}])`);
     for (const wrong of ["''", '"text"']) expect(await set(wrong)).toContain('badarg');
+    await beam.eval(`rpc:cast('${changed.name}', erlang, set_cookie, [<<"sesame">>])`);
+    await expect.poll(() => changed.inspect().counters['rpc.failed_cast']).toBe(1);
+    expect(JSON.stringify(lab.log)).not.toContain('sesame');
     expect(await set('other_cookie')).toBe('true');
     expect(await outsider.ping(changed.name)).toBe('pong');
     expect(changed.nodes('connected')).toContain(beam.name);

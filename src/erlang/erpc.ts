@@ -127,10 +127,12 @@ export function spawnedFunction(
 export function reportFailedCast(processes: ProcessSystem, [module, fn, args]: Tuple, reason: unknown): void {
   processes.telemetry.count('rpc.failed_cast');
   const arity = Array.isArray(args) ? args.length : '?';
+  // The reason quotes the arguments.
+  const why = inspectTerm(fn) === 'set_cookie' ? 'it takes one atom' : describeReason(reason);
   processes.logger.oncePerMinute(
     'otp',
     'failed cast',
-    `cast of ${inspectTerm(module)}:${inspectTerm(fn)}/${arity} from another node failed: ${describeReason(reason)}`,
+    `cast of ${inspectTerm(module)}:${inspectTerm(fn)}/${arity} from another node failed: ${why}`,
   );
 }
 
