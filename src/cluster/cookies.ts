@@ -47,7 +47,7 @@ export function warningFor(source: string, cookies: readonly string[]): string |
 }
 
 /** Whether a connection that this node has opened has probably failed because of the cookie. */
-export const isCookieRefused = (error: unknown): boolean => isOtherCookie(error) || hasCode(error, OTHER_KEY);
+const isCookieRefused = (error: unknown): boolean => isOtherCookie(error) || hasCode(error, OTHER_KEY);
 
 export class Cookies {
   #own: readonly string[];

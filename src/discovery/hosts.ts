@@ -61,7 +61,7 @@ export function hosts(
   };
 }
 
-const isHost = (text: unknown): text is string =>
+const isDialable = (text: unknown): text is string =>
   typeof text === 'string' && (familyOf(text) !== undefined || /^[\w-]+(\.[\w-]+)*$/.test(text));
 
 /** Returns a string for a host without a node name. */
@@ -70,11 +70,11 @@ function checkHost(
   node: string | Partial<HostAt>,
 ): HostAt | { readonly name: string } | string {
   // A single word is more likely a node name whose host was forgotten.
-  if (isHost(node) && /[.:]|^localhost$/.test(node)) return node;
+  if (isDialable(node) && /[.:]|^localhost$/.test(node)) return node;
   const { name, port, host }: Partial<HostAt> = isPlain(node)
     ? checkOptions(option, node, ['name', 'port', 'host'])
     : { name: node };
-  if (name === undefined && port === undefined && isHost(host)) return host;
+  if (name === undefined && port === undefined && isDialable(host)) return host;
   if (typeof name !== 'string' || !isNodeName(name))
     throw wrongOption(
       option,
