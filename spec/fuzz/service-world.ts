@@ -315,8 +315,9 @@ export class World {
       for (const method of process.behaviour?.methods ?? [])
         this.common.push(to(process, call(tuple(a(method), 'plain key', 'k1'))));
     }
-    // `stop` is an order.
-    this.#functions.delete('beamish:stop');
+    // These are orders that take the node out of the cluster.
+    for (const order of ['beamish:stop', 'erlang:set_cookie', 'Elixir.Node:set_cookie'])
+      this.#functions.delete(order);
     for (const [title, [module, name, arity]] of this.#functions)
       this.common.push({
         title: `a spawn of ${title}`,
