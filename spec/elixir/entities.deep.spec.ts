@@ -26,13 +26,18 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
         Stream.iterate(1, &(&1 + 1)) |> Enum.find(fn n -> step.(n); receive do: (:stop -> true), after: (0 -> false) end)
       end
       deposit = fn key -> loop.(fn n -> ^n = call.({"account", key}, {:slowDeposit, 100}) end) end
+      shell = self()
       chat = fn key ->
         follow.(Beamish.Entity.stream({"room", key}, :messages))
+        # A stream resumes only once its first call has been answered.
+        call.({"room", key}, {:say, 0})
+        send(shell, {:follows, events.(1)})
         last = loop.(fn n -> call.({"room", key}, {:say, n}); Process.sleep(50) end)
         true = events.(last) == Enum.to_list(1..last)
       end
       Beamish.Entity.call({"plain", "a"}, :get, timeout: 60_000)
       workers = for n <- 1..20, do: spawn_monitor(fn -> if n > 4, do: deposit.("a#{n}"), else: chat.("r#{n}") end)
+      for _ <- 1..4, do: (receive do: ({:follows, [0]} -> :ok))
       until.(fn -> Beamish.Entity.call({"account", "a20"}, :balance, timeout: 60_000) > 1 end)`);
     await faults();
     expect(
