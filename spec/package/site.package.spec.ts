@@ -111,7 +111,9 @@ describe('the site', needs('Chromium'), () => {
       expect(await page.evaluate(PALE_TEXTS), 'texts with too little contrast').toEqual([]);
       const width = await page.evaluate('document.documentElement.scrollWidth');
       expect(width, 'the page scrolls sideways').toBe(device.viewport.width);
-      const broken = '[...document.images].filter((one) => one.naturalWidth === 0).map(({ alt }) => alt)';
+      // A script renders the missing page, so its pictures can load after the page has.
+      const broken = `Promise.all([...document.images].map((one) => one.decode().then(() => [], () => one.src)))
+        .then((all) => all.flat())`;
       expect(await page.evaluate(broken), 'broken pictures').toEqual([]);
     }
   });
