@@ -380,11 +380,11 @@ defmodule Beamish.ProcessesTest do
     @tag :blocks
     test "go to the processes that are not blocked", context do
       pool = pool(context, size: 2)
-      eventually(fn -> match?({[_, _], _, _, _}, Beamish.Pool.get(pool)) end)
-      counts = running(pool)
+      workers = eventually(fn -> with {[_, _] = all, _, _, _} <- Beamish.Pool.get(pool), do: all, else: (_ -> nil) end)
       release = hold(pool, {"calls.js", :holdAndBlock})
-      # Waits until Beamish has noticed that the Node.js process is blocked.
-      eventually(fn -> Enum.any?(counts, &(&1.() >= Beamish.Pool.closed())) end)
+      {worker, _, _} = Enum.find(workers, &Beamish.Worker.used?(elem(&1, 2)))
+      # Waits until Beamish has noticed this block. The loading of a module also closes a worker, but only for a moment.
+      eventually(fn -> match?(%{suspended: true, loading: nil, blocked: ms} when ms != nil, :sys.get_state(worker)) end)
 
       1..50
       |> Task.async_stream(fn n -> assert {:ok, ^n} = call(pool, :later, [n]) end,
