@@ -138,8 +138,10 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
       if (cluster.isPaused(node) || !pausedMs.has(node)) pausedMs.set(node, cluster.nowMs);
       const part = parts.get(node);
       if (part === undefined || 2 * part.size > members || isRecent(pausedMs.get(node))) continue;
-      const before = [...part].flatMap((one) => [...(left.get(one) ?? [])]);
-      const counted = new Set([...part, ...before.flatMap(([other, ms]) => (isRecent(ms) ? [other] : []))]);
+      // A node that has left the part passes the last heartbeat on to the nodes that it meets afterwards.
+      const counted = new Set(part);
+      for (const one of counted)
+        for (const [other, ms] of left.get(one) ?? []) if (isRecent(ms)) counted.add(other);
       if (2 * counted.size > members) continue;
       const [key] = runtimeOf(cluster.node(node)).entities.running(name);
       if (key !== undefined)
