@@ -56,6 +56,17 @@ describe('if two hosts run the same keys', () => {
     expect(losers({ part, isLeaving: true }, { part })).toEqual([A, A]);
   });
 
+  it('no host starts them anew if the winner has meanwhile given them to the loser', () => {
+    const around = { nowMs: 100_000, heard: [A, B], lostAtMs: -LOST_MS, mayGrow: false };
+    const coordinator = new Coordinator('id', 0);
+    coordinator.renew(report(A, 1, { part: { id: 'old', ageMs: 60_000 } }), around);
+    expect(coordinator.renew(report(B, 1), around)!.give).toMatchObject([{ shard: 0, to: A }]);
+    // Another coordinator has decided the other way, and has got A's report of the move.
+    const entities = { room: { shards: 1, version: 1, owned: [], giving: [], given: [] } };
+    expect(coordinator.renew(report(A, 2, { entities }), around)!.take).toEqual({ room: [] });
+    expect(coordinator.renew(report(B, 2), around)!.give).toEqual([]);
+  });
+
   it('a host of an older release, which does not know the age of its part, gives them up if it leaves', () => {
     expect(losers({ part: undefined, isLeaving: true }, {})).toEqual([A, A]);
     expect(losers({}, { part: undefined, partSize: 2 })).toEqual([A, A]);

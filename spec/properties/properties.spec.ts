@@ -36,7 +36,9 @@ const SEEDS: Readonly<Record<string, number>> = {
 const FOUND: Readonly<Record<string, readonly number[]>> = {
   membershipConverges: [586_206_614],
   namesAndGroupsAgree: [24],
-  entitiesKeepTheirPromises: [5_102, 17_022, 60_111, 5_000_161, 6_000_047, 106_282_668, 250_054_128],
+  entitiesKeepTheirPromises: [
+    5_102, 17_022, 60_111, 5_000_161, 6_000_047, 46_368_928, 106_282_668, 250_054_128,
+  ],
   splitEntitiesMerge: [106_282_651],
   restartsKeepStates: [14, 23, 250_054_071],
   onlyDurableStatesShow: [1],

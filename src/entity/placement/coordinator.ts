@@ -171,11 +171,14 @@ export class Coordinator {
     for (const shards of this.entities.values())
       for (const [shard, owner] of shards.owners.entries()) {
         settle(shards, shard, name);
-        if (owner !== name) continue;
-        // A host that should have given the shard up still runs it.
-        const [rival] = shards.disputed.get(shard) ?? [];
-        this.own(shards, shard, rival);
+        if (owner === name) this.release(shards, shard);
       }
+  }
+
+  /** The owner has lost the shard. It is not free if a host that should have given it up still runs it. */
+  private release(shards: Shards, shard: number): void {
+    const [rival] = shards.disputed.get(shard) ?? [];
+    this.own(shards, shard, rival);
   }
 
   /** Returns undefined if a newer report of the same host has already arrived. */
@@ -265,7 +268,7 @@ export class Coordinator {
       const owner = shards.owners[shard];
       if ((claimed[shard] === 1) === (owner === host)) continue;
       if (owner === host) {
-        if ((shards.expected.get(shard) ?? 0) <= nowMs) this.own(shards, shard, undefined);
+        if ((shards.expected.get(shard) ?? 0) <= nowMs) this.release(shards, shard);
       } else if (owner === undefined || shards.moving.get(shard) === host) this.own(shards, shard, host);
       else if (!giving.some(([moved]) => moved === shard)) {
         const isKept = this.keeps(host, owner);
