@@ -266,8 +266,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'some shards are forgotten when their host is lost',
     file: 'entity/placement/coordinator.ts',
-    find: 'if (owner !== name) continue;',
-    replace: 'if (owner !== name || shard % 4 === 3) continue;',
+    find: 'if (owner === name) this.release(shards, shard);',
+    replace: 'if (owner === name && shard % 4 !== 3) this.release(shards, shard);',
     caughtBy: 'lostKeysReturn',
     seeds: 12,
   },
