@@ -61,6 +61,22 @@ describeBeam('a wrong cookie', () => {
     expect(changed.nodes('connected')).toContain(beam.name);
   });
 
+  it("stays out of the log if a cast of Elixir's Node.set_cookie fails", async () => {
+    const node = await lab.node('mistaken', { hidden: true });
+    await beam.eval(`rpc:cast('${node.name}', 'Elixir.Node', set_cookie, [node(), sesame])`);
+    await expect.poll(() => node.inspect().counters['rpc.failed_cast']).toBe(1);
+    expect(lab.log.join('\n')).toContain('set_cookie/2 from another node failed: it takes one atom');
+    expect(JSON.stringify(lab.log)).not.toContain('sesame');
+  });
+
+  it('does not hide the failure of a function of the user that is also named set_cookie', async () => {
+    const set_cookie = () => Promise.reject(new Error('the jar is full'));
+    const web = await lab.node('web', { exports: { session: { set_cookie } }, hidden: true });
+    await beam.eval(`rpc:cast('${web.name}', session, set_cookie, [theme, dark])`);
+    await expect.poll(() => web.inspect().counters['rpc.failed_cast']).toBe(1);
+    expect(lab.log.join('\n')).toMatch(/session:set_cookie\/2 from another node failed: .*the jar is full/);
+  });
+
   it('does not prevent later connections between nodes with equal cookies', async () => {
     const member = await lab.node('member');
     expect(await member.ping(beam.name)).toBe('pong');

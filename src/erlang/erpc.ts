@@ -123,16 +123,19 @@ export function spawnedFunction(
   };
 }
 
+/** The reason of their failure quotes the arguments, so it must stay out of the log. */
+const TAKE_A_COOKIE = ['erlang:set_cookie', "'Elixir.Node':set_cookie"];
+
 /** Counts and logs a failed cast, because its caller gets no error. */
 export function reportFailedCast(processes: ProcessSystem, [module, fn, args]: Tuple, reason: unknown): void {
   processes.telemetry.count('rpc.failed_cast');
   const arity = Array.isArray(args) ? args.length : '?';
-  // The reason quotes the arguments.
-  const why = inspectTerm(fn) === 'set_cookie' ? 'it takes one atom' : describeReason(reason);
+  const called = `${inspectTerm(module)}:${inspectTerm(fn)}`;
+  const why = TAKE_A_COOKIE.includes(called) ? 'it takes one atom' : describeReason(reason);
   processes.logger.oncePerMinute(
     'otp',
     'failed cast',
-    `cast of ${inspectTerm(module)}:${inspectTerm(fn)}/${arity} from another node failed: ${why}`,
+    `cast of ${called}/${arity} from another node failed: ${why}`,
   );
 }
 
