@@ -86,6 +86,18 @@ describe('a host', () => {
     lostAgeMs: -1,
   });
 
+  it('keeps renewing the connection to a host that fell silent after its first heartbeat', () => {
+    const hearing = new Hearing(A, 1, () => 1);
+    hearing.connected(B, 0);
+    hearing.receive(beat([]), 1);
+    hearing.expire(2 * LOST_MS);
+    expect(hearing.quiet(2 * LOST_MS)).toEqual([B]);
+    // The next start of that node may have no entities.
+    hearing.disconnected(B);
+    hearing.connected(B, 2 * LOST_MS);
+    expect(hearing.quiet(4 * LOST_MS)).toEqual([]);
+  });
+
   it('waits for each connected node until it has answered', () => {
     const hearing = new Hearing(A, 1, () => 1);
     hearing.connected(B, 0);

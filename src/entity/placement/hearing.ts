@@ -175,8 +175,11 @@ export class Hearing {
   quiet(nowMs: number): string[] {
     return [...this.answers].flatMap(([name, { answer, sinceMs }]) => {
       const waitedMs = answer === 'none' && !this.heard.has(name) ? nowMs - sinceMs : 0;
-      // A node that never answers may have no entities. If a neighbour hears it, it has some.
-      const isLate = waitedMs > SILENT_MS && (waitedMs < LOST_MS || this.heardLately().includes(name));
+      // A node that never answers may have no entities. If it has sent a heartbeat, also to a neighbour, it
+      // has some.
+      const hasSent = (this.silent.get(name)?.atMs ?? Number.NEGATIVE_INFINITY) >= sinceMs;
+      const isLate =
+        waitedMs > SILENT_MS && (waitedMs < LOST_MS || hasSent || this.heardLately().includes(name));
       return isLate || (answer === 'hears us' && this.isSilent(name, nowMs)) ? [name] : [];
     });
   }
