@@ -15,6 +15,7 @@ import {
   groupsAgree,
   namesAgree,
   noOrphans,
+  type Predicate,
   randomPlan,
   type SimNodeOptions,
   simEnv,
@@ -46,6 +47,17 @@ function tickTimeFor(plan: FaultPlan): number {
   return (plan.link.loss ?? 0) <= CALM_LOSS ? TICK_MS : 60_000;
 }
 
+/** After a partition, TCP may send lost bytes again so late that a connection which still stands runs into its tick time. */
+const noStreamIsStuck: Predicate = (cluster) => {
+  const up = cluster.nodes().map(({ name }) => name);
+  const stuck = up.flatMap((one) =>
+    up
+      .filter((other) => one < other && cluster.network.isStuck(one, other))
+      .map((other) => `${one} and ${other}`),
+  );
+  return stuck.length === 0 || `bytes are stuck between ${stuck[0]}`;
+};
+
 /** After any faults, all nodes connect again and stay connected, and no link or monitor of a process that has ended is left. */
 async function membershipConverges(seed: number): Promise<void> {
   const random = randomOf(seed, 'membership');
@@ -58,7 +70,7 @@ async function membershipConverges(seed: number): Promise<void> {
     cluster: { replay: replayOf(seed) },
     node: { discovery, netTickTime },
     always: [nodeEventsAlternate(), oneConnectionPerPair()],
-    eventually: converged,
+    eventually: [converged, noStreamIsStuck],
     withinMs: 200_000,
     quietMs: 20_000,
     // Signals can take seconds. So wait until, at some moment, no link or monitor refers to a process that has ended.

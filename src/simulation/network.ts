@@ -35,6 +35,7 @@ export const NETWORK_OPTIONS = ['seed', 'trace', ...LINK_OPTIONS];
 
 export interface OpenStream {
   readonly isOpen: boolean;
+  readonly isStuck: boolean;
   /**
    * Breaks both ends. With `only`, breaks just the end at the node of this name, and the other node is not
    * notified.
@@ -293,6 +294,11 @@ export class SimNetwork {
   /** Counts the open streams between two nodes, without streams to port mappers. */
   streamsBetween(name: string, other: string): number {
     return this.#openStreams(name, other).length;
+  }
+
+  /** Whether bytes between two nodes still wait for their link, or to be sent again. @internal */
+  isStuck(name: string, other: string): boolean {
+    return this.#openStreams(name, other).some(({ isStuck }) => isStuck);
   }
 
   #openStreams(name: string, other: string): OpenStream[] {

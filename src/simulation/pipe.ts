@@ -62,12 +62,16 @@ export function joinEnds(network: SimNetwork, route: Route, near: End, far: End)
   const [caller, listener] = [near.at.process.name, far.at.process.name];
   const link = (from: string, to: string): Link | undefined =>
     route.isLocal ? undefined : network.link(from, to);
-  near.join(far, new Pipe(network, link(caller, listener), () => route.isCut, near, far));
+  const forth = new Pipe(network, link(caller, listener), () => route.isCut, near, far);
+  near.join(far, forth);
   const back = new Pipe(network, link(listener, caller), () => route.isCutBack, far, near);
   far.join(near, back);
   const stream: OpenStream = {
     get isOpen() {
       return near.isOpen;
+    },
+    get isStuck() {
+      return forth.isStuck || back.isStuck;
     },
     breakEnds(only) {
       for (const end of [near, far])
