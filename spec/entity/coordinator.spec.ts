@@ -92,10 +92,13 @@ describe('a host', () => {
     hearing.receive(beat([]), 1);
     hearing.expire(2 * LOST_MS);
     expect(hearing.quiet(2 * LOST_MS)).toEqual([B]);
+    // This program pauses.
+    hearing.clear(2 * LOST_MS, []);
+    expect(hearing.quiet(4 * LOST_MS)).toEqual([B]);
     // The next start of that node may have no entities.
     hearing.disconnected(B);
-    hearing.connected(B, 2 * LOST_MS);
-    expect(hearing.quiet(4 * LOST_MS)).toEqual([]);
+    hearing.connected(B, 4 * LOST_MS);
+    expect(hearing.quiet(6 * LOST_MS)).toEqual([]);
   });
 
   it('waits for each connected node until it has answered', () => {

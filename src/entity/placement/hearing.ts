@@ -118,6 +118,8 @@ export class Hearing {
   private readonly gone = new Map<string, number>();
   /** All connected Beamish nodes. */
   private readonly answers = new Map<string, { readonly answer: Answer; readonly sinceMs: number }>();
+  /** The connected nodes that have sent a heartbeat. A pause of this program does not change that. */
+  private readonly hosts = new Set<string>();
   /**
    * For each coordinator: its latest heartbeat that any node has mentioned, and when this node learned of it.
    * Two nodes that hear of a coordinator only from each other would otherwise believe for long that it runs.
@@ -177,9 +179,9 @@ export class Hearing {
       const waitedMs = answer === 'none' && !this.heard.has(name) ? nowMs - sinceMs : 0;
       // A node that never answers may have no entities. If it has sent a heartbeat, also to a neighbour, it
       // has some.
-      const hasSent = (this.silent.get(name)?.atMs ?? Number.NEGATIVE_INFINITY) >= sinceMs;
       const isLate =
-        waitedMs > SILENT_MS && (waitedMs < LOST_MS || hasSent || this.heardLately().includes(name));
+        waitedMs > SILENT_MS &&
+        (waitedMs < LOST_MS || this.hosts.has(name) || this.heardLately().includes(name));
       return isLate || (answer === 'hears us' && this.isSilent(name, nowMs)) ? [name] : [];
     });
   }
@@ -187,6 +189,7 @@ export class Hearing {
   /** Returns whether this heartbeat is the first answer since the nodes have connected. */
   receive(beat: Beat, nowMs: number): boolean {
     this.gone.delete(beat.from);
+    if (this.answers.has(beat.from)) this.hosts.add(beat.from);
     this.endSilence(beat.from, nowMs);
     const isMutual = beat.hears.some(([name, sentMs]) => name === this.self && nowMs - sentMs <= HEARD_MS);
     this.heard.set(beat.from, { atMs: nowMs, isMutual, beat });
@@ -257,6 +260,7 @@ export class Hearing {
   /** The connection to a node is lost. The node counts as silent until its next heartbeat. */
   disconnected(name: string): void {
     this.answers.delete(name);
+    this.hosts.delete(name);
     const heard = this.heard.get(name);
     if (heard !== undefined) this.silent.set(name, heard);
   }
