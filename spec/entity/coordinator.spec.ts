@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Coordinator, type Report } from '../../src/entity/placement/coordinator.ts';
-import { type Beat, Hearing, LOST_MS, mayJoin } from '../../src/entity/placement/hearing.ts';
+import { type Beat, Hearing, LOST_MS, mayJoin, SILENT_MS } from '../../src/entity/placement/hearing.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 
@@ -99,6 +99,15 @@ describe('a host', () => {
     hearing.disconnected(B);
     hearing.connected(B, 4 * LOST_MS);
     expect(hearing.quiet(6 * LOST_MS)).toEqual([]);
+  });
+
+  it('holds calls to a host whose first heartbeat is overdue, until one arrives', () => {
+    const hearing = new Hearing(A, 1, () => 1);
+    hearing.connected(B, 0);
+    expect(hearing.isCutOff(B, SILENT_MS)).toBe(false);
+    expect(hearing.isCutOff(B, SILENT_MS + 1)).toBe(true);
+    hearing.receive(beat([]), 2 * LOST_MS);
+    expect(hearing.isCutOff(B, 2 * LOST_MS)).toBe(false);
   });
 
   it('waits for each connected node until it has answered', () => {

@@ -197,7 +197,7 @@ export class Entities {
       system,
       routes: this.#routes,
       hosted: this.#hosted,
-      isSilent: (peer) => this.#isSilent(peer) || this.#hearing.isDeaf(peer),
+      isSilent: (peer) => this.#hearing.isCutOff(peer, this.#upkeep.nowMs()),
       isLeaving: () => this.#machine.isLeaving,
       whereis: async (owner, { entity, key }) =>
         (await this.#call(owner, 'whereis', [entity, key]).catch(() => undefined)) as Pid | undefined,

@@ -175,8 +175,8 @@ export class Hearing {
    * paused.
    */
   quiet(nowMs: number): string[] {
-    return [...this.answers].flatMap(([name, { answer, sinceMs }]) => {
-      const waitedMs = answer === 'none' && !this.heard.has(name) ? nowMs - sinceMs : 0;
+    return [...this.answers].flatMap(([name, { answer }]) => {
+      const waitedMs = this.waitedMs(name, nowMs);
       // A node that never answers may have no entities. If it has sent a heartbeat, also to a neighbour, it
       // has some.
       const isLate =
@@ -184,6 +184,17 @@ export class Hearing {
         (waitedMs < LOST_MS || this.hosts.has(name) || this.heardLately().includes(name));
       return isLate || (answer === 'hears us' && this.isSilent(name, nowMs)) ? [name] : [];
     });
+  }
+
+  /** How long this node has waited for a first heartbeat since the other one connected, or since a pause. */
+  private waitedMs(name: string, nowMs: number): number {
+    const known = this.answers.get(name);
+    return known?.answer === 'none' && !this.heard.has(name) ? nowMs - known.sinceMs : 0;
+  }
+
+  /** Whether calls to a host must wait, because they would not arrive, or be lost with its connection. */
+  isCutOff(name: string, nowMs: number): boolean {
+    return this.isSilent(name, nowMs) || this.isDeaf(name) || this.waitedMs(name, nowMs) > SILENT_MS;
   }
 
   /** Returns whether this heartbeat is the first answer since the nodes have connected. */
@@ -291,7 +302,7 @@ export class Hearing {
   }
 
   /** Whether the node's heartbeats arrive, and say that ours do not. Then our calls do not arrive either. */
-  isDeaf(name: string): boolean {
+  private isDeaf(name: string): boolean {
     return this.heard.get(name)?.isMutual === false && this.answers.get(name)?.answer === 'hears us';
   }
 
