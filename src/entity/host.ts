@@ -390,7 +390,7 @@ export class Entities {
       hasDiscovery,
       peers,
       missing,
-      table: () => this.#routes.version,
+      table: () => this.#routes.trustedVersion,
     };
   }
 
@@ -580,6 +580,7 @@ export class Entities {
       this.#copies.tick();
     }
     this.router.retry();
+    if (this.router.holds) this.#routes.doubt(this.#upkeep.nowMs());
     this.#step({ type: 'report' });
     clock.clearTimeout(this.#timer);
     // A node that hosts no entities asks for the owners of keys only while messages wait for an owner.

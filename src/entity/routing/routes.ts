@@ -1,6 +1,9 @@
 import type { TableData } from '../placement/coordinator.ts';
 import { shardOf } from '../placement/shards.ts';
 
+/** A table is large, and after a crash, messages wait on all nodes at once. */
+const DOUBT_MS = 10_000;
+
 /**
  * The owner of each shard, as this node knows it. If an entry is out of date, the former owner passes
  * messages on, and refuses calls.
@@ -9,6 +12,8 @@ export class Routes {
   #entities = new Map<string, { readonly hosts: string[]; readonly owners: number[] }>();
   /** Empty if this node needs the whole table. */
   version = '';
+  #isDoubted = false;
+  #doubtedMs = Number.NEGATIVE_INFINITY;
   /**
    * Connected nodes that have given all their shards away. An old table or another node may still name one,
    * but a call to it would be lost when it closes the connection.
@@ -25,8 +30,21 @@ export class Routes {
     return this.#entities.has(entity);
   }
 
+  /** The version that this node reports. The coordinator sends its table only if that has another one. */
+  get trustedVersion(): string {
+    return this.#isDoubted ? '' : this.version;
+  }
+
+  /** Called while messages wait. A wrong table with the right version would otherwise hold them for ever. */
+  doubt(nowMs: number): void {
+    if (nowMs - this.#doubtedMs < DOUBT_MS) return;
+    this.#doubtedMs = nowMs;
+    this.#isDoubted = true;
+  }
+
   load({ version, entities }: TableData): void {
     this.version = version;
+    this.#isDoubted = false;
     this.#entities = new Map(
       Object.entries(entities).map(([name, { hosts, owners }]) => [
         name,
