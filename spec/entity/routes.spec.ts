@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Routes } from '../../src/entity/routing/routes.ts';
 import { entity } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+import { names, simulate } from '../properties/common.ts';
 
 const ownedBy = (host: string) => ({ version: host, entities: { room: { hosts: [host], owners: [0] } } });
 
@@ -41,16 +41,13 @@ it.each([
   ['names no owner', { room: { hosts: ['a@a.sim'], owners: [-1] } }],
 ])('a node replaces a table that has the current version, but %s', async (_, entities) => {
   const Room = entity('room', (_self, key: string) => ({ key: () => key }));
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  using cluster = simulate(1);
   const { load } = Routes.prototype;
   const damage = vi.spyOn(Routes.prototype, 'load').mockImplementation(function (this: Routes, { version }) {
     load.call(this, { version, entities });
   });
   onTestFinished(() => damage.mockRestore());
-  const nodes = await Promise.all(
-    ['a@a.sim', 'b@b.sim'].map((name) => cluster.start(name, { entities: [Room] })),
-  );
+  const nodes = await Promise.all(names(2).map((name) => cluster.start(name, { entities: [Room] })));
   await cluster.advance(30_000);
   damage.mockRestore();
   const calls = nodes.map((node) => node.call(Room('1'), 'key'));
