@@ -268,7 +268,7 @@ export async function lostKeysReturn(seed: number): Promise<void> {
 }
 
 /** Whatever fault occurs, each key has one process among connected nodes, saved states survive, and calls arrive in order. */
-export async function entitiesKeepTheirPromises(seed: number): Promise<void> {
+export async function entitiesKeepTheirPromises(seed: number, planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'entities');
   const faults: FaultKind[] = [
     'partition',
@@ -284,7 +284,7 @@ export async function entitiesKeepTheirPromises(seed: number): Promise<void> {
     'halfOpen',
     'clockSkew',
   ];
-  const plan = randomPlan(random, {
+  const plan = planner(random, {
     nodes: [2, 4],
     steps: [1, 6],
     restMs: 25_000,

@@ -1,14 +1,17 @@
 import { entity, hosts } from '../../src/index.ts';
 import { ArbiterDatabase } from '../entity/placement/arbiter-database.ts';
 import { assert, names, randomOf, simulate, TICK_MS } from './common.ts';
+import { DENSE_MS } from './dense.ts';
 
 const KEYS = Array.from({ length: 8 }, (_, at) => `key ${at}`);
 
 /**
  * With an arbiter, no read is stale and no count is given twice, under crashes, splits, pauses and lost databases that overlap, with
  * leases of different lengths and clocks of different speeds. When the faults have ended, all keys answer on all nodes.
+ *
+ * @param isDense - whether up to three more faults follow the start and each fault at once
  */
-export async function arbitratedReadsAreFresh(seed: number): Promise<void> {
+export async function arbitratedReadsAreFresh(seed: number, isDense = false): Promise<void> {
   const random = randomOf(seed, 'arbiter');
   const pick = <T>(list: readonly T[]): T => list[random.between(0, list.length - 1)]!;
   using cluster = simulate(seed, { record: false });
@@ -63,10 +66,10 @@ export async function arbitratedReadsAreFresh(seed: number): Promise<void> {
     known.highest = Math.max(known.highest, count);
   };
   const awake = () => all.filter((name) => cluster.isRunning(name) && !cluster.isPaused(name));
-  const work = async (ms: number) => {
-    for (let left = ms; left > 0; left -= 250) {
+  const work = async (ms: number, gapMs = 250) => {
+    for (let left = ms; left > 0; left -= gapMs) {
       for (const name of awake()) call(name, pick(KEYS), random.chance(0.3) ? 'add' : 'get').catch(() => {});
-      await cluster.advance(250);
+      await cluster.advance(Math.min(left, gapMs));
       assert(problem === undefined, () => problem!);
     }
   };
@@ -101,10 +104,20 @@ export async function arbitratedReadsAreFresh(seed: number): Promise<void> {
     repair,
   ];
 
+  const fault = () => (awake().length === 0 ? repair() : pick(faults)(pick(awake())));
+  const burst = async () => {
+    for (let left = isDense ? random.between(0, 3) : 0; left > 0; left -= 1) {
+      await work(random.between(1, DENSE_MS), 50);
+      await fault();
+    }
+  };
+
   await repair();
+  await burst();
   await work(pick([500, 20_000]));
   for (let left = random.between(3, 8); left > 0; left -= 1) {
-    await (awake().length === 0 ? repair() : pick(faults)(pick(awake())));
+    await fault();
+    await burst();
     await work(pick([250, 2_000, 10_000, 12_000, 16_000, 25_000]));
   }
   slowShare = 0;

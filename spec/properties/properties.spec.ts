@@ -10,14 +10,14 @@
  * line that fails. If the property uses `checkConvergence`, give that the option `report`. If the seed has found a bug, add it to `FOUND`.
  */
 import { describe, it } from 'vitest';
-import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
+import { isDeep, overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { PROPERTIES } from './properties.ts';
 
 /** The number of seeds that `deep` tries. All other properties get 6. `quick` tries a few. */
 const SEEDS: Readonly<Record<string, number>> = {
   membershipConverges: 10,
   costsAreBounded: 1,
-  // Together, the properties of entities get about 300 seeds.
+  // Together, the properties of entities get about 400 seeds.
   entitiesKeepTheirPromises: 70,
   crashedEntitiesKeepTheirSaves: 10,
   splitEntitiesMerge: 30,
@@ -27,6 +27,11 @@ const SEEDS: Readonly<Record<string, number>> = {
   restartsKeepStates: 8,
   onlyDurableStatesShow: 80,
   arbitratedReadsAreFresh: 40,
+  denseMembership: 10,
+  denseNames: 10,
+  denseEntities: 40,
+  denseStates: 20,
+  denseArbiter: 10,
 };
 
 /**
@@ -47,7 +52,9 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
-    const seeds = seedsFor(SEEDS[name] ?? 6, FOUND[name]);
-    it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
+    // Outside of `deep`, plans with dense faults run only with the seeds that have found a bug.
+    const isLeftOut = name.startsWith('dense') && !isDeep;
+    const seeds = isLeftOut ? (FOUND[name] ?? []) : seedsFor(SEEDS[name] ?? 6, FOUND[name]);
+    if (seeds.length > 0) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
   }
 });

@@ -32,6 +32,7 @@ import {
 import { arbitratedReadsAreFresh } from './arbiter.ts';
 import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
+import { densePlan, type Planner } from './dense.ts';
 import { locksAreFreed } from './locks.ts';
 import { onlyDurableStatesShow } from './states.ts';
 import { CallWorkload } from './workloads/calls.ts';
@@ -59,12 +60,12 @@ const noStreamIsStuck: Predicate = (cluster) => {
 };
 
 /** After any faults, all nodes connect again and stay connected, and no link or monitor of a process that has ended is left. */
-async function membershipConverges(seed: number): Promise<void> {
+async function membershipConverges(seed: number, planner: Planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'membership');
   const discovery = strategyOf(seed);
   const isShort = random.chance(0.5);
   const restMs = 2 * (isShort ? TICK_MS : 60_000);
-  const plan = randomPlan(random, { nodes: [2, 9], steps: [1, 16], restMs });
+  const plan = planner(random, { nodes: [2, 9], steps: [1, 16], restMs });
   const netTickTime = isShort ? tickTimeFor(plan) : 60_000;
   await checkConvergence(plan, {
     cluster: { replay: replayOf(seed) },
@@ -286,10 +287,10 @@ async function actorGuaranteesHold(seed: number): Promise<void> {
  * Global names and groups agree after any faults. Processes on all nodes compete for the same names and join one group.
  * In the end all nodes know the same holders and members, and each process that lost a name was notified exactly once.
  */
-async function namesAndGroupsAgree(seed: number): Promise<void> {
+async function namesAndGroupsAgree(seed: number, planner: Planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'names');
   const workload = new NameWorkload(randomOf(seed, 'contenders'));
-  const plan = randomPlan(random, {
+  const plan = planner(random, {
     nodes: [2, 4],
     steps: [2, 8],
     faults: TRAFFIC_FAULTS,
@@ -492,4 +493,10 @@ export const PROPERTIES = {
   crashedEntitiesKeepTheirSaves,
   onlyDurableStatesShow,
   arbitratedReadsAreFresh,
+  // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.
+  denseMembership: (seed) => membershipConverges(seed, densePlan),
+  denseNames: (seed) => namesAndGroupsAgree(seed, densePlan),
+  denseEntities: (seed) => entitiesKeepTheirPromises(seed, densePlan),
+  denseStates: (seed) => onlyDurableStatesShow(seed, densePlan),
+  denseArbiter: (seed) => arbitratedReadsAreFresh(seed, true),
 } satisfies Readonly<Record<string, Property>>;

@@ -34,12 +34,12 @@ function withClient(plan: FaultPlan, random: SeededRandom): FaultPlan {
  * Under crashes, moves, splits and failing writes, nothing that leaves an entity with `state` shows a state that is not durable.
  * Calls with `retry` get an answer, commit once, and are linearizable.
  */
-export async function onlyDurableStatesShow(seed: number): Promise<void> {
+export async function onlyDurableStatesShow(seed: number, planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'states');
   const hasSplits = seed % 2 === 0;
   const faults = hasSplits ? [...MOVES, ...SPLITS] : MOVES;
   const restMs = pick(random, [3_000, 15_000]);
-  const plan = randomPlan(random, { nodes: [2, 3], steps: [3, 6], faults, restMs, weather: false });
+  const plan = planner(random, { nodes: [2, 3], steps: [3, 6], faults, restMs, weather: false });
   const disk = random.fork('storage');
   const slowestMs = pick(random, [20, 200]);
   const storage = new LedgerStorage(STORAGE_KINDS[seed % 3]!, () => disk.between(2, slowestMs));

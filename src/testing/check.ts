@@ -124,6 +124,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
     );
     for (const step of plan.steps) {
       inject(cluster, plan, step, (name) => ignoreFailure(restart(name)));
+      if (step.awaitsConnection) await nextConnection(cluster);
       await cluster.advance(step.thenMs);
     }
     await endFaults(cluster, plan, whenUp);
@@ -160,6 +161,14 @@ function written(cluster: SimCluster, file: string): string {
   } catch (error) {
     return messageOf(error);
   }
+}
+
+/** Returns when the first of two nodes has reported their connection, or after 5 s. */
+async function nextConnection(cluster: SimCluster): Promise<void> {
+  const { timeline, nowMs: startMs } = cluster;
+  const isConnected = (): boolean =>
+    timeline.events.findLast(({ event, atMs }) => event === 'nodeup' || atMs <= startMs)!.atMs > startMs;
+  while (cluster.nowMs < startMs + 5_000 && !isConnected()) await cluster.advance(5);
 }
 
 async function endFaults(
@@ -237,7 +246,10 @@ export function describePlan({ seed, nodes, link, steps }: FaultPlan): string {
   const settings = Object.entries(link).map(([name, value]) => `${name} ${JSON.stringify(value)}`);
   return [
     `  ${nodes.join(', ')}; seed ${seed}${settings.length > 0 ? `; ${settings.join(', ')}` : ''}`,
-    ...steps.map((step, at) => `  ${at + 1}. ${describeStep(step)}, then ${step.thenMs} ms`),
+    ...steps.map(
+      (step, at) =>
+        `  ${at + 1}. ${describeStep(step)}, then ${step.awaitsConnection ? 'a connection and ' : ''}${step.thenMs} ms`,
+    ),
   ].join('\n');
 }
 
