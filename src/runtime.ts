@@ -65,6 +65,7 @@ import type { ResolvedOptions } from './resolve-options.ts';
 import { atom } from './term/atom.ts';
 import { BufferPool } from './term/bytes/buffer-pool.ts';
 import { offeredFlags } from './wire/handshake/flags.ts';
+import { roleOf } from './wire/handshake/messages.ts';
 import { MsgpackPayload } from './wire/payload/msgpack.ts';
 import { copier, EtfPayload } from './wire/payload/payload.ts';
 
@@ -209,6 +210,8 @@ export class Runtime {
       random: env.random,
       telemetry: this.telemetry,
       buffers: new BufferPool(),
+      // A node that gets its name from another node connects to that node before it has processes.
+      role: () => this.entities?.role ?? (this.options.entities.length > 0 ? 'host' : 'no host'),
       isBehind: () => this.processes.scheduler.isBehind,
     };
     if (env.tracing !== undefined) this.#tracing = await env.tracing();
@@ -510,10 +513,7 @@ export class Runtime {
       port: () => this.port,
       drained: (nodeName) => this.drained(nodeName),
       renewConnection: (nodeName) => this.connections.renew(nodeName),
-      closeConnection: (nodeName, creation) => {
-        const connection = this.connections.up(nodeName);
-        if (connection?.peer.creation === creation) connection.close(undefined, 'connection_closed');
-      },
+      closeConnection: (nodeName) => this.connections.up(nodeName)?.close(undefined, 'connection_closed'),
       isGone: async (nodeName, port) =>
         !(await isListening(this.env.streams, this.env.clock, this.addresses.hostOf(nodeName), port)),
     });
@@ -737,7 +737,8 @@ export class Runtime {
     this.logger.debug('connection', () => `nodeup ${info.name}`);
     this.processes.nodeUp(info.name, info, info.hidden);
     this.events.nodeUp(info);
-    if (connection.isBeamish) this.entities.nodeUp(info.name);
+    const { creation, capabilities = 0 } = connection.peer;
+    if (connection.isBeamish) this.entities.nodeUp(info.name, creation, roleOf(capabilities));
   }
 
   #nodeDown(connection: Connection, reason: string): void {

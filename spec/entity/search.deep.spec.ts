@@ -5,7 +5,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { moduleWith } from '../properties/mutants/build.ts';
-import { BUGS, MOVING, OUTNUMBERED, RUNNING, SPLIT, THREE, WITHOUT_A } from './search/bugs.ts';
+import { BUGS, MOVING, OUTNUMBERED, RUNNING, SPLIT, STALLED, THREE, WITHOUT_A } from './search/bugs.ts';
 import { type SearchOptions, search } from './search/search.ts';
 
 const SEARCHES: readonly SearchOptions[] = [
@@ -15,6 +15,7 @@ const SEARCHES: readonly SearchOptions[] = [
     ),
   ),
   { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
+  ...[false, true].map((hasStorage) => ({ depth: 2, hasStorage, latencyMs: 500, before: STALLED })),
   ...[5, 500].flatMap((latencyMs) =>
     [RUNNING, THREE, OUTNUMBERED, SPLIT, MOVING].map((before) => ({
       depth: 2,

@@ -5,6 +5,7 @@ import type { Limits } from '../platform/limits.ts';
 import type { BufferPool } from '../term/bytes/buffer-pool.ts';
 import type { DistFlags } from '../wire/handshake/flags.ts';
 import type { Authentication } from '../wire/handshake/handshake.ts';
+import type { Role } from '../wire/handshake/messages.ts';
 import type { Cookies } from './cookies.ts';
 import type { Tls } from './tls.ts';
 
@@ -28,6 +29,8 @@ export interface ConnectionSettings {
   readonly telemetry: Telemetry;
   /** @default each connection has its own */
   readonly buffers?: BufferPool;
+  /** @default undeclared */
+  role?(): Role;
   /** Whether the processes have more messages than they can handle in this turn of the event loop. */
   isBehind(): boolean;
 }

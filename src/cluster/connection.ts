@@ -25,7 +25,7 @@ import { Acceptor } from '../wire/handshake/acceptor.ts';
 import { ourChallenge } from '../wire/handshake/digest.ts';
 import type { CloseAction, LocalNode, PeerNode, UpAction } from '../wire/handshake/handshake.ts';
 import { Initiator } from '../wire/handshake/initiator.ts';
-import { Capability, type HandshakeVersion, NONCE_BYTES } from '../wire/handshake/messages.ts';
+import { Capability, type HandshakeVersion, NONCE_BYTES, roleBits } from '../wire/handshake/messages.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
 import { HandshakeDriver, type HandshakeQuestions } from './handshake-driver.ts';
 import { Session } from './session.ts';
@@ -118,6 +118,7 @@ export class Connection {
     const capabilities =
       Capability.CALLS |
       Capability.OVERLOAD |
+      roleBits(settings.role?.() ?? 'undeclared') |
       (settings.payload === 'msgpack' ? Capability.MSGPACK : 0) |
       (dialled === undefined ? Capability.REVERSIBLE : (dialled.capabilities ?? 0));
     const local: LocalNode = {

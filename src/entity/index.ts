@@ -14,15 +14,16 @@
  * coordinator. The answer extends its lease to 10 s from the time of the report, gives it free shards, and
  * orders it to give shards to other hosts.
  *
- * **A host joins.** A new host waits for its first lookups (`discovery/settling.ts`). A new coordinator gives
- * out free shards only when each connected node has answered: with a heartbeat, or that it hosts no entities.
- * It waits for an answer for up to 11 s. Then it orders the others to give the new host its share.
+ * **A host joins.** A new host waits for its first lookups (`discovery/settling.ts`). Each node declares in
+ * the handshake whether it is a host (`placement/peer-states.ts`). A new coordinator gives out free shards
+ * only when each connected host has answered its heartbeat, and waits for that for up to 11 s. Then it orders
+ * the others to give the new host its share.
  *
  * **A shard moves.** The owner asks the new host to take the shard. Calls to its keys wait meanwhile, except
  * to keys whose process still runs. When the new host has accepted, each process finishes its running method,
  * and its state and waiting calls go there. If the new host refuses, the shard stays. A host that leaves
  * moves all its shards in this way, and then stops. It need not wait for the shards of lost hosts. If there
- * is no other host, it first waits until each connected node has answered.
+ * is no other host, it first waits until each connected host has answered.
  *
  * A shard stays while one of its keys has an open stream, in a drain until the limit. Feeds do not count,
  * because their readers go on at the new host.
@@ -40,12 +41,13 @@
  * **The network is split.** Each part has its own coordinator. After 11 s, each part runs all keys, unless
  * the entity has `onPartition: 'stop'` and the part is too small: then its hosts get no lease for the entity.
  *
- * **The two parts meet again.** Heartbeats arrive again, and the hosts agree on one coordinator. For each
- * shard that both parts run, it decides which host keeps it. A host whose lease is over gives it up.
- * Otherwise the part that has run longer keeps it if the parts were never one cluster, then the larger part,
- * then the host with the smaller name. The other host gives its processes up, and `merge` gets both states.
- * After 10 s, each process also checks whether the storage has a newer state, because the host that has saved
- * it may have ended before.
+ * **The two parts meet again.** TCP may take minutes to notice, so each node keeps trying to replace its
+ * connection to a host that has been silent for 3 s. Heartbeats arrive again, and the hosts agree on one
+ * coordinator. For each shard that both parts run, it decides which host keeps it. A host whose lease is over
+ * gives it up. Otherwise the part that has run longer keeps it if the parts were never one cluster, then the
+ * larger part, then the host with the smaller name. The other host gives its processes up, and `merge` gets
+ * both states. After 10 s, each process also checks whether the storage has a newer state, because the host
+ * that has saved it may have ended before.
  *
  * # The database as arbiter
  *

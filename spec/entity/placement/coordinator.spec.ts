@@ -1,12 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Coordinator, type Report } from '../../../src/entity/placement/coordinator.ts';
-import {
-  type Beat,
-  FailureDetector,
-  LOST_MS,
-  mayJoin,
-  SILENT_MS,
-} from '../../../src/entity/placement/failure-detector.ts';
+import { LOST_MS } from '../../../src/entity/placement/failure-detector.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 
@@ -76,75 +70,5 @@ describe('if two hosts run the same keys', () => {
   it('a host of an older release, which does not know the age of its part, gives them up if it leaves', () => {
     expect(losers({ part: undefined, isLeaving: true }, {})).toEqual([A, A]);
     expect(losers({}, { part: undefined, partSize: 2 })).toEqual([A, A]);
-  });
-});
-
-describe('a host', () => {
-  const beat = (hears: Beat['hears']): Beat => ({
-    from: B,
-    creation: 1,
-    port: 1,
-    sentMs: 0,
-    hears,
-    coordinator: A,
-    ageMs: 0,
-    coordinatorMs: 0,
-    lostAgeMs: -1,
-  });
-
-  it('keeps renewing the connection to a host that fell silent after its first heartbeat', () => {
-    const detector = new FailureDetector(A, 1, () => 1);
-    detector.connected(B, 0);
-    detector.receive(beat([]), 1);
-    detector.expire(2 * LOST_MS);
-    expect(detector.quiet(2 * LOST_MS)).toEqual([B]);
-    // This program pauses.
-    detector.clear(2 * LOST_MS, []);
-    expect(detector.quiet(4 * LOST_MS)).toEqual([B]);
-    // The next start of that node may have no entities.
-    detector.disconnected(B);
-    detector.connected(B, 4 * LOST_MS);
-    expect(detector.quiet(6 * LOST_MS)).toEqual([]);
-  });
-
-  it('holds calls to a host whose first heartbeat is overdue, until one arrives', () => {
-    const detector = new FailureDetector(A, 1, () => 1);
-    detector.connected(B, 0);
-    expect(detector.isCutOff(B, SILENT_MS)).toBe(false);
-    expect(detector.isCutOff(B, SILENT_MS + 1)).toBe(true);
-    detector.receive(beat([]), 2 * LOST_MS);
-    expect(detector.isCutOff(B, 2 * LOST_MS)).toBe(false);
-  });
-
-  it('awaits the answers of a host that has just left, but not those of its next start without a heartbeat', () => {
-    const detector = new FailureDetector(A, 1, () => 1);
-    detector.connected(B, 0);
-    detector.receive(beat([]), LOST_MS);
-    detector.forget(B, LOST_MS);
-    expect(detector.isCutOff(B, LOST_MS)).toBe(false);
-    detector.disconnected(B);
-    detector.connected(B, LOST_MS);
-    expect(detector.isCutOff(B, LOST_MS + SILENT_MS + 1)).toBe(true);
-  });
-
-  it('waits for each connected node until it has answered', () => {
-    const detector = new FailureDetector(A, 1, () => 1);
-    detector.connected(B, 0);
-    detector.connected('c@c.sim', 0);
-    expect(detector.unanswered(1)).toEqual([B, 'c@c.sim']);
-    detector.hostsNothing('c@c.sim');
-    expect(detector.receive(beat([]), 1)).toBe(false);
-    expect(detector.unanswered(1)).toEqual([B]);
-    expect(detector.receive(beat([[A, 1]]), 2)).toBe(true);
-    expect(detector.unanswered(2)).toEqual([]);
-    detector.disconnected(B);
-    detector.connected(B, 3);
-    expect(detector.unanswered(3)).toEqual([B]);
-    expect(detector.unanswered(3 + LOST_MS)).toEqual([]);
-  });
-
-  it('waits longer for an address that has given a sign of life', () => {
-    expect([mayJoin(false, 1_999), mayJoin(false, 2_000)]).toEqual([true, false]);
-    expect([mayJoin(true, 2_000), mayJoin(true, LOST_MS)]).toEqual([true, false]);
   });
 });

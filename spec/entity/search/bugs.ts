@@ -32,6 +32,18 @@ export const THREE = ['start a', 'start b', 'start c', 'wait 12000', 'call a', '
 /** The other side has a new coordinator or a new proposal, and the owner has not released the key yet. */
 export const OUTNUMBERED = [...RUNNING, 'start c', 'wait 12000', 'cut a', 'wait 12000'];
 
+/** With a latency of 500 ms: the network splits when the hosts have connected, and no heartbeat has arrived. */
+export const STALLED = [
+  'start a',
+  'start b',
+  'wait 100',
+  'stall a',
+  'wait 12000',
+  'wait 12000',
+  'call a',
+  'call b',
+];
+
 const arbitrated = (depth: number, before: readonly string[], latencyMs = 5) => ({
   depth,
   hasStorage: true,
@@ -110,6 +122,13 @@ export const BUGS = [
     find: 'Number.isFinite(this.noticedMs) ? nowMs - this.noticedMs : -1',
     replace: 'Number.isFinite(this.lostAtMs) ? nowMs - this.lostAtMs : -1',
     foundBy: { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
+  },
+  {
+    bug: 'a host that has sent no heartbeat yet is taken for a node without entities',
+    file: 'entity/placement/peer-states.ts',
+    find: "state !== 'no host' && state !== 'leaving' && nowMs - signMs > SILENT_MS",
+    replace: "state !== 'no host' && nowMs - signMs > SILENT_MS && nowMs - signMs < LOST_MS",
+    foundBy: { depth: 1, hasStorage: false, latencyMs: 500, before: STALLED },
   },
   {
     bug: 'a key opens where the coordinator has proposed it, without a claim',

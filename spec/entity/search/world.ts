@@ -14,14 +14,9 @@ import { Keys, type Moment } from '../../../src/entity/key/keys.ts';
 import { survivor } from '../../../src/entity/key/survivor.ts';
 import { Arbitration, type ArbitrationEvent } from '../../../src/entity/placement/arbitration.ts';
 import type { Reply, Report } from '../../../src/entity/placement/coordinator.ts';
-import {
-  BEAT_MS,
-  type Beat,
-  LEASE_MS,
-  type MissingHost,
-} from '../../../src/entity/placement/failure-detector.ts';
+import { BEAT_MS, type Beat, LEASE_MS } from '../../../src/entity/placement/failure-detector.ts';
 import { Holdings } from '../../../src/entity/placement/holdings.ts';
-import type { Around, Group, HostEvent } from '../../../src/entity/placement/host-events.ts';
+import type { Around, Group, HostEvent, MissingHost } from '../../../src/entity/placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from '../../../src/entity/placement/host-machine.ts';
 import type { Envelope } from '../../../src/storage/envelope.ts';
 import { Database } from './database.ts';
@@ -44,7 +39,8 @@ interface Offer {
 
 type Message =
   | { readonly type: 'beat'; readonly beat: Beat }
-  | { readonly type: 'report now' | 'ask' | 'hosts' | 'left' | 'is late' | 'confirmed' }
+  | { readonly type: 'declare'; readonly state: 'starting' | 'leaving' }
+  | { readonly type: 'report now' | 'left' | 'is late' | 'confirmed' }
   | { readonly type: 'report'; readonly report: Report; readonly hops: number; readonly id: number }
   | { readonly type: 'reply'; readonly reply: Reply | undefined; readonly id: number }
   | { readonly type: 'take'; readonly offer: Offer; readonly transfer: Transfer }
@@ -100,6 +96,8 @@ export class World {
   cut: Name | undefined;
   /** `deafen`: what it sends still arrives. `reject`: a firewall refuses connections, as if the other side had ended. */
   cutHow = 'cut';
+  /** After the step `stall`, these connections deliver nothing even when the cut is over, as while TCP backs off. */
+  readonly stalled = new Set<string>();
   readonly database: Database | undefined;
   /** Until then, these two hosts may both run the key, because a cut or a pause has kept them apart. */
   readonly excusedMs = new Map<string, number>();
@@ -149,7 +147,7 @@ export class World {
     const host = this.host(whom);
     if (what === 'wait') this.advance(Number(whom));
     else if (what === 'start') this.start(whom);
-    else if (['cut', 'deafen', 'reject'].includes(what)) this.separate(whom, what);
+    else if (['cut', 'deafen', 'reject', 'stall'].includes(what)) this.separate(whom, what);
     else if (what === 'lose' || what === 'regain') this.database!.lostBy = whom;
     else if (what === 'heal') this.heal();
     else if (what === 'call') this.call(host!);
@@ -209,6 +207,8 @@ export class World {
   private separate(name: Name, how: string): void {
     this.cut = name;
     this.cutHow = how;
+    if (how === 'stall')
+      for (const other of this.host(name)!.connected) this.stalled.add([name, other].sort().join());
     if (how === 'reject')
       for (const [one, other] of this.hosts.flatMap((one) =>
         this.hosts.map((other) => [one, other] as const),
@@ -295,7 +295,9 @@ export class World {
       const isPaused = (name: string) => this.host(name as Name)?.isPaused === true;
       const packet = this.packets.find(
         ({ from, to }) =>
-          (this.canReach(from, to) || (this.cutHow === 'deafen' && from === this.cut)) && !isPaused(to),
+          (this.canReach(from, to) || (this.cutHow === 'deafen' && from === this.cut)) &&
+          !this.isStalled(from, to) &&
+          !isPaused(to),
       );
       const request = this.database?.next(isPaused);
       if (request !== undefined && request.atMs <= Math.min(atMs, packet?.atMs ?? atMs)) {
@@ -344,9 +346,9 @@ export class World {
     if (host.tickMs === Number.POSITIVE_INFINITY) host.tickMs = this.nowMs;
     const ageMs = this.nowMs - host.startedMs;
     const hasFound = ageMs >= 2 * this.latencyMs && this.missing(host).length + host.connected.length > 0;
-    if (!hasFound && ageMs < FOUND_MS) return;
-    this.step(host, { type: 'open' });
-    host.tickMs = this.nowMs;
+    const isOver = hasFound || ageMs >= FOUND_MS;
+    this.step(host, { type: isOver ? 'open' : 'awake' });
+    if (isOver) host.tickMs = this.nowMs;
   }
 
   /** To connect takes three times the latency. */
@@ -360,15 +362,26 @@ export class World {
         [other, host],
       ] as const) {
         one.connected.push(two.name);
-        this.step(one, { type: 'nodeup', node: two.name });
+        this.step(one, { type: 'nodeup', node: two.name, creation: two.creation, state: two.machine.role });
       }
     }
+  }
+
+  private isStalled(one: string, other: string): boolean {
+    return this.stalled.has([one, other].sort().join());
+  }
+
+  private close(host: Host, node: Name): void {
+    const other = this.host(node);
+    this.disconnect(host, node);
+    if (other !== undefined) this.disconnect(other, host.name);
   }
 
   private disconnect(host: Host, node: Name): void {
     const at = host.connected.indexOf(node);
     if (at < 0) return;
     host.connected.splice(at, 1);
+    this.stalled.delete([host.name, node].sort().join());
     this.packets = this.packets.filter(
       ({ from, to }) => !(from === node && to === host.name) && !(from === host.name && to === node),
     );
@@ -446,8 +459,8 @@ export class World {
       case 'report now':
         for (const to of action.to) this.send(host, to, { type: 'report now' });
         break;
-      case 'ask':
-        this.send(host, action.node, { type: 'ask' });
+      case 'declare':
+        for (const to of action.to) this.send(host, to, { type: 'declare', state: action.state });
         break;
       case 'probe': {
         const { node, creation } = action;
@@ -459,7 +472,12 @@ export class World {
         break;
       }
       case 'renew connection':
-        // In this world, a connection that works again delivers what was sent meanwhile.
+        // The next tick connects again. A connection that is not stalled delivers what was sent meanwhile.
+        if (this.isStalled(host.name, action.node) && this.canReach(host.name, action.node as Name))
+          this.close(host, action.node as Name);
+        break;
+      case 'close connection':
+        this.close(host, action.node as Name);
         break;
       case 'send report': {
         const { to, report, hops, id } = action;
@@ -506,6 +524,7 @@ export class World {
       case 'renew':
         this.database!.send(host.name, host.creation, action.renewal, this.nowMs);
         break;
+      case 'ask':
       case 'wake':
       case 'claimed':
       case 'run ends':
@@ -532,10 +551,8 @@ export class World {
       case 'report now':
         this.step(host, { type: 'report' });
         break;
-      case 'ask':
-        this.send(host, from, { type: 'hosts' });
-        break;
-      case 'hosts':
+      case 'declare':
+        this.step(host, { type: 'declared', node: from, state: message.state, port: port() });
         break;
       case 'report': {
         host.reports += 1;
@@ -638,7 +655,7 @@ export class World {
     if (run !== undefined) run.mailbox.push(call);
     else if (call.from !== host.name)
       this.send(host, call.from, { type: 'moved', call, to: owner === host.name ? undefined : owner });
-    else if (owner === undefined || owner === host.name || host.machine.detector.isSilent(owner, this.nowMs))
+    else if (owner === undefined || owner === host.name || host.machine.isCutOff(owner, this.nowMs))
       host.waiting.push(call);
     else this.send(host, owner, { type: 'call', call });
   }

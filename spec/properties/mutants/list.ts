@@ -322,17 +322,9 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: 30,
   },
   {
-    bug: 'a node without entities takes a host that has just left for silent, and does not await its answers',
-    file: 'entity/placement/failure-detector.ts',
-    find: ' && !hasLeft ?',
-    replace: ' ?',
-    caughtBy: 'plannedMovesFailNoCall',
-    seeds: 60,
-  },
-  {
     bug: 'a connection through which nothing arrives any more is not replaced',
     file: 'entity/placement/host-machine.ts',
-    find: "for (const node of this.detector.quiet(nowMs)) this.do({ type: 'renew connection', node });",
+    find: "for (const node of this.peers.stalled(nowMs)) this.do({ type: 'renew connection', node });",
     replace: '',
     caughtBy: 'splitEntitiesMerge',
     likelySeed: 10,

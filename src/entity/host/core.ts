@@ -13,9 +13,8 @@ import type { Definition } from '../key/definition.ts';
 import type { Keys, Moment } from '../key/keys.ts';
 import type { Host } from '../operations/host.ts';
 import type { Arbitration } from '../placement/arbitration.ts';
-import type { MissingHost } from '../placement/failure-detector.ts';
 import type { Holdings } from '../placement/holdings.ts';
-import type { Around, HostEvent } from '../placement/host-events.ts';
+import type { Around, HostEvent, MissingHost } from '../placement/host-events.ts';
 import { HostMachine } from '../placement/host-machine.ts';
 import { type Action, Driver } from './driver.ts';
 import type { HostedEntity } from './hosted-entity.ts';
@@ -45,8 +44,7 @@ export interface EntitiesOptions {
   port(): number | undefined;
   /** Replaces a connection through which nothing arrives. */
   renewConnection(node: string): void;
-  /** Closes the connection to this start of the node, if there is one. */
-  closeConnection(node: string, creation: number): void;
+  closeConnection(node: string): void;
   drained(node: string): Promise<void>;
   /** Whether nothing listens on the port any more, so that the node's program has certainly ended. */
   isGone(node: string, port: number): Promise<boolean>;
@@ -99,7 +97,7 @@ export class HostCore implements Host {
       connected: () => this.peers.answering(),
       hosts: () => this.peers.hosts(),
       heardLately: () => this.machine.detector.heardLately(),
-      isAnyUnknown: () => this.peers.isAnyUnknown(),
+      isAnyUnknown: () => this.machine.peers.isAnyTakerAwaited(this.upkeep.nowMs()),
       hasLease: () => this.upkeep.nowMs() < this.machine.leaseMs,
       call: (to, method, args) => this.peers.call(to, 'copies', [method, args]),
     });

@@ -22,6 +22,8 @@ import { StorageUses } from '../operations/states/users.ts';
 import { TaskView } from '../operations/task-view.ts';
 import type { TableData } from '../placement/coordinator.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
+import type { HostMachine } from '../placement/host-machine.ts';
+import type { PeerState } from '../placement/peer-states.ts';
 import { type EntitiesOptions, HostCore } from './core.ts';
 import { Departure } from './departure.ts';
 import type { Action, Transfer } from './driver.ts';
@@ -156,6 +158,8 @@ export class Entities {
       checkingArguments({
         ...this.view.methods(self),
         ...this.#messenger.methods(self),
+        declare: (node: string, state: PeerState, port?: number) =>
+          core.step({ type: 'declared', node, state, port }),
         reportNow: () => core.step({ type: 'report' }),
         take: (transfer: Transfer) => this.#transfers.take(transfer),
         state: (
@@ -214,23 +218,28 @@ export class Entities {
       case 'beat':
         this.#messenger.beat(action.beat, action.to);
         break;
+      case 'declare':
+        for (const node of action.to)
+          peers.cast(node, 'declare', [system.node, action.state, options.port()]);
+        break;
       case 'report now':
         for (const node of action.to) peers.cast(node, 'reportNow', []);
         break;
       case 'ask':
-        void peers.ask(action.node, () => core.step({ type: 'hosts nothing', node: action.node }));
+        void peers.ask(action.node, (state) => core.step({ type: 'declared', node: action.node, state }));
         break;
       case 'probe': {
         const { node, creation, port } = action;
-        void options.isGone(node, port).then((hasEnded) => {
-          core.step({ type: 'probed', node, creation, hasEnded });
-          // Discovery ignores connected nodes, so it would not answer the next start of this one.
-          if (hasEnded) options.closeConnection(node, creation);
-        });
+        void options
+          .isGone(node, port)
+          .then((hasEnded) => core.step({ type: 'probed', node, creation, hasEnded }));
         break;
       }
       case 'renew connection':
         options.renewConnection(action.node);
+        break;
+      case 'close connection':
+        options.closeConnection(action.node);
         break;
       case 'send report':
         void this.#messenger.report(action);
@@ -376,15 +385,19 @@ export class Entities {
     };
   }
 
-  nodeUp(node: string): void {
+  /** What this node declares in a handshake. */
+  get role(): HostMachine['role'] {
+    return this.#core.machine.role;
+  }
+
+  nodeUp(node: string, creation: number, state: PeerState): void {
     this.#uses.met(node);
     this.#core.routes.forgetLeaving(node);
-    this.#core.step({ type: 'nodeup', node });
+    this.#core.step({ type: 'nodeup', node, creation, state });
   }
 
   nodeDown(node: string): void {
     this.router.nodeDown(node);
-    this.#core.peers.forget(node);
     this.#messenger.forget(node);
     this.#core.routes.forgetLeaving(node);
     this.#core.step({ type: 'nodedown', node });

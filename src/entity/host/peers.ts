@@ -15,8 +15,6 @@ export class Peers {
   readonly #detector: FailureDetector;
   /** Nodes that have not answered yet whether they host entities. */
   readonly #asked = new Set<string>();
-  /** The connected nodes that have replied to that question. */
-  readonly #replied = new Set<string>();
 
   constructor(system: ProcessSystem, detector: FailureDetector, connected: () => readonly string[]) {
     this.connected = connected;
@@ -36,30 +34,17 @@ export class Peers {
     return heard.map((peer) => holderOf(peer, this.#detector.lastBeat(peer)!.creation));
   }
 
-  /** A host that replies, and sends no heartbeats, waits for its first lookup. Saves must not wait too. */
-  isAnyUnknown(): boolean {
-    return this.#detector
-      .unanswered(this.#upkeep.nowMs())
-      .some((peer) => !this.#replied.has(peer) || this.#detector.hasBeaten(peer));
-  }
-
   /**
-   * Asks a node whether it hosts entities, because a node without entities sends no heartbeats. If the call
-   * fails, the machine asks again.
+   * Asks a node of an earlier release for its state. A host that answers, and sends no heartbeats, is
+   * starting. If the call fails, the machine asks again.
    */
-  async ask(node: string, ifHostsNothing: () => void): Promise<void> {
+  async ask(node: string, answered: (state: 'no host' | 'starting') => void): Promise<void> {
     if (this.#asked.has(node)) return;
     this.#asked.add(node);
     const answer = await this.call(node, 'snapshot', []).catch(() => undefined);
     this.#asked.delete(node);
     if (answer === undefined) return;
-    this.#replied.add(node);
-    if (Object.keys((answer as EntitiesSnapshot).hosted).length === 0) ifHostsNothing();
-  }
-
-  /** Called when a connection is lost. */
-  forget(node: string): void {
-    this.#replied.delete(node);
+    answered(Object.keys((answer as EntitiesSnapshot).hosted).length === 0 ? 'no host' : 'starting');
   }
 
   /** Returns false if the next message should wait. */

@@ -39,12 +39,13 @@ const shard = integer(0, SHARDS - 1);
 const shards = listOf(shard);
 const strings = listOf(string);
 const moves = listOf(positions(shard, string));
+const port = optional(integer(0, 0xffff));
 const part = optional(fields<Part>({ id: string, ageMs: number }));
 
 const beat = fields<WholeBeat>({
   from: string,
   creation: number,
-  port: optional(integer(0, 0xffff)),
+  port,
   sentMs: number,
   hears: listOf(positions(string, number)),
   coordinator: string,
@@ -159,6 +160,7 @@ interface Method {
 const method = (args: readonly Shape[], answer = anything): Method => ({ args: positions(...args), answer });
 
 const METHODS = {
+  declare: method([string, oneOf('starting', 'leaving'), port]),
   beat: method([beat]),
   report: method([report, number], optional(reply)),
   pulse: method([string, number, number, optional(number), number, number, number]),
@@ -220,13 +222,14 @@ function check(what: string, wanted: Shape, value: unknown): void {
   if (fault !== undefined) throw new TypeError(`${what}${fault}`);
 }
 
+const text = (name: unknown): unknown => (name instanceof Uint8Array ? Buffer.from(name).toString() : name);
+
 /**
  * With `binaries: 'bytes'` and `payload: 'etf'`, strings arrive as bytes, so hosts cannot work together. They
  * must still hear each other, or each would run all keys alone.
  */
 function withNames(beat: Partial<Beat> | undefined): unknown {
   if (!((beat?.from as unknown) instanceof Uint8Array) || !Array.isArray(beat!.hears)) return beat;
-  const text = (name: unknown): unknown => (name instanceof Uint8Array ? Buffer.from(name).toString() : name);
   const hears = beat!.hears.map((pair) => (Array.isArray(pair) ? pair.map(text) : pair));
   return { ...beat, from: text(beat!.from), coordinator: text(beat!.coordinator), hears, outline: undefined };
 }
@@ -235,7 +238,8 @@ function withNames(beat: Partial<Beat> | undefined): unknown {
 export function checkingArguments(handlers: Handlers): Handlers {
   const checking =
     (name: HostMethod) =>
-    (...args: never[]) => {
+    (...given: never[]) => {
+      const args = name === 'declare' ? (given.map(text) as never[]) : given;
       if (name === 'beat') args[0] = withNames(args[0]) as never;
       check('arguments', METHODS[name].args, args);
       if (name === 'copies') check('arguments[1]', COPIES[args[0]!]!.args, args[1]);

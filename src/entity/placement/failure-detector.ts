@@ -50,35 +50,6 @@ export interface Beat {
   readonly lostAgeMs: number;
 }
 
-/**
- * What a connected Beamish node has said since it connected. Until it has answered, it may run any key. A
- * node that has answered and then falls silent counts as lost after `HEARD_MS`.
- */
-type Answer = 'none' | 'hosts nothing' | 'hears us';
-
-/** How long a new host waits for addresses without any sign of life. */
-const CONNECT_MS = 2_000;
-
-/** A node that discovery has found, or that is connecting to this node, and whose handshake has not ended. */
-export interface MissingHost {
-  /** Empty if the node has not said its name yet. */
-  readonly name: string;
-  /**
-   * Whether the node has sent a datagram, accepted a connection or begun a handshake, and has not failed
-   * since.
-   */
-  readonly isAlive: boolean;
-  /** Whether it is alive, and an attempt to connect is under way. */
-  readonly isConnecting: boolean;
-}
-
-/**
- * Whether a missing node that has never answered may still connect, `ageMs` after this host's start or pause.
- */
-export function mayJoin(isAlive: boolean, ageMs: number): boolean {
-  return ageMs < (isAlive ? LOST_MS : CONNECT_MS);
-}
-
 interface Heard {
   readonly atMs: number;
   readonly isMutual: boolean;
@@ -116,10 +87,6 @@ export class FailureDetector {
    * mention it.
    */
   private readonly gone = new Map<string, number>();
-  /** All connected Beamish nodes. */
-  private readonly answers = new Map<string, { readonly answer: Answer; readonly sinceMs: number }>();
-  /** The connected nodes that have sent a heartbeat. A pause of this program does not change that. */
-  private readonly hosts = new Set<string>();
   /**
    * For each coordinator: its latest heartbeat that any node has mentioned, and when this node learned of it.
    * Two nodes that hear of a coordinator only from each other would otherwise believe for long that it runs.
@@ -140,87 +107,16 @@ export class FailureDetector {
     this.port = port;
   }
 
-  connected(name: string, nowMs: number): void {
-    this.answers.set(name, { answer: 'none', sinceMs: nowMs });
-  }
-
-  /** No node can answer before this one sends heartbeats, so the wait for all answers begins anew. */
-  awaitAll(nowMs: number): void {
-    for (const name of this.answers.keys()) this.connected(name, nowMs);
-  }
-
-  /** Whether the node has sent a heartbeat since it connected. */
-  hasBeaten(name: string): boolean {
-    return this.hosts.has(name);
-  }
-
-  hostsNothing(name: string): void {
-    this.answered(name, 'hosts nothing');
-  }
-
-  private answered(name: string, answer: Answer): boolean {
-    const known = this.answers.get(name);
-    if (known === undefined) return false;
-    this.answers.set(name, { ...known, answer });
-    return known.answer !== answer;
-  }
-
-  /**
-   * The connected nodes that may run any key, because they have not answered since they connected. If a node
-   * seemed to hear this one and then does not, it had heard an earlier start of it.
-   */
-  unanswered(nowMs: number): string[] {
-    return [...this.answers].flatMap(([name, { answer, sinceMs }]) =>
-      (answer === 'none' || this.isDeaf(name)) && nowMs - sinceMs < LOST_MS ? [name] : [],
-    );
-  }
-
-  /** Whether the connection to a host was lost after its first heartbeat, before it has heard this node. */
-  get hasLostUnanswered(): boolean {
-    return [...this.silent.keys()].some((name) => this.heard.get(name)?.isMutual === false);
-  }
-
-  /**
-   * The connected nodes whose heartbeats have stopped, or have not begun since they connected or this program
-   * paused.
-   */
-  quiet(nowMs: number): string[] {
-    return [...this.answers].flatMap(([name, { answer }]) => {
-      const waitedMs = this.waitedMs(name, nowMs);
-      // A node that never answers may have no entities. If it has sent a heartbeat, also to a neighbour, it
-      // has some.
-      const isLate =
-        waitedMs > SILENT_MS &&
-        (waitedMs < LOST_MS || this.hosts.has(name) || this.heardLately().includes(name));
-      return isLate || (answer === 'hears us' && this.isSilent(name, nowMs)) ? [name] : [];
-    });
-  }
-
-  /** How long this node has waited for a first heartbeat since the other one connected, or since a pause. */
-  private waitedMs(name: string, nowMs: number): number {
-    const known = this.answers.get(name);
-    // A host that has left is forgotten, but its heartbeats have arrived, and it still answers calls.
-    const hasLeft = this.gone.has(name) && this.hosts.has(name);
-    return known?.answer === 'none' && !this.heard.has(name) && !hasLeft ? nowMs - known.sinceMs : 0;
-  }
-
-  /** Whether calls to a host must wait, because they would not arrive, or be lost with its connection. */
-  isCutOff(name: string, nowMs: number): boolean {
-    return this.isSilent(name, nowMs) || this.isDeaf(name) || this.waitedMs(name, nowMs) > SILENT_MS;
-  }
-
-  /** Returns whether this heartbeat is the first answer since the nodes have connected. */
+  /** Returns whether the heartbeat says that ours arrive. */
   receive(beat: Beat, nowMs: number): boolean {
     this.gone.delete(beat.from);
-    if (this.answers.has(beat.from)) this.hosts.add(beat.from);
     this.endSilence(beat.from, nowMs);
     const isMutual = beat.hears.some(([name, sentMs]) => name === this.self && nowMs - sentMs <= HEARD_MS);
     this.heard.set(beat.from, { atMs: nowMs, isMutual, beat });
-    const hasAnswered = isMutual && this.answered(beat.from, 'hears us');
     // A coordinator that hears nobody must be replaced, also if its own heartbeats still arrive.
     if (isMutual) this.noteCoordinator(beat, nowMs);
     if (beat.lostAgeMs >= 0) this.lostAtMs = Math.max(this.lostAtMs, nowMs - beat.lostAgeMs);
-    return hasAnswered;
+    return isMutual;
   }
 
   private noteCoordinator({ coordinator, coordinatorMs: sentMs, ageMs }: Beat, nowMs: number): void {
@@ -258,17 +154,13 @@ export class FailureDetector {
   }
 
   /**
-   * This program was paused. What it heard before the pause does not tell which nodes run now. Each node
-   * that has given a sign of life counts as lost, also if it had not answered yet.
+   * This program was paused. What it heard before the pause does not tell which nodes run now, so all other
+   * hosts count as lost.
+   * @param knowsOthers - whether there may be a host that has sent no heartbeat yet
    */
-  clear(nowMs: number, missing: readonly MissingHost[]): void {
-    const isAlone =
-      this.heard.size + this.silent.size === 0 &&
-      [...this.answers.values()].every(({ answer }) => answer === 'hosts nothing') &&
-      !missing.some(({ isAlive }) => isAlive);
+  clear(nowMs: number, knowsOthers: boolean): void {
+    if (knowsOthers || this.heard.size + this.silent.size > 0) this.noticeLoss(nowMs);
     this.heard.clear();
-    this.awaitAll(nowMs);
-    if (!isAlone) this.noticeLoss(nowMs);
   }
 
   /** Whether the node has sent heartbeats before. If it is silent now, the rules for lost nodes apply. */
@@ -282,8 +174,6 @@ export class FailureDetector {
 
   /** The connection to a node is lost. The node counts as silent until its next heartbeat. */
   disconnected(name: string): void {
-    this.answers.delete(name);
-    this.hosts.delete(name);
     const heard = this.heard.get(name);
     if (heard !== undefined) this.silent.set(name, heard);
   }
@@ -311,11 +201,6 @@ export class FailureDetector {
     if (heard === undefined || nowMs - heard.atMs > HEARD_MS) return 'silent';
     if (heard.beat.creation !== creation) return 'ended';
     return heard.isMutual ? 'heard' : 'silent';
-  }
-
-  /** Whether the node's heartbeats arrive, and say that ours do not. Then our calls do not arrive either. */
-  private isDeaf(name: string): boolean {
-    return this.heard.get(name)?.isMutual === false && this.answers.get(name)?.answer === 'hears us';
   }
 
   /** The hosts whose heartbeats this node or a neighbour has got in the last seconds. */

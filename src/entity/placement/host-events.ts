@@ -1,6 +1,20 @@
 /** What happens to a host, and what it does: the events and actions of `host-machine.ts`. */
 import type { Give, Reply, Report, TableData } from './coordinator.ts';
-import type { Beat, MissingHost } from './failure-detector.ts';
+import type { Beat } from './failure-detector.ts';
+import type { PeerState } from './peer-states.ts';
+
+/** A node that discovery has found, or that is connecting to this node, and whose handshake has not ended. */
+export interface MissingHost {
+  /** Empty if the node has not said its name yet. */
+  readonly name: string;
+  /**
+   * Whether the node has sent a datagram, accepted a connection or begun a handshake, and has not failed
+   * since.
+   */
+  readonly isAlive: boolean;
+  /** Whether it is alive, and an attempt to connect is under way. */
+  readonly isConnecting: boolean;
+}
 
 /** What the machine can ask during a step. */
 export interface Around {
@@ -31,12 +45,19 @@ export type HostEvent =
   | { readonly type: 'open' }
   /** Comes once a second. */
   | { readonly type: 'tick' }
-  | { readonly type: 'nodeup' | 'nodedown'; readonly node: string }
+  /** `state` is what the node has declared in the handshake. */
+  | { readonly type: 'nodeup'; readonly node: string; readonly creation: number; readonly state: PeerState }
+  | { readonly type: 'nodedown'; readonly node: string }
   /** The answer to the action `probe`. */
   | { readonly type: 'probed'; readonly node: string; readonly creation: number; readonly hasEnded: boolean }
   | { readonly type: 'beat'; readonly beat: Beat }
-  /** A node has answered the action `ask`: it hosts no entities. */
-  | { readonly type: 'hosts nothing'; readonly node: string }
+  /** The action `declare` of another node, or its answer to `ask`. */
+  | {
+      readonly type: 'declared';
+      readonly node: string;
+      readonly state: PeerState;
+      readonly port?: number | undefined;
+    }
   | { readonly type: 'report' }
   | { readonly type: 'report all' }
   /**
@@ -61,12 +82,15 @@ export type HostEvent =
 export type HostAction =
   | { readonly type: 'beat'; readonly to: readonly string[]; readonly beat: Beat }
   | { readonly type: 'report now'; readonly to: readonly string[] }
-  /** Asks a node whether it hosts entities. */
+  | { readonly type: 'declare'; readonly to: readonly string[]; readonly state: 'starting' | 'leaving' }
+  /** Asks a node of an earlier release whether it hosts entities. */
   | { readonly type: 'ask'; readonly node: string }
   /** Asks whether the program of a lost node has ended. */
   | { readonly type: 'probe'; readonly node: string; readonly creation: number; readonly port: number }
   /** Replaces a connection through which nothing arrives. */
   | { readonly type: 'renew connection'; readonly node: string }
+  /** Discovery ignores connected nodes, so it would not answer the next start of a node that has ended. */
+  | { readonly type: 'close connection'; readonly node: string }
   /** Sends a report to the coordinator, or towards it. `id` is undefined for our own report. */
   | {
       readonly type: 'send report';

@@ -14,16 +14,18 @@ import {
   HEARD_MS,
   LEASE_MS,
   LOST_MS,
-  mayJoin,
   type View,
 } from './failure-detector.ts';
 import { type Holdings, isBarred } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
+import { PeerStates } from './peer-states.ts';
 
 /** How long a node waits for the answer of another one. */
 export const ANSWER_MS = 2_000;
 /** Two parts of a cluster that meet have agreed on all shards after this time. */
 const MEETING_MS = LEASE_MS;
+/** How long a new host waits for addresses without any sign of life. */
+const CONNECT_MS = 2_000;
 /** How often a host asks whether the programs of lost nodes have ended. */
 const PROBE_MS = 10_000;
 /**
@@ -50,6 +52,7 @@ type Reporting =
 
 export class HostMachine {
   readonly detector: FailureDetector;
+  readonly peers = new PeerStates();
   /** Until then, this host may run processes. */
   leaseMs = Number.NEGATIVE_INFINITY;
   /** Entities that no other host can take over. */
@@ -70,6 +73,7 @@ export class HostMachine {
   /** Since when this host can hear other nodes: its start, or the end of its last pause. */
   private listensSince: { readonly atMs: number; readonly isAfterPause: boolean };
   private awakeMs: number;
+  private declaredMs = Number.NEGATIVE_INFINITY;
   /** When this host last heard another one for the first time, or again after a silence. */
   private metMs = Number.NEGATIVE_INFINITY;
   /** When this host has begun to leave. */
@@ -116,6 +120,17 @@ export class HostMachine {
     return this.coordinator !== undefined;
   }
 
+  /** What this node declares in a handshake. */
+  get role(): 'no host' | 'host' | 'leaving' {
+    if (!this.isHost) return 'no host';
+    return this.phase === 'stopped' ? 'leaving' : 'host';
+  }
+
+  /** Whether calls to a host must wait, because they would not arrive, or be lost with its connection. */
+  isCutOff(node: string, nowMs: number): boolean {
+    return this.detector.isSilent(node, nowMs) || this.peers.isCutOff(node, nowMs);
+  }
+
   step(event: HostEvent, around: Around): readonly HostAction[] {
     this.actions = [];
     this.handle(event, around);
@@ -127,10 +142,13 @@ export class HostMachine {
     switch (event.type) {
       case 'awake':
         this.wake(around);
+        if (nowMs - this.declaredMs < BEAT_MS) break;
+        this.declaredMs = nowMs;
+        this.declare(this.peers.listeners());
         break;
       case 'open':
         this.phase = 'running';
-        this.detector.awaitAll(nowMs);
+        this.peers.awaitAll(nowMs);
         this.listensSince = { ...this.listensSince, atMs: nowMs };
         this.part = { id: `${this.node} ${this.creation}`, startMs: nowMs };
         break;
@@ -138,14 +156,13 @@ export class HostMachine {
         this.tick(around);
         break;
       case 'nodeup':
-        this.detector.connected(event.node, nowMs);
-        if (!this.isOpen) break;
-        this.beat([event.node], nowMs);
-        this.do({ type: 'ask', node: event.node });
+        this.peers.connected(event.node, event.creation, event.state, nowMs);
+        if (this.isOpen) this.beat([event.node], nowMs);
+        if (event.state !== 'undeclared') this.declare([event.node]);
+        else if (this.isOpen) this.do({ type: 'ask', node: event.node });
         break;
       case 'nodedown':
-        this.wake(around);
-        this.lost(event.node);
+        this.lost(event.node, this.wake(around));
         break;
       case 'probed':
         this.probed(event.node, event.creation, event.hasEnded, around);
@@ -153,9 +170,9 @@ export class HostMachine {
       case 'beat':
         this.heard(event.beat, around);
         break;
-      case 'hosts nothing':
-        this.detector.hostsNothing(event.node);
-        this.report(around);
+      case 'declared':
+        this.peers.declared(event.node, event.state, event.port, nowMs);
+        if (event.state === 'no host') this.report(around);
         break;
       case 'report':
         this.report(around);
@@ -185,6 +202,7 @@ export class HostMachine {
         this.take(event.group, event.heardMs, nowMs);
         break;
       case 'left':
+        this.peers.left(event.node);
         this.forget(event.node, nowMs);
         if (this.isOpen) this.beat(around.peers(), nowMs);
         this.do({ type: 'retry messages' });
@@ -197,6 +215,7 @@ export class HostMachine {
         break;
       case 'stop':
         this.phase = 'stopped';
+        this.declare(this.peers.listeners());
         break;
       default:
         event satisfies never;
@@ -212,10 +231,11 @@ export class HostMachine {
   private tick(around: Around): void {
     const nowMs = this.wake(around);
     this.detector.expire(nowMs);
+    this.peers.expire(nowMs);
+    if (this.isHost) this.beat(around.peers(), nowMs);
+    for (const node of this.peers.toAsk()) this.do({ type: 'ask', node });
+    for (const node of this.peers.stalled(nowMs)) this.do({ type: 'renew connection', node });
     if (!this.isHost) return;
-    this.beat(around.peers(), nowMs);
-    for (const node of this.detector.unanswered(nowMs)) this.do({ type: 'ask', node });
-    for (const node of this.detector.quiet(nowMs)) this.do({ type: 'renew connection', node });
     for (const [entity, { leaseMs, claims }] of this.entities) {
       if (claims !== undefined) continue;
       // The coordinator has extended the lease of this node, but not the lease of the entity. That ends
@@ -242,7 +262,8 @@ export class HostMachine {
    */
   private wake({ nowMs, missing }: Around): number {
     if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
-      this.detector.clear(nowMs, missing());
+      this.detector.clear(nowMs, this.peers.hasHosts || missing().some(({ isAlive }) => isAlive));
+      this.peers.awaitAll(nowMs);
       this.listensSince = { atMs: nowMs, isAfterPause: true };
       this.coordinator = undefined;
     }
@@ -254,13 +275,20 @@ export class HostMachine {
     this.do({ type: 'beat', to, beat: this.detector.beat(nowMs) });
   }
 
+  /** A host that sends no heartbeats says why. */
+  private declare(to: readonly string[]): void {
+    if (!this.isHost) return;
+    if (this.phase === 'watching') this.do({ type: 'declare', to, state: 'starting' });
+    if (this.phase === 'stopped') this.do({ type: 'declare', to, state: 'leaving' });
+  }
+
   private heard(beat: Beat, around: Around): void {
     // If this program was paused, a heartbeat may arrive before the tick that notices the pause.
     const nowMs = this.wake(around);
     const isNew = !this.detector.hears(beat.from);
-    const wasSilent = this.detector.isSilent(beat.from, nowMs);
-    const hasAnswered = this.detector.receive(beat, nowMs);
-    if (wasSilent) this.do({ type: 'retry messages' });
+    const wasCutOff = this.isCutOff(beat.from, nowMs);
+    const hasAnswered = this.peers.heard(beat.from, this.detector.receive(beat, nowMs), nowMs);
+    if (wasCutOff) this.do({ type: 'retry messages' });
     if (!this.isOpen) return;
     if (isNew) {
       this.metMs = nowMs;
@@ -271,22 +299,27 @@ export class HostMachine {
   }
 
   /** The connection is lost. The program may still run. */
-  private lost(node: string): void {
-    const beat = this.detector.lastBeat(node);
+  private lost(node: string, nowMs: number): void {
+    const awaited = this.peers.disconnected(node, nowMs);
+    const address = awaited?.port === undefined ? this.detector.lastBeat(node) : awaited;
     this.detector.disconnected(node);
-    if (this.phase === 'stopped' || beat?.port === undefined) return;
-    this.do({ type: 'probe', node, creation: beat.creation, port: beat.port });
+    if (this.phase === 'stopped' || address?.port === undefined) return;
+    this.do({ type: 'probe', node, creation: address.creation, port: address.port });
   }
 
   private probed(node: string, creation: number, hasEnded: boolean, around: Around): void {
+    const isConnected = hasEnded && this.peers.ended(node, creation);
     // The node may have started again meanwhile.
     const isSame = (this.detector.lastBeat(node)?.creation ?? creation) === creation;
-    if (this.phase === 'stopped' || !isSame) return;
-    if (!hasEnded) {
+    if (this.phase !== 'stopped' && isSame) {
+      if (hasEnded) this.ended(node, around);
       // Sending the heartbeat connects the nodes again.
-      if (this.isOpen) this.beat([node], around.nowMs);
-      return;
+      else if (this.isOpen) this.beat([node], around.nowMs);
     }
+    if (isConnected) this.do({ type: 'close connection', node });
+  }
+
+  private ended(node: string, around: Around): void {
     // Other hosts can take over its keys at once.
     this.forget(node, around.nowMs);
     this.do({ type: 'drop owner', node });
@@ -374,23 +407,22 @@ export class HostMachine {
       nowMs,
       heard: this.detector.mutual(),
       lostAtMs: this.detector.lostAtMs,
-      mayGrow: this.mayGrow(around),
+      mayGrow: this.peers.isAnyAwaited(nowMs) || this.expectsConnections(around),
     });
     if (coordinator.isSettled !== isSettled) this.reportAll(around);
     return reply;
   }
 
-  /** Whether there may be a host that this one does not know yet. */
-  private mayGrow({ nowMs, missing, hasDiscovery }: Around): boolean {
+  /** A node declares its state only when it has connected. Until then, it may be a host. */
+  private expectsConnections({ nowMs, missing, hasDiscovery }: Around): boolean {
     const { atMs, isAfterPause } = this.listensSince;
-    return (
-      this.detector.unanswered(nowMs).length > 0 ||
-      this.detector.hasLostUnanswered ||
-      missing().some(({ name, isAlive }) => !this.detector.knows(name) && mayJoin(isAlive, nowMs - atMs)) ||
-      // In a rolling restart, the only host that can take the keys may have just started.
-      (nowMs - this.leavesMs < LOST_MS && missing().some(({ isConnecting }) => isConnecting)) ||
-      // Discovery has found nothing during the pause, so it gets as much time as at the start.
-      (isAfterPause && hasDiscovery && mayJoin(false, nowMs - atMs))
+    // Discovery has found nothing during the pause, so it gets as much time as at the start.
+    if (isAfterPause && hasDiscovery && nowMs - atMs < CONNECT_MS) return true;
+    return missing().some(
+      ({ name, isAlive, isConnecting }) =>
+        (!this.detector.knows(name) && nowMs - atMs < (isAlive ? LOST_MS : CONNECT_MS)) ||
+        // In a rolling restart, the only host that can take the keys may have just started.
+        (isConnecting && nowMs - this.leavesMs < LOST_MS),
     );
   }
 

@@ -37,6 +37,15 @@ export const Capability = {
 } as const;
 
 /**
+ * Whether a node hosts entities: see `entity/placement/peer-states.ts`. The position in this list is in the
+ * bits 32 and 64 of the capabilities, which releases up to 0.1.0 do not set.
+ */
+const ROLES = ['undeclared', 'no host', 'host', 'leaving'] as const;
+export type Role = (typeof ROLES)[number];
+export const roleBits = (role: Role): number => ROLES.indexOf(role) << 5;
+export const roleOf = (capabilities: number): Role => ROLES[(capabilities >> 5) & 3]!;
+
+/**
  * First message, from the initiator. Bytes after the name are ignored, except for an `Extension`.
  *
  * - version 6: `N`, flags u64, creation u32, name length u16, name

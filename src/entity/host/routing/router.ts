@@ -116,7 +116,7 @@ export class Router implements AddressRouter {
 
   /** Whether heartbeats to or from a node have stopped. Such a node does not answer calls either. */
   #isSilent(node: string): boolean {
-    return this.#core.machine.detector.isCutOff(node, this.#core.upkeep.nowMs());
+    return this.#core.machine.isCutOff(node, this.#core.upkeep.nowMs());
   }
 
   find({ entity, key }: EntityAddress): Process | undefined {

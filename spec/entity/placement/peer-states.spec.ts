@@ -1,0 +1,147 @@
+import { describe, expect, it } from 'vitest';
+import { LOST_MS, SILENT_MS } from '../../../src/entity/placement/failure-detector.ts';
+import { PeerStates } from '../../../src/entity/placement/peer-states.ts';
+import { entity, hosts, memory, type Node } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+
+const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
+const Room = entity('room', (self) => ({ where: () => self.node }));
+const KEYS = ['tea', 'milk', 'sugar', 'lemon'];
+const HOST = { entities: [Room], discovery: {} };
+const where = (node: Node, key = 'tea', timeout = 20_000) => node.client(Room(key), { timeout }).where();
+
+function lossesOf(node: Node): string[] {
+  const lost: string[] = [];
+  node.on('nodedown', ({ name }) => lost.push(name));
+  return lost;
+}
+
+describe('after a split that began before the first heartbeat', () => {
+  it('one process remains within 10 s', async () => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 20 });
+    const nodes = [await cluster.start(A, HOST), await cluster.start(B, HOST)];
+    await cluster.run(nodes[0]!.connect(B));
+    cluster.partition(A, B);
+    await cluster.advance(30_000);
+    const owners = async () => new Set(await cluster.run(Promise.all(nodes.map((node) => where(node)))));
+    expect((await owners()).size).toBe(2);
+    cluster.heal();
+    await cluster.advance(10_000);
+    expect((await owners()).size).toBe(1);
+  });
+});
+
+describe('a node without entities', () => {
+  it.each([0, 5_000])('reaches a key within 10 s of a heal, if the split began after %i ms', async (ms) => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 20 });
+    await cluster.start(A, HOST);
+    const caller = await cluster.start(B, { discovery: {} });
+    await cluster.run(caller.connect(A));
+    await cluster.advance(ms);
+    cluster.partition(A, B);
+    await cluster.run(where(caller, 'tea', 30_000).catch(() => {}));
+    cluster.heal();
+    expect(await cluster.run(where(caller, 'tea', 10_000))).toBe(A);
+  });
+
+  it('does not delay a new host, although it is frozen since its handshake', async () => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 20 });
+    await cluster.start(B, { discovery: {} });
+    const host = await cluster.start(A, { entities: [Room], discovery: hosts([B]) });
+    await cluster.until(() => host.nodes().includes(B), { withinMs: 1_000 });
+    cluster.pause(B);
+    expect(await cluster.run(where(host, 'tea', 3_000))).toBe(A);
+  });
+});
+
+it('a host that waits for its first lookup keeps its connections', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const host = await cluster.start(A, HOST);
+  const discovery = {
+    kind: 'slow',
+    start: (context) => {
+      context.firstLookup();
+      return { stop() {} };
+    },
+  };
+  const starting = await cluster.start(B, { entities: [Room], discovery });
+  await cluster.run(starting.connect(A));
+  const lost = lossesOf(host);
+  await cluster.advance(25_000);
+  expect(await cluster.run(Promise.all(KEYS.map((key) => where(host, key))))).toEqual(KEYS.map(() => A));
+  expect(lost).toEqual([]);
+});
+
+it('a host that stops without a drain keeps its connections until its last method has answered', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const Slow = entity('slow', { state: {} }, () => ({
+    work: () => new Promise<string>((resolve) => cluster.clock.setTimeout(() => resolve('done'), 4_900)),
+  }));
+  const host = await cluster.start(A, { entities: [Slow], storage: memory(), discovery: {} });
+  const caller = await cluster.start(B, { discovery: hosts([A]) });
+  await cluster.advance(5_000);
+  const answer = caller.client(Slow('x'), { timeout: 20_000 }).work();
+  await cluster.advance(100);
+  const stopped = host.stop();
+  await cluster.advance(3_100);
+  // A message that waits for an owner makes this node watch its connections.
+  const held = caller.call(Slow('y'), 'work').catch(() => {});
+  expect(await cluster.run(answer)).toBe('done');
+  await cluster.run(Promise.all([stopped, held]));
+});
+
+describe('the state of a peer', () => {
+  const connected = (state: Parameters<PeerStates['connected']>[2]) => {
+    const peers = new PeerStates();
+    peers.connected(B, 1, state, 0);
+    return peers;
+  };
+
+  it.each([
+    ['no host', false, false],
+    ['host', true, true],
+    ['leaving', true, false],
+    ['undeclared', true, true],
+  ] as const)(
+    '"%s" decides whether it is awaited (%s) and its connection renewed (%s)',
+    (state, awaited, renewed) => {
+      const peers = connected(state);
+      expect([peers.isAnyAwaited(1), peers.stalled(SILENT_MS)]).toEqual([awaited, []]);
+      expect(peers.isCutOff(B, SILENT_MS + 1)).toBe(renewed);
+      expect([peers.isAnyAwaited(LOST_MS), peers.stalled(9 * LOST_MS)]).toEqual([false, renewed ? [B] : []]);
+    },
+  );
+
+  it('a host is awaited until a heartbeat says that it hears this node', () => {
+    const peers = connected('host');
+    expect([peers.heard(B, false, 1), peers.isAnyAwaited(1)]).toEqual([false, true]);
+    expect([peers.heard(B, true, 2), peers.isAnyAwaited(2)]).toEqual([true, false]);
+    expect([peers.heard(B, false, 3), peers.isAnyAwaited(3), peers.isCutOff(B, 3)]).toEqual([
+      false,
+      true,
+      true,
+    ]);
+  });
+
+  it('a host that is lost before its first heartbeat is awaited, until that start of it has ended', () => {
+    const peers = connected('host');
+    peers.declared(B, 'starting', 4_000, 1);
+    expect(peers.isAnyTakerAwaited(1)).toBe(false);
+    expect(peers.disconnected(B, 2)).toEqual({ creation: 1, port: 4_000 });
+    peers.ended(B, 2);
+    expect([peers.isAnyAwaited(3), peers.stalled(LOST_MS)]).toEqual([true, []]);
+    peers.ended(B, 1);
+    expect(peers.isAnyAwaited(3)).toBe(false);
+  });
+
+  it('a node of an earlier release is asked until it is no host, or has sent a heartbeat', () => {
+    const [script, host] = [connected('undeclared'), connected('undeclared')];
+    script.declared(B, 'no host', undefined, 1);
+    expect([script.toAsk(), script.stalled(LOST_MS), script.listeners()]).toEqual([[], [], []]);
+    host.declared(B, 'starting', undefined, 1);
+    expect([host.toAsk(), host.isAnyTakerAwaited(1)]).toEqual([[B], false]);
+    host.heard(B, false, 2);
+    host.declared(B, 'starting', undefined, 3);
+    expect([host.toAsk(), host.isAnyTakerAwaited(3)]).toEqual([[], true]);
+  });
+});
