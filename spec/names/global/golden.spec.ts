@@ -10,11 +10,11 @@ import { type GlobalEvent, GlobalMachine, MALFORMED } from '../../../src/names/g
 import { readNames } from '../../../src/names/global/messages.ts';
 import { NameTable } from '../../../src/names/global/names.ts';
 import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
-import { Atom } from '../../../src/term/atom.ts';
+import { Atom, atom } from '../../../src/term/atom.ts';
 import { TermDecoder } from '../../../src/term/etf/decode.ts';
 import { Pid } from '../../../src/term/identifiers.ts';
 import { inspectTerm } from '../../../src/term/print.ts';
-import { Tuple } from '../../../src/term/tuple.ts';
+import { Tuple, tuple } from '../../../src/term/tuple.ts';
 import { DistDecoder } from '../../../src/wire/control/decode.ts';
 import { recorder } from '../../wire/control/recorder.ts';
 
@@ -176,7 +176,10 @@ function play(name: string, side: string) {
           tag: action.tag,
           answers: action.clashes.map((clash) => {
             const op = found(clash.name);
-            if (op === undefined) return clash.theirs;
+            if (op === undefined) {
+              wonByPeer.push(tuple(atom('insert'), tuple(clash.name, clash.theirs, clash.theirResolver)));
+              return clash.theirs;
+            }
             return headOf(op) === 'insert' ? clash.ours : new Atom('none');
           }),
         });
@@ -185,6 +188,7 @@ function play(name: string, side: string) {
   };
   const opName = (op: Tuple) =>
     headOf(op) === 'insert' ? (op.elements[1] as Tuple).elements[0] : op.elements[1];
+  const wonByPeer: Tuple[] = [];
   const hellos = own.filter((message) => headOf(message) === 'init_connect');
   const step = (event: GlobalEvent): void => perform(machine.step(event));
   const serve = (request: Tuple, from: Pid): unknown => {
@@ -223,7 +227,10 @@ function play(name: string, side: string) {
     } else if (line.from === peer) step({ type: 'message', message: mapped(line.message) });
     else {
       compared += 1;
-      recorded.push(textOf(mapped(line.message) as Tuple));
+      const message = mapped(line.message) as Tuple;
+      // Unlike OTP, the name server of Beamish also tells the peer which of the peer's processes have won a conflict.
+      if (headOf(message) === 'resolved') (message.elements[2] as Tuple[]).push(...wonByPeer.splice(0));
+      recorded.push(textOf(message));
     }
   }
   return { recorded: recorded.sort(), sent: sent.sort(), malformed, compared, names };

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { exchange, readMessage, resolved } from '../../../src/names/global/messages.ts';
 import { atom } from '../../../src/term/atom.ts';
 import { internPid } from '../../../src/term/identifiers.ts';
 import { tuple } from '../../../src/term/tuple.ts';
 import { pid, SingleServer } from './single-server.ts';
+import { RANDOM_EXIT } from './world.ts';
 
 const locker = (node: string) => internPid(node, 2, 0, 1);
 const initConnect = (node: string, tag: number) =>
@@ -69,6 +71,62 @@ describe('a name server that joins with a node', () => {
     expect(a.sent()).toEqual(['disconnect n@h']);
     a.step({ type: 'nodedown', node: 'n@h' });
     expect(a.sent()).toContain('lost_connection to b@h');
+  });
+});
+
+// The node with the smaller name decides a conflict from the names that the other node has sent. If it says nothing about the name, as
+// Erlang nodes do when the other node's process wins, the other node must not take the loser.
+describe('a name whose process ends while two nodes exchange their names', () => {
+  /** Returns the name server of a@h, which has sent `peer` the name `leader` of its process 9. */
+  function exchanging(peer: string): SingleServer {
+    const a = new SingleServer('b@h');
+    a.table.add({ name: 'leader', pid: pid(9), resolver: RANDOM_EXIT });
+    a.step({ type: 'nodeup', node: peer });
+    a.step({ type: 'message', message: initConnect(peer, -7) });
+    a.wait();
+    a.answer();
+    a.answer();
+    a.step({ type: 'message', message: tuple(atom('lock_set'), locker(peer), true, [], 2) });
+    expect(a.sent().at(-1)).toBe(`exchange to ${peer}`);
+    return a;
+  }
+  const leaderOn = (node: string) => ({
+    name: 'leader',
+    pid: internPid(node, 9, 0, 1),
+    resolver: RANDOM_EXIT,
+  });
+
+  it.each([
+    ['stays free if the peer has decided for that process', false],
+    ["goes to the peer's process if the peer has decided for it", true],
+  ])('%s', (_, hasPeerWon) => {
+    const a = exchanging('A@h');
+    const theirs = leaderOn('A@h');
+    a.step({ type: 'down', pid: pid(9) });
+    a.step({ type: 'message', message: exchange('A@h', [theirs], 2) });
+    const ops = hasPeerWon ? [{ name: 'leader', insert: theirs }] : [];
+    a.step({ type: 'message', message: resolved('A@h', ops, [], 8, [], 2) });
+    expect(a.known).toContain('A@h');
+    expect(a.table.get('leader')?.pid).toBe(hasPeerWon ? theirs.pid : undefined);
+  });
+
+  it("goes to the peer's process without a conflict if this node decides", () => {
+    const a = exchanging('n@h');
+    a.step({ type: 'down', pid: pid(9) });
+    a.step({ type: 'message', message: exchange('n@h', [leaderOn('n@h')], 2) });
+    a.step({ type: 'message', message: resolved('n@h', [], [], 8, [], 2) });
+    expect(a.table.get('leader')).toEqual(leaderOn('n@h'));
+  });
+
+  it('is not left to the loser on an Erlang node, because this node also says when the process of the peer wins', () => {
+    const a = exchanging('n@h');
+    const { name, ...insert } = leaderOn('n@h');
+    a.step({ type: 'message', message: exchange('n@h', [leaderOn('n@h')], 2) });
+    a.step({ type: 'clashes_resolved', node: 'n@h', tag: 2, answers: [insert.pid] });
+    expect(readMessage(a.messages.at(-1), () => {})).toMatchObject({
+      type: 'resolved',
+      ops: [{ name, insert }],
+    });
   });
 });
 

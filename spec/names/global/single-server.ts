@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
 import { atom } from '../../../src/term/atom.ts';
 import { internPid, type Pid } from '../../../src/term/identifiers.ts';
 import { inspectTerm } from '../../../src/term/print.ts';
-import { tuple } from '../../../src/term/tuple.ts';
+import { type Tuple, tuple } from '../../../src/term/tuple.ts';
 import { RANDOM_EXIT } from './world.ts';
 
 export const pid = (id: number) => internPid('a@h', id, 0, 1);
@@ -49,9 +49,10 @@ export class SingleServer {
       else if (action.type === 'stop_timer')
         this.#timers = this.#timers.filter(({ timer }) => timer !== action.timer);
       else if (action.type === 'settle') this.settled = action.outcome.done;
-      else if (action.type === 'cast' || action.type === 'send')
+      else if (action.type === 'cast' || action.type === 'send') {
         this.#sent.push(`${inspectTerm(action.message.at(0))} to ${action.node}`);
-      else if (action.type === 'connect' || action.type === 'disconnect')
+        this.messages.push(action.message);
+      } else if (action.type === 'connect' || action.type === 'disconnect')
         this.#sent.push(`${action.type} ${action.node}`);
     }
   }
@@ -69,6 +70,7 @@ export class SingleServer {
   }
 
   settled: boolean | undefined = undefined;
+  readonly messages: Tuple[] = [];
   #sent: string[] = [];
 
   /** Returns the types of the sent messages, and the nodes to connect or disconnect, since the last call. */

@@ -17,6 +17,7 @@
 import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { compareTerms, equalTerms } from '../../term/order.ts';
+import { TermMap } from '../../term/term-map.ts';
 import type { Actions, Clash } from './actions.ts';
 import type { Locker } from './locker.ts';
 import {
@@ -70,6 +71,8 @@ interface Join {
   hello: InitConnect | undefined;
   /** Set while both partitions are locked. */
   lock: Lock | undefined;
+  /** The processes of the names that this node has sent to the peer. Some may have ended since. */
+  readonly sent: TermMap<Pid>;
   /** The peer's names. */
   names: readonly NameEntry[] | undefined;
   /** Names that both sides had for different processes when the peer's names arrived. */
@@ -137,6 +140,7 @@ export class Joins {
       myTag: this.#lastTag,
       hello: undefined,
       lock: undefined,
+      sent: new TermMap(),
       names: undefined,
       conflicts: [],
       undecided: undefined,
@@ -262,6 +266,7 @@ export class Joins {
     const join = this.#current(node, myTag);
     if (join === undefined) return;
     join.lock = lock;
+    for (const { name, pid } of table.all()) join.sent.set(name, pid);
     actions.cast('server', node, exchange(members.self, table.all(), join.hello!.tag));
     if (join.names !== undefined) this.#compare(join, join.names);
   }
@@ -277,19 +282,23 @@ export class Joins {
   /**
    * If both sides have the same name for the same process, they were in one partition before. Since then,
    * other members may have lost such names, so all members get them again.
+   *
+   * If the peer decides the clashes, it finds them among the names that this node has sent. Such a name is
+   * left to the peer even if its process has ended meanwhile, because that process may still win.
    */
   #compare(join: Join, names: readonly NameEntry[]): void {
     const { members, table, actions } = this.#o;
+    const isOurs = compareTerms(atom(members.self), atom(join.node)) < 0;
     const added: NameOp[] = [];
     const shared: NameOp[] = [];
     for (const { name, pid, resolver } of names) {
+      if (!isOurs && (join.sent.get(name) ?? pid) !== pid) continue;
       const held = table.get(name);
       if (held === undefined) added.push({ name, insert: { pid, resolver } });
       else if (held.pid === pid) shared.push({ name, insert: held });
     }
     const ops = [...added, ...shared];
     const clashes = this.#clashesWith(names);
-    const isOurs = compareTerms(atom(members.self), atom(join.node)) < 0;
     if (clashes.length === 0 || !isOurs) this.#decided(join, ops, shared);
     else {
       join.undecided = { clashes, ops, shared };
@@ -326,13 +335,14 @@ export class Joins {
     join.undecided = undefined;
     for (const [index, { name, ours, theirs, ourResolver, theirResolver }] of clashes.entries()) {
       const answer = answers[index];
-      if (answer === theirs || answer === NO_ANSWER)
-        ops.push({ name, insert: { pid: theirs, resolver: theirResolver } });
-      else if (answer === ours) peerOps.push({ name, insert: { pid: ours, resolver: ourResolver } });
-      else {
-        ops.push({ name });
-        peerOps.push({ name });
-      }
+      let op: NameOp = { name };
+      if (answer === ours) op = { name, insert: { pid: ours, resolver: ourResolver } };
+      else if (answer === theirs || answer === NO_ANSWER)
+        op = { name, insert: { pid: theirs, resolver: theirResolver } };
+      if (answer !== ours) ops.push(op);
+      // The peer also learns that its own process has won, which OTP does not say. If that process has ended
+      // meanwhile, an Erlang node has seen no clash, and would keep the loser.
+      peerOps.push(op);
     }
     this.#decided(join, ops, peerOps);
   }
