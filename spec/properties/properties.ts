@@ -48,6 +48,16 @@ function tickTimeFor(plan: FaultPlan): number {
   return (plan.link.loss ?? 0) <= CALM_LOSS ? TICK_MS : 60_000;
 }
 
+/** For a property that needs `TICK_MS` with each plan: heavy loss is a fault then, and ends when this is first checked. */
+function calmLinks({ nodes, link }: FaultPlan): Predicate {
+  let isCalm = (link.loss ?? 0) <= CALM_LOSS;
+  return (cluster) => {
+    if (!isCalm) cluster.link(nodes, nodes, { loss: CALM_LOSS });
+    isCalm = true;
+    return true;
+  };
+}
+
 /** After a partition, TCP may send lost bytes again so late that a connection which still stands runs into its tick time. */
 const noStreamIsStuck: Predicate = (cluster) => {
   const up = cluster.nodes().map(({ name }) => name);
@@ -268,7 +278,7 @@ async function actorGuaranteesHold(seed: number): Promise<void> {
     },
     always: [messages.inOrder, monitors.atMostOnce, nodeEventsAlternate()],
     eventually: [
-      all(converged, () => {
+      all(calmLinks(plan), converged, noStreamIsStuck, () => {
         // The nodes are connected again. The workloads send nothing new, so that all messages can arrive before the checks.
         for (const workload of [messages, monitors, supervisors, calls]) workload.finish();
         return true;

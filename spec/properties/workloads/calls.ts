@@ -53,7 +53,8 @@ export class CallWorkload {
       }
     });
     node.spawn(async (self) => {
-      for (let n = 1; !this.#isOver; n += 1) {
+      // The faults may leave no time for a call, so the calls go on until one is answered.
+      for (let n = 1; !this.#isOver || this.#answers === 0; n += 1) {
         for (const other of others) {
           const call: Call = { caller, to: other, atMs: cluster.nowMs, isOpen: true };
           this.#calls.push(call);
