@@ -94,11 +94,25 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
     });
 
     /** Erlang code that reconnects lost nodes, as libcluster does. OTP itself does not. */
-    const keepConnected = (all: readonly string[]) => `spawn(fun() ->
+    const keepConnected = (all: readonly string[]) => `register(reconnect, spawn(fun() ->
       (fun Again() ->
         [net_kernel:connect_node(Node) || Node <- [${all}] -- [node() | nodes()]],
-        timer:sleep(200), Again()
-      end)() end)`;
+        receive {pause, From} -> From ! paused, receive resume -> ok end after 200 -> ok end, Again()
+      end)() end))`;
+
+    /**
+     * Repairs the network while no Erlang node tries to connect. An attempt from before the repair can fail after it. `global` would
+     * take that for a lost connection, and OTP 25 may then keep the lock on names for ever (see `settled`).
+     */
+    async function plugBetweenAttempts(): Promise<void> {
+      const onAll = (code: string) => Promise.all(beams.map((beam) => beam.eval(code)));
+      await onAll('reconnect ! {pause, self()}, receive paused -> ok end');
+      await expect
+        .poll(() => onAll('ets:info(sys_dist, size) - length(nodes(connected))'), WHOLE)
+        .toEqual(beams.map(() => '0'));
+      trunk.plug();
+      await onAll('reconnect ! resume');
+    }
 
     async function startBeamOn(host: Host, alive = 'b'): Promise<Beam> {
       const { namespace, address } = host;
@@ -184,13 +198,20 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
       );
 
     /**
-     * Whether only Erlang nodes disagree with each other.
+     * Whether Erlang nodes disagree with each other, and nothing else is wrong.
      * @param all - the global names that each node knows
      * @param late - for each Erlang node, the names that it has entered for another Erlang node without a lock
      */
     function isBetweenBeams(all: readonly Names[], late: readonly (readonly string[])[]): boolean {
       const allNames = [...names, ...beams.map(({ name }) => name)];
       const ours = all.slice(0, hosts.length);
+      const theirs = all.slice(hosts.length);
+      const doDisagree = theirs.some(
+        (table, i) =>
+          differences(table, theirs[0]!).length > 0 ||
+          otherBeams(beams[i]).some((other) => !table.members.includes(other)),
+      );
+      if (!doDisagree) return false;
       return all.every((table, i) => {
         const others = otherBeams(beams[i - hosts.length]);
         const isOthers = (node: string | undefined): boolean => node !== undefined && others.includes(node);
@@ -217,14 +238,9 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
      *   exchange of names that the two nodes have just started (cancel_locker, reset_node_state). Then one node does not share
      *   names with the other node.
      *
-     * If only two Erlang nodes disagree, this function disconnects them and tries again.
-     *
-     * The second fault also occurs without BEAMISH_SPLITS, if one Erlang node fails to connect to the other just after the network has
-     * recovered. The other one then keeps the lock on names, so that no node can join it. This gets one more try.
+     * If only two Erlang nodes disagree, this function disconnects them and tries once more. Without BEAMISH_SPLITS, it excuses nothing.
      */
     async function settled(plan: string): Promise<Names['holders']> {
-      const hasFailedToConnect = (beam: Beam): boolean =>
-        otherBeams(beam).some((other) => beam.output.includes(`failed to connect to '${other}'`));
       for (let tries = 1; ; tries += 1) {
         try {
           await joined();
@@ -236,12 +252,10 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
           report.push(...beams.map(({ name, output }, i) => `${name} ${traces[i]}\n${output}`));
           const late = traces.map((one) => (/^{<<"([^"]*)/.exec(one)?.[1] ?? '').split(','));
           const text = report.join('\n');
-          const isOtpFault = AT_ANY_MOMENT
-            ? isBetweenBeams(all, late)
-            : tries === 1 && beams.some(hasFailedToConnect);
+          const isOtpFault = AT_ANY_MOMENT && tries === 1 && isBetweenBeams(all, late);
           if (!isOtpFault) throw new Error(text, { cause: error });
           console.warn(`disconnecting two Erlang nodes that do not agree: ${text}`);
-          if (AT_ANY_MOMENT) excused.push(plan);
+          excused.push(plan);
           for (const { name } of beams.slice(1)) await beams[0]!.eval(`erlang:disconnect_node('${name}')`);
         }
       }
@@ -272,12 +286,14 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
           const registrations = members.map((member, i) =>
             after(registerMs[i]!).then(() => member.register(name)),
           );
-          if (AT_ANY_MOMENT) await after(healMs);
-          else {
+          if (AT_ANY_MOMENT) {
+            await after(healMs);
+            trunk.plug();
+          } else {
             await split();
             await Promise.all(registrations);
+            await plugBetweenAttempts();
           }
-          trunk.plug();
           const answers = await Promise.all(registrations);
           const won = answers.filter((answer) => answer).length;
           // In each part of the cluster, one node gets the name. At first there are two parts. There can be up to four, because Erlang
