@@ -6,7 +6,7 @@ import { platformEnv } from '../../src/platform/node/index.ts';
 import { datagrams } from '../../src/platform/node/udp.ts';
 import { encryptedFormat } from '../../src/wire/gossip/encrypted.ts';
 import { genDigest } from '../../src/wire/handshake/digest.ts';
-import { offeredFlags } from '../../src/wire/handshake/flags.ts';
+import { DistFlag, offeredFlags } from '../../src/wire/handshake/flags.ts';
 import * as m from '../../src/wire/handshake/messages.ts';
 import { freeGossipPort } from '../discovery/seeker.ts';
 import { history, Nodes } from '../support/nodes.ts';
@@ -28,8 +28,8 @@ async function challengeOf(target: Node, as: string, extension?: m.Extension) {
   return { peer, challenge: m.decodeChallenge((await peer.frame(2))!) };
 }
 
+/** Answers a caller whose name was read already. */
 async function ask(caller: RawPeer, challenge: m.SendChallenge) {
-  await caller.frame(2);
   caller.write(m.framed(m.encodeStatus({ status: 'ok' })));
   caller.write(m.framed(m.encodeChallenge(challenge)));
   const reply = await caller.frame(2);
@@ -39,15 +39,39 @@ async function ask(caller: RawPeer, challenge: m.SendChallenge) {
 describe('an attacker to which a node connects', () => {
   let listener: RawListener;
   let gone: string;
+  let onProbe: (probe: RawPeer, name: Uint8Array) => unknown;
+  let calls: RawPeer[];
+  let wake = () => {};
   beforeEach(async () => {
     listener = await RawListener.open();
     nodes.atEnd(() => listener.close());
     gone = nodes.name('gone');
+    onProbe = (probe) => probe.close();
+    calls = [];
+    void sortCalls(listener, calls);
   });
+
+  /** Reads the name of each caller. A probe goes to `onProbe`, any other caller to `nextCall`. */
+  async function sortCalls(from: RawListener, to: RawPeer[]): Promise<void> {
+    for (;;) {
+      const caller = await from.call();
+      const name = await caller.frame(2);
+      if (name === undefined) continue;
+      if (m.decodeName(name).name.startsWith('beamish_probe_')) void onProbe(caller, name);
+      else to.push(caller);
+      wake();
+    }
+  }
+
+  async function nextCall(): Promise<RawPeer> {
+    const mine = calls;
+    while (mine.length === 0) await new Promise<void>((resolve) => (wake = resolve));
+    return mine.shift()!;
+  }
 
   /**
    * Plays the attacker while a node connects to it, until `lured` settles. For each connection, the attacker asks `target` for a
-   * challenge, sends it to the node, and sends the node's answer to `target`. Returns the number of connections.
+   * challenge, sends it to the node, and sends the node's answer to `target`. It refuses probes. Returns the number of other connections.
    */
   async function reflect(target: Node, lured: Promise<unknown>, extension?: m.Extension): Promise<number> {
     let calls = 0;
@@ -59,7 +83,7 @@ describe('an attacker to which a node connects', () => {
         return undefined;
       });
     for (;;) {
-      const caller = await Promise.race([listener.call(), over]);
+      const caller = await Promise.race([nextCall(), over]);
       if (caller === undefined || isOver) return calls;
       calls++;
       const { peer, challenge } = await challengeOf(target, nodes.name('other'), extension);
@@ -95,6 +119,83 @@ describe('an attacker to which a node connects', () => {
     },
   );
 
+  describe('gets no answer to the challenge of another node', () => {
+    const ERLANG = { version: 6, flags: offeredFlags(true), creation: 9 } as const;
+
+    /** Passes the challenge of `target` on to `node` once. Returns the answer, and the number of probes. */
+    async function lure(node: Node, target: Node, answer: typeof onProbe) {
+      let probes = 0;
+      onProbe = (probe, name) => {
+        probes += 1;
+        return answer(probe, name);
+      };
+      node.connect(gone, { port: listener.port }).catch(() => {});
+      const { challenge } = await challengeOf(target, nodes.name('other'));
+      return { reply: await ask(await nextCall(), { ...challenge, name: gone }), probes };
+    }
+
+    it.each([
+      ['sends the digest of the probe back', (reply: m.SendChallengeReply) => reply.digest],
+      [
+        'proves a cookie that the node does not have',
+        (reply: m.SendChallengeReply) => genDigest('guess', reply.challenge),
+      ],
+    ])('if it %s', async (_, digestFor) => {
+      const cookie = ['new', nodes.cookie];
+      const [node, target] = await Promise.all([nodes.start({ cookie }), nodes.start({ cookie })]);
+      const outcome = await lure(node, target, async (probe) => {
+        const reply = await ask(probe, { ...ERLANG, name: gone, challenge: 7 });
+        probe.write(m.framed(m.encodeChallengeAck(digestFor(reply!))));
+      });
+      expect(outcome).toEqual({ reply: undefined, probes: 2 });
+    });
+
+    it('if it sends that challenge to the probes too', async () => {
+      const [node, target] = await nodes.pair();
+      const replies: unknown[] = [];
+      const { reply } = await lure(node, target, async (probe) => {
+        if (replies.length === 2) return probe.close();
+        const { challenge } = await challengeOf(target, nodes.name('other'));
+        replies.push(await ask(probe, { ...challenge, name: gone }));
+      });
+      expect([reply, ...replies]).toEqual([undefined, undefined, undefined]);
+    });
+
+    it('if it passes the probe on to a Beamish node, which proves the cookie', async () => {
+      const [node, target] = await nodes.pair();
+      gone = target.name;
+      const outcome = await lure(node, target, async (probe, name) => {
+        const { socket } = await RawPeer.dial(target.port!);
+        socket.write(m.framed(name));
+        probe.socket.pipe(socket).pipe(probe.socket);
+      });
+      expect(outcome).toEqual({ reply: undefined, probes: 1 });
+    });
+
+    it('if it leaves the probe waiting', async () => {
+      const [node, target] = await Promise.all([nodes.start({ limits: { setupMs: 600 } }), nodes.start()]);
+      let closed: Promise<void> | undefined;
+      const { reply } = await lure(node, target, (probe) => (closed = probe.closed));
+      expect(reply).toBeUndefined();
+      await closed;
+    });
+
+    it('with a cookie of the node other than the one that the attacker has', async () => {
+      const [node, target] = await Promise.all([
+        nodes.start({ cookie: [nodes.cookie, 'leaked'] }),
+        nodes.start(),
+      ]);
+      onProbe = async (probe) => {
+        const reply = await ask(probe, { ...ERLANG, name: gone, challenge: 7 });
+        probe.write(m.framed(m.encodeChallengeAck(genDigest('leaked', reply!.challenge))));
+      };
+      node.connect(gone, { port: listener.port }).catch(() => {});
+      const { challenge } = (await challengeOf(target, nodes.name('other'))).challenge;
+      const reply = await ask(await nextCall(), { ...ERLANG, name: gone, challenge });
+      expect(Buffer.from(reply!.digest)).toEqual(genDigest('leaked', challenge));
+    });
+  });
+
   it('cannot connect two nodes to each other when both connect to the attacker', async () => {
     const [a, b] = await nodes.pair();
     const told = [history(a), history(b)];
@@ -106,11 +207,11 @@ describe('an attacker to which a node connects', () => {
       challenge: 7,
     } as const;
     const ofA = expect(a.connect(gone, { port: listener.port })).rejects.toThrow();
-    const callOfA = await listener.call();
+    const callOfA = await nextCall();
     const own = (await ask(callOfA, challenge))!.challenge;
     const ofB = expect(b.connect(gone, { port: listener.port })).rejects.toThrow();
     for (let calls = 0; calls < 3; calls++) {
-      const callOfB = await listener.call();
+      const callOfB = await nextCall();
       expect(await ask(callOfB, { ...challenge, challenge: own })).toBeUndefined();
     }
     callOfA.close();
@@ -145,7 +246,7 @@ describe('an attacker to which a node connects', () => {
     nodes.atEnd(() => socket.close());
     socket.setMulticastInterface('127.0.0.1');
     await socket.send(recorded, { host: '230.1.1.251', port });
-    const caller = await listener.call();
+    const caller = await nextCall();
     const { peer, challenge } = await challengeOf(node, nodes.name('other'));
     expect(await ask(caller, { ...challenge, name: gone })).toBeUndefined();
     peer.close();
@@ -153,18 +254,21 @@ describe('an attacker to which a node connects', () => {
   });
 });
 
-it('a node connects again at once if the challenge of an Erlang node looks like the challenge of a Beamish node', async () => {
-  // One in 256 challenges does. The node never answers such a challenge, but the next connection has another one.
+it('a node connects again, without a probe, if the challenge of a C or Java node looks like that of a Beamish node', async () => {
   const node = await nodes.start();
   const listener = await RawListener.open();
   nodes.atEnd(() => listener.close());
-  const name = nodes.name('beam');
+  const name = nodes.name('c');
   const connected = node.connect(name, { port: listener.port });
-  const challenge = { version: 6, flags: offeredFlags(true), creation: 9, name } as const;
-  expect(await ask(await listener.call(), { ...challenge, challenge: 0xb5123456 })).toBeUndefined();
-  const second = await listener.call();
-  nodes.atEnd(() => second.close());
-  const reply = await ask(second, { ...challenge, challenge: 0x12345678 });
-  second.write(m.framed(m.encodeChallengeAck(genDigest(nodes.cookie, reply!.challenge))));
+  const flags = offeredFlags(true) & ~DistFlag.DIST_MONITOR_NAME;
+  const answer = async (challenge: number) => {
+    const caller = await listener.call();
+    nodes.atEnd(() => caller.close());
+    expect(m.decodeName((await caller.frame(2))!).name).toBe(node.name);
+    return { caller, reply: await ask(caller, { version: 6, flags, creation: 9, name, challenge }) };
+  };
+  expect((await answer(0xb5123456)).reply).toBeUndefined();
+  const { caller, reply } = await answer(0x12345678);
+  caller.write(m.framed(m.encodeChallengeAck(genDigest(nodes.cookie, reply!.challenge))));
   await connected;
 });

@@ -49,6 +49,33 @@ describeBeam('a wrong cookie', () => {
     expect(await both.ping(beam.name)).toBe('pong');
   });
 
+  it('is reported if only some Erlang nodes have it, but not after a multicall has changed it on all nodes', async () => {
+    const warnings = () => lab.log.filter((line) => line.includes('different cookies'));
+    const start = async (round: number) => {
+      const old = await lab.beam(`old${round}`);
+      const node = await lab.node(`rotating${round}`, { cookie: ['fresh', lab.cookie] });
+      await old.eval(`net_kernel:connect_node('${node.name}')`);
+      return { old, node };
+    };
+    const join = async (alive: string, node: { name: string }) => {
+      const newcomer = await lab.beam(alive, { cookie: 'fresh' });
+      await newcomer.eval(`net_kernel:connect_node('${node.name}')`);
+      return newcomer;
+    };
+
+    const changed = await start(1);
+    expect(await changed.old.eval('rpc:multicall(erlang, set_cookie, [fresh])')).toBe('{[true,true],[]}');
+    const welcome = await join('new1', changed.node);
+    await expect.poll(() => welcome.eval('length(nodes())'), { timeout: 30_000 }).toBe('2');
+    expect([warnings(), changed.old.output]).toEqual([[], expect.not.stringContaining('global')]);
+
+    const mixed = await start(2);
+    const refused = await join('new2', mixed.node);
+    await expect.poll(warnings).toEqual([expect.stringContaining(`${refused.name} and ${mixed.old.name}`)]);
+    expect(warnings()[0]).toContain(':rpc.multicall(:erlang, :set_cookie, [:new])');
+    expect(warnings()[0]).not.toMatch(/fresh|lab_cookie/);
+  });
+
   it('is what a node has after an Erlang node has called erlang:set_cookie on it', async () => {
     const changed = await lab.node('changed', { cookie: ['first', lab.cookie], hidden: true });
     const set = (cookie: string) => beam.eval(`rpc:call('${changed.name}', erlang, set_cookie, [${cookie}])`);

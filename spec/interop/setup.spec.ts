@@ -29,7 +29,6 @@ describeBeam('connections with an Erlang node', () => {
         const got = await inProcess(node, async (self) => {
           self.register('sink');
           const received = new Set<unknown>();
-          let repeated = 0;
           for (let round = 0; round < 150; round++) {
             // The pause differs from round to round, so that each node is sometimes the first to connect.
             const theirs = beam.eval(`{sink, '${node.name}'} ! ${round}, ok`);
@@ -37,11 +36,6 @@ describeBeam('connections with an Erlang node', () => {
             self.send(at(beam.name, `sink_${alive}`), round);
             const ours = node.connect(beam.name);
             await Promise.all([theirs, ours]);
-            // If the random challenge of the Erlang node looks like one of Beamish (once in 256 attempts), the Beamish node closes
-            // the connection and opens a new connection. The Erlang node then drops the message that waited for the first connection.
-            const { 'handshake.again': again = 0 } = node.inspect().counters;
-            if (again > repeated) await beam.eval(`{sink, '${node.name}'} ! ${round}, ok`);
-            repeated = again;
             while (!received.has(round)) received.add(await self.receive());
             expect(node.inspect().connections).toHaveLength(1);
             const down = once(node, 'nodedown', beam.name);

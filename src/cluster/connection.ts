@@ -133,7 +133,8 @@ export class Connection {
       dialled !== undefined
         ? new Initiator({
             ...common,
-            cookieFor: (peer) => cookies.offered(peer),
+            cookieFor: (peer, probed) => cookies.offered(peer, probed),
+            probes: questions.probe && (cookies.isUnsure(dialled.name) ? 'all' : 'ours'),
             peer: dialled.name,
             version: dialled.version ?? 6,
           })
@@ -180,6 +181,11 @@ export class Connection {
    */
   get peer(): PeerNode {
     return this.#upSession.peer;
+  }
+
+  /** Whether both sides have proven this cookie. */
+  hasProven(cookie: string): boolean {
+    return this.#session !== undefined && this.#handshake.cookie === cookie;
   }
 
   get isUp(): boolean {

@@ -18,8 +18,10 @@ import { IncomingConnections, type IncomingOptions } from './accept.ts';
 import { Backpressure } from './backpressure.ts';
 import { Connection } from './connection.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
+import { mixedCookiesWarning } from './cookies.ts';
 import { type DialOptions, dial } from './dial.ts';
 import { type PeerAction, type PeerEvent, PeerMachine } from './peer-machine.ts';
+import { probeCookie } from './probe.ts';
 import { Reversals } from './reversals.ts';
 import { WaitingSignals, type WriteSignal } from './waiting-signals.ts';
 
@@ -354,12 +356,14 @@ export class Connections {
     const { settings, addresses } = this.#options;
     // An address from the user may be that of a tunnel or a proxy, which the messages must not bypass.
     const isReversible = this.#incoming.isListening && !addresses.isSet(peer.name);
-    return new Connection(
+    const { remoteHost: host, remotePort: port } = stream;
+    const connection: Connection = new Connection(
       this.#nameless?.settings ?? settings,
       stream,
       {
         decide: () => 'nok',
         giveName: () => undefined,
+        probe: () => probeCookie(connection, { host, port, version: version ?? 6 }, this.#options),
         stillWanted: (decide) => {
           const { state } = peer.machine;
           if (state.name !== 'renewing') decide(true);
@@ -371,6 +375,7 @@ export class Connections {
       this.#events,
       { name: peer.name, version, capabilities: isReversible ? Capability.REVERSIBLE : 0 },
     );
+    return connection;
   }
 
   /** Both sides of a connection have proven the cookie. */
@@ -403,6 +408,8 @@ export class Connections {
     this.#step(peer, { type: 'flushed', isUp });
     if (!isUp) return;
     peer.hasAnswered = false;
+    const warning = mixedCookiesWarning(this.#options.settings.cookies.own, connection, this.#up.values());
+    if (warning !== undefined) this.#options.logger.oncePerMinute('connection', 'mixed cookies', warning);
     this.#up.set(peerName, connection);
     this.#options.owner.nodeUp(connection);
     if (!connection.isAboveHighWater) this.#backpressure.wake(peerName);

@@ -1,11 +1,12 @@
 /**
  * The cookies of a node. It accepts all its own cookies. When it opens a connection, it must choose one
- * before the peer has proven any. So it offers the first, and the next one after a refusal.
+ * before the peer has proven any. So it offers the first, and the next one after a refusal. An Erlang
+ * node is asked first which one it has (`probe.ts`).
  */
 import { wrongOption } from '../checks.ts';
 import { hasCode, OptionsError } from '../errors.ts';
 import { OTHER_KEY } from '../platform/streams.ts';
-import { isOtherCookie } from '../wire/handshake/handshake.ts';
+import { isOtherCookie, type PeerNode } from '../wire/handshake/handshake.ts';
 
 /** Each one costs a failed handshake with a node of another cluster. */
 const MAX_COOKIES = 4;
@@ -88,8 +89,14 @@ export class Cookies {
     return cookie === undefined ? this.#own : [cookie];
   }
 
-  offered(peer: string): string {
-    const cookie = this.#untried(peer) ?? this.accepted(peer)[0]!;
+  /** Whether the peer may have any of several cookies, and has refused none in the current attempt. */
+  isUnsure(peer: string): boolean {
+    return this.accepted(peer).length > 1 && !this.#refused.has(peer);
+  }
+
+  /** @param probed - the cookie that the peer has proven to a probe */
+  offered(peer: string, probed?: string): string {
+    const cookie = probed ?? this.#untried(peer) ?? this.accepted(peer)[0]!;
     this.#offered.set(peer, cookie);
     return cookie;
   }
@@ -111,4 +118,29 @@ export class Cookies {
   #untried(peer: string): string | undefined {
     return this.accepted(peer).find((cookie) => !this.#refused.get(peer)?.includes(cookie));
   }
+}
+
+/**
+ * Returns a warning if `connection` leads to an Erlang node that has proven another of the cookies `own` than
+ * an Erlang node of `others`. An Erlang node has only one cookie, so the two cannot connect to each other.
+ */
+export function mixedCookiesWarning(
+  own: readonly string[],
+  connection: Proven,
+  others: Iterable<Proven>,
+): string | undefined {
+  const cookieOf = (one: Proven): string | undefined =>
+    one.peer.hidden || one.peer.capabilities !== undefined
+      ? undefined
+      : own.find((cookie) => one.hasProven(cookie));
+  const cookie = cookieOf(connection);
+  if (own.length === 1 || cookie === undefined) return undefined;
+  const other = [...others].find((one) => (cookieOf(one) ?? cookie) !== cookie);
+  if (other === undefined) return undefined;
+  return `the Erlang nodes ${connection.peer.name} and ${other.peer.name} have connected with different cookies. While their cookies differ, they refuse each other, and global disconnects the cluster again and again. Change all running nodes at once, with :rpc.multicall(:erlang, :set_cookie, [:new]) on a node that has the old cookie`;
+}
+
+interface Proven {
+  readonly peer: PeerNode;
+  hasProven(cookie: string): boolean;
 }

@@ -28,7 +28,11 @@ export interface Dial {
 /** @throws ConnectionError, HandshakeError, or the reason of the signal */
 export async function dial(
   nodeName: string,
-  { settings, streams, addresses }: DialOptions,
+  {
+    settings,
+    streams,
+    addresses,
+  }: Omit<DialOptions, 'addresses'> & { addresses: Pick<PeerAddresses, 'find'> },
   { signal, answered, late, opened }: Dial,
 ): Promise<void> {
   const { clock, limits, tls } = settings;

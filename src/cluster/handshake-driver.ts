@@ -22,6 +22,8 @@ export interface HandshakeQuestions {
    * peer still has.
    */
   stillWanted(decide: (isWanted: boolean) => void): void;
+  /** Finds the cookie that the peer proves on another connection (`probe.ts`). Never rejects. */
+  probe?(): Promise<string | undefined>;
 }
 
 export interface HandshakeOwner extends HandshakeQuestions {
@@ -53,6 +55,10 @@ export class HandshakeDriver {
     this.#clock = clock;
     this.#owner = owner;
     this.#setupMs = setupMs;
+  }
+
+  get cookie(): string | undefined {
+    return this.#machine.cookie;
   }
 
   start(): void {
@@ -90,6 +96,11 @@ export class HandshakeDriver {
           break;
         case 'ask':
           this.#answer(action);
+          break;
+        case 'probe':
+          void this.#owner.probe!().then((cookie) => {
+            if (!this.#isOver) this.#perform((this.#machine as Initiator).step({ type: 'probed', cookie }));
+          });
           break;
         case 'up':
           this.abandon();

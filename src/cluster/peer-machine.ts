@@ -39,7 +39,7 @@ const WAIT_FOR_PEER_MS = 1_000;
 const WAIT_FOR_CLAIM_MS = 250;
 /**
  * The pauses before a handshake is repeated, because the challenge of an Erlang node looks like a challenge
- * of a Beamish node. One in 256 challenges does.
+ * of a Beamish node, and no probe has shown that the peer has the cookie (`probe.ts`).
  *
  * If the Erlang node has not yet noticed the end of the first connection when the second one is up, it drops
  * messages that it sends then. The last pause is longer, because Erlang derives its challenges from clocks

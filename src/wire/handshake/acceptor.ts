@@ -87,6 +87,7 @@ export class Acceptor {
   /** Undefined if the peer is not a Beamish node. */
   #capabilities: number | undefined;
   readonly #transcript = new Transcript();
+  #cookie: string | undefined;
 
   constructor(options: AcceptorOptions) {
     this.#options = options;
@@ -95,6 +96,11 @@ export class Acceptor {
   /** The current step, named as in OTP's dist_util. */
   get stage(): string {
     return this.#stage;
+  }
+
+  /** After `up`, the cookie that both sides have proven. */
+  get cookie(): string | undefined {
+    return this.#cookie;
   }
 
   start(): readonly AcceptorAction[] {
@@ -242,12 +248,11 @@ export class Acceptor {
       this.#capabilities === undefined
         ? { initiator: genDigest(cookie, this.#options.challenge), acceptor: genDigest(cookie, challenge) }
         : this.#transcript.proofs(cookie, challenge);
-    const proofs = [this.#options.cookieFor(this.#peerName)]
+    this.#cookie = [this.#options.cookieFor(this.#peerName)]
       .flat()
-      .map(proofsOf)
-      .find(({ initiator }) => equalDigests(digest, initiator));
-    if (proofs === undefined) return this.#fail(COOKIES_DIFFER);
-    const ack: AcceptorAction = { type: 'send', body: encodeChallengeAck(proofs.acceptor) };
+      .find((cookie) => equalDigests(digest, proofsOf(cookie).initiator));
+    if (this.#cookie === undefined) return this.#fail(COOKIES_DIFFER);
+    const ack: AcceptorAction = { type: 'send', body: encodeChallengeAck(proofsOf(this.#cookie).acceptor) };
     const peer = peerNode(
       this.#peerName,
       this.#peerCreation,

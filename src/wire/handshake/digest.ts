@@ -6,7 +6,8 @@
  * earlier messages of both sides. With an Erlang node, the handshake is that of OTP.
  *
  * A Beamish node must never answer the challenge of another Beamish node with OTP's digest. So all their
- * challenges begin with the same byte, and an initiator recognises them (`isOurs`).
+ * challenges begin with the same byte, and an initiator recognises them (`isOurs`). It answers such a
+ * challenge only if a probe has shown that the peer has the cookie already (`cluster/probe.ts`).
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { OptionsError } from '../../errors.ts';

@@ -37,14 +37,20 @@ export interface InitiatorOptions {
   /** With the flag NAME_ME, the name is only a host, and the acceptor gives this node a full name. */
   readonly local: LocalNode;
   readonly peer: string;
-  readonly cookieFor: (peer: string) => string;
+  /** @param probed - the cookie that a probe has found */
+  readonly cookieFor: (peer: string, probed?: string) => string;
   readonly challenge: number;
   readonly authentication?: Authentication;
   /** 5 if the port mapper says that the peer knows nothing newer. @default 6 */
   readonly version?: HandshakeVersion;
+  /** Which challenges of an Erlang node cause the action `probe`. @default none */
+  readonly probes?: 'ours' | 'all' | undefined;
 }
 
-export type InitiatorEvent = HandshakeEvent | { readonly type: 'decide'; readonly wanted: boolean };
+export type InitiatorEvent =
+  | HandshakeEvent
+  | { readonly type: 'decide'; readonly wanted: boolean }
+  | { readonly type: 'probed'; readonly cookie: string | undefined };
 
 export type InitiatorAction =
   | HandshakeAction
@@ -52,9 +58,18 @@ export type InitiatorAction =
    * The peer already has a connection to this node. Should the new connection replace it? Answer with
    * `decide`.
    */
-  | { readonly type: 'ask'; readonly peer: string };
+  | { readonly type: 'ask'; readonly peer: string }
+  /** Which cookie does the peer prove on another connection? Answer with `probed`. */
+  | { readonly type: 'probe' };
 
-type Stage = 'send_name' | 'recv_status' | 'is_pending' | 'recv_challenge' | 'recv_challenge_ack' | 'done';
+type Stage =
+  | 'send_name'
+  | 'recv_status'
+  | 'is_pending'
+  | 'recv_challenge'
+  | 'probe'
+  | 'recv_challenge_ack'
+  | 'done';
 
 export class Initiator {
   readonly #options: InitiatorOptions;
@@ -63,6 +78,8 @@ export class Initiator {
   #given: { readonly name: string; readonly creation: number } | undefined;
   #peer: PeerNode | undefined;
   readonly #transcript = new Transcript();
+  #peerChallenge = 0;
+  #cookie: string | undefined;
   #expected: Uint8Array | undefined;
 
   constructor(options: InitiatorOptions) {
@@ -73,6 +90,11 @@ export class Initiator {
 
   get stage(): string {
     return this.#stage;
+  }
+
+  /** After `up`, the cookie that both sides have proven. */
+  get cookie(): string | undefined {
+    return this.#cookie;
   }
 
   start(): readonly InitiatorAction[] {
@@ -109,10 +131,15 @@ export class Initiator {
         return this.#status(event.body);
       case 'is_pending':
         if (event.type === 'frame') return this.#fail('the peer sent a message too early');
+        assert(event.type === 'decide', 'no probe was asked for');
         return this.#statusReply(event.wanted);
       case 'recv_challenge':
         assert(event.type === 'frame', 'no decision was asked for');
         return this.#challenge(event.body);
+      case 'probe':
+        if (event.type === 'frame') return this.#fail('the peer sent a message too early');
+        assert(event.type === 'probed', 'no decision was asked for');
+        return this.#challengeReply(event.cookie);
       case 'recv_challenge_ack':
         assert(event.type === 'frame', 'no decision was asked for');
         return this.#challengeAck(event.body);
@@ -177,7 +204,7 @@ export class Initiator {
   }
 
   #challenge(body: Uint8Array): readonly InitiatorAction[] {
-    const { local, peer, challenge, cookieFor, authentication } = this.#options;
+    const { local, peer, authentication, probes } = this.#options;
     const message = decodeChallenge(body);
     if (message.version === 5 && this.#version === 6)
       return this.#fail('the peer answered a name of version 6 with a challenge of version 5');
@@ -190,29 +217,38 @@ export class Initiator {
     // one.
     const extension = local.extension && this.#version === 6 ? message.extension : undefined;
     if (extension === undefined && authentication === 'bound') return this.#fail(UNBOUND);
-    if (extension === undefined && local.extension !== undefined && isOurs(message.challenge))
-      return this.#refuseBeamishChallenge();
     const localFlags = message.version === 5 ? local.flags & 0xffffffffn : local.flags;
     const flags = localFlags & peerFlags;
     this.#peer = peerNode(peer, message.creation, flags, message.version, extension?.capabilities);
+    this.#peerChallenge = message.challenge;
+    this.#transcript.add(body);
+    // C and Java nodes lack this flag. They do one handshake at a time, so a probe would wait.
+    const isBeam = extension === undefined && hasFlag(peerFlags, DistFlag.DIST_MONITOR_NAME);
+    const wantsProbe = probes === 'all' || (probes === 'ours' && isOurs(message.challenge));
+    if (!isBeam || !wantsProbe) return this.#challengeReply(undefined);
+    this.#stage = 'probe';
+    return [ARM, { type: 'probe' }];
+  }
+
+  #challengeReply(probed: string | undefined): readonly InitiatorAction[] {
+    const { local, peer, challenge, cookieFor } = this.#options;
+    assert(this.#peer !== undefined);
+    const isErlang = this.#peer.capabilities === undefined;
+    if (isErlang && probed === undefined && local.extension !== undefined && isOurs(this.#peerChallenge))
+      return this.#refuseBeamishChallenge();
     const actions: InitiatorAction[] = [ARM];
-    if (message.version !== this.#version)
+    if (this.#peer.version !== this.#version)
       actions.push({
         type: 'send',
         body: encodeComplement({ flagsHigh: local.flags >> 32n, creation: local.creation }),
       });
-    const cookie = cookieFor(peer);
-    let digest: Uint8Array;
-    if (extension === undefined) {
-      digest = genDigest(cookie, message.challenge);
-      this.#expected = genDigest(cookie, challenge);
-    } else {
-      this.#transcript.add(body);
-      const proofs = this.#transcript.proofs(cookie, challenge);
-      digest = proofs.initiator;
-      this.#expected = proofs.acceptor;
-    }
-    actions.push({ type: 'send', body: encodeChallengeReply({ challenge, digest }) });
+    const cookie = cookieFor(peer, probed);
+    const proofs = isErlang
+      ? { initiator: genDigest(cookie, this.#peerChallenge), acceptor: genDigest(cookie, challenge) }
+      : this.#transcript.proofs(cookie, challenge);
+    this.#cookie = cookie;
+    this.#expected = proofs.acceptor;
+    actions.push({ type: 'send', body: encodeChallengeReply({ challenge, digest: proofs.initiator }) });
     this.#stage = 'recv_challenge_ack';
     return actions;
   }
@@ -242,7 +278,7 @@ export class Initiator {
    */
   #refuseBeamishChallenge(): readonly InitiatorAction[] {
     const message =
-      'the peer sent a challenge that may come from another Beamish node; this node never answers such a challenge';
+      'the peer sent a challenge that may come from another Beamish node; this node answers it only if the peer proves the cookie on a second connection';
     return this.#fail(message).map((action) => ({ ...action, retry: true }));
   }
 
