@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { Coordinator, type Report } from '../../../src/entity/placement/coordinator.ts';
+import { Coordinator } from '../../../src/entity/placement/coordinator.ts';
 import { LOST_MS } from '../../../src/entity/placement/failure-detector.ts';
+import type { Report } from '../../../src/entity/placement/reports.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 

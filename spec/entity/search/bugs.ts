@@ -97,8 +97,8 @@ export const BUGS = [
   },
   {
     bug: 'if two hosts run the same key, none of them gives it up',
-    file: 'entity/placement/coordinator.ts',
-    find: 'else give.push({ entity, shard, to: owner, isConflict: true });',
+    file: 'entity/placement/owners.ts',
+    find: 'else lost.push([shard, owner]);',
     replace: '',
     foundBy: { depth: 1, hasStorage: false, latencyMs: 5, before: SPLIT },
   },

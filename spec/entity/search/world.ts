@@ -13,11 +13,11 @@ import type { KeyAction, KeyEvent, Sending } from '../../../src/entity/key/key-m
 import { Keys, type Moment } from '../../../src/entity/key/keys.ts';
 import { survivor } from '../../../src/entity/key/survivor.ts';
 import { Arbitration, type ArbitrationEvent } from '../../../src/entity/placement/arbitration.ts';
-import type { Reply, Report } from '../../../src/entity/placement/coordinator.ts';
 import { BEAT_MS, type Beat, LEASE_MS } from '../../../src/entity/placement/failure-detector.ts';
 import { Holdings } from '../../../src/entity/placement/holdings.ts';
 import type { Around, Group, HostEvent, MissingHost } from '../../../src/entity/placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from '../../../src/entity/placement/host-machine.ts';
+import type { Reply, Report } from '../../../src/entity/placement/reports.ts';
 import type { Envelope } from '../../../src/storage/envelope.ts';
 import { Database } from './database.ts';
 import { type Call, newRun, RULES, type Run, type Stored, work } from './process.ts';

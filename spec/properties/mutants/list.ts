@@ -265,9 +265,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'some shards are forgotten when their host is lost',
-    file: 'entity/placement/coordinator.ts',
-    find: 'if (owner === name) this.release(shards, shard);',
-    replace: 'if (owner === name && shard % 4 !== 3) this.release(shards, shard);',
+    file: 'entity/placement/owners.ts',
+    find: 'if (owner === name) this.release(shard);',
+    replace: 'if (owner === name && shard % 4 !== 3) this.release(shard);',
     caughtBy: 'lostKeysReturn',
     seeds: 12,
   },
@@ -300,8 +300,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a host that no longer answers keeps its shards (groups of keys)',
     file: 'entity/placement/coordinator.ts',
-    find: 'if (nowMs - atMs > LOST_MS) this.free(name);',
-    replace: 'if (nowMs - atMs > 9 * LOST_MS) this.free(name);',
+    find: 'if (nowMs - atMs > LOST_MS) this.free(report.host);',
+    replace: 'if (nowMs - atMs > 9 * LOST_MS) this.free(report.host);',
     caughtBy: 'lostKeysReturn',
     seeds: 30,
   },

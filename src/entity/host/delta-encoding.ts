@@ -7,8 +7,9 @@
  * number gets only the times from then on, until the outline changes. Earlier releases confirm nothing, so
  * they always get whole heartbeats and reports.
  */
-import type { Reply, Report } from '../placement/coordinator.ts';
+
 import { type Beat, LEASE_MS } from '../placement/failure-detector.ts';
+import type { Reply, Report } from '../placement/reports.ts';
 
 export type WholeBeat = Beat & {
   readonly outline?: number | undefined;

@@ -2,9 +2,9 @@
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { APPENDED_FORMAT } from '../../storage/appended.ts';
-import type { Reply, Report } from '../placement/coordinator.ts';
 import type { Beat } from '../placement/failure-detector.ts';
 import type { HostAction } from '../placement/host-events.ts';
+import type { Reply, Report } from '../placement/reports.ts';
 import type { HostCore } from './core.ts';
 import {
   DeltaEncoding,

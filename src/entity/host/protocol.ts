@@ -23,9 +23,9 @@ import {
   shape,
   string,
 } from '../../term/shape.ts';
-import type { Give, Part, Reply, Report, TableData } from '../placement/coordinator.ts';
 import type { Beat } from '../placement/failure-detector.ts';
 import type { EntityReport } from '../placement/holdings.ts';
+import type { Give, Part, Reply, Report, TableData } from '../placement/reports.ts';
 import type { ShortReply, ShortReport, WholeBeat } from './delta-encoding.ts';
 import type { Transfer } from './driver.ts';
 

@@ -1,7 +1,8 @@
 /** What happens to a host, and what it does: the events and actions of `host-machine.ts`. */
-import type { Give, Reply, Report, TableData } from './coordinator.ts';
+
 import type { Beat } from './failure-detector.ts';
 import type { PeerState } from './peer-states.ts';
+import type { Give, Reply, Report, TableData } from './reports.ts';
 
 /** A node that discovery has found, or that is connecting to this node, and whose handshake has not ended. */
 export interface MissingHost {

@@ -6,7 +6,7 @@
  * carries them out. All of its state is in plain fields, so that a test can copy it, and try every order of
  * events (`spec/entity/search.deep.spec.ts`).
  */
-import { Coordinator, type Give, type Reply, type Report, SETTLE_MS } from './coordinator.ts';
+import { Coordinator, SETTLE_MS } from './coordinator.ts';
 import {
   BEAT_MS,
   type Beat,
@@ -19,6 +19,7 @@ import {
 import { type Holdings, isBarred } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
 import { PeerStates } from './peer-states.ts';
+import type { Give, Reply, Report } from './reports.ts';
 
 /** How long a node waits for the answer of another one. */
 export const ANSWER_MS = 2_000;

@@ -1,5 +1,5 @@
 import { shardOf } from '../../../storage/shards.ts';
-import type { TableData } from '../../placement/coordinator.ts';
+import type { TableData } from '../../placement/reports.ts';
 
 /** A table is large, and after a crash, messages wait on all nodes at once. */
 const DOUBT_MS = 10_000;

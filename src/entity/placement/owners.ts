@@ -1,0 +1,150 @@
+/** What a coordinator knows about the shards of one entity: their owners, their moves, and conflicts. */
+
+import { BEAT_MS } from './failure-detector.ts';
+import type { EntityReport } from './holdings.ts';
+
+export class Owners {
+  readonly list: (string | undefined)[];
+  /**
+   * The new owners of shards that move. A new owner may report its shard before the old owner reports the
+   * move.
+   */
+  readonly moving = new Map<number, string>();
+  /** Whether an owner has changed since `encode`. */
+  hasChanged = true;
+  /** The number of shards of each host. Free shards count for `undefined`. */
+  private readonly counts = new Map<string | undefined, number>();
+  /**
+   * Shards that have just got a new owner, each with a time. Until then, reports may arrive that the new
+   * owner sent before the move. They do not list the shard, but the host stays its owner.
+   */
+  private readonly expected = new Map<number, number>();
+  /**
+   * Shards that more than one host has run, each with the hosts that must still stop running it. Such a shard
+   * must not move.
+   */
+  private readonly disputed = new Map<number, Set<string>>();
+
+  constructor(shards: number) {
+    this.list = new Array<undefined>(shards).fill(undefined);
+    this.counts.set(undefined, shards);
+  }
+
+  get hasFree(): boolean {
+    return this.counts.has(undefined);
+  }
+
+  /** Includes shards that are on their way to the host. */
+  count(host: string): number {
+    let count = this.counts.get(host) ?? 0;
+    for (const [shard, to] of this.moving) count += Number(to === host) - Number(this.list[shard] === host);
+    return count;
+  }
+
+  mayMove(shard: number, from: string): boolean {
+    return this.list[shard] === from && !this.moving.has(shard) && !this.disputed.has(shard);
+  }
+
+  /** Gives a host up to `count` free shards, and returns them. */
+  grant(host: string, count: number): number[] {
+    const granted: number[] = [];
+    for (let shard = 0; granted.length < count && shard < this.list.length; shard += 1) {
+      if (this.list[shard] !== undefined) continue;
+      this.own(shard, host);
+      granted.push(shard);
+    }
+    return granted;
+  }
+
+  /** The host runs nothing any more. */
+  free(name: string): void {
+    for (const [shard, owner] of this.list.entries()) {
+      this.settle(shard, name);
+      if (owner === name) this.release(shard);
+    }
+  }
+
+  /**
+   * Records which shards a host owns. If another host owns the same shard, one of the two must give it up.
+   *
+   * @param keeps - whether `host` wins against that owner
+   * @returns the shards that `host` must give up, each with its owner
+   */
+  claim(
+    host: string,
+    { shards, owned, giving, given }: EntityReport,
+    nowMs: number,
+    keeps: (owner: string) => boolean,
+  ): [shard: number, owner: string][] {
+    const { list, moving, expected, disputed } = this;
+    const isAtRest = giving.length + given.length + moving.size + expected.size + disputed.size === 0;
+    // Nearly all reports end here, and then cost only as much as the host has shards.
+    if (isAtRest && owned.length === this.count(host) && owned.every((shard) => list[shard] === host))
+      return [];
+    for (const [shard, to] of given) {
+      moving.delete(shard);
+      if (list[shard] !== host) continue;
+      this.own(shard, to);
+      expected.set(shard, nowMs + 3 * BEAT_MS);
+    }
+    const claimed = new Uint8Array(shards);
+    for (const shard of owned) claimed[shard] = 1;
+    // If the owner still lists a shard that should move, the move was refused, or the order was lost.
+    for (const shard of moving.keys()) if (claimed[shard] === 1 && list[shard] === host) moving.delete(shard);
+    for (const [shard, to] of giving) {
+      claimed[shard] = 1;
+      if (list[shard] !== to) moving.set(shard, to);
+    }
+    for (const shard of disputed.keys())
+      if (claimed[shard] === 0 || list[shard] === host) this.settle(shard, host);
+    for (const shard of expected.keys())
+      if (claimed[shard] === 1 && list[shard] === host) expected.delete(shard);
+    const lost: [number, string][] = [];
+    for (let shard = 0; shard < shards; shard += 1) {
+      const owner = list[shard];
+      if ((claimed[shard] === 1) === (owner === host)) continue;
+      if (owner === host) {
+        if ((expected.get(shard) ?? 0) <= nowMs) this.release(shard);
+      } else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
+      else if (!giving.some(([moved]) => moved === shard)) {
+        const isKept = keeps(owner);
+        disputed.set(shard, (disputed.get(shard) ?? new Set<string>()).add(isKept ? owner : host));
+        if (isKept) this.own(shard, host);
+        else lost.push([shard, owner]);
+      }
+    }
+    return lost;
+  }
+
+  /** Each number in `owners` is a position in `hosts`, or -1 if the shard has no owner. */
+  encode(): { readonly hosts: readonly string[]; readonly owners: readonly number[] } {
+    this.hasChanged = false;
+    const hosts = [...this.counts.keys()].filter((owner) => owner !== undefined).sort();
+    const positions = new Map<string | undefined, number>(hosts.map((host, at) => [host, at]));
+    return { hosts, owners: this.list.map((owner) => positions.get(owner) ?? -1) };
+  }
+
+  /** The owner has lost the shard. It is not free if a host that should have given it up still runs it. */
+  private release(shard: number): void {
+    const [rival] = this.disputed.get(shard) ?? [];
+    this.own(shard, rival);
+  }
+
+  private own(shard: number, owner: string | undefined): void {
+    const { list, counts } = this;
+    const left = (counts.get(list[shard]) ?? 0) - 1;
+    if (left > 0) counts.set(list[shard], left);
+    else counts.delete(list[shard]);
+    counts.set(owner, (counts.get(owner) ?? 0) + 1);
+    list[shard] = owner;
+    this.expected.delete(shard);
+    if (this.moving.get(shard) === owner || owner === undefined) this.moving.delete(shard);
+    this.hasChanged = true;
+  }
+
+  /** Called when `host` has stopped running a disputed shard, or owns it again. */
+  private settle(shard: number, host: string): void {
+    const losers = this.disputed.get(shard);
+    if (losers?.delete(host) === true && losers.size === 0) this.disputed.delete(shard);
+  }
+}

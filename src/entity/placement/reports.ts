@@ -1,0 +1,77 @@
+/** What a host reports to the coordinator each second, and what the coordinator answers. */
+
+import type { EntityReport } from './holdings.ts';
+
+export interface Report {
+  readonly host: string;
+  readonly creation: number;
+  readonly number: number;
+  readonly weight: number;
+  readonly isLeaving: boolean;
+  /** Whether the host's lease is over, because the host was paused or had no connection. */
+  readonly isExpired: boolean;
+  /**
+   * The number of hosts that this host's last coordinator knew. When two parts of a split cluster connect,
+   * the larger part keeps its processes.
+   */
+  readonly partSize: number;
+  readonly coordinator: string;
+  /**
+   * When the coordinator sent the last heartbeat that this host knows of, on the clock of the coordinator.
+   */
+  readonly coordinatorMs: number;
+  readonly neighbours: readonly string[];
+  readonly entities: Readonly<Record<string, EntityReport>>;
+  readonly table: string;
+  /** Undefined if the host has an older release. */
+  readonly part?: Part | undefined;
+}
+
+/**
+ * The part of the cluster to which a host belongs. A new host is a part of its own until it joins others.
+ * After a split, both parts keep the same `id`.
+ */
+export interface Part {
+  readonly id: string;
+  readonly ageMs: number;
+}
+
+/** `isConflict`: the other host has run the shard too. */
+export interface Give {
+  readonly entity: string;
+  readonly shard: number;
+  readonly to: string;
+  readonly isConflict: boolean;
+}
+
+export interface Reply {
+  /**
+   * False if the host's lease was over, and it gets no new one yet. It must first give up shards that other
+   * hosts own now, or the coordinator does not know yet what other hosts own.
+   */
+  readonly isAnswer: boolean;
+  /**
+   * For each entity: how long the host may run its processes, in milliseconds from the time of the host's
+   * report.
+   */
+  readonly leases: Readonly<Record<string, number>>;
+  readonly partSize: number;
+  /** Undefined if the coordinator has an older release. */
+  readonly part?: Part | undefined;
+  readonly take: Readonly<Record<string, readonly number[]>>;
+  readonly give: readonly Give[];
+  /** Entities that no other host can take over. */
+  readonly stay: readonly string[];
+  /** Entities whose arbiter the host has lost, while other hosts reach it. It must give up their shards. */
+  readonly evicted?: readonly string[] | undefined;
+  /** Undefined if the host already has the current version. */
+  readonly table: TableData | undefined;
+}
+
+/** Each number in `owners` is a position in `hosts`, or -1 if the shard has no owner. */
+export interface TableData {
+  readonly version: string;
+  readonly entities: Readonly<
+    Record<string, { readonly hosts: readonly string[]; readonly owners: readonly number[] }>
+  >;
+}
