@@ -15,7 +15,9 @@ const SEARCHES: readonly SearchOptions[] = [
     ),
   ),
   { depth: 3, hasStorage: false, latencyMs: 500, before: RUNNING },
-  ...[false, true].map((hasStorage) => ({ depth: 2, hasStorage, latencyMs: 500, before: STALLED })),
+  { depth: 2, hasStorage: false, latencyMs: 500, before: STALLED },
+  // With two steps, `b` may end before `a` has ever heard it. The guarantees then allow a stale read.
+  { depth: 1, hasStorage: true, latencyMs: 500, before: STALLED },
   ...[5, 500].flatMap((latencyMs) =>
     [RUNNING, THREE, OUTNUMBERED, SPLIT, MOVING].map((before) => ({
       depth: 2,
