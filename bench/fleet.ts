@@ -119,6 +119,13 @@ export class Fleet {
     });
   }
 
+  async freshElixirNode(): Promise<ForeignNode> {
+    const node = ForeignNode.startElixirNode(COOKIE, (await this.#epmd()).port);
+    this.#foreignNodes.push(node);
+    this.#ends.push(() => node.end());
+    return node;
+  }
+
   gossipPort(): Promise<number> {
     return this.once('gossip port', freeUdpPort);
   }

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { otpCommand } from '../spec/support/beam-node.ts';
 import { ElixirPackage } from '../spec/support/mix.ts';
 import { unmet } from '../spec/support/needs.ts';
 import { compileC, compileJava } from '../spec/support/other-implementations.ts';
@@ -82,6 +83,27 @@ export class ForeignNode {
     const folder = fileURLToPath(new URL('./elixir', import.meta.url));
     const program = elixir.mix(['run', join(folder, 'calls.exs'), join(folder, 'js')]);
     return new ForeignNode('Elixir', elixir.folder, program);
+  }
+
+  /** A node with `Beamish.Entity`. */
+  static startElixirNode(cookie: string, epmdPort: number): ForeignNode {
+    const path = (file: string) => fileURLToPath(new URL(file, import.meta.url));
+    const modules = ['stream.ex', 'entity/*.ex', 'entity.ex'].flatMap((file) => [
+      '-r',
+      path(`../src/elixir/lib/beamish/${file}`),
+    ]);
+    const [command, prefix] = otpCommand('elixir');
+    const args = [
+      '--name',
+      'elixir@127.0.0.1',
+      '--cookie',
+      cookie,
+      ...modules,
+      path('./elixir/entities.exs'),
+    ];
+    const env = { ...process.env, ERL_EPMD_PORT: String(epmdPort), ELIXIR_ERL_OPTIONS: '-start_epmd false' };
+    const folder = mkdtempSync(join(tmpdir(), 'beamish-bench-'));
+    return new ForeignNode('Elixir', folder, spawn(command, [...prefix, ...args], { env, cwd: folder }));
   }
 
   ask(command: string): Promise<string> {

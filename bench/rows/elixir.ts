@@ -1,8 +1,9 @@
 /**
  * Calls from Elixir to JavaScript, compared with the way of the hex package `nodejs`: one line of JSON for
  * each call and for each answer (called "line port" here). Both ways use two Node.js processes. The programs
- * are in `bench/elixir/`.
+ * are in `bench/elixir/`. The last rows call an entity from an Elixir node.
  */
+import type { Fleet } from '../fleet.ts';
 import type { Need, Row } from '../row.ts';
 
 const NEEDS: readonly Need[] = ['elixir'];
@@ -14,6 +15,16 @@ const KINDS = [
 ] as const;
 
 const nameOf = (title: string, way: string): string => `Elixir to JavaScript, ${title}, ${way}`;
+
+const HOST = 'entity-host@127.0.0.1';
+
+async function callEntity(fleet: Fleet, what: 'signals' | 'median'): Promise<number> {
+  const elixir = await fleet.once('Elixir and a host', async () => {
+    await fleet.worker('entities').ask('start', await fleet.nodeOptions(HOST));
+    return fleet.freshElixirNode();
+  });
+  return Number(await elixir.ask(`${what} ${HOST}`));
+}
 
 export const elixirRows: readonly Row[] = [
   ...KINDS.flatMap(({ kind, title, atLeast }): readonly Row[] => [
@@ -37,5 +48,19 @@ export const elixirRows: readonly Row[] = [
     needs: NEEDS,
     goals: [{ atMost: 5 }],
     measure: async (fleet) => Number(await (await fleet.elixir()).ask('beamish blocked')),
+  },
+  {
+    name: 'Elixir to an entity, signals for a call through Beamish.Entity',
+    unit: 'signals',
+    needs: ['elixir', 'beamish'],
+    goals: [{ atMost: 4 }],
+    measure: (fleet) => callEntity(fleet, 'signals'),
+  },
+  {
+    name: 'Elixir to an entity, median time through Beamish.Entity, against a plain call to the host',
+    unit: 'times',
+    needs: ['elixir', 'beamish'],
+    goals: [{ atMost: 1.5 }],
+    measure: (fleet) => callEntity(fleet, 'median'),
   },
 ];

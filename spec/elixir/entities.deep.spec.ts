@@ -5,6 +5,8 @@ import { needs } from '../support/needs.ts';
 import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
 
 const LAST_RELEASE = '12f086f1';
+/** Its package asks a host before each message, and its hosts do not tell that they drain. */
+const ASKING_RELEASE = 'bcbbec1e';
 
 describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 180_000 }, () => {
   let cluster: ElixirCluster;
@@ -50,19 +52,104 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
 
   const RETRY = 'Beamish.Entity.call(address, request, retry: true, timeout: 60_000)';
 
-  async function join(alive: string): Promise<void> {
-    await cluster.start(alive);
+  async function join(alive: string, release?: string): Promise<void> {
+    await cluster.start(alive, 'entity-host', release);
     await run(`key_on.("account", "${alive}")`);
   }
 
-  it('a rolling deploy fails no call, applies none twice, and leaves no gap in a feed', async () => {
-    for (const alive of ['a', 'b']) await join(alive);
+  /** Besides `underLoad`, 8 processes cast and 8 call as fast as they can, in both forms. */
+  async function rollingDeploy(oldRelease?: string): Promise<void> {
+    for (const alive of ['a', 'b']) await join(alive, oldRelease);
     await underLoad('GenServer.call(via.(address), request, 60_000)', async () => {
+      await run(`
+        hasty = for n <- 1..16, address = {"account", "h#{n}"} do
+          Task.async(fn ->
+            try do
+              count = loop.(fn count ->
+                case rem(n, 4) do
+                  0 -> ^count = GenServer.call(via.(address), {:deposit, 1}, 60_000)
+                  1 -> ^count = Beamish.Entity.call(address, {:deposit, 1}, timeout: 60_000)
+                  _ -> GenServer.cast(via.(address), {:deposit, 1}); Process.sleep(2)
+                end
+              end)
+              count - Beamish.Entity.call(address, :balance, timeout: 60_000)
+            catch _, why -> why end
+          end)
+        end`);
       for (const [next, old] of ['ca', 'ab']) {
         await join(next!);
         await cluster.stop(old!, 'SIGTERM');
       }
+      await cluster.stop('c', 'SIGTERM');
+      expect(
+        await run('for task <- hasty, send(task.pid, :stop), uniq: true, do: Task.await(task, :infinity)'),
+      ).toBe('[0]');
     });
+  }
+
+  it('a rolling deploy fails no call, loses no cast, applies none twice, and leaves no gap in a feed', () =>
+    rollingDeploy());
+
+  it('so does one that replaces the hosts of 0.1.0', needsCommit(ASKING_RELEASE), async () => {
+    const release = await EarlierRelease.build(ASKING_RELEASE);
+    onTestFinished(() => release.remove());
+    await rollingDeploy(release.file);
+  });
+
+  it('so does one under the Elixir package of 0.1.0', needsCommit(ASKING_RELEASE), async () => {
+    await cluster.close();
+    cluster = await ElixirCluster.open(ASKING_RELEASE);
+    await rollingDeploy();
+  });
+
+  it('a draining host stays until it has passed on all casts of a burst', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    await run(
+      'keys = for n <- 1..16, do: {"account", "c#{n}"}; for key <- keys, do: Beamish.Entity.call(key, :balance)',
+    );
+    // It finds them all in its socket, together with the signal to stop.
+    cluster.freeze('a');
+    await run('for _ <- 1..500, key <- keys, do: GenServer.cast(via.(key), {:deposit, 1})');
+    await cluster.stop('a', 'SIGTERM');
+    expect(
+      await run('for key <- keys, uniq: true, do: Beamish.Entity.call(key, :balance, timeout: 60_000)'),
+    ).toBe('[500]');
+  });
+
+  it('feeds, latest values and lists of users leave a frozen host that is still connected', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    await run(`
+      {room, account} = {{"room", key_on.("room", "a")}, {"account", key_on.("account", "a")}}
+      patient = &Beamish.Entity.call(&1, &2, retry: true, timeout: 60_000)
+      streams = [{room, :messages}, {account, :watch}, {room, {:enter, "ada"}}]
+      readers = for {address, request} <- streams, do: follow.(Beamish.Entity.stream(address, request))
+      patient.(room, {:say, "before"})
+      events.(3)`);
+    cluster.freeze('a');
+    expect(
+      await run(`
+        patient.(room, {:say, "after"})
+        patient.(account, {:deposit, 5})
+        for event <- ["after", 5, [%{"id" => "ada"}]], do: (receive do: ({:event, ^event} -> :ok))
+        :"a@127.0.0.1" in Node.list(:connected)`),
+    ).toBe('true');
+    cluster.thaw('a');
+    expect(
+      await run(`
+        key_on.("room", "a")
+        patient.(room, {:say, "awake"})
+        receive do: ({:event, text} when is_binary(text) -> text)`),
+    ).toBe('"awake"');
+  });
+
+  it('a call whose owner is lost names the owner, and not the host that has passed it on', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    await run(`
+      key = key_on.("room", "b")
+      task = Task.async(fn -> try do GenServer.call({:room, :"a@127.0.0.1"}, {key, :answer}, 60_000) catch :exit, {why, _} -> why end end)
+      {"room", key} |> Beamish.Entity.stream(:messages) |> Enum.take(1)`);
+    await cluster.stop('b', 'SIGKILL');
+    expect(await run('Task.await(task, :infinity)')).toBe('{:nodedown, :"b@127.0.0.1"}');
   });
 
   it('a draining host waits for a call that it has passed on to another host', async () => {

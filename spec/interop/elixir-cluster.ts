@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -8,10 +8,11 @@ import { fileURLToPath } from 'node:url';
 import { compiled } from '../support/compiled.ts';
 import { spawnElixir } from '../support/elixir.ts';
 import { keepErrorsOf } from '../support/output.ts';
+import { extract } from '../support/releases/earlier.ts';
 import { Lab } from './lab.ts';
 
 const path = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
-const MODULES = ['stream', 'entity/hosts', 'entity/call', 'entity'];
+const LIBRARY = 'src/elixir/lib/beamish';
 
 const HELPERS = `
   via = &{:via, Beamish.Entity, &1}
@@ -45,14 +46,18 @@ export class ElixirCluster {
     keepErrorsOf(shell);
   }
 
-  static async open(): Promise<ElixirCluster> {
+  /** @param commit - the release whose Elixir package the node has */
+  static async open(commit?: string): Promise<ElixirCluster> {
     const lab = await Lab.open();
     const { cookie, epmdPort } = lab;
     const script = path('fixtures/shell.exs');
     const shell = await spawnElixir({ name: 'app@127.0.0.1', cookie, epmdPort, script, args: [] });
     const cluster = new ElixirCluster(lab, await mkdtemp(join(tmpdir(), 'beamish-')), shell);
-    for (const name of MODULES)
-      await cluster.run(await readFile(path(`../../src/elixir/lib/beamish/${name}.ex`), 'utf8'));
+    if (commit !== undefined) extract(commit, [LIBRARY], cluster.#folder);
+    const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.#folder, LIBRARY);
+    const parts = (await readdir(join(library, 'entity'))).map((file) => `entity/${file}`);
+    for (const file of ['stream.ex', ...parts, 'entity.ex'])
+      await cluster.run(await readFile(join(library, file), 'utf8'));
     await cluster.run(HELPERS);
     return cluster;
   }
@@ -80,11 +85,13 @@ export class ElixirCluster {
     if (child.exitCode !== null) throw new Error(`${alive} has not started`);
   }
 
-  /** With SIGTERM, the host drains. */
+  /** With SIGTERM, the host drains, also if it was frozen. */
   async stop(alive: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     const child = this.#hosts.get(alive)!;
     this.#hosts.delete(alive);
-    if (child.kill(signal)) await once(child, 'exit');
+    if (!child.kill(signal)) return;
+    child.kill('SIGCONT');
+    await once(child, 'exit');
   }
 
   freeze(alive: string): void {

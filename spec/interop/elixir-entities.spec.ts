@@ -46,6 +46,46 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     ).toBe('{:exit, :mailbox_full}');
   });
 
+  it('a call sends three signals and a cast one, also in a burst', async () => {
+    const signals = (code: string) =>
+      run(`
+        sent = fn -> elem(:net_kernel.node_info(:"one@127.0.0.1", :out), 1) end
+        before = sent.()
+        1..1_000 |> Enum.map(fn _ -> Task.async(fn -> ${code} end) end) |> Task.await_many(:infinity)
+        round((sent.() - before) / 1_000)`);
+    expect(await signals('GenServer.call(via.({"plain", "a"}), :get, 60_000)')).toBe('3');
+    expect(await signals('GenServer.cast(via.({"plain", "a"}), :get)')).toBe('1');
+  });
+
+  it('GenServer.stop and :sys exit with the reason, and leave the key alone', async () => {
+    for (const stop of ['GenServer.stop', ':gen_server.stop', ':sys.get_state', ':sys.suspend'])
+      for (const address of ['{"account", "kept"}', '"bank"']) {
+        expect(await run(`try do ${stop}(via.(${address})) catch :exit, why -> why end`)).toMatch(
+          /{:unsupported, "GenServer.stop and :sys do not reach an entity/,
+        );
+        expect(await call(`${address}, :where`)).toBe('"one@127.0.0.1"');
+      }
+  });
+
+  it('the pid of GenServer.whereis passes each cast on, and tells a monitor that it is not the entity', async () => {
+    expect(
+      await run(`
+        pid = GenServer.whereis(via.({"account", "found"}))
+        monitor = Process.monitor(pid)
+        for _ <- 1..3, do: GenServer.cast(pid, {:deposit, 1})
+        {GenServer.call(pid, :balance), receive do: ({:DOWN, ^monitor, _, _, reason} -> reason)}`),
+    ).toMatch(/^{3, {:unsupported, "this pid stood for one call/);
+  });
+
+  it('a cast that no host takes is logged', async () => {
+    const log = (address: string) =>
+      run(`
+        Application.ensure_all_started(:ex_unit)
+        ExUnit.CaptureLog.capture_log(fn -> GenServer.cast(via.(${address}), :balance) end)`);
+    expect(await log('{"acount", "a"}')).toContain('no connected node says that it hosts acount');
+    expect(await log('"account"')).toContain('account is no singleton, and needs a key');
+  });
+
   it('an unknown entity is named in the reason, and does not become an atom', async () => {
     expect(await call('{"acount", "a"}, :balance, timeout: 1_000')).toBe('{:exit, {:no_host, "acount"}}');
     expect(await run('GenServer.cast(via.({"acount", "a"}), :balance)')).toBe(':ok');

@@ -165,7 +165,7 @@ export class Reader {
 }
 
 /** Nodes whose name begins with `web` serve. The others host the rooms, and so does `webhost`. */
-export async function worldOf(seed: number, names: readonly string[], keep = 10_000) {
+export async function worldOf(seed: number, names: readonly string[], keep = 10_000, netTickTime = 8_000) {
   const cluster = simulate(seed, { latencyMs: 2, record: false });
   const actors = entitiesOf(keep);
   const storage = memory();
@@ -181,7 +181,7 @@ export async function worldOf(seed: number, names: readonly string[], keep = 10_
         cookie: 'tea',
         discovery: hosts(names.map((other) => `${other}@${other}.sim`)),
         entities: name.includes('host') ? [actors.room.with({ storage }), actors.hall] : [],
-        netTickTime: 8_000,
+        netTickTime,
         stopOnSignals: { drain: 1_000 },
         log: { debug() {}, info() {}, warn: write, error: write },
       });

@@ -132,6 +132,11 @@ export interface AddressRouter {
   readonly noMethodAdvice: string;
   /** Resolves with the pid of the process, or with undefined if it does not run. */
   whereis(to: RoutedAddress): Promise<Pid | undefined>;
+  /**
+   * Calls `listener` while `node` does not answer, and another node has taken the address over. Returns the
+   * function that ends this.
+   */
+  whenReplaced(to: RoutedAddress, node: string, listener: () => void): () => void;
 }
 
 export interface GlobalResolver {

@@ -7,15 +7,16 @@ import type { Scan } from '../operations/search/scan.ts';
 import { ANSWER_MS, type HostMachine } from '../placement/host-machine.ts';
 import type { HostCore } from './core.ts';
 import type { HostedEntity } from './hosted-entity.ts';
-import { ENTITIES } from './protocol.ts';
+import { dismissElixirCallers } from './routing/elixir-callers.ts';
+import type { Router } from './routing/router.ts';
 import { listed } from './unsendable.ts';
 
 /** After the limit of a drain, keys with open streams or deferred replies have this time to move. */
 const LAST_MOVES_MS = 3_000;
-const CHECK_MS = 10;
 
 export class Departure {
   readonly #core: HostCore;
+  readonly #router: Router;
   readonly #scan: Scan;
   readonly #system: ProcessSystem;
   readonly #machine: HostMachine;
@@ -24,8 +25,9 @@ export class Departure {
   #left: (() => void) | undefined;
   #isDrained = false;
 
-  constructor(core: HostCore, scan: Scan) {
+  constructor(core: HostCore, router: Router, scan: Scan) {
     this.#core = core;
+    this.#router = router;
     this.#scan = scan;
     this.#system = core.system;
     this.#machine = core.machine;
@@ -39,23 +41,9 @@ export class Departure {
   async leave(limitMs: number): Promise<void> {
     this.#core.isEnding = true;
     const endMs = this.#system.clock.nowMs() + limitMs;
+    const finishElixirCalls = dismissElixirCallers(this.#core, this.#router);
     if (this.#machine.isOpen) await this.#moveKeys(limitMs, endMs);
-    await this.#finishCallsOfElixir(endMs);
-  }
-
-  /**
-   * `Beamish.Entity` in Elixir monitors the service from before it asks whether this host stays, until its
-   * call is answered. This host may have passed that call on, and the answer comes back through it.
-   */
-  async #finishCallsOfElixir(endMs: number): Promise<void> {
-    const { clock } = this.#system;
-    const watchers = () => this.#system.named(ENTITIES)?.info(undefined).monitoredBy ?? [];
-    let open = watchers().filter((pid) => this.#system.isBeam(pid));
-    while (open.length > 0 && clock.nowMs() < endMs) {
-      await new Promise<void>((resolve) => clock.setTimeout(resolve, CHECK_MS));
-      const still = new Set(watchers());
-      open = open.filter((pid) => still.has(pid));
-    }
+    await finishElixirCalls(endMs);
   }
 
   async #moveKeys(limitMs: number, endMs: number): Promise<void> {

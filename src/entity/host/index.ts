@@ -86,7 +86,7 @@ export class Entities {
 
     // Moves, and the graceful shutdown.
     this.#transfers = new Transfers(core, this.router, this.#storageCheck, this.search.scan);
-    this.departure = new Departure(core, this.search.scan);
+    this.departure = new Departure(core, this.router, this.search.scan);
 
     // The entities.
     const mark = holderOf(system.node, system.creation);

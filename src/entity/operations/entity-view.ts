@@ -91,9 +91,10 @@ export interface KeysPage {
 interface KeyHere {
   /** For `beamish states`. Empty if only nodes keep the states, and undefined if the place has no name. */
   readonly place?: string | undefined;
-  /** These two are for `Beamish.Entity` in Elixir. Absent in older releases. */
+  /** These three are for `Beamish.Entity` in Elixir. Absent in older releases. */
   readonly isSingleton?: boolean;
   readonly isLeaving?: boolean;
+  readonly tellsLeaving?: boolean;
   readonly isOwner: boolean;
   readonly since: number | undefined;
   readonly hasLease: boolean;
@@ -220,6 +221,7 @@ export class EntityView {
       place: hosted.hasPlace ? hosted.definition.options.storage!.place : '',
       isSingleton: hosted.definition.isSingleton,
       isLeaving: this.#host.isEnding,
+      tellsLeaving: true,
       isOwner: hosted.owns(key),
       since: keyProcess?.hasBegun ? keyProcess.startedAtMs : undefined,
       hasLease: system.clock.nowMs() < hosted.leaseMs && hosted.mayOpen(key),

@@ -102,6 +102,7 @@ export class Link {
   #missedBefore = 0;
   #failures = 0;
   #timer: TimerHandle;
+  #unwatchHost: (() => void) | undefined;
 
   /** @throws ExitError while the node stops */
   constructor(system: ProcessSystem, handle: Tuple, call: LinkedCall, sink: Sink, browser?: ForBrowser) {
@@ -122,6 +123,7 @@ export class Link {
       this.progress = from === undefined ? this.#progressOf(position, missed) : { position: from, missed: 0 };
     system.whenEnded(process, (reason) => {
       system.clock.clearTimeout(this.#timer);
+      this.#unwatchHost?.();
       if (reason !== NORMAL) sink.failed(this.#errorOf(reason));
     });
     this.#attach(handle, from);
@@ -196,7 +198,7 @@ export class Link {
       return;
     }
     this.#producer = producerOf(handle);
-    system.signals.monitor(this.#process, this.#producer);
+    this.#watch(this.#producer);
     const [, , address, , , source, userId] = handle.elements;
     this.source = source instanceof Pid ? source : undefined;
     this.userId = userId as string | undefined;
@@ -208,6 +210,19 @@ export class Link {
     if (request !== undefined) this.#send(tuple(FROM, request));
     this.#isUnchecked = this.#floor !== undefined && request !== undefined;
     if (!this.#isUnchecked) this.#askForWanted();
+  }
+
+  #watch(producer: Pid): void {
+    const process = this.#process;
+    const { signals, router, node } = process.system;
+    const monitor = signals.monitor(process, producer);
+    if (this.#address === '' || producer.node === node) return;
+    this.#unwatchHost = router?.whenReplaced(addressOf(this.#address), producer.node, () => {
+      if (!signals.demonitor(process, monitor)) return;
+      // Its node may wake up.
+      this.#send(STOP);
+      process.post(new Down(monitor, producer, NOCONNECTION));
+    });
   }
 
   #askForWanted(): void {
@@ -284,6 +299,7 @@ export class Link {
 
   #lost(reason: unknown): void {
     this.#producer = undefined;
+    this.#unwatchHost?.();
     if (this.#address === '') this.#fail(this.#errorOf(reason));
     else this.#repeatSoon();
   }

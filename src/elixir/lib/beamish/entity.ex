@@ -6,10 +6,10 @@ defmodule Beamish.Entity do
       GenServer.cast({:via, Beamish.Entity, {"account", "ada"}}, {:deposit, 20})
 
   An address is `{entity, key}`, or the name of a singleton. A node that drains answers its open calls, and later calls go to
-  other nodes. A cast waits until a host has been found, and is dropped if there is none. Casts keep their order, except while
-  hosts come or go.
+  other nodes. A cast waits until a host has been found, and is dropped with a warning if there is none. Casts keep their
+  order, except while hosts come, go or do not answer.
 
-  `GenServer.whereis/1` returns a local process that takes one message. Do not keep or monitor it.
+  `GenServer.whereis/1` returns a local process that ends after one call or five idle seconds. Do not keep or monitor it.
 
   ## Errors
 
@@ -27,6 +27,7 @@ defmodule Beamish.Entity do
     * `:idempotency_conflict` - the idempotency key was used with another method or other arguments
     * `:idempotency_begun` - an earlier call with this idempotency key has committed changes, but left no answer
     * `:idempotency_unsupported` - the entity has no option `state`
+    * `{:unsupported, why}` - `GenServer.stop/3` and the functions of `:sys` do not work with these names
   """
 
   import Kernel, except: [send: 2]
@@ -58,15 +59,16 @@ defmodule Beamish.Entity do
 
       Beamish.Entity.stream({"room", "lobby"}, :messages) |> Enum.each(&IO.inspect/1)
 
-  A feed resumes after a move, a crash or a lost connection, without a gap or a duplicate: the method is then called again. So do
-  `self.latest()` and lists of users. It takes the options of `Beamish.Stream.read/2`.
+  A feed resumes after a move, a failover or a lost connection, without a gap or a duplicate: the method is then called again. So
+  do `self.latest()` and lists of users. It takes the options of `Beamish.Stream.read/2`.
 
   The reader exits if the first call fails, and with `{:error, data_or_message}` if the method throws a `ReplyError`.
   """
   @spec stream(address, term, [Beamish.Stream.option()]) :: Enumerable.t()
   def stream(address, request, options \\ []) do
-    parse(address)
-    Beamish.Stream.follow(&call(address, request, timeout: &1), options, {__MODULE__, :stream, [address, request]})
+    parsed = parse(address)
+    source = %{ask: &call(address, request, timeout: &1), moved?: &Hosts.moved?(parsed, &1)}
+    Beamish.Stream.follow(source, options, {__MODULE__, :stream, [address, request]})
   end
 
   @doc false

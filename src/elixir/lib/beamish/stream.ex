@@ -22,8 +22,10 @@ defmodule Beamish.Stream do
   # A producer ends if no reader has come after this many milliseconds.
   @unread_ms 5_000
   @ask_ms 5_000
+  @check_ms 1_000
 
   defguardp is_handle(term) when elem(term, 0) == :"$stream" and is_pid(elem(term, 1))
+  defguardp is_of_producer(message) when elem(message, 0) in [:item, :at, :done, :error]
 
   @typedoc "The reply of a generator method."
   @type handle :: tuple()
@@ -63,13 +65,14 @@ defmodule Beamish.Stream do
   end
 
   @doc false
-  # `ask` gets a timeout and returns a handle. It is called again whenever the producer of a stream that resumes is lost.
-  def follow(ask, options, location) do
-    reader = reader(options, ask, location)
+  # `source.ask` gets a timeout and returns a handle. It is called again whenever the producer of a stream that resumes is lost,
+  # or `source.moved?` says that its node has been replaced. The connection to a frozen node closes only after `net_ticktime`.
+  def follow(source, options, location) do
+    reader = reader(options, source, location)
     Stream.resource(fn -> reader end, &next/1, &close/1)
   end
 
-  defp reader(options, ask, location) do
+  defp reader(options, source, location) do
     options = Keyword.validate!(options, timeout: :infinity, positions: false, from: nil, on_missed: nil)
     from = options[:from]
 
@@ -84,13 +87,15 @@ defmodule Beamish.Stream do
         )
 
     Enum.into(options, %{
-      ask: ask,
+      source: source,
       location: location,
       position: from,
       # Nil before the first call, and between two producers.
       producer: nil,
       monitor: nil,
       resumes?: false,
+      # The keys are the producers on replaced nodes. Such a node may wake up, and send more.
+      abandoned: %{},
       # What this producer has reported as missed, and the items since the last request for more.
       missed: 0,
       taken: 0,
@@ -108,7 +113,7 @@ defmodule Beamish.Stream do
     if rest != [] and reader.position, do: send(producer, {:from, reader.position})
     send(producer, {:more, self(), @window})
 
-    resumes? = reader.ask != nil and Enum.at(rest, 0, "") != ""
+    resumes? = reader.source != nil and Enum.at(rest, 0, "") != ""
     position = if rest != [], do: reader.position || position(Enum.at(rest, 1))
     %{reader | producer: producer, monitor: monitor, resumes?: resumes?, position: position, missed: 0, taken: 0}
   end
@@ -135,7 +140,7 @@ defmodule Beamish.Stream do
     next(%{reader | taken: 0})
   end
 
-  defp next(%{producer: producer, monitor: monitor} = reader) do
+  defp next(%{producer: producer, monitor: monitor, abandoned: abandoned} = reader) do
     receive do
       {:item, ^producer, item} -> give(reader, item)
       {:item, ^producer, item, position, missed} -> reader |> advance(position, missed) |> give(item)
@@ -143,13 +148,26 @@ defmodule Beamish.Stream do
       {:done, ^producer, _value} -> {:halt, reader}
       {:error, ^producer, reason} -> fail(reader, reason)
       {:DOWN, ^monitor, _, _, reason} -> if reader.resumes?, do: {[], lost(reader)}, else: fail(reader, reason)
+      message when is_of_producer(message) and is_map_key(abandoned, elem(message, 1)) -> {[], reader}
     after
-      left(reader) -> fail(reader, :timeout)
+      if(reader.resumes?, do: min(left(reader), @check_ms), else: left(reader)) ->
+        cond do
+          left(reader) == 0 -> fail(reader, :timeout)
+          reader.resumes? and reader.source.moved?.(node(producer)) -> {[], abandon(reader)}
+          true -> {[], reader}
+        end
     end
   end
 
+  defp abandon(%{producer: producer} = reader) do
+    Process.demonitor(reader.monitor, [:flush])
+    # A full connection suspends the sender.
+    spawn(fn -> send(producer, :stop) end)
+    lost(put_in(reader.abandoned[producer], true))
+  end
+
   defp ask(reader) do
-    {:ok, reader.ask.(min(@ask_ms, left(reader)))}
+    {:ok, reader.source.ask.(min(@ask_ms, left(reader)))}
   catch
     :exit, {reason, _call} -> {:exit, reason}
   end
@@ -185,10 +203,10 @@ defmodule Beamish.Stream do
   defp left(%{deadline: deadline}), do: max(deadline - now(), 0)
   defp now, do: System.monotonic_time(:millisecond)
 
-  defp close(%{producer: nil}), do: :ok
+  defp close(%{producer: nil} = reader), do: flush(reader.abandoned)
 
   # Items may be on their way. They arrive before the end of the producer, and must not stay in the mailbox.
-  defp close(%{producer: producer, monitor: monitor}) do
+  defp close(%{producer: producer, monitor: monitor} = reader) do
     Process.demonitor(monitor, [:flush])
     last = Process.monitor(producer)
     send(producer, :stop)
@@ -199,12 +217,12 @@ defmodule Beamish.Stream do
       @unread_ms -> Process.demonitor(last, [:flush])
     end
 
-    flush(producer)
+    flush(Map.put(reader.abandoned, producer, true))
   end
 
-  defp flush(producer) do
+  defp flush(producers) do
     receive do
-      message when elem(message, 0) in [:item, :at, :done, :error] and elem(message, 1) == producer -> flush(producer)
+      message when is_of_producer(message) and is_map_key(producers, elem(message, 1)) -> flush(producers)
     after
       0 -> :ok
     end

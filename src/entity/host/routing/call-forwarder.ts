@@ -3,6 +3,7 @@ import { BeamishError, CallTimeoutError, ExitError, messageOf, ofCall, ReplyErro
 import type { CallContext } from '../../../platform/call-context.ts';
 import {
   type AnyActor,
+  At,
   asService,
   type Behaviour,
   type Caller,
@@ -12,6 +13,7 @@ import {
   GEN_CAST,
   isUnsendable,
   methodOf,
+  NOCONNECTION,
   Once,
   PendingCall,
   type Process,
@@ -29,6 +31,7 @@ import type { Definition } from '../../key/definition.ts';
 import { ENTITY_MESSAGE, type Router, SENDS_AGAIN } from './router.ts';
 
 const CANCELLED = atom('cancelled');
+const NODEDOWN = atom('nodedown');
 const BADARG = atom('badarg');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is a string';
 
@@ -80,6 +83,7 @@ class CallForwarder implements Behaviour {
     // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
     // nodes cannot do this, so this node passes their calls on.
     const isBeamish = isOfCall(tag);
+    let relayed: PendingCall | undefined;
     this.#relay(
       isBeamish ? this.#router.relayOf(caller.node) : process,
       content,
@@ -88,13 +92,19 @@ class CallForwarder implements Behaviour {
         context: answers.contextOf(message),
         deadline: answers.deadlineOf(caller, tag),
       },
-      (cancel) => whenCancelled(process.system, caller, tag, cancel),
+      (cancel, call) => {
+        relayed = call;
+        whenCancelled(process.system, caller, tag, cancel);
+      },
     ).then(
       (value) => this.#answer(caller, tag, () => answers.answerTerm(process, caller, tag, value)),
       (error) => {
         if (error === CANCELLED) return;
         this.#answer(caller, tag, () => {
           if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
+          else if (!isBeamish && relayed?.target instanceof At && isUnreachable(error))
+            // Erlang would turn `noconnection` into a `nodedown` of this node.
+            answers.refuseTerm(process, caller, tag, tuple(NODEDOWN, atom(relayed.target.node)));
           else if (error instanceof BeamishError && !error.mayHaveRun)
             answers.refuseUnbegun(process, caller, tag, reasonIn(error));
           else answers.refuseTerm(process, caller, tag, reasonIn(error));
@@ -116,12 +126,12 @@ class CallForwarder implements Behaviour {
     );
   }
 
-  /** @param onCancel - gets the function to call if the caller cancels its call */
+  /** @param onCancel - gets the function to call if the caller cancels, and the call that is passed on */
   #relay(
     caller: Caller,
     content: unknown,
     { trace, context, deadline }: Pick<PendingCall, 'trace' | 'context' | 'deadline'>,
-    onCancel: (cancel: () => void) => void,
+    onCancel: (cancel: () => void, call: PendingCall) => void,
   ): Promise<unknown> {
     const wanted = this.#read(content);
     if (wanted === undefined)
@@ -137,7 +147,7 @@ class CallForwarder implements Behaviour {
     call.relayed = deadline;
     const { pending } = this.#process.system.calls;
     pending.add(call, Number.POSITIVE_INFINITY, undefined);
-    onCancel(() => pending.cancel(call, CANCELLED));
+    onCancel(() => pending.cancel(call, CANCELLED), call);
     this.#router.dispatch(call, wanted.to);
     return call.promise;
   }
@@ -173,6 +183,10 @@ class CallForwarder implements Behaviour {
     return key !== undefined && key !== '' ? { to: new EntityAddress(name, key), request } : undefined;
   }
 }
+
+/** If a method of another node has failed with this reason, the error has no cause. */
+const isUnreachable = (error: unknown): boolean =>
+  error instanceof ExitError && error.reason === NOCONNECTION && error.cause !== undefined;
 
 /** A call that passes on another one has no timeout, so its `CallTimeoutError` is a refusal. */
 function reasonIn(error: unknown): unknown {

@@ -43,6 +43,7 @@ import { noHost } from '../../operations/entity-view.ts';
 import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
 import { isLeaveReason } from '../key-process.ts';
+import { Followers } from './followers.ts';
 
 /**
  * The first element of the messages that Beamish nodes send each other for entities, except calls:
@@ -95,6 +96,7 @@ export class Router implements AddressRouter {
   readonly #core: HostCore;
   readonly #needsRoutes: () => void;
   readonly #system: ProcessSystem;
+  readonly #followers: Followers;
   readonly #queues = new Map<string, Queue>();
   #made = 0;
   #watch: TimerHandle | undefined;
@@ -112,6 +114,7 @@ export class Router implements AddressRouter {
     this.#core = core;
     this.#system = core.system;
     this.#needsRoutes = needsRoutes;
+    this.#followers = new Followers(core, (node) => this.#isSilent(node), needsRoutes);
   }
 
   /** Whether heartbeats to or from a node have stopped. Such a node does not answer calls either. */
@@ -355,6 +358,10 @@ export class Router implements AddressRouter {
           | undefined);
   }
 
+  whenReplaced(to: EntityAddress, node: string, listener: () => void): () => void {
+    return this.#followers.add(to, node, listener);
+  }
+
   // ---- Calls that come back ----
 
   takesBack(call: PendingCall, how: CallFailure, reason: unknown): boolean {
@@ -445,6 +452,7 @@ export class Router implements AddressRouter {
   ownersChanged(): void {
     this.#rerouted();
     this.retry();
+    this.#followers.ownersChanged();
   }
 
   /** Later calls to a key with a new owner wait until the previous owner has answered the earlier calls. */

@@ -1,7 +1,7 @@
 defmodule Beamish.Entity.Call do
   @moduledoc false
   # The process of one call to an entity. To the caller it is a GenServer, which answers or exits. It sends the request to a host,
-  # and to another one if the request has not run, or if an idempotency key makes that safe. Late answers end with this process.
+  # and after a loss to another one, if an idempotency key makes that safe. Late answers end with this process.
 
   alias Beamish.Entity.Hosts
 
@@ -14,22 +14,34 @@ defmodule Beamish.Entity.Call do
   @late_ms 120_000
   @longest_id 100
 
+  # It ends with a reason that says what it is, because a monitor would take `:normal` for the end of the entity.
   def start(address, options) do
     spawn(fn ->
-      receive do
-        {:"$gen_call", from, request} ->
-          ms = if options[:timeout] == :infinity, do: @longest_repeat_ms, else: options[:timeout]
-          request = Hosts.with_key(address, once(request, options, ms + @late_ms))
-          repeats? = options[:idempotency_key] != nil or options[:retry] == true
-          # The caller must hear that there is no host before its timeout.
-          attempt(%{address: address, from: from, request: request, repeats?: repeats?, until: now() + div(4 * ms, 5)})
-
-        message ->
-          Hosts.deliver(address, message)
-      after
-        @unused_ms -> :ok
-      end
+      serve(address, options)
+      exit({:unsupported, "this pid stood for one call to an entity. Keep the :via name, and do not monitor it"})
     end)
+  end
+
+  defp serve(address, options) do
+    receive do
+      {:"$gen_call", from, request} ->
+        ms = if options[:timeout] == :infinity, do: @longest_repeat_ms, else: options[:timeout]
+        request = Hosts.with_key(address, once(request, options, ms + @late_ms))
+        repeats? = options[:idempotency_key] != nil or options[:retry] == true
+        # The caller must hear that there is no host before its timeout.
+        attempt(%{address: address, from: from, request: request, repeats?: repeats?, until: now() + div(4 * ms, 5)})
+
+      {:system, {_pid, _tag}, _request} ->
+        exit(
+          {:unsupported, "GenServer.stop and :sys do not reach an entity, whose hosts start and stop it. Call a method"}
+        )
+
+      message ->
+        Hosts.deliver(address, message)
+        serve(address, options)
+    after
+      @unused_ms -> :ok
+    end
   end
 
   defp attempt(call) do
@@ -51,14 +63,14 @@ defmodule Beamish.Entity.Call do
     attempt(call)
   end
 
-  defp request(door, call) do
+  defp request({_name, node} = forwarder, call) do
     end_if_unwanted(call)
-    monitor = Process.monitor(door)
-    send(door, {:"$gen_call", {self(), monitor}, call.request})
-    await(door, monitor, call)
+    monitor = Process.monitor(forwarder)
+    send(forwarder, {:"$gen_call", {self(), monitor}, call.request})
+    await(node, monitor, call)
   end
 
-  defp await({_name, node} = door, monitor, call) do
+  defp await(node, monitor, call) do
     receive do
       {^monitor, reply} -> {:reply, reply}
       {:DOWN, ^monitor, _, _, reason} -> {:exit, reason, node}
@@ -67,9 +79,9 @@ defmodule Beamish.Entity.Call do
         end_if_unwanted(call)
 
         # The connection to a machine that has died closes only after `net_ticktime`.
-        if call.repeats? and Hosts.ask(node, call.address) == :silent,
+        if call.repeats? and Hosts.replaced?(call.address, node),
           do: {:exit, :noconnection, node},
-          else: await(door, monitor, call)
+          else: await(node, monitor, call)
     end
   end
 
