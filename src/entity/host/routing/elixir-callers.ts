@@ -2,9 +2,9 @@
  * Keeps a draining host open for `Beamish.Entity` in Elixir, which sends its messages to any host.
  *
  * An Elixir node monitors the service of a host from before it asks whether that host stays. When the host
- * drains, it tells the node, and passes its messages on to the new owners. The node removes its monitor when it
- * sends no more, and has all answers (`src/elixir/lib/beamish/entity/watcher.ex`). The package of 0.1.0 does
- * the same for each message, and ignores being told.
+ * drains, it tells the node, and passes its messages on to the new owners. The node removes its monitor when
+ * it sends no more, and has all answers (`src/elixir/lib/beamish/entity/watcher.ex`). The package of 0.1.0
+ * does the same for each message, and ignores being told.
  */
 import { entranceName, type ProcessSystem } from '../../../process/index.ts';
 import { atom } from '../../../term/atom.ts';

@@ -1,7 +1,8 @@
 /**
  * The readers on this node whose streams come from keys on other nodes. The connection to a frozen host
  * closes only after `netTickTime`, long after its keys have new owners. So a reader leaves a silent host as
- * soon as the table names another owner. A host that keeps its keys keeps its readers, however long it pauses.
+ * soon as the table names another owner. A host that keeps its keys keeps its readers, however long it
+ * pauses.
  */
 import type { TimerHandle } from '../../../platform/clock.ts';
 import type { EntityAddress } from '../../../process/index.ts';
