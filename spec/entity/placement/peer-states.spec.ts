@@ -77,17 +77,15 @@ it('a host that stops without a drain keeps its connections until its last metho
   const Slow = entity('slow', { state: {} }, () => ({
     work: () => new Promise<string>((resolve) => cluster.clock.setTimeout(() => resolve('done'), 4_900)),
   }));
-  const host = await cluster.start(A, { entities: [Slow], storage: memory(), discovery: {} });
-  const caller = await cluster.start(B, { discovery: hosts([A]) });
+  const options = { storage: memory(), discovery: hosts([A, B]) };
+  const caller = await cluster.start(A, { ...options, entities: [Room] });
+  const host = await cluster.start(B, { ...options, entities: [Slow] });
   await cluster.advance(5_000);
   const answer = caller.client(Slow('x'), { timeout: 20_000 }).work();
   await cluster.advance(100);
   const stopped = host.stop();
-  await cluster.advance(3_100);
-  // A message that waits for an owner makes this node watch its connections.
-  const held = caller.call(Slow('y'), 'work').catch(() => {});
   expect(await cluster.run(answer)).toBe('done');
-  await cluster.run(Promise.all([stopped, held]));
+  await cluster.run(stopped);
 });
 
 describe('the state of a peer', () => {
