@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { HandshakeError, type Node } from '../../src/index.ts';
-import { type Beam, describeBeam } from '../support/beam.ts';
+import { type Beam, describeBeam, otpRelease } from '../support/beam.ts';
 import { Lab, once } from './lab.ts';
 
 describeBeam('a wrong cookie', () => {
@@ -64,7 +64,12 @@ describeBeam('a wrong cookie', () => {
     };
 
     const changed = await start(1);
-    expect(await changed.old.eval('rpc:multicall(erlang, set_cookie, [fresh])')).toBe('{[true,true],[]}');
+    // OTP 23 has only set_cookie/2.
+    const change =
+      otpRelease() === 23
+        ? '{[erlang:set_cookie(node(), fresh), rpc:call(hd(nodes()), erlang, set_cookie, [fresh])], []}'
+        : 'rpc:multicall(erlang, set_cookie, [fresh])';
+    expect(await changed.old.eval(change)).toBe('{[true,true],[]}');
     const welcome = await join('new1', changed.node);
     await expect.poll(() => welcome.eval('length(nodes())'), { timeout: 30_000 }).toBe('2');
     expect([warnings(), changed.old.output]).toEqual([[], expect.not.stringContaining('global')]);

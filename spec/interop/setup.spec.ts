@@ -97,7 +97,8 @@ describeBeam('connections with an Erlang node', () => {
       });
       try {
         expect(node.name).toMatch(/^[0-9A-Z]+@127\.0\.0\.1$/);
-        expect(await beam.eval(`lists:member('${node.name}', nodes(hidden))`)).toBe('true');
+        // An Erlang node lists its peer only after it has sent the last message of the handshake.
+        await expect.poll(() => beam.eval(`lists:member('${node.name}', nodes(hidden))`)).toBe('true');
         expect(await beam.eval(`net_adm:ping('${node.name}')`)).toBe('pong');
         const seen = await inProcess(node, (self) => self.request(at(beam.name, 'server'), atom('who')));
         expect(seen).toMatchObject({ node: node.name, creation: node.creation });

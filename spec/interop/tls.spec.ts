@@ -100,6 +100,17 @@ describeBeam('TLS connections with an Erlang node', () => {
     expect(await beam.eval(`net_adm:ping('${node.name}')`)).toBe('pong');
   });
 
+  it('a probe finds the cookie of an Erlang node, so that the handshake does not fail', async () => {
+    const tls = { ...issue(authority), ca: authority.cert };
+    const [beam, node] = await Promise.all([
+      beamWith('probed', issue(authority)),
+      lab.node('probing', { cookie: ['new', lab.cookie], tls }),
+    ]);
+    expect(await node.ping(beam.name)).toBe('pong');
+    await expect.poll(() => beam.output).toContain('beamish_probe_');
+    expect(beam.output).not.toContain(node.name);
+  });
+
   it('ticks keep an idle connection open', async () => {
     const [beam, node] = await Promise.all([
       beamWith('ticking', issue(authority)),
