@@ -3,7 +3,7 @@
 defmodule Entities do
   @calls 10_000
 
-  @doc "`signals` counts what this node sends for a call. `median` compares the times of both forms, which take turns."
+  @doc "`signals` counts what this node sends for a call. `median` compares the times of both forms."
   def measure("signals", host) do
     before = sent(host)
     for n <- 1..@calls, do: via(n)
@@ -11,8 +11,10 @@ defmodule Entities do
   end
 
   def measure("median", host) do
-    {via, plain} = Enum.unzip(for n <- 1..@calls, do: {time(fn -> via(n) end), time(fn -> plain(host, n) end)})
-    median(via) / median(plain)
+    # A call ends with a signal that delays the next one. So the forms take turns in blocks, and each pays for its own.
+    blocks = for block <- Enum.chunk_every(1..@calls, 250), do: {times(block, &via/1), times(block, &plain(host, &1))}
+    {via, plain} = Enum.unzip(blocks)
+    median(Enum.concat(via)) / median(Enum.concat(plain))
   end
 
   defp via(n), do: 2 = GenServer.call({:via, Beamish.Entity, {"counter", key(n)}}, {:add, 1})
@@ -21,10 +23,12 @@ defmodule Entities do
   defp sent(host), do: elem(:net_kernel.node_info(host, :out), 1)
   defp median(times), do: Enum.at(Enum.sort(times), div(@calls, 2))
 
-  defp time(call) do
-    start = System.monotonic_time()
-    call.()
-    System.monotonic_time() - start
+  defp times(block, call) do
+    for n <- block do
+      start = System.monotonic_time()
+      call.(n)
+      System.monotonic_time() - start
+    end
   end
 end
 

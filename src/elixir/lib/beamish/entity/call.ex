@@ -28,8 +28,10 @@ defmodule Beamish.Entity.Call do
         ms = if options[:timeout] == :infinity, do: @longest_repeat_ms, else: options[:timeout]
         request = Hosts.with_key(address, once(request, options, ms + @late_ms))
         repeats? = options[:idempotency_key] != nil or options[:retry] == true
+        since = now()
         # The caller must hear that there is no host before its timeout.
-        attempt(%{address: address, from: from, request: request, repeats?: repeats?, until: now() + div(4 * ms, 5)})
+        until = since + div(4 * ms, 5)
+        attempt(%{address: address, from: from, request: request, repeats?: repeats?, since: since, until: until})
 
       {:system, {_pid, _tag}, _request} ->
         exit(
@@ -64,7 +66,8 @@ defmodule Beamish.Entity.Call do
   end
 
   defp request({_name, node} = forwarder, call) do
-    end_if_unwanted(call)
+    # The search for a host may have outlasted the caller. The check costs a twentieth of a call.
+    if now() > call.since, do: end_if_unwanted(call)
     monitor = Process.monitor(forwarder)
     send(forwarder, {:"$gen_call", {self(), monitor}, call.request})
     await(node, monitor, call)

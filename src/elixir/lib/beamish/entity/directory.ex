@@ -53,10 +53,13 @@ defmodule Beamish.Entity.Directory do
   def avoid(node, why), do: GenServer.call(__MODULE__, {:avoid, node, why}, :infinity)
 
   defp lookup(key) do
-    with table when table != :undefined <- :ets.whereis(@table),
-         [{_, value}] <- :ets.lookup(table, key),
-         do: value,
-         else: (_ -> nil)
+    case :ets.lookup(@table, key) do
+      [{_, value}] -> value
+      [] -> nil
+    end
+  rescue
+    # This process has not started yet.
+    ArgumentError -> nil
   end
 
   @impl true
