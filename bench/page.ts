@@ -30,7 +30,7 @@ const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
   ['Worker pools', /^pool/],
   ['Global names and groups', /^(global names|10,000 members)/],
   ['Discovery and idle clusters', /^(first heartbeat|heartbeats|idle node|30 processes)/],
-  ['JavaScript from Elixir', /^Elixir to JavaScript/],
+  ['JavaScript from Elixir', /^Elixir to /],
   ['Simulation', /simulat|under a seed/],
   ['Serialization', /^codec/],
   ['Other rows', /^/],

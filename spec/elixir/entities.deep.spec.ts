@@ -102,18 +102,24 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     await rollingDeploy();
   });
 
-  it('a draining host stays until it has passed on all casts of a burst', async () => {
+  it('a host without keys passes casts on until this node has heard that it drains', async () => {
     for (const alive of ['a', 'b']) await join(alive);
-    await run(
-      'keys = for n <- 1..16, do: {"account", "c#{n}"}; for key <- keys, do: Beamish.Entity.call(key, :balance)',
-    );
-    // It finds them all in its socket, together with the signal to stop.
-    cluster.freeze('a');
-    await run('for _ <- 1..500, key <- keys, do: GenServer.cast(via.(key), {:deposit, 1})');
-    await cluster.stop('a', 'SIGTERM');
+    await run(`
+      keys = for _ <- 1..16, do: {"account", key_on.("account", "a")}
+      ask = fn request -> for key <- keys, uniq: true, do: Beamish.Entity.call(key, request, timeout: 60_000) end
+      watcher = :sys.get_state(Beamish.Entity.Directory).nodes[:"a@127.0.0.1"].watcher
+      :erlang.suspend_process(watcher)`);
+    const stopped = cluster.stop('a', 'SIGTERM');
     expect(
-      await run('for key <- keys, uniq: true, do: Beamish.Entity.call(key, :balance, timeout: 60_000)'),
-    ).toBe('[500]');
+      await run(`
+        until.(fn -> ask.(:where) == ["b@127.0.0.1"] end)
+        for _ <- 1..100, key <- keys, do: GenServer.cast(via.(key), {:deposit, 1})
+        is_connected = ask.(:balance) == [100] and :"a@127.0.0.1" in Node.list(:connected)
+        for _ <- 1..400, key <- keys, do: GenServer.cast(via.(key), {:deposit, 1})
+        :erlang.resume_process(watcher) and is_connected`),
+    ).toBe('true');
+    await stopped;
+    expect(await run('ask.(:balance)')).toBe('[500]');
   });
 
   it('feeds, latest values and lists of users leave a frozen host that is still connected', async () => {

@@ -85,13 +85,11 @@ export class ElixirCluster {
     if (child.exitCode !== null) throw new Error(`${alive} has not started`);
   }
 
-  /** With SIGTERM, the host drains, also if it was frozen. */
+  /** With SIGTERM, the host drains. */
   async stop(alive: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     const child = this.#hosts.get(alive)!;
     this.#hosts.delete(alive);
-    if (!child.kill(signal)) return;
-    child.kill('SIGCONT');
-    await once(child, 'exit');
+    if (child.kill(signal)) await once(child, 'exit');
   }
 
   freeze(alive: string): void {
