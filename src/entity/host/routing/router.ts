@@ -7,12 +7,14 @@
  *
  * The calls of one node to one key must arrive in order. So after a refusal, the calling node keeps later
  * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
- * calls that are still on their way to it, even if it becomes the owner again meanwhile.
+ * calls that are still on their way to it, even if it becomes the owner again meanwhile. Later calls cannot
+ * wait for a silent node that has lost the key, so the earlier ones fail, as if the connection were lost.
  *
  * A call with an idempotency key is also sent again if it may have run: when its host is lost, silent or
  * stopping, and when its process has left without an answer, as after a failed write.
  */
 
+import { ConnectionError } from '../../../errors.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import {
   type AddressRouter,
@@ -33,7 +35,7 @@ import {
   SHUTDOWN,
 } from '../../../process/index.ts';
 import type { CallFailure } from '../../../process/pending-calls.ts';
-import { isMoved, MAILBOX_FULL, movedReason } from '../../../process/reasons.ts';
+import { isMoved, MAILBOX_FULL, movedReason, NOCONNECTION } from '../../../process/reasons.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { atom } from '../../../term/atom.ts';
 import type { Pid } from '../../../term/identifiers.ts';
@@ -163,7 +165,7 @@ export class Router implements AddressRouter {
   #inOrder(to: EntityAddress, order: number, send: () => void): void {
     const queue = this.#queues.get(fullKey(to.entity, to.key));
     if (queue === undefined) send();
-    else enqueue(queue, order, send);
+    else this.#hold(to, order, send);
   }
 
   #route(call: PendingCall, to: EntityAddress): void {
@@ -273,8 +275,9 @@ export class Router implements AddressRouter {
   }
 
   #hold(to: EntityAddress, order: number, send: () => void): void {
-    enqueue(this.#queueOf(to), order, send);
-    this.#needsRoutes();
+    const queue = this.#queueOf(to);
+    enqueue(queue, order, send);
+    if (queue.waiting.length === 1) this.#needsRoutes();
   }
 
   #queueOf(to: EntityAddress): Queue {
@@ -295,13 +298,23 @@ export class Router implements AddressRouter {
 
   /** Must be called when owners have changed, and each second. */
   retry(): void {
-    for (const queue of [...this.#queues.values()]) {
-      for (const call of queue.inFlight) if (this.#isStuck(call)) queue.inFlight.delete(call);
-      this.#flush(queue);
+    for (const queue of [...this.#queues.values()])
+      if (queue.inFlight.size === 0) this.#flush(queue);
+      else for (const call of [...queue.inFlight]) this.#reconsider(call, queue);
+  }
+
+  /** Decides whether later messages still wait for a call. The last call that settles flushes the queue. */
+  #reconsider(call: PendingCall, { to, refusedBy, waiting }: Queue): void {
+    const owner = this.#ownerOf(to);
+    const { node } = call.target as At;
+    if (owner === node) {
+      if (!refusedBy.has(node)) this.settled(call);
+    } else if (owner !== undefined && waiting.length > 0 && this.#isStuck(call)) {
+      const cause = new ConnectionError(`${node} has stopped answering, and ${owner} has taken the key over`);
+      this.#system.calls.fail(call, 'unreachable', NOCONNECTION, cause);
     }
   }
 
-  /** Later calls do not wait for the answer of a node that is silent now. */
   #isStuck({ target }: PendingCall): boolean {
     return target instanceof At && this.#isSilent(target.node);
   }
@@ -459,7 +472,7 @@ export class Router implements AddressRouter {
   #rerouted(): void {
     for (const call of this.#system.signals.callsToOthers()) {
       const { routed: to, target } = call;
-      if (to === undefined || !(target instanceof At) || this.#isStuck(call)) continue;
+      if (to === undefined || !(target instanceof At)) continue;
       const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
       if (isRefused || this.#ownerOf(to) !== target.node) this.#queueOf(to).inFlight.add(call);
     }
