@@ -1,4 +1,7 @@
 /** Attackers without the cookie make a node connect to them, and pass its messages on to another node. */
+import { on, once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { EpmdClient } from '../../src/epmd/client.ts';
 import { gossip, type Node } from '../../src/index.ts';
@@ -9,6 +12,7 @@ import { genDigest } from '../../src/wire/handshake/digest.ts';
 import { DistFlag, offeredFlags } from '../../src/wire/handshake/flags.ts';
 import * as m from '../../src/wire/handshake/messages.ts';
 import { freeGossipPort } from '../discovery/seeker.ts';
+import { Authority } from '../support/certificates.ts';
 import { history, Nodes } from '../support/nodes.ts';
 import { EXTENSION, RawListener, RawPeer } from '../support/raw-peer.ts';
 
@@ -196,6 +200,66 @@ describe('an attacker to which a node connects', () => {
     });
   });
 
+  it('cannot make the node invent names for its probes, which would fill the atom table of an Erlang node', async () => {
+    const node = await nodes.start({ cookie: ['new', nodes.cookie] });
+    const challenge = {
+      version: 6,
+      flags: offeredFlags(true),
+      creation: 9,
+      name: gone,
+      challenge: 7,
+    } as const;
+    const refuse = (caller: RawPeer) => ask(caller, challenge).then(() => caller.close());
+    const names: string[] = [];
+    onProbe = (probe, name) => {
+      names.push(m.decodeName(name).name);
+      return refuse(probe);
+    };
+    for (let attempt = 0; attempt < 3; attempt++) {
+      const failed = expect(node.connect(gone, { port: listener.port })).rejects.toThrow(/cookie/);
+      await refuse(await nextCall());
+      await refuse(await nextCall());
+      await failed;
+    }
+    expect([names.length, new Set(names).size]).toEqual([6, 2]);
+  });
+
+  it('keeps no probe open when the node stops', async () => {
+    const node = await nodes.start({ cookie: ['new', nodes.cookie], limits: { setupMs: 600_000 } });
+    const probed = new Promise<RawPeer>((resolve) => (onProbe = resolve));
+    const failed = expect(node.connect(gone, { port: listener.port })).rejects.toThrow(/stopping/);
+    const challenge = {
+      version: 6,
+      flags: offeredFlags(true),
+      creation: 9,
+      name: gone,
+      challenge: 7,
+    } as const;
+    const reply = ask(await nextCall(), challenge);
+    const probe = await probed;
+    await Promise.all([node.stop(), probe.closed, failed]);
+    expect(await reply).toBeUndefined();
+  });
+
+  it.each(['nok', 'alive'] as const)('gets a probe with another name if it answers %s', async (status) => {
+    const node = await nodes.start({ cookie: ['new', nodes.cookie] });
+    const names = new Set<string>();
+    onProbe = (probe, name) => {
+      names.add(m.decodeName(name).name);
+      if (names.size === 1) probe.write(m.framed(m.encodeStatus({ status })));
+      else probe.close();
+    };
+    node.connect(gone, { port: listener.port }).catch(() => {});
+    await ask(await nextCall(), {
+      version: 6,
+      flags: offeredFlags(true),
+      creation: 9,
+      name: gone,
+      challenge: 7,
+    });
+    expect(names.size).toBe(2);
+  });
+
   it('cannot connect two nodes to each other when both connect to the attacker', async () => {
     const [a, b] = await nodes.pair();
     const told = [history(a), history(b)];
@@ -252,6 +316,37 @@ describe('an attacker to which a node connects', () => {
     peer.close();
     expect(node.nodes('connected')).toEqual([]);
   });
+});
+
+it.each([
+  ['answers a challenge that looks like its own if the probe has found the same certificate', 'erlang', true],
+  ['does not answer it if the probe was passed on to a node with another certificate', 'attacker', false],
+])('over TLS, a node %s', async (_, first, isAnswered) => {
+  const authority = new Authority();
+  const issue = (commonName: string) => authority.issue({ commonName, hosts: ['127.0.0.1'], days: [-1, 30] });
+  const node = await nodes.start({ tls: { ...issue('node'), ca: authority.cert } });
+  const name = nodes.name('beam');
+  const server = createServer().listen(0, '127.0.0.1');
+  nodes.atEnd(() => void server.close());
+  await once(server, 'listening');
+  const calls = on(server, 'connection');
+  /** Returns the caller, and its answer to the challenge. */
+  const accept = async (commonName: string, challenge: number) => {
+    const [socket] = (await calls.next()).value;
+    const caller = new RawPeer(new TLSSocket(socket, { isServer: true, ...issue(commonName) }));
+    nodes.atEnd(() => caller.close());
+    await caller.frame(4);
+    caller.write(m.framed(m.encodeStatus({ status: 'ok' }), 4));
+    const flags = offeredFlags(true);
+    caller.write(m.framed(m.encodeChallenge({ version: 6, flags, creation: 9, name, challenge }), 4));
+    return { caller, reply: caller.frame(4) };
+  };
+  node.connect(name, { port: (server.address() as AddressInfo).port }).catch(() => {});
+  const waiting = await accept(first, 0xb5123456);
+  const probe = await accept('erlang', 7);
+  const { challenge } = m.decodeChallengeReply((await probe.reply)!);
+  probe.caller.write(m.framed(m.encodeChallengeAck(genDigest(nodes.cookie, challenge)), 4));
+  expect((await waiting.reply) !== undefined).toBe(isAnswered);
 });
 
 it('a node connects again, without a probe, if the challenge of a C or Java node looks like that of a Beamish node', async () => {

@@ -20,6 +20,7 @@ import { Connection } from './connection.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
 import { mixedCookiesWarning } from './cookies.ts';
 import { type DialOptions, dial } from './dial.ts';
+import type { PeerAddresses } from './peer-addresses.ts';
 import { type PeerAction, type PeerEvent, PeerMachine } from './peer-machine.ts';
 import { probeCookie } from './probe.ts';
 import { Reversals } from './reversals.ts';
@@ -46,6 +47,7 @@ export interface ConnectionsOwner {
 }
 
 export interface ConnectionsOptions extends IncomingOptions, DialOptions {
+  readonly addresses: PeerAddresses;
   readonly owner: ConnectionsOwner;
   /** The stores with which the node has started. */
   readonly scope: Scope;

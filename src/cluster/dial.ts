@@ -9,7 +9,7 @@ import type { PeerAddresses } from './peer-addresses.ts';
 export interface DialOptions {
   readonly settings: ConnectionSettings;
   readonly streams: Streams;
-  readonly addresses: PeerAddresses;
+  readonly addresses: Pick<PeerAddresses, 'find'>;
 }
 
 export interface Dial {
@@ -28,11 +28,7 @@ export interface Dial {
 /** @throws ConnectionError, HandshakeError, or the reason of the signal */
 export async function dial(
   nodeName: string,
-  {
-    settings,
-    streams,
-    addresses,
-  }: Omit<DialOptions, 'addresses'> & { addresses: Pick<PeerAddresses, 'find'> },
+  { settings, streams, addresses }: DialOptions,
   { signal, answered, late, opened }: Dial,
 ): Promise<void> {
   const { clock, limits, tls } = settings;

@@ -12,11 +12,16 @@
  *
  * An attacker could use the answer to such a challenge to connect to a Beamish node. But only a peer that
  * answers our challenge with OTP's digest passes the probe. No Beamish node computes that for a stranger, and
- * an attacker for whom an Erlang node does so can connect without our answer.
+ * an attacker for whom an Erlang node does so can connect without our answer. Over TLS, an attacker could
+ * forward the encrypted probe to an Erlang node that would refuse him. So TLS must find the same peer on both
+ * connections.
  */
+import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { ConnectionError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
 import type { Stream } from '../platform/streams.ts';
-import { delay } from '../platform/wait.ts';
+import { delay, waitFor, within } from '../platform/wait.ts';
 import { DistFlag } from '../wire/handshake/flags.ts';
 import { isOtherCookie } from '../wire/handshake/handshake.ts';
 import { Connection } from './connection.ts';
@@ -24,90 +29,92 @@ import { Cookies } from './cookies.ts';
 import { type DialOptions, dial } from './dial.ts';
 import type { PeerAddress } from './peer-addresses.ts';
 
+/** A probe is repeated if its own challenge looks like ours (`retry`), or the peer still uses its name. */
+const REPEATED: readonly string[] = ['retry', 'nok', 'alive'];
 /**
- * The pauses before a probe is repeated, because its own challenge looks like ours. Erlang derives challenges
- * from clocks and counters, so those in quick succession often begin with the same byte.
+ * The pauses before these repetitions. Erlang derives challenges from clocks and counters, so those in quick
+ * succession often begin with the same byte.
  */
 const REPEAT_MS: readonly number[] = [20, 20, 50, 100, 200, 500];
 
-type Outcome = 'proven' | 'other cookie' | 'retry' | 'failed';
+type Outcome = 'proven' | 'other cookie' | 'repeat' | 'failed';
 
 /**
  * Resolves to undefined if the peer proves no cookie in time, for example because it allows only some names.
  * @param waiting - the connection whose handshake waits
  * @param address - of that connection. A new lookup could find another program
  */
-export async function probeCookie(
+export function probeCookie(
   waiting: Connection,
   address: PeerAddress,
-  options: DialOptions,
+  { settings, streams }: DialOptions,
 ): Promise<string | undefined> {
-  const { clock, limits, cookies, telemetry } = options.settings;
-  const { peerName } = waiting;
-  const abort = new AbortController();
-  const { signal } = abort;
-  // The peer does not wait for ever.
-  const timer = clock.setTimeout(() => abort.abort(), limits.setupMs / 2);
-  void waiting.closed.then(() => abort.abort());
-  telemetry.count('handshake.probed');
-  try {
-    for (const cookie of cookies.accepted(peerName)) {
-      let outcome = await probe(peerName, address, cookie, options, signal);
+  const { clock, limits, cookies, telemetry } = settings;
+  const addresses = { find: () => Promise.resolve(address) };
+  let count = 0;
+  const probeWith = (cookie: string, signal: AbortSignal): Promise<Outcome> => {
+    const own = {
+      ...settings,
+      name: probeName(settings.name, ++count),
+      flags: settings.flags & ~DistFlag.PUBLISHED,
+      cookies: new Cookies([cookie]),
+    };
+    return probe(waiting, { settings: own, streams, addresses }, signal);
+  };
+  const find = async (signal: AbortSignal): Promise<string | undefined> => {
+    for (const cookie of cookies.accepted(waiting.peerName)) {
+      let outcome = await probeWith(cookie, signal);
       for (const pauseMs of REPEAT_MS) {
-        if (outcome !== 'retry') break;
+        if (outcome !== 'repeat') break;
         await delay(clock, pauseMs, signal);
-        outcome = await probe(peerName, address, cookie, options, signal);
+        outcome = await probeWith(cookie, signal);
       }
       if (outcome !== 'other cookie') return outcome === 'proven' ? cookie : undefined;
     }
-  } catch {
-    // The time is over, or no stream could be opened.
-  } finally {
-    clock.clearTimeout(timer);
-  }
-  return undefined;
+    return undefined;
+  };
+  telemetry.count('handshake.probed');
+  const closed = new AbortController();
+  void waiting.closed.then(() => closed.abort());
+  // The peer does not wait for ever.
+  const limit = { clock, timeoutMs: limits.setupMs / 2, late: () => new ConnectionError('no cookie found') };
+  return within([closed.signal], find, limit).catch(() => undefined);
 }
 
-function probe(
-  name: string,
-  address: PeerAddress,
-  cookie: string,
-  { settings, streams }: DialOptions,
-  signal: AbortSignal,
-): Promise<Outcome> {
-  const own = {
-    ...settings,
-    // The peer may not have noticed the end of the last probe yet, so each has another name.
-    name: `beamish_probe_${settings.random.u32().toString(36)}@${hostOf(settings.name)}`,
-    flags: settings.flags & ~DistFlag.PUBLISHED,
-    cookies: new Cookies([cookie]),
-  };
-  return new Promise((resolve, reject) => {
-    const opened = (stream: Stream): void => {
-      const close = (): void => connection.close(undefined, 'abandoned');
-      const connection: Connection = new Connection(
-        own,
+/**
+ * The peer may not have noticed the end of the last probe yet, so the probes of one handshake are numbered.
+ * The next handshake uses the same names again, because each name is an atom that the peer never frees.
+ */
+function probeName(nodeName: string, count: number): string {
+  const id = createHash('sha256').update(nodeName).digest('hex').slice(0, 8);
+  return `beamish_probe_${id}_${count}@${hostOf(nodeName)}`;
+}
+
+/** Rejects if no stream can be opened, or the signal is aborted. */
+function probe(waiting: Connection, options: DialOptions, signal: AbortSignal): Promise<Outcome> {
+  const name = waiting.peerName;
+  return waitFor<Outcome>([signal], (resolve, reject) => {
+    let connection: Connection | undefined;
+    const opened = (stream: Stream, version: PeerAddress['version']): void => {
+      connection = new Connection(
+        options.settings,
         stream,
         { decide: () => 'nok', giveName: () => undefined, stillWanted: (decide) => decide(false) },
         {
-          opened: () => signal.addEventListener('abort', close),
-          up: () => {
+          opened: () => {},
+          up: ({ peer, tlsPeer }) => {
             // An attacker gets the proof of a Beamish node if he passes the probe on to one.
-            resolve(connection.peer.capabilities === undefined ? 'proven' : 'failed');
-            close();
+            const isErlang = peer.capabilities === undefined;
+            resolve(isErlang && isDeepStrictEqual(tlsPeer, waiting.tlsPeer) ? 'proven' : 'failed');
           },
           drained: () => {},
-          closed: (_, error, reason) => {
-            signal.removeEventListener('abort', close);
-            resolve(reason === 'retry' ? 'retry' : isOtherCookie(error) ? 'other cookie' : 'failed');
-          },
+          closed: (_, error, reason) =>
+            resolve(REPEATED.includes(reason) ? 'repeat' : isOtherCookie(error) ? 'other cookie' : 'failed'),
         },
-        { name, version: address.version },
+        { name, version },
       );
     };
-    const addresses = { find: () => Promise.resolve(address) };
-    dial(name, { settings, streams, addresses }, { signal, answered: () => {}, late: reject, opened }).catch(
-      reject,
-    );
+    dial(name, options, { signal, answered: () => {}, late: reject, opened }).catch(reject);
+    return () => connection?.close(undefined, 'abandoned');
   });
 }
