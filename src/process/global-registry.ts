@@ -175,7 +175,8 @@ export interface GlobalEvents {
 }
 
 /**
- * Decides which of two processes keeps a global name. It runs once, on the node of one of the two processes.
+ * Decides which of two processes keeps a global name. It runs on the node of one of the two processes: once,
+ * or again if a connection breaks before all nodes know the answer.
  *
  * @returns the process that keeps the name, or undefined if neither does. The function itself may end or
  * notify the other process.

@@ -17,6 +17,7 @@ const KEEP_MS = 60_000;
 const REGISTER_TIMEOUT_MS = 30_000;
 
 interface Contender {
+  readonly node: Node;
   /** The node of this process, as `idOf` returns it. */
   readonly id: string;
   readonly name: string;
@@ -29,6 +30,14 @@ interface Contender {
   hasLost: boolean;
   /** Messages about lost conflicts since its last registration. */
   notices: number;
+  /**
+   * What has happened since its last registration.
+   *
+   * - `none`: no other process has had the name at the same time.
+   * - `begun`: another process has had it too.
+   * - `interrupted`: after that, a connection was lost while this process still had the name.
+   */
+  conflict: 'none' | 'begun' | 'interrupted';
   isAlive: boolean;
   readonly end: () => void;
 }
@@ -37,6 +46,9 @@ interface Contender {
  * Checks global names and groups. On every node, a process for each name registers the name when it is free, and ends later. Then the
  * next process takes its place. All processes join one group. When separated parts of a cluster connect, a process that loses its
  * name must be notified exactly once, or be killed.
+ *
+ * As in Erlang, the resolver notifies the loser before its node learns the decision. If a connection is lost in between, the loser
+ * keeps the name, and the next join notifies it again.
  */
 export class NameWorkload {
   readonly #contenders: Contender[] = [];
@@ -54,7 +66,21 @@ export class NameWorkload {
       const loser = this.#contenders.find(({ pid }) => pids.includes(pid) && pid !== winner);
       if (loser !== undefined && loser.pid.node === node.name && loser.name === name) loser.hasLost = true;
     });
+    node.global.on('registered', (name) => {
+      const rivals = this.#registered().filter((one) => one.name === name);
+      if (rivals.length > 1) for (const one of rivals) if (one.conflict === 'none') one.conflict = 'begun';
+    });
+    node.on('nodedown', () => {
+      for (const one of this.#registered()) if (one.conflict === 'begun') one.conflict = 'interrupted';
+    });
     for (const name of NAMES) this.#contend(node, name);
+  }
+
+  /** The processes that have their name on their own node. */
+  #registered(): Contender[] {
+    return this.#contenders.filter(
+      ({ node, name, pid, isAlive }) => isAlive && node.global.whereis(name) === pid,
+    );
   }
 
   readonly atMostOnce: Predicate = () => this.#wrong ?? true;
@@ -74,9 +100,10 @@ export class NameWorkload {
   check(cluster: SimCluster): void {
     const nodes = new Map(cluster.nodes().map((node) => [idOf(node), node]));
     const living = this.#contenders.filter(({ id, isAlive }) => isAlive && nodes.has(id));
-    for (const { id, name, pid, holds, isUnsure, hasLost, notices } of living) {
+    for (const { id, name, pid, holds, isUnsure, hasLost, notices, conflict } of living) {
       if (isUnsure || (hasLost && notices === 0)) continue;
       const has = nodes.get(id)!.global.whereis(name) === pid;
+      if (has && notices > 0 && conflict === 'interrupted') continue;
       if (has !== holds)
         throw new Error(
           `a process on ${id} ${holds ? 'has lost' : 'still has'} the name "${name}", and was notified of a loss ${notices} times`,
@@ -94,6 +121,7 @@ export class NameWorkload {
     const resolve = name === 'deadly' ? 'random_exit' : 'random_notify';
     node.spawn(async (self) => {
       const contender: Contender = {
+        node,
         id: idOf(node),
         name,
         pid: self.pid,
@@ -101,6 +129,7 @@ export class NameWorkload {
         isUnsure: false,
         hasLost: false,
         notices: 0,
+        conflict: 'none',
         isAlive: true,
         end: () => node.send(self.pid, 'end'),
       };
@@ -134,6 +163,7 @@ export class NameWorkload {
     contender.isUnsure = true;
     contender.hasLost = false;
     contender.notices = 0;
+    contender.conflict = 'none';
     try {
       const options = { resolve, ifTaken: 'false', timeout: REGISTER_TIMEOUT_MS } as const;
       contender.holds = await node.global.register(name, pid, options);
@@ -152,6 +182,7 @@ export class NameWorkload {
       return;
     }
     contender.notices += 1;
+    if (contender.notices > 1 && contender.conflict === 'interrupted') return;
     if (contender.notices > 1)
       this.#wrong ??= `a process on ${id} was notified ${contender.notices} times that it lost the name "${name}"`;
     if (!contender.holds && !contender.isUnsure)
