@@ -321,19 +321,21 @@ describe('an attacker to which a node connects', () => {
 it.each([
   ['answers a challenge that looks like its own if the probe has found the same certificate', 'erlang', true],
   ['does not answer it if the probe was passed on to a node with another certificate', 'attacker', false],
+  ['does not answer it if that certificate only has the same names', 'copy', false],
 ])('over TLS, a node %s', async (_, first, isAnswered) => {
   const authority = new Authority();
   const issue = (commonName: string) => authority.issue({ commonName, hosts: ['127.0.0.1'], days: [-1, 30] });
   const node = await nodes.start({ tls: { ...issue('node'), ca: authority.cert } });
+  const shown = { erlang: issue('erlang'), attacker: issue('attacker'), copy: issue('erlang') };
   const name = nodes.name('beam');
   const server = createServer().listen(0, '127.0.0.1');
   nodes.atEnd(() => void server.close());
   await once(server, 'listening');
   const calls = on(server, 'connection');
   /** Returns the caller, and its answer to the challenge. */
-  const accept = async (commonName: string, challenge: number) => {
+  const accept = async (who: string, challenge: number) => {
     const [socket] = (await calls.next()).value;
-    const caller = new RawPeer(new TLSSocket(socket, { isServer: true, ...issue(commonName) }));
+    const caller = new RawPeer(new TLSSocket(socket, { isServer: true, ...shown[who] }));
     nodes.atEnd(() => caller.close());
     await caller.frame(4);
     caller.write(m.framed(m.encodeStatus({ status: 'ok' }), 4));

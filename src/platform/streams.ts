@@ -163,6 +163,8 @@ export interface TlsPeer {
   readonly verifiedBy: 'certificate' | 'key' | undefined;
   /** The names in its certificate, verified or not. Undefined without a certificate. */
   readonly certificate?: PeerCertificate | undefined;
+  /** The hash of its certificate. Anybody can copy the names into one that is not verified. @internal */
+  readonly fingerprint?: string | undefined;
   /** The id of the shared key. Undefined with certificates. */
   readonly keyId?: string;
 }

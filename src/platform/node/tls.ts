@@ -46,9 +46,12 @@ export function checkServer(
 }
 
 function certified(socket: TLSSocket, verify: boolean): TlsPeer {
-  const certificate = peerCertificate(socket);
-  const isVerified = verify && socket.authorized && certificate !== undefined;
-  return { verifiedBy: isVerified ? 'certificate' : undefined, certificate };
+  const shown = socket.getPeerX509Certificate();
+  return {
+    verifiedBy: verify && socket.authorized && shown !== undefined ? 'certificate' : undefined,
+    certificate: shown && namesOf(shown),
+    fingerprint: shown?.fingerprint256,
+  };
 }
 
 export function refusalOf(
@@ -198,11 +201,6 @@ function hungUp(error: NodeJS.ErrnoException, shown: TlsIdentity): Error {
 
 function refusal(code: string): Error {
   return Object.assign(new Error(code), { code });
-}
-
-function peerCertificate(socket: TLSSocket): PeerCertificate | undefined {
-  const certificate = socket.getPeerX509Certificate();
-  return certificate === undefined ? undefined : namesOf(certificate);
 }
 
 function namesOf({ subject, subjectAltName }: X509Certificate): PeerCertificate {
