@@ -24,20 +24,68 @@ const pick = <T>(random: SeededRandom, from: readonly T[]): T => from[random.bet
 
 /** Detects when a process handles a call to its key after a newer process of that key has handled one. */
 class Successors {
-  readonly #runs = new Map<string, { readonly current: string; readonly former: Set<string> }>();
+  readonly #newest = new Map<string, { readonly number: number; readonly node: string }>();
+  #replaced: { readonly key: string; readonly node: string }[] = [];
+  #processes = 0;
   #broken: string | undefined;
+  /** Until then, two processes may overlap. */
+  excusedUntilMs = Number.NEGATIVE_INFINITY;
 
-  handled(key: string, process: string): void {
-    const run = this.#runs.get(key);
-    if (run?.current === process) return;
-    if (run?.former.has(process))
-      this.#broken ??= `${process} handled a call to ${key} after its successor ${run.current}`;
-    const former = run?.former ?? new Set();
-    if (run !== undefined) former.add(run.current);
-    this.#runs.set(key, { current: process, former });
+  /** Call this in the setup, and its result in each handler. */
+  started(key: string, node: string): () => void {
+    const number = ++this.#processes;
+    return () => {
+      const newest = this.#newest.get(key);
+      if (newest !== undefined && newest.number > number) {
+        this.#broken ??= `${key} handled a call on ${node}, after its successor on ${newest.node} had`;
+        return;
+      }
+      if (newest !== undefined && newest.node !== node) this.#replaced.push({ key, node: newest.node });
+      this.#newest.set(key, { number, node });
+    };
   }
 
-  readonly oneAfterTheOther: Predicate = () => this.#broken ?? true;
+  /** Returns the keys whose process on this node has just got a successor. A call from there shows whether it still runs. */
+  takeReplaced(node: string): string[] {
+    const keys = this.#replaced.flatMap((one) => (one.node === node ? [one.key] : []));
+    this.#replaced = this.#replaced.filter((one) => one.node !== node);
+    return keys;
+  }
+
+  readonly oneAfterTheOther: Predicate = ({ clock }) => {
+    if (this.#broken === undefined || clock.nowMs() > this.excusedUntilMs) return this.#broken ?? true;
+    // Either process may be the one that remains.
+    this.#newest.clear();
+    this.#broken = undefined;
+    return true;
+  };
+}
+
+/**
+ * The one overlap that the guarantees allow a quorum under these faults: a node restarts and forgets its votes, and a majority looks like a
+ * cluster that starts, because none of its nodes has run keys for 11 s.
+ */
+class Restarts {
+  /** For each node that has started: when that run has first handled a call. */
+  readonly #handledMs = new Map<string, number>();
+  #cluster: SimCluster | undefined;
+
+  handled(node: string): void {
+    const nowMs = this.#cluster?.clock.nowMs() ?? Number.POSITIVE_INFINITY;
+    if (this.#handledMs.has(node)) this.#handledMs.set(node, Math.min(this.#handledMs.get(node)!, nowMs));
+  }
+
+  /** Returns whether this start allows an overlap. */
+  started({ name }: Node, cluster: SimCluster): boolean {
+    this.#cluster = cluster;
+    const isRestart = this.#handledMs.has(name);
+    this.#handledMs.set(name, Number.POSITIVE_INFINITY);
+    // The clock of a node may be slow.
+    const remembering = [...this.#handledMs].filter(
+      ([node, ms]) => cluster.isRunning(node) && cluster.nowMs - ms > 12_000,
+    );
+    return isRestart && 2 * remembering.length < cluster.names().length;
+  }
 }
 
 type State = readonly string[];
@@ -47,6 +95,7 @@ function makeWorld(members: number, random: SeededRandom) {
   const storage = new SimStorage({ latencyMs: [0, pick(random, [0, 10, 300])] });
   const order = new CallOrder();
   const successors = new Successors();
+  const restarts = new Restarts();
   // A call that has failed may still arrive, after later ones.
   const failed = new Set<string>();
   const handled = (key: string, from: string, number: number): void => {
@@ -71,15 +120,20 @@ function makeWorld(members: number, random: SeededRandom) {
   );
   const Lock = entity(
     'lock',
-    (self: EntitySelf<State>, key: string) => ({
-      add: (from: string, number: number) => {
-        handled(`lock ${key}`, from, number);
-        successors.handled(key, `${self.pid} of ${self.node}`);
-      },
-    }),
+    (self: EntitySelf<State>, key: string) => {
+      const check = successors.started(key, self.node);
+      return {
+        add: (from: string, number: number) => {
+          handled(`lock ${key}`, from, number);
+          restarts.handled(self.node);
+          check();
+        },
+        check,
+      };
+    },
     { onPartition: 'stop', members },
   );
-  return { storage, order, successors, failed, Account, Lock };
+  return { storage, order, successors, restarts, failed, Account, Lock };
 }
 
 const [A, B, C, D] = names(4) as [string, string, string, string];
@@ -267,7 +321,10 @@ export async function lostKeysReturn(seed: number): Promise<void> {
   await cluster.run(Promise.all(KEYS.map(ask)));
 }
 
-/** Whatever fault occurs, each key has one process among connected nodes, saved states survive, and calls arrive in order. */
+/**
+ * Whatever fault occurs, each key has one process among connected nodes, saved states survive, and calls arrive in order. With a quorum, no
+ * process handles a call after its successor has.
+ */
 export async function entitiesKeepTheirPromises(seed: number, planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'entities');
   const faults: FaultKind[] = [
@@ -292,7 +349,7 @@ export async function entitiesKeepTheirPromises(seed: number, planner = randomPl
     faults,
   });
   const world = makeWorld(plan.nodes.length, random);
-  const { Account, Lock, storage, order, failed } = world;
+  const { Account, Lock, storage, order, successors, restarts, failed } = world;
   const answered: [key: string, what: string][] = [];
   const traffic = (node: Node): void => {
     const ids = random.fork(`${node.name} ${node.creation}`);
@@ -305,6 +362,8 @@ export async function entitiesKeepTheirPromises(seed: number, planner = randomPl
           () => failed.add(`account ${key} ${from} ${number}`),
         );
         self.call(Lock(key), 'add', from, number).catch(() => failed.add(`lock ${key} ${from} ${number}`));
+        for (const replaced of successors.takeReplaced(node.name))
+          self.call(Lock(replaced), 'check').catch(() => {});
         await self
           .receive(() => false, { timeout: 400 })
           .catch((error) => {
@@ -320,11 +379,16 @@ export async function entitiesKeepTheirPromises(seed: number, planner = randomPl
     {
       cluster: { replay: replayOf(seed) },
       node: { netTickTime: pick(random, [8_000, 60_000]), entities: [Account, Lock] },
-      started: traffic,
+      started: (node, cluster) => {
+        // The other side has a lease for 10 s after the last vote before the restart, on a clock that may be slow.
+        if (restarts.started(node, cluster)) successors.excusedUntilMs = cluster.nowMs + 11_000;
+        traffic(node);
+      },
       always: [
         oneProcessPerKey(Account),
         oneProcessPerKey(Lock),
         onlyInMajority(Lock),
+        successors.oneAfterTheOther,
         storage.savesSurvive,
         order.inOrder,
       ],
@@ -361,7 +425,7 @@ export async function frozenEntitiesWait(seed: number): Promise<void> {
   using cluster = simulate(seed, { latencyMs: [1, pick(random, [10, 100, 400])] });
   const successors = new Successors();
   const Cell = entity('cell', (self, key: string) => ({
-    touch: () => successors.handled(key, `${self.pid} of ${self.node}`),
+    touch: successors.started(key, self.node),
   }));
   await Promise.all(all.map((name) => cluster.start(name, { entities: [Cell], netTickTime: 3_600_000 })));
   await cluster.until(converged, { withinMs: 30_000 });

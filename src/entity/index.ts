@@ -40,6 +40,7 @@
  *
  * **The network is split.** Each part has its own coordinator. After 11 s, each part runs all keys, unless
  * the entity has `onPartition: 'stop'` and the part is too small: then its hosts get no lease for the entity.
+ * `placement/term.ts` tells how a majority votes on leases and confirms each owner.
  *
  * **The two parts meet again.** TCP may take minutes to notice, so each node keeps trying to replace its
  * connection to a host that has been silent for 3 s. Heartbeats arrive again, and the hosts agree on one

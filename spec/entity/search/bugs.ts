@@ -133,7 +133,7 @@ export const BUGS = [
   {
     bug: 'a key opens where the coordinator has proposed it, without a claim',
     file: 'entity/key/keys.ts',
-    find: '(claims?.held.has(this.shardOf(key)) ?? true)',
+    find: '((claims ?? seat)?.held.has(this.shardOf(key)) ?? true)',
     replace: 'true',
     foundBy: arbitrated(2, OUTNUMBERED),
   },

@@ -125,9 +125,9 @@ export class Driver {
         const keys = this.entities.get(action.entity)!;
         const { holdings } = keys;
         const doubted = action.wasOver ? doubt(keys, holdings.owned, moment) : [];
-        // An arbiter would never let a key start whose shard this host has lost meanwhile.
+        // An arbiter or a quorum would never let a key start whose shard this host has lost meanwhile.
         const eventOf = (key: string): KeyEvent =>
-          holdings.claims && !holdings.has(keys.shardOf(key))
+          (holdings.claims ?? holdings.seat) && !holdings.has(keys.shardOf(key))
             ? { type: 'order', why: 'partition' }
             : { type: 'lease' };
         return [...doubted, ...keys.awaitingLease().flatMap((key) => keys.step(key, eventOf(key), moment))];

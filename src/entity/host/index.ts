@@ -194,7 +194,10 @@ export class Entities {
         whereis: (entity: string, key: string) => hosted.get(entity)?.processOf(key)?.pid,
         left: (node: string, table: TableData) => {
           routes.replace(node, table);
-          core.step({ type: 'left', node });
+          const hasShards = Object.values(table.entities).some(({ hosts, owners }) =>
+            owners.some((at) => hosts[at] === node),
+          );
+          core.step({ type: 'left', node, hasShards });
           return true;
         },
         copies: (method: never, args: readonly unknown[]) => copies.answer(method, args),

@@ -25,7 +25,7 @@ import {
 } from '../../term/shape.ts';
 import type { Beat } from '../placement/failure-detector.ts';
 import type { EntityReport } from '../placement/holdings.ts';
-import type { Give, Part, Reply, Report, TableData } from '../placement/reports.ts';
+import type { Give, Part, Reply, Report, Roster, TableData, TermAnswer, Vote } from '../placement/reports.ts';
 import type { ShortReply, ShortReport, WholeBeat } from './delta-encoding.ts';
 import type { Transfer } from './driver.ts';
 
@@ -68,6 +68,13 @@ const OF_REPORT = {
   coordinatorMs: number,
   table: string,
   part,
+  vote: optional(
+    fields<Vote>({
+      cast: optional(fields({ term: string, number, atMs: number })),
+      promises: listOf(fields<Roster>({ term: string, number, hosts: recordOf(number) })),
+      ended: listOf(positions(string, number, number)),
+    }),
+  ),
 };
 const shortReport = fields<ShortReport>({ ...OF_REPORT, sameAs: number });
 const report = fields<Report>({
@@ -78,6 +85,7 @@ const report = fields<Report>({
       shards: oneOf(1, SHARDS),
       version: number,
       members: optional(number),
+      quorum: optional(fields({ tenure: oneOf('new', 'admitted', 'veteran'), awaited: shards })),
       standing: optional(oneOf('able', 'steady', 'barred', 'lost')),
       owned: shards,
       giving: moves,
@@ -99,6 +107,15 @@ const OF_REPLY = {
   give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
   stay: strings,
   evicted: optional(strings),
+  quorum: optional(
+    fields<TermAnswer>({
+      term: string,
+      number,
+      hosts: optional(recordOf(number)),
+      atMs: number,
+      confirmed: recordOf(shards),
+    }),
+  ),
   table: optional(table),
 };
 const reply = fields<Reply>({ ...OF_REPLY, leases: recordOf(number) });

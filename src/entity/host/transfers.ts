@@ -116,6 +116,8 @@ export class Transfers {
     hosted.get(entity)!.took(taken.shards);
     routes.set(entity, taken.shards, system.node);
     this.#router.ownersChanged();
+    // Its keys wait until the coordinator has confirmed the move.
+    if (hosted.get(entity)!.holdings.seat !== undefined) this.#core.step({ type: 'report' });
     return taken;
   }
 

@@ -4,19 +4,22 @@
  * seconds), free shards, and orders to give shards to other hosts.
  *
  * The coordinator stores nothing. Another node that takes its place learns everything from the next reports.
+ * `members.ts` keeps the reports, `owners.ts` the shards, and `term.ts` counts the votes for a quorum.
  */
 
 import { compareVersions, decodeVersion } from './code-version.ts';
 import { BEAT_MS, HEARD_MS, LEASE_MS, LOST_MS } from './failure-detector.ts';
 import { isBarred } from './holdings.ts';
-import { type Member, Members } from './members.ts';
+import { hasDroppedOut, type Member, Members } from './members.ts';
 import { Owners } from './owners.ts';
 import type { Give, Reply, Report, TableData } from './reports.ts';
+import { type Rights, Term } from './term.ts';
 
 /** How long a new coordinator waits for heartbeats of hosts that it does not know yet. */
 export const SETTLE_MS = 500;
 /** How many shards of one entity may move at the same time. Few, so that only few callers wait. */
 const MOVES = 64;
+const WITHOUT_QUORUM: Rights = { leaseMs: LEASE_MS, mayGain: true };
 
 export interface Surroundings {
   readonly nowMs: number;
@@ -45,6 +48,8 @@ export class Coordinator {
   private readonly gone = new Map<string, number>();
   /** Whether all hosts that may own shards have reported, so that free shards can get owners. */
   isSettled = false;
+  /** From the first report with an entity that needs a quorum. */
+  private term: Term | undefined;
   private version = 0;
   private table: TableData | undefined;
 
@@ -76,7 +81,10 @@ export class Coordinator {
     this.gone.delete(host);
     this.members.record(report, nowMs);
     for (const { report, atMs } of this.members.byName.values())
-      if (nowMs - atMs > LOST_MS) this.free(report.host);
+      if (hasDroppedOut(atMs, nowMs)) this.free(report.host);
+    if (names.some((entity) => report.entities[entity]!.members !== undefined))
+      this.term ??= new Term(this.id, report.coordinator);
+    this.term?.receive(report, nowMs);
 
     const give: Give[] = [];
     for (const entity of names) this.claim(report, entity, nowMs, give);
@@ -87,29 +95,35 @@ export class Coordinator {
       return { ...this.reply(report, nowMs, { leases: {}, take: {}, give, stay: [] }), isAnswer: false };
 
     const leases: Record<string, number> = {};
-    for (const entity of names) {
-      const leaseMs = this.leaseOf(entity, report, nowMs);
-      if (leaseMs > 0) leases[entity] = leaseMs;
-    }
     const take: Record<string, number[]> = {};
     const stay: string[] = [];
     // A host that leaves cannot wait for lost hosts. It need not, because it has a lease for what it gives.
-    if ((this.isSettled || isLeaving) && this.isComplete(around))
-      for (const [entity, leaseMs] of Object.entries(leases)) {
-        // A host stops its processes in the last second of a lease.
-        if (leaseMs <= BEAT_MS) continue;
-        if (!isLeaving && isBarred(report.entities[entity]!.standing)) continue;
+    const mayPlace = (this.isSettled || isLeaving) && this.isComplete(around);
+    for (const entity of names) {
+      const { members, standing } = report.entities[entity]!;
+      const term = members === undefined ? undefined : this.term;
+      const { leaseMs, mayGain } = term?.rights(host, entity, nowMs) ?? WITHOUT_QUORUM;
+      if (leaseMs > 0) leases[entity] = leaseMs;
+      if (!mayGain) continue;
+      if (mayPlace && (isLeaving || !isBarred(standing))) {
         if (!isLeaving) take[entity] = this.grant(report, entity);
         this.balance(report, entity, nowMs, give);
         // A silent host counts too: it may take shards soon.
         const hasNewOwner = this.members.takers(entity).members.some((other) => other.report.host !== host);
         if (!hasNewOwner && this.isSettled && !around.mayGrow) stay.push(entity);
       }
+      term?.confirm(host, entity, take[entity] ?? []);
+    }
     const evicted = names.filter((entity) => this.isEvicted(report, entity, nowMs));
     return {
       ...this.reply(report, nowMs, { leases, take, give, stay }),
       ...(evicted.length > 0 && { evicted }),
     };
+  }
+
+  /** The hosts that should report again at once. It may be the coordinator's own. */
+  due(nowMs: number): string[] {
+    return this.term?.due(nowMs) ?? [];
   }
 
   /** If no host reaches the arbiter, as during its restart, all keep their shards. */
@@ -170,25 +184,6 @@ export class Coordinator {
     const isKnown = (name: string): boolean =>
       this.members.byName.has(name) || (this.gone.get(name) ?? 0) > nowMs;
     return heard.every(isKnown) && this.members.unreported.every(isKnown);
-  }
-
-  /**
-   * With `onPartition: 'stop'`, a lease counts from the last time when more than half of the nodes heard this
-   * coordinator. If this coordinator has lost its connections since then, the other nodes take over its
-   * shards after `LOST_MS`.
-   */
-  private leaseOf(entity: string, report: Report, nowMs: number): number {
-    const { members } = report.entities[entity]!;
-    if (members === undefined) return LEASE_MS;
-    const heardMs = this.hosts(entity).map(({ coordinatorMs }) => Math.min(coordinatorMs, nowMs));
-    const majorityMs = heardMs.sort((one, other) => other - one)[Math.floor(members / 2)];
-    return majorityMs === undefined ? 0 : majorityMs + LEASE_MS - nowMs;
-  }
-
-  private hosts(entity: string): Report[] {
-    return [...this.members.byName.values()].flatMap(({ report }) =>
-      Object.hasOwn(report.entities, entity) ? [report] : [],
-    );
   }
 
   private grant({ host, weight }: Report, entity: string): number[] {
@@ -255,6 +250,7 @@ export class Coordinator {
     const table = this.isSettled ? this.currentTable() : undefined;
     return {
       ...rest,
+      ...(report.vote && { quorum: this.term?.answer(report.host, nowMs) }),
       isAnswer: true,
       partSize: this.members.byName.size,
       part: this.members.oldestPart(nowMs),

@@ -11,12 +11,30 @@ export type Standing = 'able' | 'steady' | 'barred' | 'lost';
 export const isBarred = (standing: Standing | undefined): boolean =>
   standing === 'barred' || standing === 'lost';
 
+/**
+ * How long a host has been part of a quorum.
+ * - `new`: it has just started, and may have forgotten promises. `admitted`: those no longer matter.
+ * - `veteran`: its first lease is older than any promise, so the cluster is not starting.
+ */
+export type Tenure = 'new' | 'admitted' | 'veteran';
+
+/** The place of a host in the quorum of one entity. `voter.ts` keeps it. */
+export interface Seat {
+  readonly members: number;
+  /** The shards that a coordinator has confirmed. Only their keys may start. */
+  readonly held: Set<number>;
+  tenure: Tenure;
+  firstLeaseMs: number;
+}
+
 export interface EntityReport {
   readonly shards: number;
   /** An encoded `CodeVersion`. */
   readonly version: number;
   /** With `onPartition: 'stop'`: the number of nodes of which more than half must be connected. */
   readonly members?: number | undefined;
+  /** With `members`, after release 0.1.0. `awaited` are the shards of the host that it does not hold. */
+  readonly quorum?: { readonly tenure: Tenure; readonly awaited: readonly number[] } | undefined;
   /** Only if the storage is an arbiter. */
   readonly standing?: Standing | undefined;
   readonly owned: readonly number[];
@@ -57,7 +75,8 @@ export class Holdings {
   standing: Standing | undefined;
   /** New code may change it. */
   version: CodeVersion;
-  private readonly members: number | undefined;
+  /** Only with `onPartition: 'stop'`, and without an arbiter. */
+  readonly seat: Seat | undefined;
 
   constructor(
     {
@@ -69,7 +88,10 @@ export class Holdings {
   ) {
     this.shards = shards;
     this.version = version;
-    this.members = hasArbiter ? undefined : members;
+    this.seat =
+      hasArbiter || members === undefined
+        ? undefined
+        : { members, held: new Set(), tenure: 'new', firstLeaseMs: Number.POSITIVE_INFINITY };
     this.claims = hasArbiter ? { held: new Set(), possible: new Set(), tried: new Set() } : undefined;
     this.standing = hasArbiter ? 'barred' : undefined;
   }
@@ -85,10 +107,13 @@ export class Holdings {
   }
 
   report(): EntityReport {
+    const { seat } = this;
+    const awaited = seat && [...this.owned, ...this.giving.keys()].filter((shard) => !seat.held.has(shard));
     return {
       shards: this.shards,
       version: encodeVersion(this.version),
-      members: this.members,
+      members: seat?.members,
+      ...(awaited && { quorum: { tenure: seat.tenure, awaited } }),
       ...(this.standing && { standing: this.standing }),
       owned: [...this.owned],
       giving: [...this.giving],

@@ -76,8 +76,8 @@ export type HostEvent =
   | { readonly type: 'moves over'; readonly hasMoved: boolean }
   /** Another host gives shards to this one. The action `taken` answers it. */
   | { readonly type: 'take'; readonly group: Omit<Group, 'to'>; readonly heardMs: number }
-  /** Another host has given all its shards away, and stops. */
-  | { readonly type: 'left'; readonly node: string }
+  /** Another host stops. It has given all its shards away, unless its time was too short. */
+  | { readonly type: 'left'; readonly node: string; readonly hasShards?: boolean }
   | { readonly type: 'leave' | 'stop' };
 
 export type HostAction =

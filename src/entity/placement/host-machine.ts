@@ -20,6 +20,7 @@ import { type Holdings, isBarred } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
 import { PeerStates } from './peer-states.ts';
 import type { Give, Reply, Report } from './reports.ts';
+import { Voter } from './voter.ts';
 
 /** How long a node waits for the answer of another one. */
 export const ANSWER_MS = 2_000;
@@ -62,6 +63,7 @@ export class HostMachine {
   private readonly creation: number;
   private readonly weight: number;
   private readonly entities: ReadonlyMap<string, Holdings>;
+  private readonly voter: Voter;
   private phase: Phase = 'watching';
   private reporting: Reporting = 'idle';
   private asked: { readonly report: Report; readonly atMs: number } | undefined;
@@ -99,6 +101,7 @@ export class HostMachine {
     this.creation = creation;
     this.weight = weight;
     this.entities = entities;
+    this.voter = new Voter(entities, nowMs);
     this.awakeMs = nowMs;
     this.listensSince = { atMs: nowMs, isAfterPause: false };
     this.detector = new FailureDetector(node, creation, port);
@@ -204,6 +207,8 @@ export class HostMachine {
         break;
       case 'left':
         this.peers.left(event.node);
+        if (!event.hasShards)
+          this.voter.hasEnded(event.node, this.detector.lastBeat(event.node)?.creation, nowMs);
         this.forget(event.node, nowMs);
         if (this.isOpen) this.beat(around.peers(), nowMs);
         this.do({ type: 'retry messages' });
@@ -310,6 +315,7 @@ export class HostMachine {
 
   private probed(node: string, creation: number, hasEnded: boolean, around: Around): void {
     const isConnected = hasEnded && this.peers.ended(node, creation);
+    if (hasEnded) this.voter.hasEnded(node, creation, around.nowMs);
     // The node may have started again meanwhile.
     const isSame = (this.detector.lastBeat(node)?.creation ?? creation) === creation;
     if (this.phase !== 'stopped' && isSame) {
@@ -345,7 +351,7 @@ export class HostMachine {
     }
     if (name !== this.node) this.coordinator = undefined;
     else if (this.coordinator === undefined) {
-      this.coordinator = new Coordinator(`${this.node} ${this.creation} ${nowMs}`, nowMs);
+      this.coordinator = new Coordinator(`${this.node} ${this.creation} ${nowMs} ${this.reports}`, nowMs);
       this.do({ type: 'settle', afterMs: SETTLE_MS });
     }
     return view;
@@ -359,6 +365,7 @@ export class HostMachine {
 
   private report(around: Around): void {
     if (this.phase === 'stopped') return;
+    this.stopLapsed(around.nowMs);
     if (this.reporting === 'asked' || this.reporting === 'must repeat') {
       this.reporting = 'must repeat';
       return;
@@ -367,11 +374,13 @@ export class HostMachine {
     const { nowMs } = around;
     this.reports += 1;
     const { coordinator = '', coordinatorMs = 0 } = this.view(around) ?? {};
+    const vote = this.voter.vote(coordinator, nowMs);
     const report: Report = {
       host: this.node,
       creation: this.creation,
       coordinator,
       coordinatorMs,
+      ...(vote && { vote }),
       number: this.reports,
       weight: this.weight,
       isLeaving: this.isLeaving,
@@ -385,6 +394,10 @@ export class HostMachine {
     this.asked = { report, atMs: nowMs };
     const reply = this.serve(report, 0, undefined, around);
     if (reply !== 'passed on') this.replied(reply, around);
+  }
+
+  private stopLapsed(nowMs: number): void {
+    for (const entity of this.voter.lapse(nowMs)) this.do({ type: 'stop processes', entity });
   }
 
   /** Answers a report if this node is the coordinator. Otherwise it passes the report on. */
@@ -411,6 +424,9 @@ export class HostMachine {
       mayGrow: this.peers.isAnyAwaited(nowMs) || this.expectsConnections(around),
     });
     if (coordinator.isSettled !== isSettled) this.reportAll(around);
+    const due = coordinator.due(nowMs);
+    if (due.length > 0) this.do({ type: 'report now', to: due.filter((name) => this.detector.hears(name)) });
+    if (due.includes(this.node)) this.report(around);
     return reply;
   }
 
@@ -450,6 +466,8 @@ export class HostMachine {
   }
 
   private apply(reply: Reply, report: Report, askedMs: number, nowMs: number): void {
+    this.stopLapsed(nowMs);
+    this.voter.answered(report.coordinator, reply, nowMs);
     const all = [...this.entities.values()];
     // After a pause, other hosts may have taken over some keys. Our processes of those keys must end before
     // our other processes go on.
@@ -475,7 +493,7 @@ export class HostMachine {
       const leaseMs = reply.leases[entity];
       if (leaseMs !== undefined && !mustWait && holdings.claims === undefined) {
         const wasOver = holdings.leaseMs <= nowMs;
-        holdings.leaseMs = askedMs + leaseMs;
+        holdings.leaseMs = Math.max(holdings.leaseMs, askedMs + leaseMs);
         this.do({ type: 'lease', entity, wasOver });
       }
       if (reply.evicted?.includes(entity)) this.do({ type: 'evicted', entity });

@@ -4,8 +4,12 @@
  */
 
 import { DECLARED_FORMAT, decodeVersion } from './code-version.ts';
+import { LOST_MS } from './failure-detector.ts';
 import { isBarred } from './holdings.ts';
 import type { Part, Report } from './reports.ts';
+
+/** Whether the lease for a report is certainly over. */
+export const hasDroppedOut = (arrivedMs: number, nowMs: number): boolean => nowMs - arrivedMs > LOST_MS;
 
 export interface Member {
   report: Report;

@@ -25,6 +25,36 @@ export interface Report {
   readonly table: string;
   /** Undefined if the host has an older release. */
   readonly part?: Part | undefined;
+  /** Only if an entity has `onPartition: 'stop'`, and the host has a release after 0.1.0. */
+  readonly vote?: Vote | undefined;
+}
+
+/** The hosts that report to one term of a coordinator (`term.ts`), each with its creation. */
+export interface Roster {
+  readonly term: string;
+  /** Grows with each change. */
+  readonly number: number;
+  readonly hosts: Readonly<Record<string, number>>;
+}
+
+export interface Vote {
+  /**
+   * The roster that the host supports, and a time on the clock of the coordinator that is not after the vote.
+   * Undefined unless the coordinator has answered the report before.
+   */
+  readonly cast?: { readonly term: string; readonly number: number; readonly atMs: number } | undefined;
+  /** The other rosters that it has supported in the last 11 s. */
+  readonly promises: readonly Roster[];
+  /** The runs of hosts whose end it has noticed in that time. */
+  readonly ended: readonly (readonly [name: string, creation: number, ageMs: number])[];
+}
+
+export interface TermAnswer extends Omit<Roster, 'hosts'> {
+  /** Undefined if the vote was for this roster. */
+  readonly hosts?: Roster['hosts'] | undefined;
+  readonly atMs: number;
+  /** For each entity of which the host may gain shards now: the shards that it holds from now on. */
+  readonly confirmed: Readonly<Record<string, readonly number[]>>;
 }
 
 /**
@@ -64,6 +94,8 @@ export interface Reply {
   readonly stay: readonly string[];
   /** Entities whose arbiter the host has lost, while other hosts reach it. It must give up their shards. */
   readonly evicted?: readonly string[] | undefined;
+  /** The answer to a vote. Undefined if the coordinator has release 0.1.0 or an earlier one. */
+  readonly quorum?: TermAnswer | undefined;
   /** Undefined if the host already has the current version. */
   readonly table: TableData | undefined;
 }

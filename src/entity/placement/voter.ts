@@ -1,0 +1,103 @@
+/**
+ * A host's part in the quorum of entities with `onPartition: 'stop'`: its votes and promises, and which
+ * shards it holds. `term.ts` tells the protocol.
+ */
+
+import { LOST_MS } from './failure-detector.ts';
+import type { Holdings, Seat } from './holdings.ts';
+import type { Reply, Roster, Vote } from './reports.ts';
+
+export class Voter {
+  private readonly entities: ReadonlyMap<string, Holdings>;
+  private readonly startMs: number;
+  /** The last answer of a term: its time on the clock of the coordinator, and its arrival on ours. */
+  private last:
+    | {
+        readonly coordinator: string;
+        readonly roster: Roster;
+        readonly atMs: number;
+        readonly arrivedMs: number;
+      }
+    | undefined;
+  /** Each answer allows one vote. Votes for a lost coordinator would only prolong the wait for its shards. */
+  private mayVote = false;
+  /** For each term: the roster of our last vote. */
+  private readonly promises = new Map<string, { readonly roster: Roster; readonly castMs: number }>();
+  private readonly ended = new Map<string, { readonly creation: number; readonly atMs: number }>();
+
+  constructor(entities: ReadonlyMap<string, Holdings>, nowMs: number) {
+    this.entities = entities;
+    this.startMs = nowMs;
+  }
+
+  private seats(): (readonly [entity: string, holdings: Holdings, seat: Seat])[] {
+    return [...this.entities].flatMap(([entity, holdings]) =>
+      holdings.seat === undefined ? [] : [[entity, holdings, holdings.seat] as const],
+    );
+  }
+
+  /** This run of a host holds no shards any more. */
+  hasEnded(name: string, creation: number | undefined, nowMs: number): void {
+    if (creation !== undefined && this.last !== undefined) this.ended.set(name, { creation, atMs: nowMs });
+  }
+
+  /**
+   * Gives up the shards whose lease has had a gap, because other hosts may have run them. Returns the
+   * entities whose processes must stop.
+   */
+  lapse(nowMs: number): string[] {
+    return this.seats().flatMap(([entity, { leaseMs, owned }, { members, held }]) => {
+      // The only member loses nothing in a pause.
+      if (nowMs < leaseMs || held.size === 0 || members === 1) return [];
+      held.clear();
+      owned.clear();
+      return [entity];
+    });
+  }
+
+  /** Comes before the holdings are reported. Returns undefined if no entity needs a quorum. */
+  vote(coordinator: string, nowMs: number): Vote | undefined {
+    const seats = this.seats();
+    if (seats.length === 0) return undefined;
+    for (const [, holdings, seat] of seats) {
+      for (const shard of seat.held) if (!holdings.has(shard)) seat.held.delete(shard);
+      if (nowMs - seat.firstLeaseMs > LOST_MS) seat.tenure = 'veteran';
+      else if (nowMs - this.startMs > LOST_MS) seat.tenure = 'admitted';
+    }
+    const { promises, ended } = this;
+    for (const [term, { castMs }] of promises) if (nowMs - castMs > LOST_MS) promises.delete(term);
+    for (const [name, { atMs }] of ended) if (nowMs - atMs > LOST_MS) ended.delete(name);
+    const last = this.mayVote && this.last?.coordinator === coordinator ? this.last : undefined;
+    this.mayVote = false;
+    const earlier = [...promises.values()].filter(({ roster }) => roster.term !== last?.roster.term);
+    if (last !== undefined) promises.set(last.roster.term, { roster: last.roster, castMs: nowMs });
+    return {
+      cast: last && {
+        term: last.roster.term,
+        number: last.roster.number,
+        // The clock of the coordinator may be slower than ours by a tenth.
+        atMs: last.atMs + (nowMs - last.arrivedMs) * 0.9,
+      },
+      promises: earlier.map(({ roster }) => roster),
+      ended: [...ended].map(([name, { creation, atMs }]) => [name, creation, nowMs - atMs]),
+    };
+  }
+
+  /** Comes before the host applies the rest of the answer. */
+  answered(coordinator: string, { quorum, leases, take }: Reply, nowMs: number): void {
+    if (quorum !== undefined) {
+      const { term, number, hosts = this.last?.roster.hosts ?? {}, atMs } = quorum;
+      this.last = { coordinator, roster: { term, number, hosts }, atMs, arrivedMs: nowMs };
+      this.mayVote = true;
+    }
+    for (const [entity, { owned }, seat] of this.seats()) {
+      if (leases[entity] === undefined) continue;
+      seat.firstLeaseMs = Math.min(seat.firstLeaseMs, nowMs);
+      // A coordinator of an earlier release confirms nothing, so its proposal counts.
+      const shards = quorum === undefined ? [...owned, ...(take[entity] ?? [])] : quorum.confirmed[entity];
+      if (shards === undefined) continue;
+      for (const shard of shards) seat.held.add(shard);
+      if (seat.tenure === 'new') seat.tenure = 'admitted';
+    }
+  }
+}
