@@ -1,7 +1,7 @@
 /** The end of a host: a drain moves its keys to other hosts, and the processes that are left save and end. */
 
 import { atMost } from '../../platform/wait.ts';
-import type { ProcessSystem } from '../../process/index.ts';
+import { entranceName, type ProcessSystem } from '../../process/index.ts';
 import { STOP_MS } from '../../process/shutdown.ts';
 import type { Scan } from '../operations/search/scan.ts';
 import { ANSWER_MS, type HostMachine } from '../placement/host-machine.ts';
@@ -13,6 +13,9 @@ import { listed } from './unsendable.ts';
 
 /** After the limit of a drain, keys with open streams or deferred replies have this time to move. */
 const LAST_MOVES_MS = 3_000;
+/** How long a drained host waits to learn the owners for its last messages. There may be none. */
+const OWNERS_MS = 3_000;
+const CHECK_MS = 10;
 
 export class Departure {
   readonly #core: HostCore;
@@ -41,9 +44,21 @@ export class Departure {
   async leave(limitMs: number): Promise<void> {
     this.#core.isEnding = true;
     const endMs = this.#system.clock.nowMs() + limitMs;
-    const finishElixirCalls = dismissElixirCallers(this.#core, this.#router);
+    const hasElixirCallers = dismissElixirCallers(this.#system);
     if (this.#machine.isOpen) await this.#moveKeys(limitMs, endMs);
-    await finishElixirCalls(endMs);
+    await this.#waitWhile(hasElixirCallers, endMs);
+    // Nobody waits for a cast, so it may still be here when all nodes have let this host go.
+    const forwarders = Array.from(this.#hosted.keys(), (name) => this.#system.named(entranceName(name)));
+    const isQueued = (): boolean => forwarders.some((one) => one?.mailbox?.length);
+    await this.#waitWhile(isQueued, endMs);
+    const ownersMs = Math.min(endMs, this.#system.clock.nowMs() + OWNERS_MS);
+    if (this.#isDrained) await this.#waitWhile(() => this.#router.holds, ownersMs);
+  }
+
+  async #waitWhile(isBusy: () => boolean, endMs: number): Promise<void> {
+    const { clock } = this.#system;
+    while (isBusy() && clock.nowMs() < endMs)
+      await new Promise<void>((resolve) => clock.setTimeout(resolve, CHECK_MS));
   }
 
   async #moveKeys(limitMs: number, endMs: number): Promise<void> {

@@ -6,35 +6,23 @@
  * it sends no more, and has all answers (`src/elixir/lib/beamish/entity/watcher.ex`). The package of 0.1.0
  * does the same for each message, and ignores being told.
  */
-import { entranceName, type ProcessSystem } from '../../../process/index.ts';
+import type { ProcessSystem } from '../../../process/index.ts';
 import { atom } from '../../../term/atom.ts';
 import type { Pid } from '../../../term/identifiers.ts';
-import type { HostCore } from '../core.ts';
 import { ENTITIES } from '../protocol.ts';
-import type { Router } from './router.ts';
 
 const LEAVING = atom('$beamish:leaving');
-const CHECK_MS = 10;
 
 const watchersOf = (system: ProcessSystem): Pid[] =>
   (system.named(ENTITIES)?.info(undefined).monitoredBy ?? []).filter((pid) => system.isBeam(pid));
 
-/** Call it when a drain begins. Returns the function that waits for the callers, at most until `endMs`. */
-export function dismissElixirCallers(core: HostCore, router: Router): (endMs: number) => Promise<void> {
-  const { system, hosted } = core;
-  const { clock } = system;
+/** Call it when a drain begins. The returned function says whether an Elixir node may still send. */
+export function dismissElixirCallers(system: ProcessSystem): () => boolean {
   let open = watchersOf(system);
   for (const pid of open) system.send(pid, LEAVING, system.outside);
-  // Nobody waits for a cast, so it may still be here when the monitor has gone.
-  const hasMessages = (): boolean =>
-    router.holds || [...hosted.keys()].some((name) => system.named(entranceName(name))?.mailbox?.length);
-  return async (endMs) => {
-    if (open.length === 0) return;
-    while (clock.nowMs() < endMs) {
-      const still = new Set(watchersOf(system));
-      open = open.filter((pid) => still.has(pid));
-      if (open.length === 0 && !hasMessages()) return;
-      await new Promise<void>((resolve) => clock.setTimeout(resolve, CHECK_MS));
-    }
+  return () => {
+    const still = new Set(watchersOf(system));
+    open = open.filter((pid) => still.has(pid));
+    return open.length > 0;
   };
 }
