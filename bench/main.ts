@@ -39,6 +39,7 @@ import { describeMachine, machineLines, table } from './report.ts';
 import { NO_RESULTS, type Results, readResults, renew, writeResults } from './results.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
 import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
+import { coordinatorRows } from './rows/coordinator.ts';
 import { discoveryRows } from './rows/discovery.ts';
 import { durableRows, PEERS, SLOW_DISK } from './rows/durable.ts';
 import { elixirRows } from './rows/elixir.ts';
@@ -99,6 +100,7 @@ const ROWS: readonly Row[] = [
   ...groupRows,
   ...entityRows,
   ...entityLoadRows,
+  ...coordinatorRows,
   ...stateRows,
   ...durableRows(options.peers),
   ...taskRows(options.peers),
