@@ -29,12 +29,11 @@ export type Fault =
     }
   | { readonly fault: 'clockSkew'; readonly node: string; readonly offsetMs: number; readonly rate: number };
 
-/** A fault, and the virtual milliseconds until the next fault. */
-export type FaultStep = Fault & {
-  readonly thenMs: number;
-  /** `thenMs` counts from the next connection of two nodes, or from 5 s after the fault. @internal */
-  readonly awaitsConnection?: boolean;
-};
+/**
+ * A fault, and the virtual milliseconds until the next fault. With `awaitsConnection`, they count from the
+ * next connection of two nodes, or from 5 s after the fault if there is none.
+ */
+export type FaultStep = Fault & { readonly thenMs: number; readonly awaitsConnection?: boolean };
 
 /** The name of a fault: `crash`, `partition`, … */
 export type FaultKind = Fault['fault'];

@@ -1,6 +1,7 @@
 /** Entities with `onPartition: 'stop'` in whole simulated clusters. `term.spec.ts` tests the votes alone. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { entity, hosts } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 import { names } from '../../properties/common.ts';
 import { variants } from '../../support/seeds.ts';
@@ -105,6 +106,26 @@ describe('no key runs twice', () => {
     await work(12_000);
     expect(overlaps).toEqual([]);
     await answerMs(B);
+  });
+
+  it('if a node takes shards, and its answer is lost', async () => {
+    const { Lock, overlaps, start, settle } = world(3);
+    await settle([A, B]);
+    await start(C);
+    const of = (name: string) => runtimeOf(cluster.node(name)).entities.hosted('lock')!.holdings;
+    const hasTaken = () => [...of(B).giving.keys()].some((shard) => of(C).owned.has(shard));
+    await cluster.until(hasTaken, { withinMs: 10_000 });
+    cluster.partition(C, B);
+    for (let round = 0; round < 8; round += 1) {
+      for (const name of [B, C])
+        for (let key = 0; key < 100; key += 1)
+          cluster
+            .node(name)
+            .call(Lock(`${key}`), 'where')
+            .catch(() => {});
+      await cluster.advance(500);
+    }
+    expect(overlaps).toEqual([]);
   });
 
   it('if a node wakes up after its successor has run the key and crashed', async () => {

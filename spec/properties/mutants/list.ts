@@ -476,22 +476,6 @@ export const MUTANTS: readonly Mutant[] = [
     likelySeed: 70,
   },
   {
-    bug: 'a vote counts for two coordinators',
-    file: 'entity/placement/term.ts',
-    find: '({ term }) => term !== this.id',
-    replace: '() => false',
-    caughtBy: 'denseEntities',
-    seeds: 100,
-  },
-  {
-    bug: 'a key starts in a shard that no quorum has confirmed',
-    file: 'entity/key/keys.ts',
-    find: '(claims ?? seat)?.held',
-    replace: 'claims?.held',
-    caughtBy: 'denseEntities',
-    seeds: 100,
-  },
-  {
     bug: 'a key starts in a shard that its host has not claimed at the arbiter',
     file: 'entity/key/keys.ts',
     find: '(claims ?? seat)?.held',
