@@ -1,6 +1,6 @@
 /** Entities with `onPartition: 'stop'` in whole simulated clusters. `term.spec.ts` tests the votes alone. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { entity, hosts } from '../../../src/index.ts';
+import { actor, entity, hosts } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 import { names } from '../../properties/common.ts';
@@ -206,5 +206,54 @@ describe('a quorum makes nobody wait', () => {
     expect(slowestMs).toBeLessThan(1_000);
     expect(overlaps).toEqual([]);
     expect(stops.filter((stop) => !stop.startsWith('moved'))).toEqual([]);
+  });
+});
+
+describe('a quorum goes on', () => {
+  it.each([A, B])('while %s has given its keys away, and its drain waits for other work', async (name) => {
+    const { settle, answerMs, stops } = world(3);
+    await settle([A, B, C]);
+    const Slow = actor('slow', () => ({ work: () => new Promise(() => {}) }));
+    const node = cluster.node(name);
+    cluster
+      .node(C)
+      .client(node.spawn(Slow), { timeout: 60_000 })
+      .work()
+      .catch(() => {});
+    await cluster.advance(100);
+    void node.stop({ drain: 30_000 });
+    for (let round = 0; round < 20; round += 1) {
+      await cluster.advance(2_000);
+      expect(await answerMs(C)).toBeLessThan(1_000);
+    }
+    expect(stops.filter((stop) => !stop.startsWith('moved'))).toEqual([]);
+  });
+
+  it('with a coordinator that does not host the entity', async () => {
+    const { Plain, settle, answerMs, stops } = world(3);
+    await settle([B, C, D]);
+    await cluster.start(A, { entities: [Plain], discovery: hosts([B]) });
+    await cluster.advance(15_000);
+    cluster.crash(B, { silently: false });
+    expect(await answerMs(C)).toBeLessThan(2_000);
+    expect(stops).toEqual([]);
+  });
+
+  it('with one member that pauses', async () => {
+    const { settle, answerMs, stops } = world(1);
+    await settle([A]);
+    cluster.pause(A);
+    await cluster.advance(30_000);
+    cluster.resume(A);
+    expect(await answerMs(A)).toBeLessThan(4_000);
+    expect(stops).toEqual([]);
+  });
+
+  it('after a simulation has skipped a week', async () => {
+    const { settle, answerMs, stops } = world(3);
+    await settle([A, B, C]);
+    await cluster.advance(7 * 86_400_000);
+    expect(await answerMs(B)).toBeLessThan(100);
+    expect(stops.filter((stop) => !stop.startsWith('idle'))).toEqual([]);
   });
 });

@@ -98,10 +98,13 @@ export class Term {
     this.closePromises(nowMs);
   }
 
-  /** A later report shows that the host runs after all, unless it has left and is about to stop. */
+  /**
+   * A later report shows that the host runs after all, unless it has left and is about to stop. A coordinator
+   * that has left goes on until its drain ends, and no vote would count without it.
+   */
   private isOver({ host, creation, isLeaving }: Report, arrivedMs: number): boolean {
     const endedMs = this.ended.get(runOf(host, creation));
-    return endedMs !== undefined && (isLeaving || arrivedMs < endedMs);
+    return endedMs !== undefined && host !== this.node && (isLeaving || arrivedMs < endedMs);
   }
 
   /** Returns the number of the new roster. */
