@@ -44,11 +44,13 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   namesAndGroupsAgree: [24, 731_000_285, 811_000_171],
   entitiesKeepTheirPromises: [
     5_102, 17_022, 60_111, 5_000_161, 6_000_047, 46_368_928, 106_282_668, 140_435_082, 250_054_128,
+    811_001_100,
   ],
   splitEntitiesMerge: [106_282_651, 686_174_959, 686_174_984],
-  plannedMovesFailNoCall: [9],
+  plannedMovesFailNoCall: [9, 813_000_083],
   restartsKeepStates: [14, 23, 250_054_071],
   onlyDurableStatesShow: [1],
+  denseEntities: [811_000_163, 811_000_588],
 };
 
 describe('in a simulated cluster', () => {

@@ -121,6 +121,14 @@ describe('the state of a peer', () => {
     ]);
   });
 
+  it('a host that has left still gets calls from a node without entities, which it never hears', () => {
+    const peers = connected('host');
+    peers.heard(B, false, 1);
+    peers.left(B);
+    peers.heard(B, false, 2);
+    expect([peers.isCutOff(B, 2), peers.isAnyAwaited(2)]).toEqual([false, false]);
+  });
+
   it('a host that is lost before its first heartbeat is awaited, until that start of it has ended', () => {
     const peers = connected('host');
     peers.declared(B, 'starting', 4_000, 1);

@@ -79,7 +79,8 @@ export class PeerStates {
     if (state !== 'leaving') peer.state = 'host';
     peer.signMs = nowMs;
     if (isMutual) peer.answer = 'given';
-    else if (answer === 'given') peer.answer = 'deaf';
+    // A host that has left only counts as answered. It has never heard a node without entities.
+    else if (answer === 'given' && state !== 'leaving') peer.answer = 'deaf';
     return isMutual && answer === 'awaited';
   }
 
