@@ -318,8 +318,9 @@ describe('the layers of src', () => {
       if (folder.startsWith('simulation')) continue;
       for (const pattern of UNDOCUMENTED) {
         const found = pattern.exec(code);
-        // `v8.deserialize` is documented, and affects nothing else.
-        const isAllowed = path === 'storage/postgres/example-table.ts' && found?.[0] === "'node:v8'";
+        // `v8.deserialize` and the statistics of the heap are documented, and affect nothing else.
+        const readers = ['storage/postgres/example-table.ts', 'platform/node/heap.ts'];
+        const isAllowed = readers.includes(path) && found?.[0] === "'node:v8'";
         if (found !== null && !isAllowed) wrong.push(`${path}: ${found[0]}`);
       }
     }

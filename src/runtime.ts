@@ -489,6 +489,7 @@ export class Runtime {
       weight: entityWeight,
       cookies: this.#ownCookies,
       endings: this.env.endings,
+      host: this.env.host,
       frameBytes: this.options.limits.frameBytes,
       peers: () =>
         [...this.connections.all()].flatMap(({ isBeamish, peerName }) => (isBeamish ? [peerName] : [])),

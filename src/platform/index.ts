@@ -165,6 +165,8 @@ export interface Host {
   readonly hasErlang?: boolean;
   /** Returns how much memory the OS process uses. */
   memory(): HostMemory;
+  /** Absent in a simulation, whose runs must not depend on the garbage collector. @internal */
+  readonly heap?: Heap;
   /** The runtime, with its version: `Node.js 24.11.0`. Absent in a simulation. */
   readonly software?: string;
   /**
@@ -197,6 +199,18 @@ export interface HostMemory {
   readonly heapUsedBytes: number;
   /** Binary data outside of the JavaScript heap. */
   readonly externalBytes: number;
+}
+
+/** The part of the JavaScript heap that holds lasting objects. The OS process dies when it is full. */
+export interface Heap {
+  readonly limitBytes: number;
+  /**
+   * Returns how much of it a collection has left since the last call, or the used part if that is small.
+   * Undefined if neither is the case. Absent if the platform does not measure it.
+   */
+  liveBytes?(): number | undefined;
+  /** Ends the measurement until the next call of `liveBytes`. */
+  stop?(): void;
 }
 
 /** An address of a network interface. */

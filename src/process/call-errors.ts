@@ -14,6 +14,7 @@ import {
   describeDeadlock,
   describeReason,
   exitError,
+  HEAP_FULL,
   NOPROC,
   replyErrorOf,
   STORAGE_FAILED,
@@ -105,6 +106,8 @@ function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: 
   // has failed.
   if (reason === NOPROC && (call.target instanceof Pid || call.target instanceof At))
     return `${target} does not exist`;
+  if (reason === HEAP_FULL)
+    return `the heap of the node of ${target} is nearly full, so it starts no more keys. Retry later`;
   if (reason === DRAINING) return drainingText(target);
   const [kind] = reason instanceof Tuple ? reason.elements : [];
   if (kind === UNDONE)

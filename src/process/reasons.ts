@@ -28,6 +28,8 @@ export const UNDEF = atom('undef');
 export const NOCATCH = atom('nocatch');
 export const CALLING_SELF = atom('calling_self');
 export const MAILBOX_FULL = atom('mailbox_full');
+/** The node has no memory for another key, and has not begun with the call. */
+export const HEAP_FULL = atom('heap_full');
 /**
  * The node stops soon, and has not begun with the call. So the caller can safely repeat it on another node.
  */

@@ -196,7 +196,7 @@ describe('100,000 keys do not stop the event loop', () => {
     function* steps() {
       for (; visited < 100_000; visited += 1) yield;
     }
-    new Pacer(cluster.clock).walk('start', steps());
+    new Pacer(cluster.clock).walk('alarms', 'start', steps());
     expect(await mostPerTurn(cluster, () => visited)).toBeLessThanOrEqual(64);
   });
 

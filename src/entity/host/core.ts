@@ -3,7 +3,7 @@
  * tells the machines what has happened with `step`. Their actions go to `index.ts`, which knows all parts.
  */
 import { type Clock, upkeepOf } from '../../platform/clock.ts';
-import type { Endings } from '../../platform/index.ts';
+import type { Endings, Host as Machine } from '../../platform/index.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { OwnCookies } from '../../storage/arbiter.ts';
 import { CopyKeeper } from '../../storage/copy-keeper.ts';
@@ -18,6 +18,7 @@ import type { Around, HostEvent, MissingHost } from '../placement/host-events.ts
 import { HostMachine } from '../placement/host-machine.ts';
 import { type Action, Driver } from './driver.ts';
 import type { HostedEntity } from './hosted-entity.ts';
+import { budgetOf, type KeyBudget } from './key-budget.ts';
 import { Moves } from './moves.ts';
 import { Peers } from './peers.ts';
 import { Routes } from './routing/routes.ts';
@@ -31,6 +32,7 @@ export interface EntitiesOptions {
   readonly weight: number;
   readonly cookies: OwnCookies;
   readonly endings: Endings | undefined;
+  readonly host: Machine;
   /** The longest message. A longer state cannot move to another node. */
   readonly frameBytes: number;
   readonly hasDiscovery: boolean;
@@ -63,6 +65,7 @@ export class HostCore implements Host {
   readonly codec: StateCodec;
   readonly copies: CopyKeeper;
   readonly moves: Moves;
+  readonly budget: KeyBudget;
   readonly routes = new Routes();
   readonly hosted = new Map<string, HostedEntity>();
   isEnding = false;
@@ -86,6 +89,7 @@ export class HostCore implements Host {
     this.peers = new Peers(system, this.machine.detector, options.peers);
     this.sendQueue = new SendQueue(options.drained);
     this.moves = new Moves(system);
+    this.budget = budgetOf(options.host);
     this.codec = new StateCodec(options.frameBytes);
     // `src/storage/` knows no host, so it gets functions.
     this.copies = new CopyKeeper({

@@ -19,7 +19,7 @@ import type { Definition } from '../key/definition.ts';
 import type { KeyAction, KeyEvent, Leave } from '../key/key-machine.ts';
 import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { Keys } from '../key/keys.ts';
-import type { Pacer } from '../key/pacer.ts';
+import type { Lane, Pacer } from '../key/pacer.ts';
 import { survivor } from '../key/survivor.ts';
 import type { StorageUses } from '../operations/states/users.ts';
 import type { CodeVersion } from '../placement/code-version.ts';
@@ -28,6 +28,7 @@ import type { AlarmSearch } from './alarm-search.ts';
 import { CodeSwap } from './code-swap.ts';
 import { Holds } from './holds.ts';
 import { IdleStops } from './idle-stops.ts';
+import type { KeyBudget } from './key-budget.ts';
 import { type KeyHost, KeyProcess } from './key-process.ts';
 import type { Leases } from './leases.ts';
 import { LongHandlers } from './long-handlers.ts';
@@ -48,6 +49,7 @@ const STABLE_MS = 30_000;
 
 export interface EntityLinks extends HandoffLinks {
   readonly storages: Storages;
+  readonly budget: KeyBudget;
   readonly deathWatch: DeathWatch;
   readonly router: { redeliver(to: EntityAddress, messages: readonly unknown[]): void };
   readonly search: Pick<KeyHost, 'entityKeys'>;
@@ -75,7 +77,7 @@ export class HostedEntity implements KeyHost {
   readonly #swap: CodeSwap;
   isOutOfTime = false;
   readonly holds: Holds = new Holds(this);
-  readonly #idleStops: IdleStops;
+  readonly idleStops: IdleStops;
   /** The keys that wait in the pacer for their turn at the storage. */
   readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
   readonly #search: AlarmSearch;
@@ -142,7 +144,7 @@ export class HostedEntity implements KeyHost {
     });
     this.keys = new Keys(this.name, this.holdings, { storage: kind, merges: options.merge !== undefined });
     this.handoff = new StateHandoff(this, this.keys, (key, event) => this.step(key, event), links);
-    this.#idleStops = new IdleStops(this, links.system.clock);
+    this.idleStops = new IdleStops(this, links.system, links.budget);
     this.#swap = new CodeSwap(this, links.system);
   }
 
@@ -239,7 +241,7 @@ export class HostedEntity implements KeyHost {
     return this.processOf(key);
   }
 
-  turn(key: string): Promise<void> | undefined {
+  turn(key: string, lane: Lane): Promise<void> | undefined {
     if (this.pacer.hasRoom) return undefined;
     if (!this.#turns.has(key)) {
       let resolve!: () => void;
@@ -251,7 +253,7 @@ export class HostedEntity implements KeyHost {
         resolve();
       };
       this.#turns.set(key, { promise, begin });
-      this.pacer.add('storage call', begin);
+      this.pacer.add(lane, 'storage call', begin);
     }
     return this.#turns.get(key)!.promise;
   }
@@ -349,6 +351,7 @@ export class HostedEntity implements KeyHost {
     if (this.storage === undefined) this.#unsendable.started(key);
     this.alarms.set(key, undefined);
     system.telemetry.count(`entity.started.${this.name}`);
+    this.idleStops.started();
   }
 
   left(keyProcess: KeyProcess, why: Leave, state: Envelope | undefined, rest: readonly unknown[]): void {
@@ -425,7 +428,7 @@ export class HostedEntity implements KeyHost {
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
     void this.handoff.askForLate(this.#upkeep.nowMs());
-    this.pacer.walk('message', this.#idleStops.stop(nowMs));
+    this.idleStops.tick(nowMs);
     const warning = abilitiesOf(this.definition.options.storage).takeWarning?.();
     if (warning !== undefined) this.#links.system.logger.warn('process', warning);
   }
@@ -439,7 +442,7 @@ export class HostedEntity implements KeyHost {
     if (this.#swap.isUnderWay) return 0;
     if (owned.size > 0 && (nowMs >= this.leaseMs || (isSingleton && !this.processOf('')))) return 0;
     const limitMs = Math.min(this.alarms.idleMs, this.longHandlers.idleMs(nowMs));
-    return this.#idleStops.untilNextMs(nowMs, limitMs);
+    return this.idleStops.untilNextMs(nowMs, limitMs);
   }
 
   #startSingleton(): void {

@@ -1,42 +1,97 @@
-/** Stops the processes of one entity that have had no message for its `idleTimeout`. */
+/**
+ * Stops the processes of one entity that have had no message for its `idleTimeout`, or that the budget of the
+ * OS process evicts before that (`key-budget.ts`).
+ */
 import type { Clock } from '../../platform/clock.ts';
-import { isBusy } from '../../process/index.ts';
+import { isBusy, type ProcessSystem } from '../../process/index.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
+import type { KeyBudget } from './key-budget.ts';
 import type { KeyHost, KeyProcess } from './key-process.ts';
 
-interface Entity extends Pick<KeyHost, 'definition' | 'storage' | 'step'> {
+/** While stops wait in the pacer, each start makes this many of them, so they keep up on a busy storage. */
+const STOPS_PER_START = 2;
+
+const MORE_HEAP = 'Give the OS process more heap (node --max-old-space-size), or add nodes';
+
+const megabytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MB`;
+
+interface Entity extends Pick<KeyHost, 'definition' | 'storage' | 'pacer'> {
   keyProcesses(): Iterable<KeyProcess>;
   keyProcessOf(key: string): KeyProcess | undefined;
 }
 
 export class IdleStops {
+  readonly budget: KeyBudget;
   readonly #entity: Entity;
+  readonly #system: ProcessSystem;
   readonly #clock: Clock;
-  #isStopping = false;
+  /** The stops of the last tick that are still to make. */
+  #walk: Generator<void, void, boolean | undefined> | undefined;
 
-  constructor(entity: Entity, clock: Clock) {
+  constructor(entity: Entity, system: ProcessSystem, budget: KeyBudget) {
+    this.budget = budget;
     this.#entity = entity;
-    this.#clock = clock;
+    this.#system = system;
+    this.#clock = system.clock;
   }
 
-  /** Yields before each stop, so that the pacer can spread them. */
-  *stop(nowMs: number): Generator<void> {
+  /** Called once a second. */
+  tick(nowMs: number): void {
+    const { idleTimeout = Number.POSITIVE_INFINITY } = this.#entity.definition.options;
+    if (idleTimeout === Number.POSITIVE_INFINITY || this.#walk !== undefined) return;
+    this.#walk = this.#stop(nowMs - idleTimeout);
+    this.#entity.pacer.walk('stops', 'message', this.#walk);
+  }
+
+  /** Called when a process has started. */
+  started(): void {
+    for (let stops = 0; stops < STOPS_PER_START; stops += 1) this.#walk?.next(true);
+    this.budget.started(this.#clock.nowMs());
+  }
+
+  /** Yields before each stop, so that the pacer can spread them. It gets true if a start makes the stop. */
+  *#stop(usedUntilMs: number): Generator<void, void, boolean | undefined> {
     const entity = this.#entity;
-    const { idleTimeout = Number.POSITIVE_INFINITY } = entity.definition.options;
-    if (idleTimeout === Number.POSITIVE_INFINITY || this.#isStopping) return;
     const isIdle = (one: KeyProcess): boolean => {
       if (one.process.extras?.streams?.size) one.usedMs = this.#clock.nowMs();
-      else if (nowMs - one.usedMs >= idleTimeout) return this.#mayStop(one);
+      else if (one.usedMs <= usedUntilMs) return this.#mayStop(one);
       return false;
     };
-    this.#isStopping = true;
     for (const one of entity.keyProcesses()) {
+      // The budget has passed it over, and the reason has ended without a message.
+      if (one.isEvictable && one.older === undefined && this.#mayEvict(one)) this.budget.used(one);
       if (!isIdle(one)) continue;
-      yield;
-      if (entity.keyProcessOf(one.key) === one && isIdle(one))
-        entity.step(one.key, { type: 'order', why: 'idle' });
+      const isUrgent = yield;
+      if (entity.keyProcessOf(one.key) === one && isIdle(one)) one.stopIdle(isUrgent ? 'urgent' : 'paced');
     }
-    this.#isStopping = false;
+    this.#walk = undefined;
+  }
+
+  evict(one: KeyProcess): void {
+    if (!this.#mayEvict(one)) return;
+    const { name } = one.definition;
+    const { telemetry, logger } = this.#system;
+    one.stopIdle('evicted');
+    telemetry.count(`entity.evicted.${name}`);
+    const line = `keys of ${name} stop before their idleTimeout, because the keys of this OS process have reached their memory budget of ${megabytes(this.budget.limitBytes)}. A call starts them again`;
+    logger.oncePerHour('process', `evictions of ${name}`, line);
+  }
+
+  /** Whether a call may start a key. Logs and counts a refusal. */
+  admits(): boolean {
+    const { name, isSingleton } = this.#entity.definition;
+    if (isSingleton || this.budget.admits(this.#clock.nowMs())) return true;
+    const { telemetry, logger } = this.#system;
+    telemetry.count(`entity.refused.${name}`);
+    const line = `the heap is nearly full, so calls to keys of ${name} that have no process are refused. ${MORE_HEAP}. Only idle keys with state and a finite idleTimeout stop to make room`;
+    logger.oncePerMinute('process', `refusals of ${name}`, line);
+    return false;
+  }
+
+  #mayEvict(one: KeyProcess): boolean {
+    const { extras } = one.process;
+    const isSpared = Boolean(extras?.streams?.size || extras?.timers?.size);
+    return !isSpared && one.isRunning && !this.#system.stopping && this.#mayStop(one);
   }
 
   /** For a simulation: the time until the next stop, or `limitMs` if that is less. */

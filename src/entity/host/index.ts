@@ -96,6 +96,7 @@ export class Entities {
       sendQueue,
       peers,
       storages: this.#storages,
+      budget: core.budget,
       router: this.router,
       search: this.search,
       uses: this.#uses,
@@ -359,6 +360,7 @@ export class Entities {
     if (isHost) {
       const nowMs = clock.nowMs();
       for (const hosted of core.hosted.values()) hosted.tick(nowMs);
+      core.budget.tick(nowMs);
       this.#uses.tick(nowMs);
       core.moves.tick(nowMs);
       this.#deadlocks.search();
@@ -420,6 +422,7 @@ export class Entities {
   /** Called when the last process has ended. */
   async close(): Promise<void> {
     this.#uses.end();
+    this.#core.budget.pause();
     this.#links.deathWatch.stop();
     const close = async ({ name, storage }: HostedEntity): Promise<void> => {
       try {

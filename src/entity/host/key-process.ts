@@ -28,8 +28,10 @@ import type { StateOwner } from '../key/life.ts';
 import type { Origin } from '../key/origins.ts';
 import { Due, isOwn, WAKE } from '../key/own-messages.ts';
 import { OwnWaits, PATIENCE_MS, type WaitingKey } from '../key/own-waits.ts';
+import type { Lane } from '../key/pacer.ts';
 import { SavedState } from '../on-save/index.ts';
 import { CommittedState } from '../state/index.ts';
+import type { KeyBudget, Resident } from './key-budget.ts';
 import type { LongHandlers } from './long-handlers.ts';
 import { type PauseSources, whyPaused } from './pauses.ts';
 
@@ -40,13 +42,14 @@ export interface KeyHost extends StateOwner, PauseSources {
   /** Set when a drain has reached its limit: streams and deferred replies no longer keep their keys here. */
   readonly isOutOfTime: boolean;
   readonly longHandlers: LongHandlers;
+  readonly idleStops: { readonly budget: KeyBudget; evict(keyProcess: KeyProcess): void };
   mayOpen(key: string): boolean;
   /** Called when the database has failed to open a key. */
   notLoaded(): void;
   /** Gives an event to the machine of a key. */
   step(key: string, event: KeyEvent): void;
   /** Returns a promise if the storage is busy. A message to the key resolves it early. */
-  turn(key: string): Promise<void> | undefined;
+  turn(key: string, lane: Lane): Promise<void> | undefined;
   /** `rest` contains the messages that the next process must handle. */
   crashed(key: string, rest: readonly unknown[]): void;
   /**
@@ -89,7 +92,10 @@ function takeDue({ mailbox }: Process): unknown {
   return undefined;
 }
 
-export class KeyProcess implements Behaviour, WaitingKey {
+/** Only a `paced` stop waits for its turn at the storage. An `evicted` key stops before its time. */
+type IdleStop = 'paced' | 'urgent' | 'evicted';
+
+export class KeyProcess implements Behaviour, WaitingKey, Resident {
   readonly definition: Definition;
   readonly key: string;
   readonly process: Process;
@@ -105,6 +111,11 @@ export class KeyProcess implements Behaviour, WaitingKey {
   #deferred: WeakMap<object, number> | undefined;
   /** `replying`: it has an order, and first gives its deferred replies. */
   #ending: 'replying' | 'leaving' | undefined;
+  /** Why it waits for the storage: it has moved here, or has its order `idle` in one of three ways. */
+  #cause: 'moved in' | IdleStop | undefined;
+  weight = 0;
+  older: Resident['older'];
+  newer: Resident['newer'];
   usedMs: number;
   resumedMs: number | undefined;
   /** Milliseconds since 1970. */
@@ -116,6 +127,7 @@ export class KeyProcess implements Behaviour, WaitingKey {
     this.key = key;
     this.#machine = machine;
     this.definition = owner.definition;
+    if (machine.isExpecting) this.#cause = 'moved in';
     const hasState = this.definition.options.state !== undefined;
     this.state = hasState ? new CommittedState(this, owner) : new SavedState(this, owner);
     this.usedMs = process.system.clock.nowMs();
@@ -268,7 +280,9 @@ export class KeyProcess implements Behaviour, WaitingKey {
     if (phase !== 'opening' && !isOwn(mailbox?.handling)) return undefined;
     if (order === 'shutdown' || order === 'partition') return undefined;
     for (let at = 0; at < (mailbox?.length ?? 0); at += 1) if (!isOwn(mailbox!.at(at))) return undefined;
-    return this.#owner.turn(this.key);
+    if (order === 'idle') return this.#cause === 'paced' ? this.#owner.turn(this.key, 'stops') : undefined;
+    const isMove = order !== undefined || (phase === 'opening' && this.#cause === 'moved in');
+    return this.#owner.turn(this.key, isMove ? 'moves' : 'alarms');
   }
 
   handle(message: unknown): unknown {
@@ -281,6 +295,7 @@ export class KeyProcess implements Behaviour, WaitingKey {
     if (this.order !== undefined)
       return this.#waitsForReply ? this.#leaveAfterReplies(message) : this.#leave(message, this.order);
     if (message === WAKE) return undefined;
+    this.#used();
     if (nowMs >= this.#owner.leaseMs) return this.#handleAfterPause(message);
     const turns = state.takeTurns?.();
     if (turns !== undefined) return this.#handleAfter(turns, message);
@@ -293,6 +308,7 @@ export class KeyProcess implements Behaviour, WaitingKey {
 
   beginsHandler(): boolean {
     this.usedMs = this.process.system.clock.nowMs();
+    this.#used();
     return this.usedMs < this.#owner.leaseMs;
   }
 
@@ -345,6 +361,43 @@ export class KeyProcess implements Behaviour, WaitingKey {
     });
   }
 
+  // ---- The budget of the OS process ----
+
+  get isEvictable(): boolean {
+    const { options, isSingleton } = this.definition;
+    return this.weight > 0 && !isSingleton && options.idleTimeout !== Number.POSITIVE_INFINITY;
+  }
+
+  #used(): void {
+    if (this.isEvictable) this.#owner.idleStops.budget.used(this);
+  }
+
+  weighs(bytes: number): void {
+    if (this.#cause === 'evicted' || !this.process.alive) return;
+    this.#owner.idleStops.budget.weigh(this, bytes);
+    this.#used();
+  }
+
+  evict(): void {
+    this.#owner.idleStops.evict(this);
+  }
+
+  stopIdle(how: IdleStop): void {
+    if (!this.isRunning) return;
+    this.#cause = how;
+    // No other key must stop for the memory that this one is about to free.
+    if (how === 'evicted') this.#owner.idleStops.budget.weigh(this, 0);
+    this.leave('idle');
+  }
+
+  /** Whether work has come since the order `idle`. */
+  get #isNeeded(): boolean {
+    const { mailbox, extras } = this.process;
+    return Boolean(
+      mailbox?.length || extras?.streams?.size || (this.#cause === 'evicted' && extras?.timers?.size),
+    );
+  }
+
   // ---- The machine of the key ----
 
   /** The machine of a process that has ended belongs to its successor. */
@@ -354,6 +407,10 @@ export class KeyProcess implements Behaviour, WaitingKey {
 
   get order(): Leave | undefined {
     return this.#machine.order;
+  }
+
+  get isRunning(): boolean {
+    return this.#machine.phase === 'running';
   }
 
   get isLeaving(): boolean {
@@ -454,11 +511,9 @@ export class KeyProcess implements Behaviour, WaitingKey {
     }
     if (why !== 'idle') this.state.alarms.leaves(why);
     const left = await this.state.finalState(why);
-    if (
-      why === 'idle' &&
-      (left === undefined || (process.mailbox?.length ?? 0) > 0 || process.extras?.streams?.size)
-    ) {
-      this.#ending = undefined;
+    if (why === 'idle' && (left === undefined || this.#isNeeded)) {
+      this.#ending = this.#cause = undefined;
+      this.state.weigh?.();
       this.#step({ type: 'stays' });
       return;
     }
@@ -497,6 +552,7 @@ export class KeyProcess implements Behaviour, WaitingKey {
     state.ended?.();
     this.#waits?.forget();
     this.#owner.longHandlers.delete(this);
+    this.#owner.idleStops.budget.ended(this);
     if (this.#machine.process !== process) return;
     let rest = state.crashed(process.exit!.reason) || this.#isAbandoned ? this.#takeMessages() : [];
     if (state.repeatsCalls) rest = takeRepeatable(process);

@@ -57,7 +57,7 @@ export class AlarmStarts {
   /** Called once a second. */
   tick(): void {
     const { pacer, owns } = this.#host;
-    if (!this.#isWalking) pacer.walk('start', this.#startDue());
+    if (!this.#isWalking) pacer.walk('alarms', 'start', this.#startDue());
     for (const key of this.failing.keys()) if (!owns(key)) this.failing.forget(key, () => true);
     for (const key of this.lostWrites.keys()) if (!owns(key)) this.lostWrites.delete(key);
     for (const key of this.stuckAlarms.keys()) if (!owns(key)) this.stuckAlarms.delete(key);
@@ -78,7 +78,7 @@ export class AlarmStarts {
   start(key: string): void {
     if (this.#starting.has(key) || this.stuck.has(key) || !this.#isNeeded(key)) return;
     this.#starting.add(key);
-    this.#host.pacer.add('start', () => {
+    this.#host.pacer.add('alarms', 'start', () => {
       this.#starting.delete(key);
       if (this.#isNeeded(key)) this.#host.start(key);
     });

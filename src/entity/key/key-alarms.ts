@@ -210,7 +210,7 @@ export class KeyAlarms {
     this.#alarms ??= new Alarms({
       clock: this.#system.clock,
       ring: (name) => this.#life.process.post(new Due(() => this.#ringOrWait(name))),
-      pace: (work) => this.#owner.pacer.add('message', work),
+      pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       pauseMs: (name) =>
         this.deaths?.holds({ alarm: name })
           ? Number.POSITIVE_INFINITY

@@ -55,6 +55,8 @@ export interface KeyState {
   readonly isWorking: boolean;
   /** Whether answers wait for a write. `flush` sends them. */
   readonly holdsAnswers?: boolean;
+  /** Calls `weighs` of its `Life`. */
+  weigh?(): void;
   readonly hasAlarms: boolean;
   /** When the key next needs a process, in milliseconds since 1970. */
   readonly nextAlarmMs: number | undefined;

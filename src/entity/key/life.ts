@@ -68,6 +68,8 @@ export interface Life {
   readonly waits: Waits;
   /** Notes a call whose reply the user's code has deferred. */
   defers(call: object): void;
+  /** Tells how much heap the key takes, as an estimate. */
+  weighs(bytes: number): void;
   /** Ends the process after the running handler. */
   leave(why: Leave): void;
   /** Returns a promise if a call of the storage must wait for its turn. */

@@ -1,6 +1,7 @@
 /**
  * Paces the work that no caller waits for, such as alarms and idle stops. It begins a little of it in each
  * turn of the event loop, and only while the storage keeps up. The calls of users never wait here.
+ * Alarms, idle stops and moves take turns, so none of them starves the others.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { Mailbox } from '../../process/mailbox.ts';
@@ -16,13 +17,19 @@ const CALLS_PER_WORK = 8;
 /** If no call ends for this time, the open ones hang, and no longer count. The other keys must go on. */
 const HANGS_MS = 2_000;
 
-/** Work that has begun comes first, so that little of it is in memory at a time. */
+const LANES = ['alarms', 'stops', 'moves'] as const;
+export type Lane = (typeof LANES)[number];
+
+/** In each lane, work that has begun comes first, so that little of it is in memory at a time. */
 const RANKS = ['storage call', 'message', 'start'] as const;
 export type Rank = (typeof RANKS)[number];
 
 export class Pacer {
   readonly #clock: Clock;
-  readonly #queues = new Map(RANKS.map((rank) => [rank, new Mailbox<() => void>()]));
+  /** By lane and rank. */
+  readonly #queues = LANES.map(() => RANKS.map(() => new Mailbox<() => void>()));
+  /** The lane that has had the last turn. */
+  #lane = 0;
   #waiting = 0;
   /** The open calls of the storage. Calls that hang keep the object that has counted them. */
   #open = { count: 0 };
@@ -59,11 +66,11 @@ export class Pacer {
 
   /** Whether a call of the storage may begin at once. */
   get hasRoom(): boolean {
-    return this.#open.count < AT_STORAGE && this.#queues.get('storage call')!.length === 0;
+    return this.#open.count < AT_STORAGE && this.#queues.every(([calls]) => calls!.length === 0);
   }
 
-  add(rank: Rank, work: () => void): void {
-    this.#queues.get(rank)!.push(work);
+  add(lane: Lane, rank: Rank, work: () => void): void {
+    this.#queues[LANES.indexOf(lane)]![RANKS.indexOf(rank)]!.push(work);
     this.#waiting += 1;
     this.#schedule();
   }
@@ -72,8 +79,8 @@ export class Pacer {
    * For work on many keys, whose list would stop the event loop. `steps` runs at once up to its first
    * `yield`. Each part after a `yield` is one piece of work.
    */
-  walk(rank: Rank, steps: Iterator<void>): void {
-    if (!steps.next().done) this.add(rank, () => this.walk(rank, steps));
+  walk(lane: Lane, rank: Rank, steps: Iterator<void>): void {
+    if (!steps.next().done) this.add(lane, rank, () => this.walk(lane, rank, steps));
   }
 
   /** Called at least once a second. */
@@ -107,11 +114,14 @@ export class Pacer {
   readonly #run = (): void => {
     let room = this.#room;
     this.#ended = 0;
-    for (const queue of this.#queues.values())
-      for (; room > 0 && queue.length > 0; room -= 1) {
-        this.#waiting -= 1;
-        queue.shift()();
-      }
+    while (room > 0 && this.#waiting > 0) {
+      this.#lane = (this.#lane + 1) % LANES.length;
+      const queue = this.#queues[this.#lane]!.find(({ length }) => length > 0);
+      if (queue === undefined) continue;
+      room -= 1;
+      this.#waiting -= 1;
+      queue.shift()();
+    }
     this.#isScheduled = false;
     // Until the next turn, this work reaches the storage and is counted.
     if (this.#waiting === 0) return;

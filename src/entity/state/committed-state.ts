@@ -42,6 +42,7 @@ import { type ActorParts, StateActor } from './state-actor.ts';
 import { commandTask } from './tasks/command.ts';
 import { Tasks } from './tasks/index.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
+import { ALARMS_BYTES, KEY_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
 import { Writer, type Written } from './writer.ts';
 
 const LARGE_BYTES = 1_000_000;
@@ -74,6 +75,8 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   #loaded: Envelope | undefined;
   /** The earliest alarm that the storage may have. */
   #wakeMs: number | undefined;
+  /** A storage that needs whole values leaves all receipts in memory. */
+  #receiptsWeight = 0;
 
   constructor(life: Life, owner: StateOwner) {
     this.life = life;
@@ -123,6 +126,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
       new Feeds(feedOwnerOf(this.life, this.owner), this.access, feeds, events),
     );
     this.#wakeMs = stored && dueMsOf(stored);
+    this.#weighReceipts(stored);
     this.#loaded = isAbsent ? undefined : stored;
     if (this.#loaded !== undefined) this.transaction.existence = 'exists';
     if (this.#loaded !== undefined || !states.includes(ONLY_IF_STORED)) return true;
@@ -151,6 +155,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     this.alarms.forgetFailures();
     const actor = new StateActor(this);
     this.actor = actor;
+    this.weigh();
     return this.handlers.run(() => actor.init(), this.handlers.plain('setup'));
   }
 
@@ -272,6 +277,17 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     );
   }
 
+  #weighReceipts(stored: Envelope | undefined): void {
+    if (this.#writer.findReceipt === undefined) this.#receiptsWeight = weightOf(stored?.lists?.receipts);
+  }
+
+  weigh(): void {
+    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + (this.tasks === undefined ? 0 : TASKS_BYTES);
+    this.life.weighs(
+      KEY_BYTES + parts + this.transaction.shadow.weight + this.feeds.weight + this.#receiptsWeight,
+    );
+  }
+
   // ---- For the `Writer` ----
 
   take(isWhole: boolean): Envelope | undefined {
@@ -301,6 +317,8 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     this.receipts.written(envelope?.lists?.receipts ?? []);
     this.#wakeMs = envelope && dueMsOf(envelope);
     this.owner.alarms.set(this.life.key, this.#wakeMs);
+    this.#weighReceipts(envelope);
+    this.weigh();
     this.life.process.system.calls.pending.listener?.saved(this.life.process, envelope?.state);
   }
 

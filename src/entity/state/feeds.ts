@@ -11,6 +11,10 @@ import type { Gate } from './gate.ts';
 import type { Views } from './latest.ts';
 import { storable } from './shadow.ts';
 import type { Part } from './transaction.ts';
+import { weightOf } from './weight.ts';
+
+/** The heap of a feed without events, in bytes. */
+const FEED_BYTES = 700;
 
 /** See `access/`. */
 export interface FeedAccess {
@@ -30,6 +34,8 @@ class AppendedFeed<T> extends EventFeed<T> {
   isDeclared = false;
   /** Whether the function of a view has read it. */
   #isViewed = false;
+  /** The mean weight of the kept events. One that is dropped counts as an average one. */
+  #meanWeight = 0;
   readonly #access: FeedAccess;
 
   /** It keeps all events until the code says how many it wants. */
@@ -39,6 +45,16 @@ class AppendedFeed<T> extends EventFeed<T> {
     this.#access = access;
     this.committed = this.last;
     this.written = this.last;
+    if (this.events.length > 0) this.#meanWeight = weightOf(saved!.events) / this.events.length;
+  }
+
+  get weight(): number {
+    return FEED_BYTES + this.#meanWeight * this.events.length;
+  }
+
+  protected override add(event: T): void {
+    super.add(event);
+    this.#meanWeight += (16 + weightOf(event) - this.#meanWeight) / this.events.length;
   }
 
   override push(event: T): void {
@@ -194,6 +210,10 @@ export class Feeds implements Part {
   get hasChanges(): boolean {
     for (const feed of this.#all) if (feed.last > feed.committed) return true;
     return this.#hasTakenOver;
+  }
+
+  get weight(): number {
+    return this.#all.reduce((sum, { weight }) => sum + weight, 0);
   }
 
   get hasEvents(): boolean {

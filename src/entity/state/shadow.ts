@@ -32,7 +32,13 @@ export interface Shadow {
   readonly inner: readonly (Shadow | undefined)[] | undefined;
   /** About the length of its encoding. */
   readonly bytes: number;
+  /** About the heap that the object and this shadow take, with all that is in them. */
+  readonly weight: number;
 }
+
+/** The weight of an object, and of each value in it, apart from the bytes of strings. */
+const OBJECT_WEIGHT = 200;
+const VALUE_WEIGHT = 32;
 
 /** The stored value puts a few levels around a state. */
 const MAX_DEPTH = MAX_TERM_DEPTH - 8;
@@ -144,7 +150,7 @@ class Capture {
     }
     if (!holdsSame(before)) return this.#read(object, before, depth);
     let inner: (Shadow | undefined)[] | undefined;
-    let { bytes } = before;
+    let { bytes, weight } = before;
     for (let at = 0; at < (before.inner?.length ?? 0); at += 1) {
       const old = before.inner![at];
       const next = old && this.shadowOf(old.object, old, depth + 1);
@@ -152,9 +158,10 @@ class Capture {
       inner ??= [...before.inner!];
       inner[at] = next;
       bytes += next!.bytes - old!.bytes;
+      weight += next!.weight - old!.weight;
     }
     const { kind, prototype, keys, values } = before;
-    return inner === undefined ? before : { object, kind, prototype, keys, values, inner, bytes };
+    return inner === undefined ? before : { object, kind, prototype, keys, values, inner, bytes, weight };
   }
 
   #read(object: object, before: Shadow | undefined, depth: number): Shadow {
@@ -165,10 +172,20 @@ class Capture {
     if (isLeaf(kind)) {
       if (values[0] === undefined) throw FAULT;
       const bytes = (values[0] as Buffer).length ?? 9;
-      return { object, kind, prototype, keys, values, inner: undefined, bytes };
+      return {
+        object,
+        kind,
+        prototype,
+        keys,
+        values,
+        inner: undefined,
+        bytes,
+        weight: 2 * (OBJECT_WEIGHT + bytes),
+      };
     }
     let inner: (Shadow | undefined)[] | undefined;
     let bytes = 1;
+    let weight = OBJECT_WEIGHT + VALUE_WEIGHT * values.length;
     for (const key of keys) bytes += checkPrimitive(key);
     for (let at = 0; at < values.length; at += 1) {
       const value = values[at];
@@ -176,10 +193,11 @@ class Capture {
         inner ??= new Array(values.length).fill(undefined);
         inner[at] = this.shadowOf(value, before?.inner?.[at], depth + 1);
         bytes += inner[at]!.bytes;
+        weight += inner[at]!.weight - inner[at]!.bytes;
       } else if (value === undefined && kind === 'array' && !(at in object)) throw FAULT;
       else bytes += checkPrimitive(value);
     }
-    return { object, kind, prototype, keys, values, inner, bytes };
+    return { object, kind, prototype, keys, values, inner, bytes, weight: weight + bytes };
   }
 }
 

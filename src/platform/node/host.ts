@@ -10,6 +10,7 @@ import { getSystemErrorName } from 'node:util';
 import { ConnectionError } from '../../errors.ts';
 import type { Host, NetworkInterface } from '../index.ts';
 import { accountCookie } from './cookie-file.ts';
+import { heap } from './heap.ts';
 import { print } from './output.ts';
 import { projectCookie } from './project-cluster.ts';
 
@@ -45,6 +46,7 @@ export const host: Host = {
     const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
     return { residentBytes: rss, heapBytes: heapTotal, heapUsedBytes: heapUsed, externalBytes: external };
   },
+  heap,
   software: softwareOf(process.versions),
   loopTime: () => {
     const { active, idle } = performance.eventLoopUtilization();

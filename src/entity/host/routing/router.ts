@@ -35,7 +35,7 @@ import {
   SHUTDOWN,
 } from '../../../process/index.ts';
 import type { CallFailure } from '../../../process/pending-calls.ts';
-import { isMoved, MAILBOX_FULL, movedReason, NOCONNECTION } from '../../../process/reasons.ts';
+import { HEAP_FULL, isMoved, MAILBOX_FULL, movedReason, NOCONNECTION } from '../../../process/reasons.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { atom } from '../../../term/atom.ts';
 import type { Pid } from '../../../term/identifiers.ts';
@@ -245,6 +245,11 @@ export class Router implements AddressRouter {
     const hosted = this.#core.hosted.get(to.entity);
     const process = hosted?.receiver(to.key);
     if (process !== undefined || hosted?.owns(to.key) !== true) return process;
+    // Other messages have no caller who could repeat them.
+    if (call !== undefined && !hosted.idleStops.admits()) {
+      this.#system.calls.fail(call, 'refused', HEAP_FULL);
+      return 'failed';
+    }
     const started = hosted.start(to.key);
     if (started === undefined && call !== undefined) this.#system.calls.fail(call, 'refused', SHUTDOWN);
     return started ?? 'failed';

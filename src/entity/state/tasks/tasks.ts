@@ -331,7 +331,7 @@ export class Tasks implements TaskOwner, Part {
     if (atMs === undefined || this.#isClosed) return;
     // By the wall clock, a timer can be early.
     const ring = (): void =>
-      clock.wallMs() < atMs ? this.#setTimer(atMs) : this.#owner.pacer.add('message', this.wake);
+      clock.wallMs() < atMs ? this.#setTimer(atMs) : this.#owner.pacer.add('alarms', 'message', this.wake);
     this.#timer = { atMs, handle: clock.setTimeout(ring, Math.max(0, atMs - clock.wallMs())) };
   }
 

@@ -1,0 +1,23 @@
+/** Estimates the heap that a key with `state` takes, for the budget of its OS process. */
+import { isPlain } from '../../checks.ts';
+
+/** Measured on Node.js 24, in bytes: an idle counter, and what alarms and tasks add to it. */
+export const KEY_BYTES = 3_000;
+export const ALARMS_BYTES = 1_500;
+export const TASKS_BYTES = 8_000;
+
+const OBJECT_BYTES = 40;
+const SLOT_BYTES = 12;
+
+/** Of a value that can be stored. */
+export function weightOf(value: unknown): number {
+  if (typeof value === 'string') return 16 + value.length;
+  if (typeof value !== 'object' || value === null) return 0;
+  let bytes = OBJECT_BYTES;
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
+    for (const one of value) bytes += SLOT_BYTES + weightOf(one);
+  else if (isPlain(value))
+    for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object]);
+  else bytes += 100 + ((value as Partial<ArrayBuffer>).byteLength ?? 0);
+  return bytes;
+}

@@ -1,0 +1,92 @@
+/**
+ * Tells how full V8's old space is. An OS process dies when that space is full, which can be far below
+ * `heap_size_limit`: that limit includes the young generation, 192 MB on Node.js 24.
+ *
+ * Only the size after a full collection counts, because the rest may be garbage. Watching collections makes
+ * each of them slower, so that begins only when much of the space is used.
+ */
+import v8 from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
+import type { Heap } from '../index.ts';
+
+const MIB = 1024 * 1024;
+/** Above this share of the limit, collections are watched. */
+const WATCHED = 0.5;
+/** Without flags, the young generation has less than this share of `heap_size_limit`, */
+const YOUNG_SHARE = 0.1;
+/** and never more than this. */
+const MAX_YOUNG_BYTES = 384 * MIB;
+/** Bun has no old space, and its statistics walk the whole heap. */
+const BUN_BYTES = 512 * MIB;
+
+/**
+ * No function of Node.js returns this limit, so it follows from the options.
+ * @param flags - `NODE_OPTIONS`, followed by the options of the command line
+ * @param threadMb - the limit of a worker thread
+ */
+export function oldSpaceLimit(heapLimit: number, flags: string, threadMb?: number): number {
+  const bytesOf = (name: string): number | undefined => {
+    const last = [...flags.replaceAll('_', '-').matchAll(new RegExp(`--${name}=(\\d+)`, 'g'))].at(-1);
+    return Number(last?.[1]) * MIB || undefined;
+  };
+  const semiSpace = bytesOf('max-semi-space-size');
+  const given = bytesOf('max-old-space-size') ?? (threadMb && threadMb * MIB);
+  // The program may have changed `NODE_OPTIONS` for its children.
+  const fits =
+    given && given <= heapLimit && heapLimit - given <= Math.max(MAX_YOUNG_BYTES, 6 * (semiSpace ?? 0));
+  if (fits) return given;
+  return semiSpace && 3 * semiSpace < heapLimit ? heapLimit - 3 * semiSpace : heapLimit * (1 - YOUNG_SHARE);
+}
+
+const isOld = (space: string): boolean => !space.startsWith('new_');
+
+class V8Heap implements Heap {
+  #limitBytes: number | undefined;
+  #profiler: v8.GCProfiler | undefined;
+  /** Made at the last reading without a profiler. A full collection clears it. */
+  #witness: WeakRef<object> | undefined;
+
+  get limitBytes(): number {
+    this.#limitBytes ??= oldSpaceLimit(
+      v8.getHeapStatistics().heap_size_limit,
+      [process.env.NODE_OPTIONS, ...process.execArgv].join(' '),
+      resourceLimits?.maxOldGenerationSizeMb,
+    );
+    return this.#limitBytes;
+  }
+
+  liveBytes(): number | undefined {
+    const collections = this.#profiler?.stop()?.statistics;
+    let usedBytes = 0;
+    for (const { space_name: name, space_used_size: bytes } of v8.getHeapSpaceStatistics())
+      if (isOld(name)) usedBytes += bytes;
+    if (usedBytes < WATCHED * this.limitBytes) {
+      this.#profiler = undefined;
+      this.#witness = new WeakRef({});
+      return usedBytes;
+    }
+    this.#profiler ??= new v8.GCProfiler();
+    this.#profiler.start();
+    if (collections === undefined) return this.#witness?.deref() === undefined ? usedBytes : undefined;
+    return collections
+      .findLast(({ gcType }) => gcType === 'MarkSweepCompact')
+      ?.afterGC.heapSpaceStatistics.reduce(
+        (sum, { spaceName, spaceUsedSize }) => (isOld(spaceName) ? sum + spaceUsedSize : sum),
+        0,
+      );
+  }
+
+  stop(): void {
+    this.#profiler?.stop();
+    this.#profiler = undefined;
+  }
+}
+
+function heapOf({ bun, deno }: NodeJS.ProcessVersions): Heap {
+  if (bun !== undefined) return { limitBytes: BUN_BYTES };
+  // Deno has no `GCProfiler`.
+  if (deno !== undefined) return { limitBytes: oldSpaceLimit(v8.getHeapStatistics().heap_size_limit, '') };
+  return new V8Heap();
+}
+
+export const heap = heapOf(process.versions);
