@@ -2,7 +2,7 @@
  * Format 3: the stored value of a key that has feeds, idempotency keys, tasks or cron schedules.
  *
  * Any storage can keep it as one value. The built-in storages also *append*: each write replaces the head,
- * and adds only the new events and receipts. They look receipts up one by one, so no process loads them.
+ * and adds only the new events and receipts. They look receipts up by id, so no process loads them.
  *
  * Format 4 is the same with another mark, while a run of a task has a context. 0.1.0 would ignore that field.
  * It does not know the mark, and so refuses the key for its `version`. Journals, files and rows keep their
@@ -80,7 +80,19 @@ export function headOf({ events: _events, receipts: _receipts, ...head }: Append
   return head;
 }
 
-export type FindReceipt = (id: string) => Receipt | undefined | Promise<Receipt | undefined>;
+/** The idempotency keys of the calls that wait behind the one that is looked up. */
+export interface Lookahead {
+  /** Called at most once. The later it is called, the more calls have arrived. */
+  ids(): readonly string[];
+  /** Tells what the storage has for one of them. It may leave any out. */
+  found(id: string, receipt: Receipt | undefined): void;
+}
+
+/** A storage that needs a round trip uses `ahead`, before it answers. The others ignore it. */
+export type FindReceipt = (
+  id: string,
+  ahead?: Lookahead,
+) => Receipt | undefined | Promise<Receipt | undefined>;
 
 export interface OpenedToAppend extends Opened {
   /** If it is given, `state` has no receipts, and saves with this token may append. */

@@ -72,8 +72,8 @@ export function limited(storage: AppendingStorage, clock: Clock): AppendingStora
     open: async (...args) => {
       const opened = await call('open', args[0], () => storage.open(...args));
       if (!args[1] || opened.findReceipt === undefined) return opened;
-      const findReceipt: FindReceipt = (id) => {
-        const found = opened.findReceipt!(id);
+      const findReceipt: FindReceipt = (id, ahead) => {
+        const found = opened.findReceipt!(id, ahead);
         return found instanceof Promise ? call('a read', args[0], () => found) : found;
       };
       return { ...opened, findReceipt };

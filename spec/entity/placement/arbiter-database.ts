@@ -2,7 +2,7 @@
 
 import { memory, type Storage } from '../../../src/index.ts';
 import { withAbilities } from '../../../src/storage/abilities.ts';
-import type { AppendingStorage } from '../../../src/storage/appended.ts';
+import type { AppendingStorage, FindReceipt, Receipt } from '../../../src/storage/appended.ts';
 import {
   type Arbiter,
   type HostInfo,
@@ -53,7 +53,12 @@ export class ArbiterDatabase {
     const storage: AppendingStorage = {
       open: async (...args) => {
         const { findReceipt, ...opened } = await ask('open', () => states.open(...args));
-        return { ...opened, findReceipt: findReceipt && ((id) => ask('receipt', () => findReceipt(id))) };
+        const find: FindReceipt = (id, ahead) =>
+          ask('receipt', () => {
+            for (const one of ahead?.ids() ?? []) ahead!.found(one, findReceipt!(one) as Receipt | undefined);
+            return findReceipt!(id);
+          });
+        return { ...opened, findReceipt: findReceipt && find };
       },
       save: (...args) =>
         ask('save', () => {

@@ -120,6 +120,33 @@ describe('a value in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     );
   });
 
+  it('has its receipts looked up together, except the large ones of calls that wait', async () => {
+    const { storage } = newPlace();
+    const lookUp = async (key: string, id: string, ids: string[]) => {
+      const { token, findReceipt } = await storage.open(key, true);
+      const receipts = [receipt('small', 9, key), receipt('large', 9, 'x'.repeat(5_000))];
+      await storage.save(key, written({ state: 1, receipts }), token, APPEND);
+      return async () => {
+        const ahead: Record<string, unknown> = {};
+        const first = await findReceipt!(id, {
+          ids: () => ids,
+          found: (one, found) => Object.assign(ahead, { [one]: found?.value ?? 'none' }),
+        });
+        return [first?.id, ahead];
+      };
+    };
+    const lookups = await Promise.all([
+      lookUp('note/a', 'new', ['large', 'small', 'other']),
+      lookUp('note/b', 'large', []),
+      lookUp('note/c', 'small', ['other', 'small']),
+    ]);
+    expect(await Promise.all(lookups.map((run) => run()))).toEqual([
+      [undefined, { small: 'note/a', other: 'none' }],
+      ['large', {}],
+      ['small', { other: 'none', small: 'note/c' }],
+    ]);
+  });
+
   it('is found by its key as it is, however long the key and its idempotency keys are', async () => {
     const { storage, query } = newPlace();
     const [key, id] = [`"it's" \\ 😀/${chinese(4_000)}`, chinese(4_000)];

@@ -141,8 +141,8 @@ export class Leases {
           return result;
         };
         const { state, token, findReceipt } = await leased(storage.open(...args));
-        const find: FindReceipt = (id) => {
-          const found = findReceipt!(id);
+        const find: FindReceipt = (id, ahead) => {
+          const found = findReceipt!(id, ahead);
           return found instanceof Promise ? leased(found) : found;
         };
         return { state, token: [run, token], findReceipt: findReceipt && find };

@@ -58,8 +58,8 @@ export class StorageMeter {
         const opening = timed('open', args[0], storage.open(...args));
         if (!args[1]) return opening;
         return opening.then(({ findReceipt, ...opened }) => {
-          const find: FindReceipt = (id) => {
-            const found = findReceipt!(id);
+          const find: FindReceipt = (id, ahead) => {
+            const found = findReceipt!(id, ahead);
             return found instanceof Promise ? timed('read', args[0], found) : found;
           };
           return { ...opened, findReceipt: findReceipt && find };

@@ -2,8 +2,8 @@
 import { hash } from 'node:crypto';
 import { ReplyError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { isStream, type Once, type PendingCall, type Process, partsOfReply } from '../../process/index.ts';
-import type { FindReceipt, Receipt } from '../../storage/appended.ts';
+import { isStream, type Once, PendingCall, type Process, partsOfReply } from '../../process/index.ts';
+import type { FindReceipt, Lookahead, Receipt } from '../../storage/appended.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
 import { kindOf } from '../../term/copy.ts';
 import { storable } from './shadow.ts';
@@ -24,26 +24,78 @@ function sorted(value: unknown): unknown {
 export const hashOfCall = (method: string, args: readonly unknown[]): string =>
   hash('sha256', codec.encode([method, sorted(args)]), 'base64').slice(0, 16);
 
+/** A process remembers the ids of this many receipts that it has written. */
+const MAX_LISTED = 32;
+/** A lookup also asks for the calls among this many waiting messages. */
+const MAX_AHEAD = 255;
+const ASKED = Symbol('asked');
+
+/**
+ * Only the process of a key adds receipts to it: if another process has opened the key, this one commits
+ * nothing more. So what the storage has said about an id holds until `add` gets that id.
+ */
 export class Receipts {
   /** When the last one expires. */
   untilMs: number;
   /** If the storage finds receipts, only those that it does not have yet. */
   readonly #known: Map<string, Receipt>;
   readonly #find: FindReceipt | undefined;
+  /** From `#unlistedUntilMs` on, the storage has no valid receipt with another id than these. */
+  #listed: string[] | undefined;
+  #unlistedUntilMs: number;
+  /** What the storage has for the calls that were waiting at the last lookup. */
+  #ahead: Map<string, Receipt | undefined | typeof ASKED> | undefined;
 
   constructor(stored: readonly Receipt[], untilMs: number, find: FindReceipt | undefined) {
     this.#known = new Map(stored.map((receipt) => [receipt.id, receipt]));
     this.untilMs = untilMs;
+    this.#unlistedUntilMs = untilMs;
     this.#find = find;
   }
 
   /** It may return a receipt that has expired. */
-  find(id: string): ReturnType<FindReceipt> {
-    return this.#known.get(id) ?? this.#find?.(id);
+  find(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
+    return this.#known.get(id) ?? this.#findStored(id, nowMs, process);
+  }
+
+  #findStored(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
+    const early = this.#ahead?.has(id) ? this.#ahead.get(id) : ASKED;
+    this.#forgetAhead(id);
+    if (early !== ASKED) return early;
+    return this.#mayBeStored(id, nowMs) ? this.#find?.(id, this.#lookahead(nowMs, process)) : undefined;
+  }
+
+  #mayBeStored(id: string, nowMs: number): boolean {
+    return nowMs < this.#unlistedUntilMs || this.#listed?.includes(id) === true;
+  }
+
+  #lookahead(nowMs: number, process: Process): Lookahead {
+    return {
+      ids: () => {
+        const { mailbox } = process;
+        const ahead = new Map<string, typeof ASKED>();
+        for (let at = 0; at < Math.min(mailbox?.length ?? 0, MAX_AHEAD); at += 1) {
+          const call = mailbox!.at(at);
+          const id = call instanceof PendingCall && !call.isCancelled ? call.once?.id : undefined;
+          // A known receipt may reach the storage just after the lookup.
+          if (id !== undefined && !this.#known.has(id) && this.#mayBeStored(id, nowMs)) ahead.set(id, ASKED);
+        }
+        this.#ahead = ahead.size > 0 ? ahead : undefined;
+        return [...ahead.keys()];
+      },
+      found: (id, receipt) => {
+        if (this.#ahead?.has(id)) this.#ahead.set(id, receipt);
+      },
+    };
+  }
+
+  #forgetAhead(id: string): void {
+    if (this.#ahead?.delete(id) && this.#ahead.size === 0) this.#ahead = undefined;
   }
 
   add(receipt: Receipt): void {
     this.#known.set(receipt.id, receipt);
+    this.#forgetAhead(receipt.id);
     this.untilMs = Math.max(this.untilMs, receipt.untilMs);
   }
 
@@ -54,9 +106,12 @@ export class Receipts {
   }
 
   written(receipts: readonly Receipt[]): void {
-    if (this.#find === undefined) return;
+    if (this.#find === undefined || receipts.length === 0) return;
     for (const receipt of receipts)
       if (this.#known.get(receipt.id) === receipt) this.#known.delete(receipt.id);
+    const listed = (this.#listed ?? []).concat(receipts.map(({ id }) => id));
+    this.#listed = listed.length > MAX_LISTED ? undefined : listed;
+    if (this.#listed === undefined) this.#unlistedUntilMs = this.untilMs;
   }
 }
 

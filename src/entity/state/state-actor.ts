@@ -113,7 +113,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     }
     let receipt: ReturnType<Receipts['find']>;
     try {
-      receipt = this.parts.receipts.find(caller.once!.id);
+      receipt = this.parts.receipts.find(caller.once!.id, this.parts.nowMs, this.#process);
     } catch (error) {
       return failed(error);
     }

@@ -1,7 +1,7 @@
 /** Reads the events and receipts of a key in pages, so that a time limit does not limit their size. */
 import { type Answer, Batcher, type Request } from './batcher.ts';
 import type { Database } from './database.ts';
-import { binaryArray } from './statement.ts';
+import { idArray } from './statement.ts';
 import { FIRST_PAGE_BYTES } from './version-1.ts';
 
 /** Bytes are in Base64. */
@@ -45,10 +45,7 @@ export class Reads {
         LEFT JOIN LATERAL (${rows.join(' UNION ALL ')} LIMIT 1) r ON true,
         ${schema}.read_lists(id, start::jsonb, with_receipts, size) lists`,
       values: (reads) => [
-        binaryArray(
-          'bytea',
-          reads.map(({ subject }) => Buffer.from(subject, 'base64')),
-        ),
+        idArray(reads.map(({ subject }) => subject)),
         reads.map(({ start }) => start),
         reads.map(({ withReceipts }) => withReceipts),
         reads.map(({ size }) => size),

@@ -129,3 +129,10 @@ export function binaryArray(
   }
   return bytes;
 }
+
+/** Returns a `bytea[]` of ids, which are in Base64. */
+export const idArray = (ids: readonly string[]): Buffer =>
+  binaryArray(
+    'bytea',
+    ids.map((id) => Buffer.from(id, 'base64')),
+  );

@@ -4,6 +4,7 @@ import { FencedError, messageOf } from '../../errors.ts';
 import {
   type AppendDetails,
   type Appended,
+  type FindReceipt,
   headOf,
   isAbsent,
   isAppended,
@@ -17,8 +18,9 @@ import { type Answer, Batcher, type Request } from './batcher.ts';
 import { columnsOf, copyOf, idOf, type KeyColumns, termArray } from './columns.ts';
 import type { Database } from './database.ts';
 import type { Health } from './health.ts';
+import { Lookups } from './lookups.ts';
 import { type Page, Reads, type Stored } from './reads.ts';
-import { binaryArray } from './statement.ts';
+import { binaryArray, idArray } from './statement.ts';
 import { UNUSED_HOURS } from './version-1.ts';
 
 interface Token {
@@ -73,20 +75,9 @@ interface Write extends Request {
 
 type Refused = Answer & { readonly refusal: 'locked' | 'fenced' | 'missing' };
 
-interface Lookup extends Request {
-  readonly id: string;
-  readonly receipt: string;
-}
-
 const NO_LISTS = { feeds: [], events: [], receipts: [], savedMs: 0 } as const;
 /** After this time, the row of a key that was only read may be gone. Half of it allows for wrong clocks. */
 const SWEPT_MS = (UNUSED_HOURS * 3_600_000) / 2;
-
-const idArray = (ids: readonly string[]): Buffer =>
-  binaryArray(
-    'bytea',
-    ids.map((id) => Buffer.from(id, 'base64')),
-  );
 
 function valuesOfWrites(writes: readonly Write[]): unknown[] {
   const all = <T>(pick: (write: Write) => T): T[] => writes.map(pick);
@@ -116,7 +107,7 @@ export class States {
   readonly #reads: Reads;
   readonly #opens: Batcher<Open, Opened>;
   readonly #writes: Batcher<Write, Refused>;
-  readonly #lookups: Batcher<Lookup, Answer & { readonly bytes: string | null }>;
+  readonly #lookups: Lookups;
 
   constructor(database: Database, health: Health) {
     const { schema } = database;
@@ -134,11 +125,7 @@ export class States {
       isLocked: (answer) => answer?.refusal === 'locked',
       health,
     });
-    this.#lookups = new Batcher(database, {
-      sql: `SELECT n, (SELECT encode(bytes, 'base64') FROM ${schema}.receipts WHERE id = l.id AND receipt = l.receipt) AS bytes
-        FROM unnest($1::bytea[], $2::bytea[]) WITH ORDINALITY l (id, receipt, n)`,
-      values: (all) => [idArray(all.map((one) => one.id)), idArray(all.map((one) => one.receipt))],
-    });
+    this.#lookups = new Lookups(database, (bytes) => this.#decode(bytes) as Receipt);
   }
 
   async open(key: string, toAppend = false): Promise<OpenedToAppend> {
@@ -160,7 +147,9 @@ export class States {
       emptySinceMs: opened.head === null ? Date.now() : undefined,
     };
     if (!toAppend) return { state, token };
-    return { state, token, findReceipt: (one) => (token.hasLists ? this.#findReceipt(id, one) : undefined) };
+    const findReceipt: FindReceipt = (one, ahead) =>
+      token.hasLists ? this.#lookups.find(id, one, ahead) : undefined;
+    return { state, token, findReceipt };
   }
 
   /** Returns the stored value, and changes no token. */
@@ -235,12 +224,6 @@ export class States {
     const opened = (await this.#opens.add({ subject: token.id, withReceipts: false }))!;
     if (opened.head === null) token.uuid = opened.new_token;
     return opened.head === null;
-  }
-
-  async #findReceipt(id: string, text: string): Promise<Receipt | undefined> {
-    const receipt = idOf(text);
-    const { bytes } = (await this.#lookups.add({ subject: id + receipt, id, receipt }))!;
-    return bytes === null ? undefined : (this.#decode(bytes) as Receipt);
   }
 
   #listsOf(
