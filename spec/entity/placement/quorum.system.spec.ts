@@ -257,3 +257,13 @@ describe('a quorum goes on', () => {
     expect(stops.filter((stop) => !stop.startsWith('idle'))).toEqual([]);
   });
 });
+
+it('a restarted node restores a lost quorum after 11 s, and the log says why it waits', async () => {
+  const { settle, answerMs } = world(3);
+  await settle([A, B]);
+  cluster.crash(B, { silently: false });
+  await cluster.advance(3_000);
+  await cluster.restart(B);
+  expect(Math.round((await answerMs(A)) / 1_000)).toBeOneOf([11, 12]);
+  expect(`${cluster.timeline}`).toMatch(/lock does not run here: .* has restarted may count only after 11 s/);
+});

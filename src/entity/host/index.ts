@@ -281,7 +281,7 @@ export class Entities {
       case 'too few': {
         const { entity } = action;
         const { members = 0 } = hosted.get(entity)!.definition.options;
-        const line = `${entity} does not run here: ${tooFew(members)}`;
+        const line = `${entity} does not run here: ${tooFew(members)}. A host that has restarted may count only after 11 s`;
         logger.oncePerHour('process', `${entity} is refused`, line, 'warn');
         break;
       }
