@@ -194,11 +194,7 @@ export class Entities {
         storagesDiffer: (text: string) => this.#storageCheck.report(text),
         whereis: (entity: string, key: string) => hosted.get(entity)?.processOf(key)?.pid,
         left: (node: string, table: TableData) => {
-          routes.replace(node, table);
-          const hasShards = Object.values(table.entities).some(({ hosts, owners }) =>
-            owners.some((at) => hosts[at] === node),
-          );
-          core.step({ type: 'left', node, hasShards });
+          core.step({ type: 'left', node, hasShards: !routes.replace(node, table) });
           return true;
         },
         copies: (method: never, args: readonly unknown[]) => copies.answer(method, args),

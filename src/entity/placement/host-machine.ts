@@ -18,8 +18,9 @@ import {
 } from './failure-detector.ts';
 import { type Holdings, isBarred } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
+import { beginMoves, endMove } from './moves.ts';
 import { PeerStates } from './peer-states.ts';
-import type { Give, Reply, Report } from './reports.ts';
+import type { Reply, Report } from './reports.ts';
 import { Voter } from './voter.ts';
 
 /** How long a node waits for the answer of another one. */
@@ -84,8 +85,6 @@ export class HostMachine {
   private probedMs = Number.NEGATIVE_INFINITY;
   /** When this host last checked the states after a split. */
   private checkedMs = Number.NEGATIVE_INFINITY;
-  /** Entities without a lease because too few hosts are connected, each with the time when this began. */
-  private readonly refusedMs = new Map<string, number>();
   private actions: HostAction[] = [];
 
   constructor(options: {
@@ -194,10 +193,10 @@ export class HostMachine {
         this.replied(event.reply, around);
         break;
       case 'move':
-        this.move(event.orders);
+        for (const group of beginMoves(this.entities, event.orders)) this.do({ type: 'give', group });
         break;
       case 'moved':
-        this.moved(event.group, event.taken);
+        endMove(this.entities, event.group, event.taken);
         break;
       case 'moves over':
         if (event.hasMoved || this.reporting === 'repeats after moves') this.report(around);
@@ -497,58 +496,13 @@ export class HostMachine {
         this.do({ type: 'lease', entity, wasOver });
       }
       if (reply.evicted?.includes(entity)) this.do({ type: 'evicted', entity });
-      this.noteRefusal(entity, reported.members, reply, askedMs);
+      if (this.voter.lacksQuorum(entity, reply, askedMs)) this.do({ type: 'too few', entity });
     }
     if (reply.table !== undefined) this.do({ type: 'table', table: reply.table });
     this.do({ type: 'retry messages' });
   }
 
-  /** A short time without a lease is normal while nodes start or reconnect. */
-  private noteRefusal(
-    entity: string,
-    members: number | undefined,
-    { leases, partSize }: Reply,
-    nowMs: number,
-  ): void {
-    // If another entity gets a lease and this entity does not, too few hosts are connected.
-    const isRefused =
-      members !== undefined &&
-      leases[entity] === undefined &&
-      (Object.keys(leases).length > 0 || 2 * partSize <= members);
-    if (!isRefused) this.refusedMs.delete(entity);
-    else if (!this.refusedMs.has(entity)) this.refusedMs.set(entity, nowMs);
-    else if (nowMs - this.refusedMs.get(entity)! > LEASE_MS) this.do({ type: 'too few', entity });
-  }
-
   // ---- Moves ----
-
-  private move(orders: readonly Give[]): void {
-    const groups = new Map<string, { readonly order: Give; readonly shards: number[] }>();
-    for (const order of orders) {
-      const { entity, shard, to, isConflict } = order;
-      const holdings = this.entities.get(entity);
-      if (holdings?.owned.delete(shard) !== true) continue;
-      holdings.giving.set(shard, to);
-      const id = `${entity} ${to} ${isConflict}`;
-      const group = groups.get(id) ?? { order, shards: [] };
-      groups.set(id, group);
-      group.shards.push(shard);
-    }
-    for (const { order, shards } of groups.values()) {
-      const { entity, to, isConflict } = order;
-      this.do({ type: 'give', group: { entity, to, isConflict, shards } });
-    }
-  }
-
-  private moved({ entity, shards, to }: Group, taken: readonly number[]): void {
-    const holdings = this.entities.get(entity)!;
-    const isTaken = new Set(taken);
-    for (const shard of shards) {
-      holdings.giving.delete(shard);
-      if (isTaken.has(shard)) holdings.given.push([shard, to]);
-      else holdings.owned.add(shard);
-    }
-  }
 
   private take({ entity, shards, isConflict }: Omit<Group, 'to'>, heardMs: number, nowMs: number): void {
     const holdings = this.entities.get(entity);

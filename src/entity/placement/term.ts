@@ -66,6 +66,13 @@ interface Entry {
 
 const runOf = (name: string, creation: number): string => `${name} ${creation}`;
 const keyOf = ({ term, number }: Roster): string => `${term} ${number}`;
+const isRecent = ({ castMs }: Entry, nowMs: number): boolean => nowMs - castMs < LEASE_MS;
+
+/** What is left of the lease that the newest majority of these votes gives. */
+function leaseBy(votes: readonly Entry[], members: number, nowMs: number): number {
+  const majorityMs = votes.map(({ castMs }) => castMs).sort((one, other) => other - one)[members >> 1];
+  return majorityMs === undefined ? 0 : Math.max(0, majorityMs + LEASE_MS - nowMs);
+}
 
 export class Term {
   private readonly id: string;
@@ -175,34 +182,42 @@ export class Term {
   }
 
   private rightsOf(entry: Entry, entity: string, nowMs: number): Rights {
-    const { host, creation, entities } = entry.report;
-    const members = entities[entity]!.members!;
-    const all = [...this.entries.values()];
-    const isRecent = ({ castMs }: Entry): boolean => nowMs - castMs < LEASE_MS;
-    const isClear = (one: Entry): boolean =>
-      one.number >= this.dropped && this.openPromises(one).length === 0;
-    const tenureOf = ({ report }: Entry) => report.entities[entity]!.quorum?.tenure;
-    const hosts = all.filter(({ report }) => Object.hasOwn(report.entities, entity));
-    const newest = Math.max(0, ...hosts.map((one) => (tenureOf(one) === 'new' ? one.joined : 0)));
-    const countsNew =
-      !hosts.some((one) => tenureOf(one) === 'veteran') ||
-      hosts.filter((one) => one.number >= newest && isRecent(one) && isClear(one)).length >= members;
-    const least = Math.max(entry.joined, this.entries.get(this.node)?.joined ?? Number.POSITIVE_INFINITY);
-    const votes = hosts.filter(
-      (one) =>
-        one.number >= least &&
-        (countsNew || tenureOf(one) !== 'new') &&
-        this.openPromises(one).every((promise) => promise.hosts[host] === creation),
-    );
-    const leaseBy = (votes: readonly Entry[]): number => {
-      const majorityMs = votes.map(({ castMs }) => castMs).sort((one, other) => other - one)[members >> 1];
-      return majorityMs === undefined ? 0 : Math.max(0, majorityMs + LEASE_MS - nowMs);
-    };
+    const members = entry.report.entities[entity]!.members!;
+    const votes = this.votesFor(entry, entity, members, nowMs);
+    const clearVotes = votes.filter((one) => this.isClear(one));
     return {
-      leaseMs: leaseBy(votes),
-      // A host stops its processes in the last second of a lease.
-      mayGain: isClear(entry) && all.every(isRecent) && leaseBy(votes.filter(isClear)) > BEAT_MS,
+      leaseMs: leaseBy(votes, members, nowMs),
+      mayGain:
+        this.isClear(entry) &&
+        // A host without a recent vote may have gained shards from another term.
+        [...this.entries.values()].every((one) => isRecent(one, nowMs)) &&
+        // A host stops its processes in the last second of a lease.
+        leaseBy(clearVotes, members, nowMs) > BEAT_MS,
     };
+  }
+
+  /** The votes that count for the lease of a host. */
+  private votesFor({ report, joined }: Entry, entity: string, members: number, nowMs: number): Entry[] {
+    const voters = [...this.entries.values()].filter((one) => Object.hasOwn(one.report.entities, entity));
+    const tenureOf = (one: Entry) => one.report.entities[entity]!.quorum?.tenure;
+    const isStarting = !voters.some((one) => tenureOf(one) === 'veteran');
+    const lastJoined = Math.max(0, ...voters.map((one) => (tenureOf(one) === 'new' ? one.joined : 0)));
+    const admits = (one: Entry): boolean =>
+      one.number >= lastJoined && isRecent(one, nowMs) && this.isClear(one);
+    const countsNew = isStarting || voters.filter(admits).length >= members;
+    // The first roster that has both the host and the coordinator.
+    const first = Math.max(joined, this.entries.get(this.node)?.joined ?? Number.POSITIVE_INFINITY);
+    return voters.filter(
+      (one) =>
+        one.number >= first &&
+        (countsNew || tenureOf(one) !== 'new') &&
+        this.openPromises(one).every(({ hosts }) => hosts[report.host] === report.creation),
+    );
+  }
+
+  /** Whether the host's votes allow no lease to a host outside of the current roster. */
+  private isClear(entry: Entry): boolean {
+    return entry.number >= this.dropped && this.openPromises(entry).length === 0;
   }
 
   /** Confirms the shards that a host awaits or gets now, except those that another host holds. */

@@ -3,7 +3,7 @@
  * shards it holds. `term.ts` tells the protocol.
  */
 
-import { LOST_MS } from './failure-detector.ts';
+import { LEASE_MS, LOST_MS } from './failure-detector.ts';
 import type { Holdings, Seat } from './holdings.ts';
 import type { Reply, Roster, Vote } from './reports.ts';
 
@@ -24,6 +24,8 @@ export class Voter {
   /** For each term: the roster of our last vote. */
   private readonly promises = new Map<string, { readonly roster: Roster; readonly castMs: number }>();
   private readonly ended = new Map<string, { readonly creation: number; readonly atMs: number }>();
+  /** Entities without a lease because too few hosts are connected, each with the time when this began. */
+  private readonly refusedMs = new Map<string, number>();
 
   constructor(entities: ReadonlyMap<string, Holdings>, nowMs: number) {
     this.entities = entities;
@@ -99,5 +101,18 @@ export class Voter {
       for (const shard of shards) seat.held.add(shard);
       if (seat.tenure === 'new') seat.tenure = 'admitted';
     }
+  }
+
+  /** Comes for each answer. A short time without a lease is normal while nodes start or reconnect. */
+  lacksQuorum(entity: string, { leases, partSize }: Reply, nowMs: number): boolean {
+    const members = this.entities.get(entity)!.seat?.members;
+    // If another entity gets a lease and this entity does not, too few hosts are connected.
+    const isRefused =
+      members !== undefined &&
+      leases[entity] === undefined &&
+      (Object.keys(leases).length > 0 || 2 * partSize <= members);
+    if (!isRefused) this.refusedMs.delete(entity);
+    else if (!this.refusedMs.has(entity)) this.refusedMs.set(entity, nowMs);
+    return isRefused && nowMs - this.refusedMs.get(entity)! > LEASE_MS;
   }
 }

@@ -104,9 +104,10 @@ export class Routes {
   }
 
   /**
-   * Called when `owner` has given all its shards away. It has sent this table, which names the new owners.
+   * Called when `owner` leaves. It has sent this table, which names the new owners. Returns whether it has
+   * given all its shards away.
    */
-  replace(owner: string, { entities }: TableData): void {
+  replace(owner: string, { entities }: TableData): boolean {
     const keepsShards = Object.values(entities).some(({ hosts, owners }) =>
       owners.some((one) => hosts[one] === owner),
     );
@@ -117,5 +118,6 @@ export class Routes {
       for (const [shard, one] of routes.owners.entries())
         if (one === index && index !== -1) this.#set(routes, shard, newer?.hosts[newer.owners[shard] ?? -1]);
     }
+    return !keepsShards;
   }
 }

@@ -1,0 +1,32 @@
+/** What a move changes in the holdings of the host that gives the shards. */
+
+import type { Holdings } from './holdings.ts';
+import type { Group } from './host-events.ts';
+import type { Give } from './reports.ts';
+
+type Entities = ReadonlyMap<string, Holdings>;
+
+/** Returns the shards that go to another host together. Leaves out those that the host no longer owns. */
+export function beginMoves(entities: Entities, orders: readonly Give[]): Group[] {
+  const groups = new Map<string, Group & { readonly shards: number[] }>();
+  for (const { entity, shard, to, isConflict } of orders) {
+    const holdings = entities.get(entity);
+    if (holdings?.owned.delete(shard) !== true) continue;
+    holdings.giving.set(shard, to);
+    const id = `${entity} ${to} ${isConflict}`;
+    if (!groups.has(id)) groups.set(id, { entity, to, isConflict, shards: [] });
+    groups.get(id)!.shards.push(shard);
+  }
+  return [...groups.values()];
+}
+
+/** The shards that the other host has not taken stay. */
+export function endMove(entities: Entities, { entity, shards, to }: Group, taken: readonly number[]): void {
+  const holdings = entities.get(entity)!;
+  const isTaken = new Set(taken);
+  for (const shard of shards) {
+    holdings.giving.delete(shard);
+    if (isTaken.has(shard)) holdings.given.push([shard, to]);
+    else holdings.owned.add(shard);
+  }
+}
