@@ -82,8 +82,6 @@ class Hooks {
   onReplaceState: ((state: unknown) => void) | undefined = undefined;
   signals: CallSignals | undefined = undefined;
   overload: Overload | undefined = undefined;
-  /** The caller of the running method, after `deferReply`. */
-  deferred: Asker | undefined = undefined;
 }
 
 const NO_HANDLERS: Handlers = Object.freeze({});
@@ -103,6 +101,8 @@ export class ActorBehaviour implements Behaviour {
   #tracking: Tracking | undefined = undefined;
   /** The caller of the running method. Undefined after `deferReply`. */
   #caller: Asker | undefined = undefined;
+  /** The caller of the running method, after `deferReply`. */
+  #deferred: Asker | undefined = undefined;
 
   /** @param onThrow - see `ActorOptions`; if it is undefined, even a `ReplyError` ends the process */
   constructor(process: Process, run: Setup, args: readonly unknown[], onThrow?: 'exit' | 'reply') {
@@ -204,7 +204,19 @@ export class ActorBehaviour implements Behaviour {
   readState(): unknown {
     const { onGetState, onSave } = this.#hooks ?? {};
     const read = onGetState ?? onSave;
-    return read === undefined ? visibleState(this.#handlers) : read();
+    return read === undefined ? this.ownState() : read();
+  }
+
+  /** The state without a hook. */
+  protected ownState(): unknown {
+    return visibleState(this.#handlers);
+  }
+
+  protected replaceOwnState(state: unknown): void {
+    // `onGetState` and `onSave` may return the state in another form, which we cannot convert back.
+    if ((this.#hooks?.onGetState ?? this.#hooks?.onSave) !== undefined)
+      throw new ExitError(UNDEF, this.#process.label, 'onReplaceState is not set');
+    replaceVisibleState(this.#handlers as Record<string, unknown>, state);
   }
 
   get methods(): readonly string[] {
@@ -223,12 +235,9 @@ export class ActorBehaviour implements Behaviour {
     this.#sys ??= new Sys(this.#process, {
       read: () => this.readState(),
       replace: (state) => {
-        const { onGetState, onSave, onReplaceState } = this.#hooks ?? {};
-        if (onReplaceState !== undefined) onReplaceState(state);
-        // `onGetState` and `onSave` may return the state in another form, which we cannot convert back.
-        else if (onGetState !== undefined || onSave !== undefined)
-          throw new ExitError(UNDEF, this.#process.label, 'onReplaceState is not set');
-        else replaceVisibleState(this.#handlers as Record<string, unknown>, state);
+        const replace = this.#hooks?.onReplaceState;
+        if (replace === undefined) this.replaceOwnState(state);
+        else replace(state);
       },
     });
     return this.#sys;
@@ -373,7 +382,7 @@ export class ActorBehaviour implements Behaviour {
   #finish(caller: Asker, value: unknown): void {
     const deferred = this.#caller !== caller;
     this.#caller = undefined;
-    if (deferred) this.hooks.deferred = undefined;
+    if (deferred) this.#deferred = undefined;
     else this.#answer(caller, value);
   }
 
@@ -453,7 +462,7 @@ export class ActorBehaviour implements Behaviour {
     const answer = isAborted ? undefined : this.#answerFor(error);
     if (answer === undefined && !isAborted) throw error;
     this.#caller = undefined;
-    if (this.#hooks !== undefined) this.#hooks.deferred = undefined;
+    this.#deferred = undefined;
     if (answer === undefined) return this.#afterAbort(error);
     const process = this.#process;
     if (caller instanceof PendingCall) process.extras?.unanswered?.delete(caller);
@@ -622,7 +631,7 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     if (runningStream?.owner === process) return runningStream.signal;
     if (!process.alive) return undefined;
-    const caller = this.#caller ?? this.#hooks?.deferred;
+    const caller = this.#caller ?? this.#deferred;
     if (caller !== undefined && caller === beginning) return this.#signals.signalOf(caller);
     if (runningProcess !== process && this.#tracking !== undefined) trackFromNow(this.#tracking, process);
     return this.#hooks?.signals?.signalOf(undefined);
@@ -632,7 +641,7 @@ export class ActorBehaviour implements Behaviour {
     const caller = this.#caller;
     if (caller === undefined) return { from: undefined, reply: ignore, fail: ignore };
     this.#caller = undefined;
-    this.hooks.deferred = caller;
+    this.#deferred = caller;
     const process = this.#process;
     if (caller instanceof PendingCall) {
       // The call must fail if the process ends before it answers.

@@ -197,6 +197,8 @@ class Extras {
   onTrapped: ((from: Pid) => void) | undefined = undefined;
 }
 
+const BLANK = new Extras();
+
 /**
  * The process whose code runs now. After an `await`, code continues without the scheduler, so its process is
  * unknown.
@@ -263,6 +265,17 @@ export class Process implements Runnable, Caller, RejectionOwner {
   get extra(): Extras {
     this.extras ??= new Extras();
     return this.extras;
+  }
+
+  /** Frees what an idle process has needed for its last messages. */
+  shrink(): void {
+    const { extras } = this;
+    if (this.state !== READY || this.queued) return;
+    if (this.mailbox?.length === 0) this.mailbox = undefined;
+    if (extras === undefined) return;
+    if (extras.unanswered?.size === 0) extras.unanswered = undefined;
+    for (const name in extras) if (extras[name as keyof Extras] !== BLANK[name as keyof Extras]) return;
+    this.extras = undefined;
   }
 
   get alive(): boolean {

@@ -68,15 +68,17 @@ export function limited(storage: AppendingStorage, clock: Clock): AppendingStora
     });
   };
 
+  // Each key keeps its function. A closure would also keep the state that `open` has returned.
+  const limitedFind = (key: string, find: FindReceipt, ...args: Parameters<FindReceipt>) => {
+    const found = find(...args);
+    return found instanceof Promise ? call('a read', key, () => found) : found;
+  };
+
   return {
     open: async (...args) => {
       const opened = await call('open', args[0], () => storage.open(...args));
       if (!args[1] || opened.findReceipt === undefined) return opened;
-      const findReceipt: FindReceipt = (id, ahead) => {
-        const found = opened.findReceipt!(id, ahead);
-        return found instanceof Promise ? call('a read', args[0], () => found) : found;
-      };
-      return { ...opened, findReceipt };
+      return { ...opened, findReceipt: limitedFind.bind(undefined, args[0], opened.findReceipt) };
     },
     save: (key, state, token, details) =>
       write('save', key, token, () => storage.save(key, state, token, details)),

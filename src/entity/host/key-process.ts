@@ -19,7 +19,6 @@ import {
   SHUTDOWN,
 } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
-import { fullKey } from '../../storage/shards.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import type { Definition } from '../key/definition.ts';
 import { type KeyEvent, type KeyMachine, LEAVES, type Leave } from '../key/key-machine.ts';
@@ -135,7 +134,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   get fullKey(): string {
-    return fullKey(this.definition.name, this.key);
+    return this.process.label;
   }
 
   /** False while the process waits for its state. */
@@ -216,6 +215,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   init(): unknown {
+    this.state.weigh?.();
     if (this.#owner.storage !== undefined || this.#states?.length !== 0) return this.#load();
     this.#states = undefined;
     const result = this.state.begin();

@@ -51,19 +51,21 @@ export class StorageMeter {
       );
       return call;
     };
+    // Each key keeps its function, so that is bound, which is smaller than a closure.
+    const timedFind = (key: string, find: FindReceipt, ...args: Parameters<FindReceipt>) => {
+      const found = find(...args);
+      return found instanceof Promise ? timed('read', key, found) : found;
+    };
     const { dueShards } = storage;
     return {
       ...storage,
       open: (...args) => {
         const opening = timed('open', args[0], storage.open(...args));
         if (!args[1]) return opening;
-        return opening.then(({ findReceipt, ...opened }) => {
-          const find: FindReceipt = (id, ahead) => {
-            const found = findReceipt!(id, ahead);
-            return found instanceof Promise ? timed('read', args[0], found) : found;
-          };
-          return { ...opened, findReceipt: findReceipt && find };
-        });
+        return opening.then(({ findReceipt, ...opened }) => ({
+          ...opened,
+          findReceipt: findReceipt && timedFind.bind(undefined, args[0], findReceipt),
+        }));
       },
       save: (key, state, token, details) => timed('save', key, storage.save(key, state, token, details)),
       remove: (key, token) => timed('remove', key, storage.remove(key, token)),

@@ -5,18 +5,23 @@ import type { Part } from './transaction.ts';
 
 export class AlarmChanges implements Part {
   readonly #alarms: KeyAlarms;
-  readonly #changes: (() => void)[] = [];
+  #changes: (() => void)[] | undefined;
 
   constructor(alarms: KeyAlarms) {
     this.#alarms = alarms;
   }
 
   get hasChanges(): boolean {
-    return this.#changes.length > 0;
+    return this.#changes !== undefined && this.#changes.length > 0;
+  }
+
+  #add(change: () => void): void {
+    this.#changes ??= [];
+    this.#changes.push(change);
   }
 
   set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
-    this.#changes.push(() => this.#alarms.set(name, at, isSetup));
+    this.#add(() => this.#alarms.set(name, at, isSetup));
   }
 
   /** Sets an alarm that no undo takes back. Returns whether the storage lacks it. */
@@ -28,24 +33,24 @@ export class AlarmChanges implements Part {
 
   /** For an alarm whose handler has succeeded. */
   done(name: string): void {
-    this.#changes.push(() => this.#alarms.done(name));
+    this.#add(() => this.#alarms.done(name));
   }
 
   remove(): void {
-    this.#changes.push(() => this.#alarms.clear());
+    this.#add(() => this.#alarms.clear());
   }
 
   savepoint(): () => void {
-    const { length } = this.#changes;
-    return () => void this.#changes.splice(length);
+    const length = this.#changes?.length ?? 0;
+    return () => void this.#changes?.splice(length);
   }
 
   undo(): void {
-    this.#changes.length = 0;
+    this.#changes = undefined;
   }
 
   commit(): boolean {
-    return this.hasChanges && this.#apply(this.#changes.splice(0));
+    return this.hasChanges && this.#apply(this.#changes!.splice(0));
   }
 
   #apply(changes: readonly (() => void)[]): boolean {

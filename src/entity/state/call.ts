@@ -74,11 +74,11 @@ export class Call implements Handler {
   }
 
   thrown(error: unknown): undefined {
-    const [keyed, { parts, unanswered }] = [this.#keyed, this.#owner];
+    const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
     if (isAnswer && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
-    if (this.#ofUser !== undefined && keyed !== undefined) unanswered.end(keyed.id);
+    if (this.#ofUser !== undefined && keyed !== undefined) this.#owner.unanswered.end(keyed.id);
     parts.gate.pass(this.#output({ error }));
     if (!isAnswer || this.#deferred!.from === undefined) this.#report(error);
     return undefined;

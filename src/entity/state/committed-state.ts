@@ -13,7 +13,7 @@ import {
   PendingCall,
   storageFailedReason,
 } from '../../process/index.ts';
-import type { Receipt } from '../../storage/appended.ts';
+import type { FeedHead, Receipt, StoredEvent } from '../../storage/appended.ts';
 import { dueMsOf, type Envelope, ONLY_IF_STORED } from '../../storage/envelope.ts';
 import { firstAlarm } from '../../storage/stored-alarms.ts';
 import { earliest } from '../../storage/stored-tasks.ts';
@@ -62,15 +62,15 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   readonly alarmChanges: AlarmChanges;
   readonly handlers: Handlers;
   readonly access: Access;
-  /** These two exist from `load` on. */
+  /** It exists from `load` on. */
   receipts!: Receipts;
-  feeds!: Feeds;
   actor: StateActor | undefined;
   /** Undefined unless the code or the storage has one. */
   tasks: Tasks | undefined;
   views: Views | undefined;
   repeatsCalls = false;
   readonly #writer: Writer;
+  #feeds: Feeds | undefined;
   /** From `load` until `begin`. */
   #loaded: Envelope | undefined;
   /** The earliest alarm that the storage may have. */
@@ -102,6 +102,24 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     return this.life.process.system.clock.wallMs();
   }
 
+  get feeds(): Feeds {
+    return this.#makeFeeds();
+  }
+
+  #makeFeeds(heads?: readonly FeedHead[], events?: readonly StoredEvent[]): Feeds {
+    this.#feeds ??= this.transaction.add(
+      new Feeds(feedOwnerOf(this.life, this.owner), this.access, heads, events),
+    );
+    return this.#feeds;
+  }
+
+  #makeTasks(lists?: Envelope['lists']): Tasks {
+    // Tasks use feeds at a commit point, so those must be the earlier part.
+    this.#makeFeeds();
+    this.tasks ??= this.transaction.add(new Tasks(this, lists));
+    return this.tasks;
+  }
+
   // ---- The start ----
 
   async load(states: readonly Envelope[]): Promise<boolean> {
@@ -122,9 +140,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     });
     const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
     this.receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
-    this.feeds = this.transaction.add(
-      new Feeds(feedOwnerOf(this.life, this.owner), this.access, feeds, events),
-    );
+    if (feeds?.length) this.#makeFeeds(feeds, events);
     this.#wakeMs = stored && dueMsOf(stored);
     this.#weighReceipts(stored);
     this.#loaded = isAbsent ? undefined : stored;
@@ -151,7 +167,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     this.#warnIfLarge();
     if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
     if (loaded !== undefined) this.alarms.load(loaded);
-    if (loaded?.lists?.tasks !== undefined) this.tasks = this.transaction.add(new Tasks(this, loaded.lists));
+    if (loaded?.lists?.tasks !== undefined) this.#makeTasks(loaded.lists);
     this.alarms.forgetFailures();
     const actor = new StateActor(this);
     this.actor = actor;
@@ -218,8 +234,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   }
 
   task(...definition: Parameters<Tasks['define']>): ReturnType<Tasks['define']> {
-    this.tasks ??= this.transaction.add(new Tasks(this));
-    return this.tasks.define(...definition);
+    return this.#makeTasks().define(...definition);
   }
 
   latest(select: (state: never) => unknown): AsyncIterableIterator<unknown> {
@@ -284,7 +299,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   weigh(): void {
     const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + (this.tasks === undefined ? 0 : TASKS_BYTES);
     this.life.weighs(
-      KEY_BYTES + parts + this.transaction.shadow.weight + this.feeds.weight + this.#receiptsWeight,
+      KEY_BYTES + parts + this.transaction.shadow.weight + (this.#feeds?.weight ?? 0) + this.#receiptsWeight,
     );
   }
 
@@ -309,8 +324,9 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     };
     const tasks = this.tasks?.stored();
     this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope), this.tasks?.wakeMs);
-    if (receiptsUntilMs === 0 && !this.feeds.hasEvents && tasks === undefined) return envelope;
-    return { ...envelope, lists: { ...lists, ...this.feeds.stored(isWhole), ...(tasks && { tasks }) } };
+    if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined) return envelope;
+    const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };
+    return { ...envelope, lists: { ...lists, ...feeds, ...(tasks && { tasks }) } };
   }
 
   written(envelope: Envelope | undefined): void {
@@ -320,6 +336,10 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     this.#weighReceipts(envelope);
     this.weigh();
     this.life.process.system.calls.pending.listener?.saved(this.life.process, envelope?.state);
+  }
+
+  rest(): void {
+    this.life.process.shrink();
   }
 
   /** The process starts anew from the storage, which may or may not have the write. */

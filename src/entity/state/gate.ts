@@ -31,8 +31,9 @@ export class Gate {
   #committed = 0;
   #durable = 0;
   #failure: { readonly reason: unknown } | undefined;
-  #held: Output[] = [];
-  readonly #queue = new Mailbox<{ readonly output: Output; readonly waitsFor: number }>();
+  /** An idle key has neither of these two. */
+  #held: Output[] | undefined;
+  #queue: Mailbox<{ readonly output: Output; readonly waitsFor: number }> | undefined;
   readonly #lease: Lease | undefined;
   #leased: Promise<void> | undefined;
 
@@ -43,7 +44,7 @@ export class Gate {
   get phase(): GatePhase {
     if (this.#failure !== undefined) return 'failed';
     if (this.#durable < this.#committed) return 'writing';
-    return this.#queue.length === 0 ? 'open' : 'emptying';
+    return this.length === 0 ? 'open' : 'emptying';
   }
 
   /** Whether an output that passes now leaves at once. */
@@ -63,39 +64,43 @@ export class Gate {
 
   /** How many outputs wait in the queue. */
   get length(): number {
-    return this.#queue.length;
+    return this.#queue?.length ?? 0;
   }
 
   // ---- The outputs of the running handler ----
 
   hold(output: Output): void {
+    this.#held ??= [];
     this.#held.push(output);
   }
 
   get held(): number {
-    return this.#held.length;
+    return this.#held?.length ?? 0;
   }
 
   holdsMessageTo(to: unknown): boolean {
     const isSame = (other: unknown): boolean => describeDestination(other) === describeDestination(to);
-    return to !== undefined && this.#held.some((output) => isSame(output.to));
+    return to !== undefined && this.#held?.some((output) => isSame(output.to)) === true;
   }
 
   /** Passes the messages, so that the handler's next call cannot overtake them. */
   passMessages(): void {
     const held = this.#held;
+    if (held === undefined) return;
     this.#held = held.filter(({ to }) => to === undefined);
     for (const output of held) if (output.to !== undefined) this.pass(output);
   }
 
   /** Called at a commit point, after `addCommit` if it has changed something. */
   passHeld(): void {
-    if (this.#held.length > 0) for (const output of this.#held.splice(0)) this.pass(output);
+    const held = this.#held;
+    this.#held = undefined;
+    if (held !== undefined) for (const output of held) this.pass(output);
   }
 
   /** Drops all but the first outputs. */
   undo(kept = 0): void {
-    for (const output of this.#held.splice(kept)) output.drop?.(undefined);
+    for (const output of this.#held?.splice(kept) ?? []) output.drop?.(undefined);
   }
 
   // ---- The queue ----
@@ -108,6 +113,7 @@ export class Gate {
     else if (phase === 'failed') output.drop?.(this.reason);
     else {
       if (phase === 'open') this.#awaitLease();
+      this.#queue ??= new Mailbox();
       this.#queue.push({ output, waitsFor: this.#committed });
     }
   }
@@ -133,13 +139,14 @@ export class Gate {
 
   fail(reason: unknown): void {
     this.#failure ??= { reason };
-    while (this.#queue.length > 0) this.#queue.shift().output.drop?.(reason);
+    while (this.#queue?.length) this.#queue.shift().output.drop?.(reason);
   }
 
   #release(): void {
     const queue = this.#queue;
     if (this.#lease?.hasLease === false) this.#awaitLease();
-    else while (queue.length > 0 && queue.at(0).waitsFor <= this.#durable) queue.shift().output.send();
+    else while (queue?.length && queue.at(0).waitsFor <= this.#durable) queue.shift().output.send();
+    if (this.phase === 'open') this.#queue = undefined;
   }
 
   /** If the run of the host ends instead, the gate fails. */

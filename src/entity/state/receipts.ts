@@ -38,7 +38,7 @@ export class Receipts {
   /** When the last one expires. */
   untilMs: number;
   /** If the storage finds receipts, only those that it does not have yet. */
-  readonly #known: Map<string, Receipt>;
+  #known: Map<string, Receipt> | undefined;
   readonly #find: FindReceipt | undefined;
   /** From `#unlistedUntilMs` on, the storage has no valid receipt with another id than these. */
   #listed: string[] | undefined;
@@ -47,7 +47,7 @@ export class Receipts {
   #ahead: Map<string, Receipt | undefined | typeof ASKED> | undefined;
 
   constructor(stored: readonly Receipt[], untilMs: number, find: FindReceipt | undefined) {
-    this.#known = new Map(stored.map((receipt) => [receipt.id, receipt]));
+    if (stored.length > 0) this.#known = new Map(stored.map((receipt) => [receipt.id, receipt]));
     this.untilMs = untilMs;
     this.#unlistedUntilMs = untilMs;
     this.#find = find;
@@ -55,7 +55,7 @@ export class Receipts {
 
   /** It may return a receipt that has expired. */
   find(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
-    return this.#known.get(id) ?? this.#findStored(id, nowMs, process);
+    return this.#known?.get(id) ?? this.#findStored(id, nowMs, process);
   }
 
   #findStored(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
@@ -78,7 +78,7 @@ export class Receipts {
           const call = mailbox!.at(at);
           const id = call instanceof PendingCall && !call.isCancelled ? call.once?.id : undefined;
           // A known receipt may reach the storage just after the lookup.
-          if (id !== undefined && !this.#known.has(id) && this.#mayBeStored(id, nowMs)) ahead.set(id, ASKED);
+          if (id !== undefined && !this.#known?.has(id) && this.#mayBeStored(id, nowMs)) ahead.set(id, ASKED);
         }
         this.#ahead = ahead.size > 0 ? ahead : undefined;
         return [...ahead.keys()];
@@ -94,6 +94,7 @@ export class Receipts {
   }
 
   add(receipt: Receipt): void {
+    this.#known ??= new Map();
     this.#known.set(receipt.id, receipt);
     this.#forgetAhead(receipt.id);
     this.untilMs = Math.max(this.untilMs, receipt.untilMs);
@@ -101,6 +102,7 @@ export class Receipts {
 
   /** Returns those that the next write needs. */
   toWrite(nowMs: number): Receipt[] {
+    if (this.#known === undefined) return [];
     for (const { id, untilMs } of this.#known.values()) if (untilMs <= nowMs) this.#known.delete(id);
     return [...this.#known.values()];
   }
@@ -108,7 +110,8 @@ export class Receipts {
   written(receipts: readonly Receipt[]): void {
     if (this.#find === undefined || receipts.length === 0) return;
     for (const receipt of receipts)
-      if (this.#known.get(receipt.id) === receipt) this.#known.delete(receipt.id);
+      if (this.#known?.get(receipt.id) === receipt) this.#known.delete(receipt.id);
+    if (this.#known?.size === 0) this.#known = undefined;
     const listed = (this.#listed ?? []).concat(receipts.map(({ id }) => id));
     this.#listed = listed.length > MAX_LISTED ? undefined : listed;
     if (this.#listed === undefined) this.#unlistedUntilMs = this.untilMs;
@@ -194,7 +197,7 @@ export class Unanswered {
 
   end(id: string): void {
     for (const call of this.#open.get(id)?.waiting ?? []) {
-      this.#process.extra.unanswered!.delete(call);
+      this.#process.extras?.unanswered?.delete(call);
       this.#process.post(call);
     }
     this.#open.delete(id);

@@ -38,14 +38,13 @@ export interface ActorParts extends CallParts, SelfParts {
 
 export class StateActor extends ActorBehaviour implements CallOwner {
   readonly parts: ActorParts;
-  readonly unanswered: Unanswered;
-  #call: Call | undefined;
+  #self: GatedSelf | undefined;
+  #unanswered: Unanswered | undefined;
 
   constructor(parts: ActorParts) {
     const { process, definition, key } = parts.life;
     super(process, definition.program as unknown as Setup, definition.isSingleton ? [] : [key], 'exit');
     this.parts = parts;
-    this.unanswered = new Unanswered(process);
   }
 
   get #process(): Process {
@@ -53,12 +52,23 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   }
 
   protected override makeSelf(process: Process): ActorSelf {
-    const self = new GatedSelf(process, this, this.parts);
-    this.hooks.onSave = () => this.parts.transaction.committedState();
-    self.onReplaceState((state) => {
-      self.state = state as object;
+    this.#self = new GatedSelf(process, this, this.parts);
+    return this.#self;
+  }
+
+  protected override ownState(): unknown {
+    return this.parts.transaction.committedState();
+  }
+
+  protected override replaceOwnState(state: unknown): void {
+    this.parts.handlers.run(() => {
+      this.#self!.state = state as object;
     });
-    return self;
+  }
+
+  get unanswered(): Unanswered {
+    this.#unanswered ??= new Unanswered(this.#process);
+    return this.#unanswered;
   }
 
   // ---- Calls, casts and messages ----
@@ -70,10 +80,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     context?: CallContext,
   ): unknown {
     const { caller } = this;
-    const run = (call: Call, inner: Method): unknown => {
-      this.#call = call;
-      return this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
-    };
+    const run = (call: Call, inner: Method): unknown =>
+      this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
       return run(call, this.#process.system.aroundCall === undefined ? method : this.#observed(method, call));
@@ -92,7 +100,9 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   override deferReply(): Deferred {
     if (this.caller === undefined) return super.deferReply();
     this.parts.life.defers(this.caller);
-    return this.#call!.defer();
+    const { running } = this.parts.handlers;
+    // The end of the process may have interrupted the handler.
+    return (running instanceof Call ? running : new Call(this, this.caller)).defer();
   }
 
   // ---- Idempotency keys ----
@@ -107,7 +117,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       if (this.#process.exit !== undefined) return void this.takeCaller();
       return caller.isCancelled ? this.takeCaller().fail(SHUTDOWN) : run(receipt);
     };
-    if (this.unanswered.holds(caller)) {
+    if (this.#unanswered?.holds(caller)) {
       this.parts.life.defers(caller);
       return void this.takeCaller();
     }

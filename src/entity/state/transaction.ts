@@ -52,7 +52,7 @@ export class Transaction {
   keeps = 0;
   readonly #gate: Gate;
   readonly #owner: TransactionOwner;
-  readonly #parts: Part[] = [];
+  #parts: readonly Part[] = [];
   #shadow = EMPTY;
   /**
    * `undone`: the handler has saved or set an alarm since `self.remove()`. Only alarms and tasks are gone.
@@ -68,7 +68,8 @@ export class Transaction {
 
   /** Later parts commit first, so they may use earlier ones there, as tasks use feeds. */
   add<P extends Part>(part: P): P {
-    this.#parts.unshift(part);
+    // `unshift` would reserve space for 16 more.
+    this.#parts = ([part] as Part[]).concat(this.#parts);
     return part;
   }
 

@@ -16,6 +16,8 @@ export interface Written {
   /** Returns the last commit point, or undefined if nothing is left to store. */
   take(isWhole: boolean): Envelope | undefined;
   written(envelope: Envelope | undefined): void;
+  /** All is written, and the key may stay idle for long. */
+  rest(): void;
   failed(error: unknown): void;
 }
 
@@ -127,5 +129,6 @@ export class Writer {
     this.#source.written(envelope);
     if (gate.committed > committed) this.request();
     gate.written(committed);
+    if (!this.#isWriting) this.#source.rest();
   }
 }
