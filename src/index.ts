@@ -184,6 +184,7 @@ export { DEFAULT_OPTIONS } from './resolve-options.ts';
 export { copies } from './storage/copies.ts';
 export { files } from './storage/files/index.ts';
 export type { Opened, SaveDetails, Storage } from './storage/index.ts';
+export { local } from './storage/local.ts';
 export { memory } from './storage/memory.ts';
 export { sqlite } from './storage/sqlite/index.ts';
 export type { DecodeOptions, EncodeOptions } from './term/index.ts';

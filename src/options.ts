@@ -197,7 +197,7 @@ export interface NodeOptions {
   readonly actors?: readonly AnyActor[];
   /** The entities whose processes this node may run. Any node can call them. @default none */
   readonly entities?: readonly AnyEntity[];
-  /** The storage backend of each entity that has none of its own, such as `files('data')`. @default none */
+  /** The storage backend of each entity that has none of its own, such as `local('data')`. @default none */
   readonly storage?: Storage;
   /**
    * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node

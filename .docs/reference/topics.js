@@ -52,7 +52,7 @@ export const TOPICS = [
     about: 'The storage backends, the interface for your own, and access to stored state.',
     guide: 'concepts/persistence.md',
     paths: /^(storage|entity\/operations\/states)/,
-    first: ['files', 'sqlite', 'postgres'],
+    first: ['local', 'postgres', 'files', 'sqlite'],
   },
   {
     file: 'tasks.md',

@@ -1,6 +1,6 @@
 /** One actor per customer. Start it in several terminals. If you stop one, its customers move to the others. */
 import { createInterface } from 'node:readline/promises';
-import { entity, files, gossip, startNode } from 'beamish';
+import { entity, gossip, local, startNode } from 'beamish';
 
 const Customer = entity('customer', { state: { orders: [] as string[] } }, (self, name) => ({
   order: (item: string) => {
@@ -12,7 +12,7 @@ const Customer = entity('customer', { state: { orders: [] as string[] } }, (self
 const node = await startNode({
   discovery: gossip(),
   entities: [Customer],
-  storage: files('customers'),
+  storage: local('customers'),
   stopOnSignals: { drain: 10_000 },
 });
 

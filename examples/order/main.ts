@@ -11,7 +11,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { epmd, files, startNode } from 'beamish';
+import { epmd, local, startNode } from 'beamish';
 import { fakeProvider } from './fake-provider.ts';
 import { Nightly } from './nightly.ts';
 import { Order } from './order.ts';
@@ -29,7 +29,7 @@ if (!PROVIDER_URL) {
 const db = DATABASE_URL ? (await import('beamish/postgres')).postgres(DATABASE_URL) : undefined;
 const node = await startNode({
   entities: [Order, Stock, Nightly],
-  storage: db ?? files('orders'),
+  storage: db ?? local('orders'),
   discovery: db?.discovery() ?? epmd(),
   stopOnSignals: { drain: 10_000 },
 });

@@ -1,7 +1,7 @@
 /** One node of the chat: `npx tsx server.ts 8001 8002 8003`. The first port is its own. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { epmd, files, startNode } from 'beamish';
+import { epmd, local, startNode } from 'beamish';
 import { serve } from 'beamish/web';
 import { z } from 'zod';
 import { Room } from './room.ts';
@@ -17,7 +17,7 @@ const assets = new Map<string, [type: string, content: Buffer | string]>([
 ]);
 const urlOf = ({ url = '' }: { url?: string | undefined }) => new URL(`http://localhost${url}`);
 
-const node = await startNode({ discovery: epmd(), entities: [Room], storage: files('messages') });
+const node = await startNode({ discovery: epmd(), entities: [Room], storage: local('messages') });
 node.on('nodeup', (other, { hidden }) => hidden || console.log(`Connected to ${other}.`));
 
 const server = createServer((request, response) => {

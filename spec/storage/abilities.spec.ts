@@ -1,6 +1,6 @@
 /** What each kind of wrapper keeps of the abilities of each built-in storage. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { copies, entity, files, memory, type Storage, sqlite } from '../../src/index.ts';
+import { copies, entity, files, local, memory, type Storage, sqlite } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -10,6 +10,7 @@ const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   memory: [memory, []],
   copies: [copies, ['onNode']],
   files: [() => files('unused'), ['realName', 'format']],
+  local: [() => local('unused'), ['realName', 'format', 'prepare', 'takeWarning']],
   postgres: [() => postgres('postgres://app@127.0.0.1/unused'), ['realName', 'takeWarning', 'arbiter']],
   ...(process.getBuiltinModule?.('node:sqlite') && {
     sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning']],

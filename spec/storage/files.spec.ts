@@ -21,6 +21,7 @@ import {
   entity,
   FencedError,
   files,
+  local,
   type Storage,
   singleton,
   startNode,
@@ -294,8 +295,8 @@ describe.each([1, 2])('a folder of format %i', (format) => {
     for (const [key] of golden.keys) expect(await stateOf(root, key)).toEqual(value(key));
   });
 
-  it('keeps the states and alarms of entities', async () => {
-    const storage = files(unpack(format));
+  it.each([files, local])('keeps the states and alarms of entities in $name()', async (storageAt) => {
+    const storage = storageAt(unpack(format));
     const Account = entity(
       'account',
       (self: EntitySelf<number>, _key: string, saved = 0) => {

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import * as beamish from '../../src/index.ts';
-import { files } from '../../src/index.ts';
+import { files, local } from '../../src/index.ts';
 import { CopyKeeper } from '../../src/storage/copy-keeper.ts';
 import { StateCodec } from '../../src/storage/state-codec.ts';
 import { contextJob } from '../entity/state/tasks/context-job.ts';
@@ -80,8 +80,8 @@ function folderOf(contents: Record<string, string | null>): string {
 
 const readGolden = (name: string) => JSON.parse(readFileSync(golden(name), 'utf8'));
 
-it('files() opens a folder of format 3 whole', async () => {
-  await expectGoldenRooms(files(folderOf(readGolden('files-3.json').files)));
+it.each([files, local])('$name() opens a folder of format 3 whole', async (storageAt) => {
+  await expectGoldenRooms(storageAt(folderOf(readGolden('files-3.json').files)));
 });
 
 it('tasks and schedules of format 3 go on where they were', async () => {

@@ -1,11 +1,14 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
-import { files, sqlite } from '../../src/index.ts';
+import { files, local, sqlite } from '../../src/index.ts';
 import { compiled } from '../support/compiled.ts';
 
 /** Three OS processes save the same key, and are killed while they do so. */
-export async function expectKillsLoseNothing(kind: 'files' | 'sqlite', path: string): Promise<void> {
+export async function expectKillsLoseNothing(
+  kind: 'files' | 'local' | 'sqlite',
+  path: string,
+): Promise<void> {
   const counts: number[] = [];
   let errors = '';
   await Promise.all(
@@ -27,7 +30,7 @@ export async function expectKillsLoseNothing(kind: 'files' | 'sqlite', path: str
   // Each program adds 1 to the saved number, and prints the new number after its save. So a number that comes twice means that a save
   // was lost.
   expect(new Set(counts).size).toBe(counts.length);
-  const storage = kind === 'sqlite' ? sqlite(path) : files(path);
+  const storage = { files, local, sqlite }[kind](path);
   const { state } = await storage.open('counter/1');
   expect(state).toBeGreaterThanOrEqual(Math.max(...counts));
   expect(await storage.due(1, Number.POSITIVE_INFINITY)).toEqual(['counter/1']);

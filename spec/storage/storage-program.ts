@@ -1,10 +1,10 @@
 /** Adds 1 to the saved state of one key again and again, until it is killed. It prints a line for each acknowledged save. */
 import { writeSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
-import { FencedError, files, sqlite } from '../../src/index.ts';
+import { FencedError, files, local, sqlite } from '../../src/index.ts';
 
 const [kind, path = ''] = process.argv.slice(2);
-const storage = kind === 'sqlite' ? sqlite(path) : files(path);
+const storage = { files, local, sqlite }[kind](path);
 for (;;) {
   const { state, token } = await storage.open('counter/1');
   let count = (state as number | undefined) ?? 0;

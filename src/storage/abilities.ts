@@ -25,6 +25,8 @@ export interface Abilities {
   readonly realName?: string | undefined;
   /** The number of the format in which it writes. @default 1 */
   readonly format?: number;
+  /** A host calls it when it starts, and logs the result. @throws OptionsError if it cannot be used here */
+  readonly prepare?: () => string;
   /** Returns a danger that it has noticed since the last call. The host logs it. */
   readonly takeWarning?: () => string | undefined;
   /** It decides which host owns which shard. */
@@ -45,6 +47,7 @@ export interface Abilities {
 const PROPERTIES: Readonly<Record<keyof Abilities, readonly [PropertyKey, 'inherited' | 'exclusive']>> = {
   realName: [Symbol.for('beamish.storage.real'), 'inherited'],
   format: ['format', 'inherited'],
+  prepare: [Symbol.for('beamish.storage.prepare'), 'inherited'],
   takeWarning: ['takeWarning', 'inherited'],
   arbiter: [Symbol.for('beamish.storage.arbiter'), 'inherited'],
   onNode: [Symbol.for('beamish.storage.onNode'), 'inherited'],

@@ -1,7 +1,7 @@
 /** The app's node, and the WebSocket server through which browsers reach its conversations. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { appNode, files } from 'beamish';
+import { appNode, local } from 'beamish';
 import { serve } from 'beamish/web';
 import { z } from 'zod';
 import { Conversation } from './conversation.ts';
@@ -21,7 +21,7 @@ export const actors = {
 } as const;
 
 export const getNode = appNode(
-  { entities: [Conversation], storage: files('conversations') },
+  { entities: [Conversation], storage: local('conversations') },
   async (node) => {
     const server = createServer((_request, response) => response.writeHead(404).end());
     await once(server.listen(LIVE_PORT, 'localhost'), 'listening');

@@ -48,7 +48,9 @@ export class Storages {
    */
   attach(given: Storage | undefined, merge: Merge | undefined, waited: (key: string) => void): Attached {
     const system = this.#system;
-    const { arbiter, onNode } = abilitiesOf(given);
+    const { arbiter, onNode, prepare } = abilitiesOf(given);
+    const choice = prepare?.();
+    if (choice !== undefined) system.logger.oncePerHour('node', `storage ${given!.place}`, choice);
     if (arbiter !== undefined && !this.leases.has(arbiter))
       this.leases.set(arbiter, new Leases(system, arbiter, this.meter, this.#arbitrate));
     const leases = arbiter && this.leases.get(arbiter);

@@ -2,10 +2,10 @@
  * Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several
  * programs use them.
  */
-import { type FileHandle, mkdir, open, readdir, readFile, rename } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { type FileHandle, mkdir, open, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { messageOf } from '../../errors.ts';
+import { messageOf, OptionsError } from '../../errors.ts';
 
 /** On Windows, a file cannot be replaced while another program, such as a virus scanner, reads it. */
 const BUSY_TRIES = 50;
@@ -137,21 +137,59 @@ export async function replaceFile(made: string, file: string): Promise<void> {
 }
 
 /**
- * Resolves when the names in a folder are on the disk. Some file systems cannot do this, and need not:
- * Windows refuses with `EPERM`, and shared folders of virtual machines with `EINVAL`.
+ * Some file systems cannot sync a folder, and need not: Windows refuses with `EPERM`, and shared folders of
+ * virtual machines with `EINVAL`.
  */
+export const CANNOT_SYNC = ['EPERM', 'EACCES', 'EISDIR', 'EINVAL', 'EBADF', 'ENOTSUP', 'ENOSYS', 'EROFS'];
+
+/** Resolves when the names in a folder are on the disk. */
 export async function sync(folder: string): Promise<void> {
-  const refused = ['EPERM', 'EACCES', 'EISDIR', 'EINVAL', 'EBADF', 'ENOTSUP', 'ENOSYS', 'EROFS'] as const;
   const handle = await open(folder, 'r').catch((error: unknown) => {
-    if (isCode(error, ...refused)) return undefined;
+    if (isCode(error, ...CANNOT_SYNC)) return undefined;
     throw error;
   });
   if (handle === undefined) return;
   try {
-    await isDone(handle.sync(), ...refused);
+    await isDone(handle.sync(), ...CANNOT_SYNC);
   } finally {
     await handle.close();
   }
+}
+
+/**
+ * Lets concurrent writes share the sync of their folder. A sync counts only for the renames that came before
+ * it began, so a caller that finds one under way waits for the next.
+ */
+export class SharedSyncs {
+  /** For each folder: the last sync, while it waits or runs. */
+  readonly #last = new Map<string, { hasBegun: boolean; readonly done: Promise<void> }>();
+
+  sync(folder: string): Promise<void> {
+    const before = this.#last.get(folder);
+    if (before?.hasBegun === false) return before.done;
+    const run = async (): Promise<void> => {
+      await before?.done.catch(() => {});
+      own.hasBegun = true;
+      try {
+        await sync(folder);
+      } finally {
+        if (this.#last.get(folder) === own) this.#last.delete(folder);
+      }
+    };
+    const own = { hasBegun: false, done: run() };
+    this.#last.set(folder, own);
+    return own.done;
+  }
+}
+
+/** Throws if the folder is one in which `local()` uses SQLite. `files()` would find no key there. */
+export async function checkKind(root: string): Promise<void> {
+  const keys = join(root, 'keys');
+  if ((await stat(keys).catch(() => undefined))?.isFile())
+    throw new OptionsError(
+      'storage',
+      `the storage files() cannot create the folder ${keys}: EEXIST, because that is a file. If it is the SQLite database of local(), use local() instead`,
+    );
 }
 
 export async function collect<T>(

@@ -22,6 +22,7 @@ import type { Storage } from '../index.ts';
 import { entriesOf } from '../journal.ts';
 import { StateCodec } from '../state-codec.ts';
 import { AlarmFiles } from './alarm-files.ts';
+import { checkKind } from './disk.ts';
 import { inspectionOfFiles } from './inspection.ts';
 import { KeyFiles } from './key-files.ts';
 import { RemovedKeys } from './removed-keys.ts';
@@ -38,19 +39,7 @@ const CHANGES = 8;
 /**
  * Keeps each state in a file. `save` resolves when the state is on the disk: it survives a crash and a power
  * failure, and a file is never half written. Several OS processes may use the same folder, on one machine or
- * on a shared volume. They need not be connected.
- *
- * ```ts
- * import { entity, files, startNode } from 'beamish';
- *
- * const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
- *   add: () => (self.state.count += 1),
- * }));
- *
- * const node = await startNode({ entities: [Counter], storage: files('./counters') });
- * console.log(await node.client(Counter('visits')).add()); // 1, and 2 in the next run
- * await node.stop();
- * ```
+ * on a shared volume. They need not be connected. `local()` uses this backend where it cannot use SQLite.
  *
  * A key takes one file, and two folders after it was opened, so for many small states `sqlite()` needs less
  * space. States can contain all values that can be sent between Beamish nodes, such as `Map`, `Date`,
@@ -72,10 +61,14 @@ export function files(folder: string): Storage {
   const codec = new StateCodec();
   const keyFiles = new KeyFiles(root, alarms, codec);
   const inTurn = turns(CHANGES);
+  const explain = async (error: unknown): Promise<never> => {
+    await checkKind(root);
+    throw error;
+  };
 
   const storage: AppendingStorage = {
     place: root,
-    open: (key, toAppend) => inTurn('open', () => keyFiles.open(key, toAppend)),
+    open: (key, toAppend) => inTurn('open', () => keyFiles.open(key, toAppend)).catch(explain),
     save: async (key, state, token, { shard, alarm, appends = false }) => {
       // The state is encoded now, because the program may change it while the save waits.
       const bytes = isAppended(state) ? entriesOf(codec, state, { shard, alarm }) : codec.encode(state);
@@ -91,10 +84,13 @@ export function files(folder: string): Storage {
         await removed.add([key]);
         await keyFiles.remove(key, token);
       }),
-    due: (shard, until) => alarms.due(shard, until),
-    dueShards: (until) => alarms.dueShards(until),
-    keys: async (name) =>
-      await keysOf(join(root, 'keys'), name, (await alarms.isComplete()) ? await removed.all() : undefined),
+    due: (shard, until) => alarms.due(shard, until).catch(explain),
+    dueShards: (until) => alarms.dueShards(until).catch(explain),
+    keys: async (name) => {
+      await checkKind(root);
+      const isComplete = await alarms.isComplete();
+      return await keysOf(join(root, 'keys'), name, isComplete ? await removed.all() : undefined);
+    },
     close: () => alarms.close(),
   };
   const inspection = inspectionOfFiles(root, codec);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { isJournal, valueIn } from '../journal.ts';
 import { entityOf, type Inspection, type KeyFilter, MissingStorageError } from '../reader.ts';
 import type { StateCodec } from '../state-codec.ts';
-import { collect, isDone, list, readIfThere } from './disk.ts';
+import { checkKind, collect, isDone, list, readIfThere } from './disk.ts';
 import { takeFence } from './fence.ts';
 import { peek, readKey, readState } from './format-1.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
@@ -18,6 +18,7 @@ export function inspectionOfFiles(root: string, codec: StateCodec): Inspection {
   const checkRoot = async (): Promise<void> => {
     if (!(await isDone(access(join(root, '/')), 'ENOENT', 'ENOTDIR')))
       throw new MissingStorageError(`there is no folder ${root}. Give the folder of files()`);
+    await checkKind(root);
   };
 
   const keys = async (query: KeyFilter): Promise<string[]> => {
@@ -56,6 +57,7 @@ export function inspectionOfFiles(root: string, codec: StateCodec): Inspection {
   return {
     reader: () => ({ keys, read }),
     discard: async (key) => {
+      await checkKind(root);
       await takeFence(pathOf(join(root, 'open'), key));
       for (const name of FOLDERS) await rm(pathOf(join(root, name), key), { recursive: true, force: true });
     },

@@ -25,6 +25,7 @@ import {
   readIfThere,
   refresh,
   replaceFile,
+  SharedSyncs,
   sync,
   write,
 } from './disk.ts';
@@ -77,6 +78,7 @@ function inOrder<T>(token: Token, work: () => Promise<T>): Promise<T> {
 
 export class KeyFiles {
   readonly #folders = new LastingFolders();
+  readonly #syncs = new SharedSyncs();
   readonly #root: string;
   readonly #alarms: AlarmFiles;
   readonly #codec: StateCodec;
@@ -108,7 +110,7 @@ export class KeyFiles {
         const { state, token } = this.#read(own, file, bytes, !toAppend);
         if (!toAppend) return { state, token };
         // Calls that only read will show this state. Its writer may have crashed before it was on the disk.
-        if (bytes !== undefined) await Promise.all([sync(file), sync(dirname(file))]);
+        if (bytes !== undefined) await Promise.all([sync(file), this.#syncs.sync(dirname(file))]);
         return { state, token, findReceipt: this.#finder(token, key) };
       } catch (error) {
         const isTaken = isCode(error, 'ENOENT') && !(await isDone(access(own), 'ENOENT'));
@@ -252,7 +254,7 @@ export class KeyFiles {
     token.details = details;
     token.index = isJournal(state) ? new JournalIndex(state, true) : undefined;
     token.isSynced &&= isSaved;
-    if (!token.isSynced) await sync(dirname(file));
+    if (!token.isSynced) await this.#syncs.sync(dirname(file));
     token.isSynced = true;
     if (hasMoved(before, details)) await this.#alarms.delete(key, before);
   }

@@ -26,12 +26,8 @@ import {
   rowsOf,
 } from './appends.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
-import { Sharing } from './sharing.ts';
+import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
 import { sqliteIndex, TERMS_TABLE, TermRows } from './terms.ts';
-
-interface Sqlite {
-  readonly DatabaseSync: new (file: string) => Database;
-}
 
 /**
  * How long to wait while another program has locked the database. A lock lasts only for one write, unless
@@ -141,7 +137,11 @@ interface Token {
  *   rejects all calls of the storage that were made at the same time, because they share one transaction
  */
 export function sqlite(file: string): Storage {
-  checkText('file', file, 'the path of a file');
+  return sqliteAt(checkText('file', file, 'the path of a file'));
+}
+
+/** @param beforeConnect - may create the folder, or throw */
+export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   const codec = new StateCodec();
   // Loaded only when a program calls `sqlite()`, because Node.js prints a warning when the module is loaded.
   const { DatabaseSync } = load();
@@ -166,6 +166,7 @@ export function sqlite(file: string): Storage {
   const connect = (): Database => {
     if (database !== undefined && place === placeOf(file)) return database;
     disconnect();
+    beforeConnect?.();
     // The simulator replaces the class while it runs.
     const opened = new (load().DatabaseSync)(file);
     try {
@@ -178,7 +179,7 @@ export function sqlite(file: string): Storage {
       throw error;
     }
     place = placeOf(file);
-    sharing.connected(String(opened.prepare('SELECT sqlite_version() AS version').get()!.version));
+    sharing.connected(versionOf(opened));
     database = opened;
     return opened;
   };
@@ -443,10 +444,10 @@ function explained(error: unknown, file: string): unknown {
 }
 
 function load(): Sqlite {
-  const found = globalThis.process.getBuiltinModule?.('node:sqlite') as Sqlite | undefined;
+  const found = findSqlite();
   if (found !== undefined) return found;
   throw new OptionsError(
     'storage',
-    `sqlite() needs Node.js 22.13 or later, and this is ${globalThis.process.version}. Update Node.js, or use files()`,
+    `sqlite() needs Node.js 22.13 or later, and this is ${globalThis.process.version}. Update Node.js, or use local()`,
   );
 }

@@ -1,6 +1,6 @@
 /** Asks nodes whether they host an entity, before `beamish states` changes a storage that is no arbiter. */
-import { statSync } from 'node:fs';
-import { isAbsolute } from 'node:path';
+import { existsSync, statSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
 import type { Storage } from '../../index.ts';
 import { identify } from '../doctor/identify.ts';
 import { isRefused } from '../doctor/index.ts';
@@ -58,6 +58,9 @@ function localNodes(input: Input): Promise<string[]> {
 function areDifferent(theirs: string | undefined, ours: string | undefined): boolean {
   if (theirs === undefined || ours === undefined) return false;
   if (!isAbsolute(theirs) || !isAbsolute(ours)) return isAbsolute(theirs) !== isAbsolute(ours);
-  const [one, other] = [theirs, ours].map((path) => statSync(path, { throwIfNoEntry: false }));
+  // `sqlite:data/keys` is the same as `local:data`.
+  const [one, other] = [theirs, ours].map((path) =>
+    statSync(existsSync(join(path, 'keys')) ? join(path, 'keys') : path, { throwIfNoEntry: false }),
+  );
   return one !== undefined && (one.dev !== other?.dev || one.ino !== other.ino);
 }

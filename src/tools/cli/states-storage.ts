@@ -1,5 +1,5 @@
 /** Makes a storage from an argument of `beamish states`. */
-import { files, type Storage, sqlite } from '../../index.ts';
+import { files, local, type Storage, sqlite } from '../../index.ts';
 import { hasPg, isPostgresUrl } from '../doctor/database.ts';
 import { checkStorage, copiesAt } from '../inspect/states.ts';
 import { withClient } from './client.ts';
@@ -16,7 +16,8 @@ export async function withStorage<T>(
   table: string | undefined,
   work: (storage: Storage) => Promise<T>,
 ): Promise<T> {
-  const [, kind, rest = ''] = /^(files|sqlite|copies):(.+)$/s.exec(text) ?? [];
+  const [, kind, rest = ''] = /^(local|files|sqlite|copies):(.+)$/s.exec(text) ?? [];
+  if (kind === 'local') return await work(local(rest));
   if (kind === 'files') return await work(files(rest));
   if (kind === 'sqlite') return await work(sqlite(rest));
   if (kind === 'copies') return await withClient(input, rest, async (client) => work(await copiesAt(client)));
@@ -25,7 +26,7 @@ export async function withStorage<T>(
   // A mistyped URL or a connection string may have a password.
   const got = /[:=@]/.test(text) ? 'something else' : JSON.stringify(text);
   throw new UsageError(
-    `states: expected a storage: files:FOLDER, sqlite:FILE, postgres://…, copies:NODE or MODULE.js, got ${got}`,
+    `states: expected a storage: local:FOLDER, files:FOLDER, sqlite:FILE, postgres://…, copies:NODE or MODULE.js, got ${got}`,
   );
 }
 

@@ -118,7 +118,7 @@ export const states: Command = {
       ([name, { synopsis, summary }]) => `  ${`${name} ${synopsis}`.padEnd(29)}${summary}`,
     ),
     '',
-    'STORAGE is files:FOLDER, sqlite:FILE, a postgres:// URL, copies:NODE (read only, any running node), or a MODULE.js that exports `storage`.',
+    'STORAGE is local:FOLDER, files:FOLDER, sqlite:FILE, a postgres:// URL, copies:NODE (read only, any running node), or a MODULE.js that exports `storage`.',
     'PGPASSWORD keeps the password of a URL out of the process list.',
     "To copy between two schemas, give one as a module: export const storage = postgres(url, { schema: 'next' })",
     'A copy to files: is the slowest, because it waits for the disk for each key.',
@@ -189,7 +189,9 @@ function checked(name: string, input: Input): Action {
   const opened = name === 'copy' || name === 'put' || name === 'remove' ? storages.at(-1)! : undefined;
   const asksNodes = storages.some(isModule) || (opened !== undefined && !isPostgresUrl(opened));
   if (input.texts('node').length + input.texts('ignore').length > 0 && !asksNodes)
-    throw new UsageError('states: --node and --ignore are for changes of files:, sqlite: and modules');
+    throw new UsageError(
+      'states: --node and --ignore are for changes of local:, files:, sqlite: and modules',
+    );
   return action;
 }
 

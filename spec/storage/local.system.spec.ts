@@ -1,0 +1,76 @@
+/** One folder of `local()`, and several OS processes, runtimes and releases. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { files, local, states } from '../../src/index.ts';
+import { compiled } from '../support/compiled.ts';
+import { needsSqlite } from '../support/needs.ts';
+import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
+import { expectKillsLoseNothing } from './storage-kills.ts';
+
+const parent = mkdtempSync(join(tmpdir(), 'beamish-local-'));
+afterAll(() => rmSync(parent, { recursive: true }));
+const newRoot = (): string => join(mkdtempSync(join(parent, 'root-')), 'data');
+const NO_SQLITE = '--no-experimental-sqlite';
+
+async function program(...execArgv: string[]) {
+  const child = fork(compiled('spec/storage/local-program'), { execArgv });
+  onTestFinished(() => void child.kill());
+  await once(child, 'message');
+  return async (folder: string, key: string, atMs = 0): Promise<string> => {
+    child.send({ folder, key, atMs });
+    return (await once(child, 'message'))[0];
+  };
+}
+
+it('programs that start in a new folder and are killed lose no acknowledged save', () =>
+  expectKillsLoseNothing('local', newRoot()));
+
+describe('local() with SQLite', needsSqlite, () => {
+  it('runtimes that race for a new folder agree on its kind, and the folder has each save', async () => {
+    const programs = await Promise.all([program(), program(), program(NO_SQLITE)]);
+    for (let round = 0; round < 40; round += 1) {
+      const [folder, atMs] = [newRoot(), Date.now() + 5];
+      // SQLite first syncs the folders, so the other runtime starts later and later.
+      const times = [atMs, atMs, atMs + (round % 8)];
+      const results = await Promise.all(programs.map((save, at) => save(folder, `k/${at}`, times[at])));
+      const isSqlite = statSync(join(folder, 'keys')).isFile();
+      const last = isSqlite ? expect.stringContaining('this runtime has no node:sqlite') : 'saved';
+      expect(results).toEqual(['saved', 'saved', last]);
+      expect(await states(local(folder)).list('k')).toHaveLength(isSqlite ? 2 : 3);
+    }
+  });
+
+  it('other uses of the folder in this OS process do not take the locks from its database', async () => {
+    const [save, folder] = [await program(), newRoot()];
+    const storage = local(folder);
+    onTestFinished(() => storage.close!());
+    const { token } = await storage.open('k/own');
+    await states(local(folder)).list();
+    await expect(files(folder).open('k/own')).rejects.toThrow('local()');
+    // Another path to the same folder. Without a lock, this program would delete the log when it closes.
+    symlinkSync(folder, `${folder}-link`);
+    expect(await save(`${folder}-link`, 'k/other')).toBe('saved');
+    expect(existsSync(join(folder, 'keys-wal'))).toBe(true);
+    await storage.save('k/own', 1, token, { shard: 1, alarm: undefined });
+    expect(await states(local(folder)).list('k')).toHaveLength(2);
+  });
+
+  describe.each(['02954b5f', '12f086f1', 'bcbbec1e'])('files() of commit %s', (commit) => {
+    it('fails on the folder, and leaves it as it is', needsCommit(commit), async () => {
+      const built = await EarlierRelease.build(commit);
+      onTestFinished(() => built.remove());
+      const folder = newRoot();
+      await states(local(folder)).put('order/1', 1);
+      const storage = (await built.load()).files(folder);
+      for (const key of ['order/1', 'clock'])
+        await expect(storage.open(key)).rejects.toThrow(/EEXIST|ENOTDIR/);
+      if (commit === 'bcbbec1e') await expect(storage.keys('order')).rejects.toThrow('ENOTDIR');
+      expect(readdirSync(folder)).toContain('keys');
+      expect(await states(local(folder)).show('order/1')).toMatchObject({ state: 1 });
+    });
+  });
+});
