@@ -32,9 +32,9 @@ const RPC: Labelled = {
 };
 
 export const HEADLINES: readonly Headline[] = [
-  { what: 'Durable calls to one key, `files()`', row: durable('one key', 'files()'), peers: ONE_KEY },
+  { what: 'Durable calls to one key, `local()`', row: durable('one key', 'local()'), peers: ONE_KEY },
   { what: 'Durable calls to one key, `postgres()`', row: durable('one key', 'postgres()'), peers: ONE_KEY },
-  { what: 'Durable calls to 1,000 keys, `files()`', row: durable('1,000 keys', 'files()'), peers: MANY_KEYS },
+  { what: 'Durable calls to 1,000 keys, `local()`', row: durable('1,000 keys', 'local()'), peers: MANY_KEYS },
   {
     what: 'Durable calls to 1,000 keys, `postgres()`',
     row: durable('1,000 keys', 'postgres()'),
@@ -68,7 +68,7 @@ export interface Panel {
 const durablePanel = (keys: string, peers: Labelled): Panel => ({
   title: `Durable calls to ${keys}`,
   subtitle: 'calls per second over HTTP, 64 callers, 2 ms per sync',
-  ours: { 'Beamish, files': durable(keys, 'files()'), 'Beamish, PostgreSQL': durable(keys, 'postgres()') },
+  ours: { 'Beamish, local': durable(keys, 'local()'), 'Beamish, PostgreSQL': durable(keys, 'postgres()') },
   peers,
 });
 

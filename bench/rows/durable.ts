@@ -85,7 +85,8 @@ function directRows(name: string, keys: number, atLeast: { sqlite: number; postg
   });
 }
 
-function httpRows(name: string, keys: number, peers: string): Row[] {
+/** @param atLeast - the goal of `local()`, relative to the best peer */
+function httpRows(name: string, keys: number, peers: string, atLeast: number): Row[] {
   const http = (label: string, kind: string, more?: Partial<Row>, used = keys) =>
     row(`HTTP, ${name}, ${label}`, { kind, keys: used, isHttp: true, peers }, more);
   const bare = http('bare node:http without a storage', 'bare');
@@ -105,8 +106,9 @@ function httpRows(name: string, keys: number, peers: string): Row[] {
     ];
     return [batched, http(`${kind}()`, kind, { goals, needsOneGoal: true })];
   });
-  const files = http('files()', 'files', { goals: [{ against: others.map((other) => other.name) }] });
-  return [bare, ...others, files, ...ours];
+  const against = others.map((other) => other.name);
+  const local = http('local()', 'local', { goals: [{ against, atLeast }] });
+  return [bare, ...others, local, http('files()', 'files', { goals: [{ against }] }), ...ours];
 }
 
 const oneCaller = row('one key, files() with one caller', { kind: 'files', keys: 1, callers: 1 });
@@ -116,6 +118,6 @@ export const durableRows = (peers = '.'): readonly Row[] => [
   oneCaller,
   row('one key, files()', { kind: 'files', keys: 1 }, { goals: [{ against: oneCaller.name, atLeast: 30 }] }),
   ...directRows('1,000 keys', 1_000, { sqlite: 0.5, postgres: 0.5 }),
-  ...httpRows('one key', 1, resolve(peers)),
-  ...httpRows('1,000 keys', 1_000, resolve(peers)),
+  ...httpRows('one key', 1, resolve(peers), 3),
+  ...httpRows('1,000 keys', 1_000, resolve(peers), 6),
 ];

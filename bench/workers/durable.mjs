@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { entity, files, sqlite, startNode } from '../../dist/index.js';
+import { entity, files, local, sqlite, startNode } from '../../dist/index.js';
 import { postgres } from '../../dist/postgres/index.js';
 import { startDatabase } from './database.mjs';
 import * as peers from './durable-peers.mjs';
@@ -15,6 +15,7 @@ const MEASURE_MS = 2_000;
 /** Each returns a function that adds 1 to a key, and resolves with the sum. A peer may return its port. */
 const COUNTERS = {
   sqlite: ({ folder }) => beamish(sqlite(join(folder, 'states.db'))),
+  local: ({ folder }) => beamish(local(folder)),
   files: ({ folder }) => beamish(files(folder)),
   postgres: async ({ bin, folder }) => beamish(postgres((await startDatabase(bin, folder)).url)),
   batched,

@@ -40,7 +40,7 @@ export function whyNotShared(file: string): string | undefined {
     version !== undefined && losesCommits(version)
       ? `this runtime has SQLite ${version}, and OS processes can share a database only from 3.51.3 on`
       : undefined;
-  // The first check spares a runtime that will not use the module its warning. Only Node.js has the entry.
+  // The first check spares a runtime that will not use the module its warning.
   const obstacle = tooOld(globalThis.process.versions.sqlite) ?? whyNotLocal(file);
   if (obstacle !== undefined) return obstacle;
   const sqlite = findSqlite();
