@@ -6,6 +6,7 @@ import { SimCluster } from '../../../src/testing/index.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const Room = entity('room', (self) => ({ where: () => self.node }));
+const BEAT = { from: B, port: 4_000 };
 const KEYS = ['tea', 'milk', 'sugar', 'lemon'];
 const HOST = { entities: [Room], discovery: {} };
 const where = (node: Node, key = 'tea', timeout = 20_000) => node.client(Room(key), { timeout }).where();
@@ -42,6 +43,31 @@ describe('a node without entities', () => {
     await cluster.run(where(caller, 'tea', 30_000).catch(() => {}));
     cluster.heal();
     expect(await cluster.run(where(caller, 'tea', 10_000))).toBe(A);
+  });
+
+  it('reaches a key within 10 s of a heal, if only its own packets were lost', async () => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
+    await cluster.start(A, HOST);
+    const caller = await cluster.start(B, { discovery: hosts([A]) });
+    await cluster.run(where(caller));
+    await cluster.advance(2_000);
+    cluster.partitionOneWay(B, A);
+    await cluster.run(where(caller, 'tea', 30_000).catch(() => {}));
+    cluster.heal();
+    await cluster.advance(8_000);
+    expect(await cluster.run(where(caller, 'tea', 2_000))).toBe(A);
+  });
+
+  it('keeps its connection through a long pause', async () => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
+    const lost = lossesOf(await cluster.start(A, HOST));
+    const caller = await cluster.start(B, { discovery: hosts([A]) });
+    await cluster.run(where(caller));
+    cluster.pause(B);
+    await cluster.advance(20_000);
+    cluster.resume(B);
+    await cluster.advance(5_000);
+    expect(lost).toEqual([]);
   });
 
   it('does not delay a new host, although it is frozen since its handshake', async () => {
@@ -88,6 +114,23 @@ it('a host that stops without a drain keeps its connections until its last metho
   await cluster.run(stopped);
 });
 
+it.each([
+  [11_500, {}],
+  [10_500, { onPartition: 'stop', members: 2 }],
+] as const)(
+  'a coordinator runs its keys again within 15 s of the start of a pause of %i ms',
+  async (ms, options) => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
+    const Lock = entity('room', (self) => ({ where: () => self.node }), options);
+    const [node] = await Promise.all([A, B].map((name) => cluster.start(name, { entities: [Lock] })));
+    await cluster.advance(15_000);
+    cluster.pause(A);
+    await cluster.advance(ms);
+    cluster.resume(A);
+    await cluster.run(Promise.all(KEYS.map((key) => where(node!, key, 15_000 - ms))));
+  },
+);
+
 describe('the state of a peer', () => {
   const connected = (state: Parameters<PeerStates['connected']>[2]) => {
     const peers = new PeerStates();
@@ -97,6 +140,7 @@ describe('the state of a peer', () => {
 
   it.each([
     ['no host', false, false],
+    ['caller', false, true],
     ['host', true, true],
     ['leaving', true, false],
     ['undeclared', true, true],
@@ -112,9 +156,9 @@ describe('the state of a peer', () => {
 
   it('a host is awaited until a heartbeat says that it hears this node', () => {
     const peers = connected('host');
-    expect([peers.heard(B, false, 1), peers.isAnyAwaited(1)]).toEqual([false, true]);
-    expect([peers.heard(B, true, 2), peers.isAnyAwaited(2)]).toEqual([true, false]);
-    expect([peers.heard(B, false, 3), peers.isAnyAwaited(3), peers.isCutOff(B, 3)]).toEqual([
+    expect([peers.heard(BEAT, false, 1), peers.isAnyAwaited(1)]).toEqual([false, true]);
+    expect([peers.heard(BEAT, true, 2), peers.isAnyAwaited(2)]).toEqual([true, false]);
+    expect([peers.heard(BEAT, false, 3), peers.isAnyAwaited(3), peers.isCutOff(B, 3)]).toEqual([
       false,
       true,
       true,
@@ -123,9 +167,9 @@ describe('the state of a peer', () => {
 
   it('a host that has left still gets calls from a node without entities, which it never hears', () => {
     const peers = connected('host');
-    peers.heard(B, false, 1);
+    peers.heard(BEAT, false, 1);
     peers.left(B);
-    peers.heard(B, false, 2);
+    peers.heard(BEAT, false, 2);
     expect([peers.isCutOff(B, 2), peers.isAnyAwaited(2)]).toEqual([false, false]);
   });
 
@@ -143,10 +187,10 @@ describe('the state of a peer', () => {
   it('a node of an earlier release is asked until it is no host, or has sent a heartbeat', () => {
     const [script, host] = [connected('undeclared'), connected('undeclared')];
     script.declared(B, 'no host', undefined, 1);
-    expect([script.toAsk(), script.stalled(LOST_MS), script.listeners()]).toEqual([[], [], []]);
+    expect([script.toAsk(), script.stalled(LOST_MS), script.declares(B)]).toEqual([[], [], false]);
     host.declared(B, 'starting', undefined, 1);
     expect([host.toAsk(), host.isAnyTakerAwaited(1)]).toEqual([[B], false]);
-    host.heard(B, false, 2);
+    host.heard(BEAT, false, 2);
     host.declared(B, 'starting', undefined, 3);
     expect([host.toAsk(), host.isAnyTakerAwaited(3)]).toEqual([[], true]);
   });

@@ -17,6 +17,7 @@ import { BEAT_MS, type Beat, LEASE_MS } from '../../../src/entity/placement/fail
 import { Holdings } from '../../../src/entity/placement/holdings.ts';
 import type { Around, Group, HostEvent, MissingHost } from '../../../src/entity/placement/host-events.ts';
 import { ANSWER_MS, HostMachine } from '../../../src/entity/placement/host-machine.ts';
+import type { PeerState } from '../../../src/entity/placement/peer-states.ts';
 import type { Reply, Report } from '../../../src/entity/placement/reports.ts';
 import type { Envelope } from '../../../src/storage/envelope.ts';
 import { Database } from './database.ts';
@@ -39,7 +40,7 @@ interface Offer {
 
 type Message =
   | { readonly type: 'beat'; readonly beat: Beat }
-  | { readonly type: 'declare'; readonly state: 'starting' | 'leaving' }
+  | { readonly type: 'declare'; readonly state: PeerState }
   | { readonly type: 'report now' | 'left' | 'is late' | 'confirmed' }
   | { readonly type: 'report'; readonly report: Report; readonly hops: number; readonly id: number }
   | { readonly type: 'reply'; readonly reply: Reply | undefined; readonly id: number }

@@ -25,6 +25,7 @@ import {
 } from '../../term/shape.ts';
 import type { Beat } from '../placement/failure-detector.ts';
 import type { EntityReport } from '../placement/holdings.ts';
+import { DECLARED } from '../placement/peer-states.ts';
 import type { Give, Part, Reply, Report, Roster, TableData, TermAnswer, Vote } from '../placement/reports.ts';
 import type { ShortReply, ShortReport, WholeBeat } from './delta-encoding.ts';
 import type { Transfer } from './driver.ts';
@@ -177,7 +178,7 @@ interface Method {
 const method = (args: readonly Shape[], answer = anything): Method => ({ args: positions(...args), answer });
 
 const METHODS = {
-  declare: method([string, oneOf('starting', 'leaving'), port]),
+  declare: method([string, oneOf(...DECLARED), port]),
   beat: method([beat]),
   report: method([report, number], optional(reply)),
   pulse: method([string, number, number, optional(number), number, number, number]),

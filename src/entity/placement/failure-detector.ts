@@ -92,8 +92,11 @@ export class FailureDetector {
    * Two nodes that hear of a coordinator only from each other would otherwise believe for long that it runs.
    */
   private readonly coordinators = new Map<string, { readonly sentMs: number; readonly atMs: number }>();
-  /** When a node last became silent, as far as this node knows. */
-  lostAtMs = Number.NEGATIVE_INFINITY;
+  /**
+   * For each start of another node: when it has last lost a node, by its last heartbeat. Earlier heartbeats
+   * may have been on their way for long, and so make the loss look more recent than it is.
+   */
+  private readonly losses = new Map<string, number>();
   /**
    * When this node last noticed itself that another one has become silent. It tells the others only this
    * time. If they also passed on each other's times, these would become later with each heartbeat, because a
@@ -115,7 +118,7 @@ export class FailureDetector {
     this.heard.set(beat.from, { atMs: nowMs, isMutual, beat });
     // A coordinator that hears nobody must be replaced, also if its own heartbeats still arrive.
     if (isMutual) this.noteCoordinator(beat, nowMs);
-    if (beat.lostAgeMs >= 0) this.lostAtMs = Math.max(this.lostAtMs, nowMs - beat.lostAgeMs);
+    if (beat.lostAgeMs >= 0) this.losses.set(`${beat.from} ${beat.creation}`, nowMs - beat.lostAgeMs);
     return isMutual;
   }
 
@@ -138,12 +141,17 @@ export class FailureDetector {
     for (const [name, { atMs }] of this.silent) if (nowMs - atMs > GIVE_UP_MS) this.silent.delete(name);
     for (const [name, { atMs }] of this.coordinators)
       if (nowMs - atMs > FORGET_MS) this.coordinators.delete(name);
+    for (const [run, atMs] of this.losses) if (nowMs - atMs > LOST_MS) this.losses.delete(run);
     for (const [name, untilMs] of this.gone) if (nowMs > untilMs) this.gone.delete(name);
+  }
+
+  /** When a node last became silent, as far as this node knows. */
+  get lostAtMs(): number {
+    return Math.max(this.noticedMs, ...this.losses.values());
   }
 
   private noticeLoss(atMs: number): void {
     this.noticedMs = Math.max(this.noticedMs, atMs);
-    this.lostAtMs = Math.max(this.lostAtMs, atMs);
   }
 
   /** The program of the node has certainly ended. */
@@ -154,12 +162,11 @@ export class FailureDetector {
   }
 
   /**
-   * This program was paused. What it heard before the pause does not tell which nodes run now, so all other
-   * hosts count as lost.
-   * @param knowsOthers - whether there may be a host that has sent no heartbeat yet
+   * This program was paused. What it heard before the pause does not tell which nodes run now.
+   * @param hasLost - whether there may be a host that cannot answer, because it is not connected
    */
-  clear(nowMs: number, knowsOthers: boolean): void {
-    if (knowsOthers || this.heard.size + this.silent.size > 0) this.noticeLoss(nowMs);
+  clear(nowMs: number, hasLost: boolean): void {
+    if (hasLost) this.noticeLoss(nowMs);
     this.heard.clear();
   }
 

@@ -1,7 +1,7 @@
 /** What happens to a host, and what it does: the events and actions of `host-machine.ts`. */
 
 import type { Beat } from './failure-detector.ts';
-import type { PeerState } from './peer-states.ts';
+import type { DECLARED, PeerState } from './peer-states.ts';
 import type { Give, Reply, Report, TableData } from './reports.ts';
 
 /** A node that discovery has found, or that is connecting to this node, and whose handshake has not ended. */
@@ -83,7 +83,7 @@ export type HostEvent =
 export type HostAction =
   | { readonly type: 'beat'; readonly to: readonly string[]; readonly beat: Beat }
   | { readonly type: 'report now'; readonly to: readonly string[] }
-  | { readonly type: 'declare'; readonly to: readonly string[]; readonly state: 'starting' | 'leaving' }
+  | { readonly type: 'declare'; readonly to: readonly string[]; readonly state: (typeof DECLARED)[number] }
   /** Asks a node of an earlier release whether it hosts entities. */
   | { readonly type: 'ask'; readonly node: string }
   /** Asks whether the program of a lost node has ended. */

@@ -63,6 +63,7 @@ export class HostMachine {
   private readonly node: string;
   private readonly creation: number;
   private readonly weight: number;
+  private readonly port: () => number | undefined;
   private readonly entities: ReadonlyMap<string, Holdings>;
   private readonly voter: Voter;
   private phase: Phase = 'watching';
@@ -99,6 +100,7 @@ export class HostMachine {
     this.node = node;
     this.creation = creation;
     this.weight = weight;
+    this.port = port;
     this.entities = entities;
     this.voter = new Voter(entities, nowMs);
     this.awakeMs = nowMs;
@@ -147,7 +149,7 @@ export class HostMachine {
         this.wake(around);
         if (nowMs - this.declaredMs < BEAT_MS) break;
         this.declaredMs = nowMs;
-        this.declare(this.peers.listeners());
+        this.declare(around.peers());
         break;
       case 'open':
         this.phase = 'running';
@@ -161,8 +163,8 @@ export class HostMachine {
       case 'nodeup':
         this.peers.connected(event.node, event.creation, event.state, nowMs);
         if (this.isOpen) this.beat([event.node], nowMs);
-        if (event.state !== 'undeclared') this.declare([event.node]);
-        else if (this.isOpen) this.do({ type: 'ask', node: event.node });
+        if (this.isHost) this.declare([event.node]);
+        if (this.isOpen && event.state === 'undeclared') this.do({ type: 'ask', node: event.node });
         break;
       case 'nodedown':
         this.lost(event.node, this.wake(around));
@@ -220,7 +222,7 @@ export class HostMachine {
         break;
       case 'stop':
         this.phase = 'stopped';
-        this.declare(this.peers.listeners());
+        this.declare(around.peers().filter((node) => this.isHost || this.detector.knows(node)));
         break;
       default:
         event satisfies never;
@@ -263,11 +265,14 @@ export class HostMachine {
 
   /**
    * After a pause of this program, it forgets what it has heard, because other hosts may have taken over its
-   * keys.
+   * keys. It awaits the connected hosts as after its start, and any other host counts as lost.
    */
   private wake({ nowMs, missing }: Around): number {
     if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
-      this.detector.clear(nowMs, this.peers.hasHosts || missing().some(({ isAlive }) => isAlive));
+      const hasLost =
+        this.detector.heardLately().some((node) => !this.peers.has(node)) ||
+        missing().some(({ isAlive }) => isAlive);
+      this.detector.clear(nowMs, hasLost);
       this.peers.awaitAll(nowMs);
       this.listensSince = { atMs: nowMs, isAfterPause: true };
       this.coordinator = undefined;
@@ -280,11 +285,15 @@ export class HostMachine {
     this.do({ type: 'beat', to, beat: this.detector.beat(nowMs) });
   }
 
-  /** A host that sends no heartbeats says why. */
-  private declare(to: readonly string[]): void {
-    if (!this.isHost) return;
-    if (this.phase === 'watching') this.do({ type: 'declare', to, state: 'starting' });
-    if (this.phase === 'stopped') this.do({ type: 'declare', to, state: 'leaving' });
+  /** Tells its state, if that is not what a heartbeat or the handshake of a node without entities says. */
+  private declare(nodes: readonly string[]): void {
+    const to = nodes.filter((node) => this.peers.declares(node));
+    const isStopped = this.phase === 'stopped';
+    if (this.isHost) {
+      if (isStopped || !this.isOpen)
+        this.do({ type: 'declare', to, state: isStopped ? 'leaving' : 'starting' });
+    } else if (this.port() !== undefined)
+      this.do({ type: 'declare', to, state: isStopped ? 'no host' : 'caller' });
   }
 
   private heard(beat: Beat, around: Around): void {
@@ -292,8 +301,9 @@ export class HostMachine {
     const nowMs = this.wake(around);
     const isNew = !this.detector.hears(beat.from);
     const wasCutOff = this.isCutOff(beat.from, nowMs);
-    const hasAnswered = this.peers.heard(beat.from, this.detector.receive(beat, nowMs), nowMs);
+    const hasAnswered = this.peers.heard(beat, this.detector.receive(beat, nowMs), nowMs);
     if (wasCutOff) this.do({ type: 'retry messages' });
+    if (!this.isHost) this.declare([beat.from]);
     if (!this.isOpen) return;
     if (isNew) {
       this.metMs = nowMs;
@@ -305,8 +315,7 @@ export class HostMachine {
 
   /** The connection is lost. The program may still run. */
   private lost(node: string, nowMs: number): void {
-    const awaited = this.peers.disconnected(node, nowMs);
-    const address = awaited?.port === undefined ? this.detector.lastBeat(node) : awaited;
+    const address = this.peers.disconnected(node, nowMs) ?? this.detector.lastBeat(node);
     this.detector.disconnected(node);
     if (this.phase === 'stopped' || address?.port === undefined) return;
     this.do({ type: 'probe', node, creation: address.creation, port: address.port });

@@ -6,14 +6,17 @@
  * | State | The node | It sends each second | A new coordinator waits for it |
  * |---|---|---|---|
  * | no host | runs no entities, and never will | nothing | no |
+ * | caller | is no host, and listens, so that a host can replace a stalled connection to it | its state, in answer to a heartbeat | no |
  * | starting | is a host that waits for its first lookup. It owns nothing, but may know other hosts | its state | yes |
  * | host | may own any shard | a heartbeat | yes |
  * | leaving | is a host that stops, and still answers the calls that it has | perhaps nothing | yes, unless it has given its shards away |
  * | undeclared | has release 0.1.0 or an earlier one. It is asked until it has another state | the answer | yes |
  */
-import { LOST_MS, SILENT_MS } from './failure-detector.ts';
+import { type Beat, LOST_MS, SILENT_MS } from './failure-detector.ts';
 
-export type PeerState = 'no host' | 'starting' | 'host' | 'leaving' | 'undeclared';
+/** The states that a message declares. A heartbeat declares `host`. */
+export const DECLARED = ['no host', 'caller', 'starting', 'leaving'] as const;
+export type PeerState = (typeof DECLARED)[number] | 'host' | 'undeclared';
 
 /** One start of a node, and the port at which it listens. */
 export interface Address {
@@ -22,6 +25,8 @@ export interface Address {
 }
 
 interface Peer {
+  readonly creation: number;
+  port: number | undefined;
   state: PeerState;
   /** False if its release declares nothing. */
   readonly declares: boolean;
@@ -30,7 +35,6 @@ interface Peer {
    * connection has ended without such a heartbeat, so the node may run keys that nobody has heard of.
    */
   answer: 'awaited' | 'given' | 'deaf' | 'lost';
-  address: Address;
   /** When the wait for its answer began. */
   sinceMs: number;
   /** Its last sign of life, or `sinceMs` if that is later. */
@@ -40,8 +44,10 @@ interface Peer {
 const isAsked = ({ declares, state }: Peer): boolean =>
   !declares && (state === 'undeclared' || state === 'starting');
 
-const isAwaited = ({ state, answer, sinceMs }: Peer, nowMs: number): boolean =>
-  state !== 'no host' && answer !== 'given' && nowMs - sinceMs < LOST_MS;
+const mayHost = ({ state }: Peer): boolean => state !== 'no host' && state !== 'caller';
+
+const isAwaited = (peer: Peer, nowMs: number): boolean =>
+  mayHost(peer) && peer.answer !== 'given' && nowMs - peer.sinceMs < LOST_MS;
 
 const isStalled = ({ state, signMs }: Peer, nowMs: number): boolean =>
   state !== 'no host' && state !== 'leaving' && nowMs - signMs > SILENT_MS;
@@ -56,7 +62,8 @@ export class PeerStates {
       state,
       declares: state !== 'undeclared',
       answer: 'awaited',
-      address: { creation, port: undefined },
+      creation,
+      port: undefined,
       sinceMs: nowMs,
       signMs: nowMs,
     });
@@ -67,16 +74,17 @@ export class PeerStates {
     // The answer of an earlier release may arrive after its first heartbeat.
     if (peer === undefined || !(peer.declares || isAsked(peer))) return;
     peer.state = state;
-    peer.address = { ...peer.address, port };
+    peer.port = port;
     peer.signMs = nowMs;
   }
 
   /** Returns whether this heartbeat is the answer that was awaited. */
-  heard(name: string, isMutual: boolean, nowMs: number): boolean {
-    const peer = this.connectedPeer(name);
+  heard({ from, port }: Pick<Beat, 'from' | 'port'>, isMutual: boolean, nowMs: number): boolean {
+    const peer = this.connectedPeer(from);
     if (peer === undefined) return false;
     const { state, answer } = peer;
     if (state !== 'leaving') peer.state = 'host';
+    peer.port = port;
     peer.signMs = nowMs;
     if (isMutual) peer.answer = 'given';
     // A host that has left only counts as answered. It has never heard a node without entities.
@@ -103,13 +111,13 @@ export class PeerStates {
       return undefined;
     }
     peer.answer = 'lost';
-    return peer.address;
+    return { creation: peer.creation, port: peer.port };
   }
 
   /** This start of the node has certainly ended. Returns whether its connection is still open. */
   ended(name: string, creation: number): boolean {
     const peer = this.peers.get(name);
-    if (peer?.address.creation !== creation) return false;
+    if (peer?.creation !== creation) return false;
     this.peers.delete(name);
     return peer.answer !== 'lost';
   }
@@ -129,8 +137,9 @@ export class PeerStates {
 
   // ---- What follows from it ----
 
-  get hasHosts(): boolean {
-    return [...this.peers.values()].some(({ state }) => state !== 'no host');
+  /** Whether the node is connected, or still awaited. */
+  has(name: string): boolean {
+    return this.peers.has(name);
   }
 
   /** Whether a node may run keys, and has not shown that it hears this one. It gets `LOST_MS` for that. */
@@ -144,9 +153,9 @@ export class PeerStates {
     return this.names((peer) => takes(peer) && isAwaited(peer, nowMs)).length > 0;
   }
 
-  /** The nodes that understand a declaration. */
-  listeners(): string[] {
-    return this.names(({ declares }) => declares);
+  /** Whether the node understands a declaration. */
+  declares(name: string): boolean {
+    return this.peers.get(name)?.declares === true;
   }
 
   toAsk(): string[] {
