@@ -122,6 +122,7 @@ const OUTSIDE_FILES = [
   'storage/files/removed-keys.ts',
   'storage/files/saved-keys.ts',
   'storage/files/state-file.ts',
+  'storage/files/sweep.ts',
   'storage/local.ts',
   'storage/sqlite/index.ts',
   'storage/sqlite/sharing.ts',

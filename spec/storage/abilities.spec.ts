@@ -59,7 +59,9 @@ describe.each(WRAPPERS)('%s', (_name, keeps, wrap) => {
   it.each(Object.keys(STORAGES))(`keeps ${keeps} abilities of %s(), also for an earlier release`, (name) => {
     const [make, inherited] = STORAGES[name]!;
     const wrapper = wrap(make(), async () => {});
-    const kept = { all: [...inherited, ...EXCLUSIVE], inherited, no: [] }[keeps];
+    // The nodes have the sweepers of `copies()`.
+    const exclusive = name === 'copies' ? EXCLUSIVE : [...EXCLUSIVE, 'sweeper'];
+    const kept = { all: [...inherited, ...exclusive], inherited, no: [] }[keeps];
     expect(namesIn(abilitiesOf(wrapper))).toEqual(kept);
     expect(abilitiesOf(wrapper)).toMatchObject(asReleased(wrapper));
   });

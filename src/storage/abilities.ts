@@ -18,6 +18,7 @@ import type { Arbiter } from './arbiter.ts';
 import type { CopyKeeper, Merge } from './copy-keeper.ts';
 import type { Storage } from './index.ts';
 import type { Inspection, Reader } from './reader.ts';
+import type { Sweeper } from './sweeper.ts';
 import type { TermIndex } from './term-index.ts';
 
 export interface Abilities {
@@ -37,6 +38,8 @@ export interface Abilities {
   readonly appends?: true;
   /** It can be read and searched without a token. */
   readonly inspection?: Inspection;
+  /** It deletes expired receipts, and the rows of keys without a value. */
+  readonly sweeper?: Sweeper;
 }
 
 /**
@@ -53,6 +56,7 @@ const PROPERTIES: Readonly<Record<keyof Abilities, readonly [PropertyKey, 'inher
   onNode: [Symbol.for('beamish.storage.onNode'), 'inherited'],
   appends: [Symbol.for('beamish.storage.appends'), 'exclusive'],
   inspection: [Symbol.for('beamish.storage.inspection'), 'exclusive'],
+  sweeper: [Symbol.for('beamish.storage.sweeper'), 'exclusive'],
 };
 
 /** Each write of a key asks, so each storage is examined once. */

@@ -13,9 +13,10 @@ import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToApp
 import type { AskHosts } from './copies-reader.ts';
 import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';
 import type { SaveDetails } from './index.ts';
-import { entriesOf, extended, isJournal, isOfAbsentKey, Journal } from './journal.ts';
+import { compacted, entriesOf, expiryIn, extended, isJournal, isOfAbsentKey, Journal } from './journal.ts';
 import { shardsOf } from './shards.ts';
 import type { StateCodec } from './state-codec.ts';
+import { type Sweeper, sweepInMemory } from './sweeper.ts';
 
 export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
 
@@ -63,6 +64,8 @@ interface Known {
   copies: readonly Copy[];
   indexed: SaveDetails | undefined;
   usedMs: number;
+  /** When the copies have receipts to delete. Undefined until a sweep has looked at them. */
+  expiryMs: number | undefined;
 }
 
 interface Token {
@@ -109,6 +112,14 @@ const COPY_BYTES = 200;
 
 const exists = (bytes: Uint8Array | undefined): boolean => bytes !== undefined && !isOfAbsentKey(bytes);
 
+const journalOf = ({ bytes }: Copy): Buffer | undefined =>
+  bytes && isJournal(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) : undefined;
+
+function expiryOf([, known]: readonly [string, Known]): number {
+  known.expiryMs ??= Math.min(...known.copies.flatMap((copy) => journalOf(copy) ?? []).map(expiryIn));
+  return known.expiryMs;
+}
+
 const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
   copy.count === count && compareOpenings(copy.opening, opening) === 0;
 
@@ -140,6 +151,21 @@ export class CopyKeeper {
   }
 
   readonly askHosts: AskHosts = async (method, args) => [...(await this.#askAll(method, args)).values()];
+
+  /** Each node sweeps its own copies. What a process appends fits a journal that was compacted. */
+  readonly sweeper: Sweeper = {
+    sweep: (host) =>
+      sweepInMemory(host, this.#known, expiryOf, ([key, known], untilMs) => {
+        if (expiryOf([key, known]) > untilMs) return;
+        const swept = (copy: Copy, journal = journalOf(copy)): Copy =>
+          journal ? { ...copy, bytes: compacted(this.#links.codec, journal, untilMs) } : copy;
+        this.#set(
+          key,
+          known,
+          known.copies.map((copy) => swept(copy)),
+        );
+      }),
+  };
 
   readonly #answers: Answers = {
     open: (key, opening) => {
@@ -189,7 +215,7 @@ export class CopyKeeper {
   #of(key: string): Known {
     let known = this.#known.get(key);
     if (known === undefined) {
-      known = { opening: [0, ''], copies: [], indexed: undefined, usedMs: 0 };
+      known = { opening: [0, ''], copies: [], indexed: undefined, usedMs: 0, expiryMs: undefined };
       this.#known.set(key, known);
     }
     known.usedMs = this.#links.clock.nowMs();
@@ -198,6 +224,7 @@ export class CopyKeeper {
 
   #set(key: string, known: Known, copies: readonly Copy[]): void {
     known.copies = copies;
+    known.expiryMs = undefined;
     this.#alarms.replace(key, known.indexed, copies[0]);
     known.indexed = copies[0];
   }

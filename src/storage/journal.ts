@@ -24,6 +24,7 @@ export const ENTRY_BYTES = 17;
 
 const GROWTH = 3;
 const SLACK_BYTES = 32_768;
+const SWEPT_SHARE = 1 / 8;
 
 /** An encoded state begins with 0xC1. */
 export const isJournal = (bytes: Uint8Array): boolean => bytes[0]! <= FRAME;
@@ -71,13 +72,17 @@ export function detailsIn(bytes: Buffer): SaveDetails {
 }
 
 /** Returns the last head, and the positions of the entries that count, first that of the head. */
-function liveIn(codec: StateCodec, bytes: Buffer): { readonly head: Head; readonly positions: number[] } {
+function liveIn(
+  codec: StateCodec,
+  bytes: Buffer,
+  untilMs = 0,
+): { readonly head: Head; readonly positions: number[] } {
   const positions = [lastHead(bytes)];
   const head = contentAt<Head>(codec, bytes, positions[0]!);
   for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
     const number = numberOf(bytes, at);
     const isKept = bytes[at] === EVENT && number >= (head.feeds[tagOf(bytes, at)]?.first ?? Number.NaN);
-    if (isKept || (bytes[at] === RECEIPT && number > head.savedMs)) positions.push(at);
+    if (isKept || (bytes[at] === RECEIPT && number > Math.max(head.savedMs, untilMs))) positions.push(at);
   }
   return { head, positions };
 }
@@ -89,8 +94,21 @@ export function valueIn(codec: StateCodec, bytes: Buffer, withReceipts: boolean)
   return { ...head, events: all<StoredEvent>(EVENT), receipts: withReceipts ? all<Receipt>(RECEIPT) : [] };
 }
 
-export function compacted(codec: StateCodec, bytes: Buffer): Buffer {
-  const { positions } = liveIn(codec, bytes);
+/**
+ * Returns when a sweep should write the journal anew: when its first receipt has expired, or in a large
+ * journal when a share of them has. Infinity if it has none.
+ */
+export function expiryIn(bytes: Buffer): number {
+  const times: number[] = [];
+  for (let at = 0; at < bytes.length; at = endOf(bytes, at))
+    if (bytes[at] === RECEIPT) times.push(numberOf(bytes, at));
+  const at = bytes.length > SLACK_BYTES ? Math.floor(times.length * SWEPT_SHARE) : 0;
+  return Float64Array.from(times).sort()[at] ?? Number.POSITIVE_INFINITY;
+}
+
+/** @param untilMs - receipts that have expired by then are left out too */
+export function compacted(codec: StateCodec, bytes: Buffer, untilMs?: number): Buffer {
+  const { positions } = liveIn(codec, bytes, untilMs);
   const live = Buffer.allocUnsafeSlow(positions.reduce((sum, at) => sum + endOf(bytes, at) - at, 0));
   let length = 0;
   for (const at of positions) length += bytes.copy(live, length, at, endOf(bytes, at));
@@ -174,6 +192,7 @@ export class Journal {
   bytes: Buffer;
   readonly #codec: StateCodec;
   #index: JournalIndex;
+  #expiryMs: number | undefined;
 
   constructor(codec: StateCodec, bytes: Uint8Array, isOwn: boolean) {
     this.#codec = codec;
@@ -183,6 +202,7 @@ export class Journal {
 
   /** Returns false if the journal was compacted, so that its earlier bytes have changed. */
   append(entries: Buffer): boolean {
+    this.#expiryMs = undefined;
     if (this.#index.takes(entries) && this.bytes.length + entries.length <= this.#codec.maxBytes) {
       this.bytes = extended(this.bytes, entries);
       this.#index.add(entries);
@@ -191,6 +211,11 @@ export class Journal {
     this.bytes = compacted(this.#codec, Buffer.concat([this.bytes, entries]));
     this.#index = new JournalIndex(this.bytes, true);
     return false;
+  }
+
+  get expiryMs(): number {
+    this.#expiryMs ??= expiryIn(this.bytes);
+    return this.#expiryMs;
   }
 
   value(withReceipts: boolean): Appended {

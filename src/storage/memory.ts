@@ -3,9 +3,10 @@ import { withAbilities } from './abilities.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type AppendingStorage, isAppended } from './appended.ts';
 import type { SaveDetails, Storage } from './index.ts';
-import { entriesOf, isOfAbsentKey, Journal } from './journal.ts';
+import { compacted, entriesOf, isOfAbsentKey, Journal } from './journal.ts';
 import { isOf, type Reader } from './reader.ts';
 import { StateCodec } from './state-codec.ts';
+import { BLANK_MS, type Sweeper, sweepInMemory } from './sweeper.ts';
 
 /**
  * What `memory()` keeps for one key. One object without inner objects, and text instead of bytes, take less
@@ -16,6 +17,7 @@ class Entry implements SaveDetails {
   /** A string is the encoded state, with one character per byte. Undefined if nothing is saved. */
   saved: string | Journal | undefined = undefined;
   shard = 0;
+  /** If nothing is saved: when a sweep has first seen this token. */
   alarm: number | undefined = undefined;
 }
 
@@ -43,6 +45,7 @@ export function memory(): Storage {
     typeof saved === 'string' ? codec.decode(Buffer.from(saved, 'latin1')) : saved?.value(withReceipts);
   const exists = (saved: Entry['saved']): boolean =>
     saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
+  const indexed = (entry: Entry): Entry | undefined => (entry.saved === undefined ? undefined : entry);
   const reader: Reader = {
     keys: async ({ entity, withAbsent }) =>
       [...entries].flatMap(([key, { saved }]) =>
@@ -57,6 +60,7 @@ export function memory(): Storage {
       entries.set(key, entry);
       tokens += 1;
       entry.token = tokens;
+      if (entry.saved === undefined) entry.alarm = undefined;
       const state = decoded(entry.saved, !toAppend);
       if (!toAppend) return { state, token: tokens };
       const findReceipt = (id: string) =>
@@ -65,17 +69,18 @@ export function memory(): Storage {
     },
     save: async (key, state, token, { shard, alarm, appends }) => {
       const entry = entryOf(key, token);
+      const before = indexed(entry);
       if (isAppended(state)) {
         const entries = entriesOf(codec, state, { shard, alarm });
         if (appends && entry.saved instanceof Journal) entry.saved.append(entries);
         else entry.saved = new Journal(codec, entries, true);
       } else entry.saved = codec.encode(state).toString('latin1');
-      alarms.replace(key, entry, { shard, alarm });
+      alarms.replace(key, before, { shard, alarm });
       entry.shard = shard;
       entry.alarm = alarm;
     },
     remove: async (key, token) => {
-      alarms.replace(key, entryOf(key, token), undefined);
+      alarms.replace(key, indexed(entryOf(key, token)), undefined);
       entries.delete(key);
     },
     due: async (shard, until) => alarms.due(shard, until),
@@ -88,5 +93,31 @@ export function memory(): Storage {
       return keys;
     },
   };
-  return withAbilities(storage, { appends: true, inspection: { reader: () => reader } });
+  const sweeper: Sweeper = {
+    sweep: (host) => {
+      const nowMs = host.nowMs();
+      const expiryOf = ([, entry]: [string, Entry]): number => {
+        if (entry.saved instanceof Journal) return entry.saved.expiryMs;
+        if (entry.saved !== undefined) return Number.POSITIVE_INFINITY;
+        entry.alarm ??= nowMs;
+        return entry.alarm + BLANK_MS;
+      };
+      return sweepInMemory(host, entries, expiryOf, ([key, entry], untilMs) => {
+        if (entries.get(key) !== entry || expiryOf([key, entry]) > untilMs) return;
+        if (entry.saved instanceof Journal)
+          entry.saved = new Journal(codec, compacted(codec, entry.saved.bytes, untilMs), true);
+        else entries.delete(key);
+      });
+    },
+    release: async (blanks) => {
+      for (const [key, token] of blanks) {
+        const entry = entries.get(key);
+        if (entry?.token === token && entry?.saved === undefined) entries.delete(key);
+      }
+    },
+    restore: async ([key, token]) => {
+      if (!entries.has(key)) entries.set(key, Object.assign(new Entry(), { token }));
+    },
+  };
+  return withAbilities(storage, { appends: true, inspection: { reader: () => reader }, sweeper });
 }

@@ -92,7 +92,7 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await open();
     await query(`UPDATE ${schema}.beamish_version SET compatible_with = 6`);
     await expect(open()).rejects.toThrow(
-      'it has version 7, and this release of Beamish knows version 3. Update',
+      'it has version 7, and this release of Beamish knows version 4. Update',
     );
   });
 
@@ -128,11 +128,16 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await expectGoldenRooms(storage);
   });
 
-  it('opens the golden dump of version 3, and changes nothing in it', async () => {
+  it('opens the golden dump of version 3', async () => {
     psql(readFileSync(new URL('../../golden/postgres-3.sql', import.meta.url), 'utf8'));
-    const version = () => query('SELECT xmin, * FROM golden3.beamish_version');
-    const before = await version();
     await expectGoldenRooms(storageAt(running.server.url, { schema: 'golden3' }));
+  });
+
+  it('opens the golden dump of version 4, and changes nothing in it', async () => {
+    psql(readFileSync(new URL('../../golden/postgres-4.sql', import.meta.url), 'utf8'));
+    const version = () => query('SELECT xmin, * FROM golden4.beamish_version');
+    const before = await version();
+    await expectGoldenRooms(storageAt(running.server.url, { schema: 'golden4' }));
     expect(await version()).toEqual(before);
   });
 

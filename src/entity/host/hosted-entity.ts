@@ -35,6 +35,7 @@ import { LongHandlers } from './long-handlers.ts';
 import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
 import type { StorageMeter } from './storage-meter.ts';
 import type { Storages } from './storages.ts';
+import type { Sweep } from './sweep.ts';
 import { Unsendable } from './unsendable.ts';
 
 /** If the wall clock moves by more than this against the clock for durations, it has jumped. */
@@ -81,6 +82,7 @@ export class HostedEntity implements KeyHost {
   /** The keys that wait in the pacer for their turn at the storage. */
   readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
   readonly #search: AlarmSearch;
+  readonly #sweep: Sweep | undefined;
   /** The difference between the two clocks when the timers were started. */
   #clocksMs = Number.NaN;
   #usesTimers = false;
@@ -117,7 +119,7 @@ export class HostedEntity implements KeyHost {
           report: this.logError,
         })!,
       );
-    const { kind, storage, pacer, search, leases } = links.storages.attach(
+    const { kind, storage, pacer, search, sweep, leases } = links.storages.attach(
       options.storage,
       options.merge && merge,
       (name) => this.keyProcessOf(addressOf(name).key)?.resumes(),
@@ -125,6 +127,11 @@ export class HostedEntity implements KeyHost {
     this.storage = storage;
     this.pacer = pacer;
     this.#search = search;
+    this.#sweep = sweep;
+    sweep?.add(this.name, {
+      owned: this.holdings.owned,
+      isDormant: (key) => this.owns(key) && this.mayOpen(key) && !this.keys.machines.has(key),
+    });
     this.leases = leases;
     leases?.machine.entities.set(this.name, this.holdings);
     if (this.storage !== undefined)
@@ -359,6 +366,7 @@ export class HostedEntity implements KeyHost {
   left(keyProcess: KeyProcess, why: Leave, state: Envelope | undefined, rest: readonly unknown[]): void {
     const { key } = keyProcess;
     this.#swap.left(keyProcess, state);
+    this.#sweep?.ended(keyProcess.fullKey);
     if (why === 'idle' && this.alarms.stuckAlarms.has(key)) this.alarms.stuck.add(key);
     this.step(key, { type: 'left', state });
     keyProcess.end(why);
@@ -372,6 +380,7 @@ export class HostedEntity implements KeyHost {
       this.#crashes = nowMs - this.#restartMs > STABLE_MS ? 1 : this.#crashes + 1;
       this.#restartMs = nowMs + backoffMs(this.#crashes, RESTART_MS, STABLE_MS);
     }
+    this.#sweep?.ended(fullKey(this.name, key));
     this.step(key, { type: 'crashed' });
     this.#links.router.redeliver(new EntityAddress(this.name, key), rest);
   }
@@ -427,6 +436,7 @@ export class HostedEntity implements KeyHost {
     this.#swap.tick(nowMs);
     this.longHandlers.tick(nowMs);
     this.#search.tick(nowMs);
+    this.#sweep?.tick();
     this.#followClock(nowMs);
     this.#unsendable.checkStarted();
     void this.handoff.askForLate(this.#upkeep.nowMs());

@@ -73,7 +73,7 @@ export class Entities {
     this.#deadlocks = new Deadlocks(core);
 
     // Storage.
-    this.#storages = new Storages(system, core.copies, (machine, event) =>
+    this.#storages = new Storages(system, core.copies, peers, (machine, event) =>
       core.perform(core.driver.arbitrate(machine, event, core.around())),
     );
     this.#uses = new StorageUses(system);
@@ -192,6 +192,7 @@ export class Entities {
           return reply;
         },
         storagesDiffer: (text: string) => this.#storageCheck.report(text),
+        wallMs: () => core.system.clock.wallMs(),
         whereis: (entity: string, key: string) => hosted.get(entity)?.processOf(key)?.pid,
         left: (node: string, table: TableData) => {
           core.step({ type: 'left', node, hasShards: !routes.replace(node, table) });
@@ -420,6 +421,7 @@ export class Entities {
     this.#uses.end();
     this.#core.budget.pause();
     this.#links.deathWatch.stop();
+    await this.#storages.endSweeps();
     const close = async ({ name, storage }: HostedEntity): Promise<void> => {
       try {
         await storage?.close?.();

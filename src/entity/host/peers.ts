@@ -27,11 +27,15 @@ export class Peers {
     return this.connected().filter((peer) => !this.#detector.isSilent(peer, this.#upkeep.nowMs()));
   }
 
-  /** Returns the hosts that exchange heartbeats with this one, each as the name of its present start. */
-  hosts(): string[] {
+  /** Returns the hosts that exchange heartbeats with this one. */
+  hostNodes(): string[] {
     const mutual = this.#detector.mutual();
-    const heard = this.answering().filter((peer) => mutual.includes(peer));
-    return heard.map((peer) => holderOf(peer, this.#detector.lastBeat(peer)!.creation));
+    return this.answering().filter((peer) => mutual.includes(peer));
+  }
+
+  /** The same, each as the name of its present start. */
+  hosts(): string[] {
+    return this.hostNodes().map((peer) => holderOf(peer, this.#detector.lastBeat(peer)!.creation));
   }
 
   /**

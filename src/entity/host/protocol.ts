@@ -192,6 +192,7 @@ const METHODS = {
   deadlock: method([strings]),
   findMark: method([string, string]),
   storagesDiffer: method([string]),
+  wallMs: method([], number),
   whereis: method([string, string], optional(shape('a pid', (value) => value instanceof Pid))),
   left: method([string, table]),
   copies: method([oneOf('open', 'put', 'append', 'keep', 'drop', 'due', 'keys'), listOf(anything)]),

@@ -1,4 +1,4 @@
-/** The storages of one host. Entities with the same storage share its pacer, alarm search and leases. */
+/** The storages of one host. Entities with the same storage share its pacer, searches and leases. */
 import type { ProcessSystem } from '../../process/index.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import type { AppendingStorage } from '../../storage/appended.ts';
@@ -11,11 +11,15 @@ import { Pacer } from '../key/pacer.ts';
 import type { Arbitration, ArbitrationEvent } from '../placement/arbitration.ts';
 import { AlarmSearch } from './alarm-search.ts';
 import { Leases } from './leases.ts';
+import type { Peers } from './peers.ts';
 import { StorageMeter } from './storage-meter.ts';
+import { Sweep } from './sweep.ts';
 
 interface Shared {
   readonly pacer: Pacer;
   readonly search: AlarmSearch;
+  /** Undefined unless the storage is built in. */
+  readonly sweep: Sweep | undefined;
 }
 
 export interface Attached extends Shared {
@@ -33,17 +37,20 @@ export class Storages {
   readonly #shared = new Map<unknown, Shared>();
   readonly #system: ProcessSystem;
   readonly #copies: CopyKeeper;
+  readonly #peers: Peers;
   readonly #arbitrate: Arbitrate;
 
-  constructor(system: ProcessSystem, copies: CopyKeeper, arbitrate: Arbitrate) {
+  constructor(system: ProcessSystem, copies: CopyKeeper, peers: Peers, arbitrate: Arbitrate) {
     this.meter = new StorageMeter(system);
     this.#system = system;
     this.#copies = copies;
+    this.#peers = peers;
     this.#arbitrate = arbitrate;
   }
 
   /**
-   * Wraps the storage of an entity, from the inside: a time limit, the pacer, the meter, and the lease.
+   * Wraps the storage of an entity, from the inside: a time limit, the sweep, the pacer, the meter, the
+   * lease.
    * @param waited - called with a full key that has waited for the storage
    */
   attach(given: Storage | undefined, merge: Merge | undefined, waited: (key: string) => void): Attached {
@@ -56,13 +63,20 @@ export class Storages {
     const leases = arbiter && this.leases.get(arbiter);
     const kind = given === undefined ? 'none' : onNode === undefined ? 'shared' : 'copies';
     const identity = kind === 'copies' ? this.#copies : given;
-    if (!this.#shared.has(identity))
-      this.#shared.set(identity, { pacer: new Pacer(system.clock), search: new AlarmSearch(system) });
-    const { pacer, search } = this.#shared.get(identity)!;
+    if (!this.#shared.has(identity)) {
+      const { sweeper } = kind === 'copies' ? this.#copies : abilitiesOf(given);
+      const sweep = sweeper && new Sweep(system, this.#peers, sweeper, arbiter !== undefined);
+      this.#shared.set(identity, { pacer: new Pacer(system.clock), search: new AlarmSearch(system), sweep });
+    }
+    const { pacer, search, sweep } = this.#shared.get(identity)!;
     // `copies()` gets no time limit. It waits until each other node has answered or is lost.
     const inner = given && (onNode?.(this.#copies, merge) ?? limited(given, system.clock));
-    const metered = inner && this.meter.watch(pacer.watch(inner), waited);
-    return { kind, storage: metered && (leases?.guard(metered) ?? metered), pacer, search, leases };
+    const metered = inner && this.meter.watch(pacer.watch(sweep?.watch(inner) ?? inner), waited);
+    return { kind, storage: metered && (leases?.guard(metered) ?? metered), pacer, search, sweep, leases };
+  }
+
+  async endSweeps(): Promise<void> {
+    await Promise.all(Array.from(this.#shared.values(), ({ sweep }) => sweep?.close()));
   }
 
   /** For a simulation: how long no search finds an alarm. */

@@ -137,17 +137,18 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * continues. A timer that the handler started counts as the handler until it returns. Other code, such as
    * `onStop` and earlier timers, stores nothing.
    *
-   * Idempotency keys and their replies stay until they expire. The storage backends also retain:
+   * Idempotency keys and their replies stay until they expire. A built-in backend then deletes them within
+   * minutes, `files()` with many keys within a day. The backends also retain:
    *
-   * - `files()`: the key's name, until the first removal of any key more than 30 days later. That lets the
-   *   removal reach a backup that you copy over an older one.
+   * - `files()`: the key's name, for 30 days. That lets the removal reach a backup that you copy over an
+   *   older one.
    * - `sqlite()`: its name and state in `file.db-wal`, until later writes overwrite them or the last node
    *   stops.
    * - `copies()`: its name, in memory, for about an hour.
-   * - `postgres()`: its dead rows until `VACUUM`, and the write-ahead log.
+   * - `postgres()`: a hash of its name for a day, its dead rows until `VACUUM`, and the write-ahead log.
    *
-   * Any call, even a read, leaves the key's name in the backend until the key is removed: a row without a
-   * state, or a folder in `open` of `files()`. `postgres()` keeps only a hash, for a day.
+   * A read of a key without a state leaves the key's name in the backend until its process stops, or for a
+   * day after a crash. `postgres()` keeps only a hash.
    *
    * With `state`, it takes effect when the handler commits.
    */

@@ -192,9 +192,9 @@ export async function checkKind(root: string): Promise<void> {
     );
 }
 
-export async function collect<T>(
-  names: readonly string[],
-  read: (name: string) => Promise<T | undefined>,
+export async function collect<T, Name = string>(
+  names: readonly Name[],
+  read: (name: Name) => Promise<T | undefined>,
 ): Promise<T[]> {
   const found: T[] = [];
   for (let i = 0; i < names.length; i += PARALLEL)

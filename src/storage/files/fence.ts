@@ -5,7 +5,7 @@
  * all that was saved before. No folder is ever renamed.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdir, rm, rmdir } from 'node:fs/promises';
+import { mkdir, rm, rmdir, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -35,7 +35,7 @@ export async function takeFence(folder: string): Promise<string> {
     const name = `${last + 1}_${randomBytes(8).toString('hex')}_${PROGRAM}`;
     const own = join(folder, name);
     await makeFolder(folder);
-    // The folder of the key is missing if another program has just removed the key.
+    // The folder of the key is missing if another program has just removed or swept it.
     if (!(await isDone(mkdir(own), 'ENOENT'))) continue;
     const names = await fencesIn(folder);
     const others = names.filter((other) => other !== name);
@@ -48,10 +48,38 @@ export async function takeFence(folder: string): Promise<string> {
   }
 }
 
-/** Gives the right back, after the key was removed. */
+/** Gives the right back. */
 export async function dropFence(own: string): Promise<void> {
   await clear(own);
   await isDone(rmdir(dirname(own)), 'ENOENT', 'ENOTEMPTY', 'EEXIST');
+}
+
+/** Takes the right again with the same folder, unless somebody else has it. */
+export async function restoreFence(own: string): Promise<void> {
+  if ((await fencesIn(dirname(own))).length > 0) return;
+  await makeFolder(own);
+  if ((await fencesIn(dirname(own))).length > 1) await dropFence(own);
+}
+
+/** Returns the folders of the fences, if none has been used since that time. */
+async function unusedSince(folder: string, sinceMs: number): Promise<string[] | undefined> {
+  const fences = (await fencesIn(folder)).map((name) => join(folder, name));
+  for (const fence of fences) {
+    const found = await stat(fence).catch(() => undefined);
+    if (found === undefined || found.mtimeMs >= sinceMs) return undefined;
+  }
+  return fences;
+}
+
+export async function isUnusedSince(folder: string, sinceMs: number): Promise<boolean> {
+  return (await unusedSince(folder, sinceMs)) !== undefined;
+}
+
+/** Removes the folder of a key in `open`, unless one of its fences has been used since that time. */
+export async function dropFences(folder: string, sinceMs: number): Promise<void> {
+  const fences = await unusedSince(folder, sinceMs);
+  for (const fence of fences ?? []) await dropFence(fence);
+  if (fences?.length === 0) await isDone(rmdir(folder), 'ENOENT', 'ENOTEMPTY', 'EEXIST');
 }
 
 /** Returns the program that has the right to change the key, or undefined if it is this program, or none. */

@@ -28,6 +28,7 @@ import { KeyFiles } from './key-files.ts';
 import { RemovedKeys } from './removed-keys.ts';
 import { keysOf } from './saved-keys.ts';
 import { FORMAT } from './state-file.ts';
+import { FilesSweep } from './sweep.ts';
 import { turns } from './turns.ts';
 
 /**
@@ -94,5 +95,6 @@ export function files(folder: string): Storage {
     close: () => alarms.close(),
   };
   const inspection = inspectionOfFiles(root, codec);
-  return withAbilities(storage, { realName: 'files()', format: FORMAT, appends: true, inspection });
+  const sweeper = new FilesSweep(root, keyFiles, removed);
+  return withAbilities(storage, { realName: 'files()', format: FORMAT, appends: true, inspection, sweeper });
 }

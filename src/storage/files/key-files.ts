@@ -29,7 +29,7 @@ import {
   sync,
   write,
 } from './disk.ts';
-import { dropFence, otherProgram, takeFence } from './fence.ts';
+import { dropFence, otherProgram, restoreFence, takeFence } from './fence.ts';
 import { migrate } from './format-1.ts';
 import { framed } from './frames.ts';
 import { pathOf } from './names.ts';
@@ -66,6 +66,9 @@ interface Change {
 
 const NOTHING: SaveDetails = { shard: 0, alarm: undefined };
 
+/** A user may have replaced `open` with a method that returns other tokens. */
+const isToken = (token: unknown): token is Token => (token as Partial<Token>).last instanceof Promise;
+
 const hasMoved = (before: SaveDetails, after: SaveDetails): boolean =>
   before.alarm !== after.alarm || before.shard !== after.shard;
 
@@ -79,6 +82,8 @@ function inOrder<T>(token: Token, work: () => Promise<T>): Promise<T> {
 export class KeyFiles {
   readonly #folders = new LastingFolders();
   readonly #syncs = new SharedSyncs();
+  /** The keys whose fence a sweep has taken. An `open` waits, so that it is the last one. */
+  readonly #sweeping = new Map<string, Promise<unknown>>();
   readonly #root: string;
   readonly #alarms: AlarmFiles;
   readonly #codec: StateCodec;
@@ -90,6 +95,11 @@ export class KeyFiles {
   }
 
   async open(key: string, toAppend = false): Promise<OpenedToAppend> {
+    await this.#sweeping.get(key);
+    return await this.#open(key, toAppend);
+  }
+
+  async #open(key: string, toAppend: boolean): Promise<OpenedToAppend> {
     const file = this.#fileOf(key);
     await this.#folders.make(join(this.#root, 'keys'));
     for (;;) {
@@ -126,7 +136,8 @@ export class KeyFiles {
       if (!isJournal(bytes))
         return this.#change(token, key, { line: headOf(key, details, bytes), state: bytes, details });
       const index = appends ? token.index : undefined;
-      if (index?.takes(bytes)) return this.#append(token, key, framed(idIn(token.line), bytes), details);
+      if (token.isSynced && index?.takes(bytes))
+        return this.#append(token, key, framed(idIn(token.line), bytes), details);
       const journal =
         index === undefined
           ? bytes
@@ -146,6 +157,38 @@ export class KeyFiles {
       this.#change(token, key, { line: REMOVED, state: Buffer.alloc(0), details: NOTHING }),
     );
     await dropFence(token.own);
+  }
+
+  /** Writes a journal anew, without expired receipts. Without a token, it opens the key meanwhile. */
+  async expire(key: string, given: unknown, untilMs: number): Promise<void> {
+    const rewrite = (token: Token): Promise<void> =>
+      inOrder(token, async () => {
+        if (token.index === undefined) return;
+        const journal = compacted(
+          this.#codec,
+          await this.#readJournal(token, key, 0, token.index.size),
+          untilMs,
+        );
+        const line = journalHeadOf(key, journal);
+        await this.#change(token, key, { line, state: framed(idIn(line), journal), details: token.details });
+      });
+    if (given !== undefined) return isToken(given) ? await rewrite(given) : undefined;
+    const work = this.#open(key, false).then(({ token }) =>
+      rewrite(token as Token).finally(() => dropFence((token as Token).own)),
+    );
+    this.#sweeping.set(
+      key,
+      work.catch(() => {}),
+    );
+    await work.finally(() => this.#sweeping.delete(key));
+  }
+
+  async release(token: unknown): Promise<void> {
+    if (isToken(token)) await dropFence(token.own);
+  }
+
+  async restore(token: unknown): Promise<void> {
+    if (isToken(token)) await restoreFence(token.own);
   }
 
   isAbsent(token: unknown): boolean {

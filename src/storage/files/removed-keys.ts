@@ -41,6 +41,11 @@ export class RemovedKeys {
     const lines = `\n${keys.map((key) => JSON.stringify(key)).join('\n')}\n`;
     await appendFile(join(this.#at, `${today}_${PROGRAM}`), lines, { flush: true });
     await sync(this.#at);
+    this.sweepDaily();
+  }
+
+  sweepDaily(): void {
+    const today = dayOf(Date.now());
     if (this.#sweptOn === today) return;
     this.#sweptOn = today;
     // The caller does not wait, and a file that cannot be deleted now is found again on another day.

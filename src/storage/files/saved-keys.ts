@@ -63,6 +63,13 @@ async function hashedKey(path: string): Promise<string | undefined> {
   }
 }
 
+/** Returns the whole key of a file, from the names of its folder and itself. */
+export async function keyAt(keysAt: string, entity: string, name: string): Promise<string | undefined> {
+  const [first, last] = [textOf(entity), name === SINGLETON ? '' : textOf(name)];
+  if (first === undefined || last === undefined) return await hashedKey(join(keysAt, entity, name));
+  return name === SINGLETON ? first : `${first}/${last}`;
+}
+
 /**
  * Calls `see` for each key. Skips damaged files, whose keys report the damage when they are opened.
  *
@@ -78,9 +85,7 @@ export async function eachKey(
       const path = join(folder, name);
       const details = await detailsAt(path).catch(() => null);
       if (details === null) return;
-      const [first, last] = [textOf(entity), name === SINGLETON ? '' : textOf(name)];
-      const isWhole = first !== undefined && last !== undefined;
-      const key = isWhole ? (name === SINGLETON ? first : `${first}/${last}`) : await hashedKey(path);
+      const key = await keyAt(keysAt, entity, name);
       // An absent key always has an alarm.
       const exists = details !== undefined && (details.alarm === undefined || (await hasState(path)));
       if (key !== undefined) await see(key, details, exists);

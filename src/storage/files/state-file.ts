@@ -54,6 +54,9 @@ const endOfLine = (key: string): string => (isHashed(key) ? ` ${JSON.stringify(k
 
 export const idIn = (line: string): Buffer => Buffer.from(line.split(' ', 3)[2]!, 'hex');
 
+export const isJournalHead = (line: string | undefined): boolean =>
+  line?.startsWith(`${BEGIN} ${APPENDED_FORMAT} `) === true;
+
 /** Whether the file has only the receipts of a key that does not exist. */
 export const isAbsentHead = (line: string | undefined): boolean => line?.split(' ', 4)[3] === 'absent';
 

@@ -5,7 +5,7 @@ import { OptionsError } from '../../errors.ts';
 import { MAX_GRANT_MS, MIN_GRANT_MS } from '../arbiter.ts';
 import { Connections, ignore } from './connections.ts';
 import { type Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
-import { finishIndex } from './late-index.ts';
+import { finishIndexes } from './late-index.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
 import { perProcess } from './per-process.ts';
 import { Preparation } from './prepare.ts';
@@ -44,7 +44,7 @@ export class Database {
   readonly #config: pg.PoolConfig;
   readonly #own: () => { readonly pool: Connections; readonly preparation: Preparation };
   #settings = settingsWith('false');
-  #warning: string | undefined;
+  readonly #warnings = new Set<string>();
 
   constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
     checkOptions('', options, ['schema', 'poolSize', 'timeout', 'connectTimeout', 'lease']);
@@ -180,19 +180,19 @@ export class Database {
 
   /** Keeps a line for the log of a host, which takes it within a second. */
   warn(line: string): void {
-    this.#warning = line;
+    this.#warnings.add(line);
   }
 
   takeWarning(): string | undefined {
-    const line = this.#warning;
-    this.#warning = undefined;
+    const [line] = this.#warnings;
+    if (line !== undefined) this.#warnings.delete(line);
     return line;
   }
 
   /** Nobody waits for this, and it does not keep the program alive. */
   async #finishIndex(): Promise<void> {
     const own = this.#singleConnection({ statement_timeout: undefined, query_timeout: undefined });
-    await finishIndex(this, (sql) => own.send([[sql]], ENDLESS_MS, { isBackground: true }));
+    await finishIndexes(this, (sql) => own.send([[sql]], ENDLESS_MS, { isBackground: true }));
     await own.close();
   }
 

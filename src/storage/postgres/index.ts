@@ -6,7 +6,7 @@
  * `states.ts` turns each `open` and `save` into a request, and `batcher.ts` sends the requests of many keys
  * as one call of a function of `version-1.ts`. `database.ts` gives each statement its time limit. `hosts.ts`
  * renews the lease of a node on a connection of its own, and `health.ts` knows whether the pool works too.
- * `terms.ts` queries the index of `version-2.ts`.
+ * `terms.ts` queries the index of `version-2.ts`, and `sweep.ts` deletes what has expired.
  *
  * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
  */
@@ -23,6 +23,7 @@ import type { PostgresOptions, PostgresPool } from './options.ts';
 import { perProcess } from './per-process.ts';
 import { searchIn } from './search.ts';
 import { States } from './states.ts';
+import { sweeperIn } from './sweep.ts';
 
 export type { PostgresOptions, PostgresPool } from './options.ts';
 
@@ -84,5 +85,6 @@ function storageIn(database: Database): PostgresStorage {
     arbiter: hosts.arbiter,
     appends: true,
     inspection: inspectionIn(database, states),
+    sweeper: sweeperIn(database, states),
   });
 }

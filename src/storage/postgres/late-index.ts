@@ -1,15 +1,14 @@
 /**
- * Builds the index that the migration to version 2 leaves out if `states` has rows. It is built concurrently,
- * which blocks no write. Queries for keys and tasks are slow until then.
+ * Builds the indexes that a migration leaves out if their table has rows. They are built concurrently, which
+ * blocks no write.
  *
  * Each node that starts looks for the next step in the catalog, so a build that was cut off goes on. A node
  * waits while another one builds. It polls, because a build would deadlock with a statement that waits for
  * it.
  */
 import { messageOf } from '../../errors.ts';
-import { hasLateIndex, lacksLateIndex, literal, quoted } from './schema.ts';
+import { type LateIndex, lateIndexes, literal, quoted } from './schema.ts';
 import type { Row } from './statement.ts';
-import { lateIndexSteps } from './version-2.ts';
 
 const PAUSE_MS = 1_000;
 /** Nodes that begin at the same moment fail each other, so each tries a few times. */
@@ -22,14 +21,20 @@ interface Target {
   warn(line: string): void;
 }
 
-/** @param run - runs one statement, outside of a transaction block and without a time limit */
-export async function finishIndex(target: Target, run: (sql: string) => Promise<Row[]>): Promise<void> {
+/** Runs one statement, outside of a transaction block and without a time limit. */
+type Run = (sql: string) => Promise<Row[]>;
+
+export async function finishIndexes(target: Target, run: Run): Promise<void> {
+  for (const index of lateIndexes(target.schemaName)) await finishIndex(target, index, run);
+}
+
+async function finishIndex(target: Target, index: LateIndex, run: Run): Promise<void> {
   const { schemaName } = target;
-  const steps = lateIndexSteps(quoted(schemaName));
-  const look = `SELECT ${lacksLateIndex(schemaName)} AS lacks, ${hasLateIndex(schemaName)} AS built, EXISTS (
+  const { steps } = index;
+  const look = `SELECT ${index.lacks} AS lacks, ${index.built} AS built, EXISTS (
     SELECT FROM pg_locks JOIN pg_database d ON d.oid = database
     WHERE datname = current_database() AND mode = 'ShareUpdateExclusiveLock'
-      AND relation = ${literal(`${quoted(schemaName)}.states`)}::regclass) AS busy`;
+      AND relation = ${literal(`${quoted(schemaName)}.${index.table}`)}::regclass) AS busy`;
   for (let failures = 0; !target.isClosed; ) {
     try {
       const { lacks, built, busy } = (await run(look))[0]!;
@@ -43,7 +48,7 @@ export async function finishIndex(target: Target, run: (sql: string) => Promise<
       if (failures === ATTEMPTS) {
         const why = messageOf((error as Error).cause ?? error);
         const cure = `Let the owner of the table run, one by one: ${steps.join('; ')}`;
-        return target.warn(`postgres() cannot build an index, so queries for keys are slow: ${why}. ${cure}`);
+        return target.warn(`postgres() cannot build an index, so ${index.serves} are slow: ${why}. ${cure}`);
       }
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS * (1 + Math.random())).unref());

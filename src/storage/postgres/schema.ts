@@ -3,6 +3,7 @@ import { show, wrongOption } from '../../checks.ts';
 import { version1 } from './version-1.ts';
 import { lateIndexSteps, version2 } from './version-2.ts';
 import { version3 } from './version-3.ts';
+import { expiryIndex, version4 } from './version-4.ts';
 
 interface Migration {
   readonly sql: (schema: string) => string;
@@ -14,6 +15,7 @@ const MIGRATIONS: readonly Migration[] = [
   { sql: version1, compatibleWith: 1 },
   { sql: version2, compatibleWith: 1 },
   { sql: version3, compatibleWith: 1 },
+  { sql: version4, compatibleWith: 1 },
 ];
 export const VERSION = MIGRATIONS.length;
 /** The oldest major version of PostgreSQL that can run the schema. */
@@ -45,11 +47,46 @@ const indexNamed = (name: string, index: string): string =>
   `SELECT FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
     WHERE nspname = ${literal(name)} AND relname = '${index}'`;
 
-/** SQL conditions: the index of `late-index.ts` is ready; a step of its build is left. */
-export const hasLateIndex = (name: string): string =>
-  `EXISTS (${indexNamed(name, 'states_entity')} AND indisvalid)`;
+/** An index that a migration leaves to `late-index.ts` if its table has rows. */
+export interface LateIndex {
+  readonly table: string;
+  /** What is slow without it. */
+  readonly serves: string;
+  /** SQL conditions: it is ready; a step of its build is left. */
+  readonly built: string;
+  readonly lacks: string;
+  readonly steps: readonly string[];
+}
+
+export function lateIndexes(name: string): readonly LateIndex[] {
+  const schema = quoted(name);
+  const isValid = (index: string): string => `EXISTS (${indexNamed(name, index)} AND indisvalid)`;
+  return [
+    {
+      table: 'states',
+      serves: 'queries for keys',
+      built: isValid('states_entity'),
+      lacks: `(NOT ${isValid('states_entity')} OR EXISTS (${indexNamed(name, 'states_entity_1')}))`,
+      steps: lateIndexSteps(schema),
+    },
+    {
+      table: 'receipts',
+      serves: 'searches for expired idempotency keys',
+      built: isValid('receipts_expiry'),
+      lacks: `(NOT ${isValid('receipts_expiry')})`,
+      steps: [
+        `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.receipts_expiry`,
+        `CREATE INDEX CONCURRENTLY ${expiryIndex(schema)}`,
+      ],
+    },
+  ];
+}
+
+/** An SQL condition. */
 export const lacksLateIndex = (name: string): string =>
-  `(NOT ${hasLateIndex(name)} OR EXISTS (${indexNamed(name, 'states_entity_1')}))`;
+  `(${lateIndexes(name)
+    .map(({ lacks }) => lacks)
+    .join(' OR ')})`;
 
 /** Applies the versions that the schema lacks. It must run in one transaction. */
 export function migrationScript(name: string): string {
@@ -91,14 +128,14 @@ export function schemaScript(name: string, role?: string): string {
     `EXECUTE ON FUNCTION ${all(FUNCTIONS)}`,
   ].map((grant) => (role === undefined ? '' : `GRANT ${grant} TO ${quoted(role)};\n`));
   // These statements cannot be part of the script, which may run in a transaction.
-  const left = `An index is missing. A node builds it if its role owns the tables. Otherwise run, one by one: ${lateIndexSteps(schema).join('; ')}`;
+  const warnings = lateIndexes(name).map(({ lacks, steps }) => {
+    const left = `An index is missing. A node builds it if its role owns the tables. Otherwise run, one by one: ${steps.join('; ')}`;
+    return `IF ${lacks} THEN\n  RAISE WARNING USING MESSAGE = ${literal(left)};\nEND IF;\n`;
+  });
   return `-- Creates the schema of Beamish, or migrates it to version ${VERSION}. It is safe to run this again.
 ${migrationScript(name)}${grants.join('')}DO $index$
 BEGIN
-IF ${lacksLateIndex(name)} THEN
-  RAISE WARNING USING MESSAGE = ${literal(left)};
-END IF;
-END
+${warnings.join('')}END
 $index$;
 `;
 }

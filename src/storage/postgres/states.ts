@@ -14,6 +14,7 @@ import {
 } from '../appended.ts';
 import { DamagedError, entityOf } from '../reader.ts';
 import { StateCodec } from '../state-codec.ts';
+import type { Blank } from '../sweeper.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
 import { columnsOf, copyOf, idOf, type KeyColumns, termArray } from './columns.ts';
 import type { Database } from './database.ts';
@@ -32,7 +33,7 @@ interface Token {
   /** Whether the key may have events or receipts. */
   hasLists: boolean;
   /** When it was opened, if nothing was stored. */
-  readonly emptySinceMs: number | undefined;
+  emptySinceMs: number | undefined;
 }
 
 /** In all requests, `subject` begins with the id of the key. */
@@ -102,6 +103,7 @@ function valuesOfWrites(writes: readonly Write[]): unknown[] {
 }
 
 export class States {
+  readonly #database: Database;
   readonly #place: string;
   readonly #codec = new StateCodec();
   readonly #reads: Reads;
@@ -111,6 +113,7 @@ export class States {
 
   constructor(database: Database, health: Health) {
     const { schema } = database;
+    this.#database = database;
     this.#place = database.place;
     this.#reads = new Reads(database);
     this.#opens = new Batcher(database, {
@@ -195,6 +198,23 @@ export class States {
 
   remove(key: string, token: unknown): Promise<void> {
     return this.#write(key, token as Token, { isPresent: false });
+  }
+
+  /** It needs no sync, because the `open` of each token has made durable what its row stood for. */
+  async release(blanks: readonly Blank[]): Promise<void> {
+    const table = `${this.#database.schema}.absent`;
+    const tokens = blanks.map(([, token]) => token as Token).filter(({ sent }) => sent === 0);
+    const sql = `WITH released AS (DELETE FROM ${table} WHERE ctid = ANY (ARRAY(
+        SELECT (SELECT ctid FROM ${table} WHERE id = k.id AND token = k.token AND bytes IS NULL FOR UPDATE SKIP LOCKED)
+        FROM unnest($1::bytea[], $2::uuid[]) k (id, token))))
+      SELECT set_config('synchronous_commit', 'off', true)`;
+    await this.#database.byIndex(sql, [idArray(tokens.map(({ id }) => id)), tokens.map(({ uuid }) => uuid)]);
+  }
+
+  /** Lets the first write of a key make its row again, if that is missing. */
+  restore(given: unknown): void {
+    const token = given as Token;
+    if (token.emptySinceMs !== undefined) token.emptySinceMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Resolves when the calls that have begun have ended. */

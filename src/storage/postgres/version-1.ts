@@ -69,6 +69,18 @@ CREATE TABLE ${schema}.receipts (
 CREATE INDEX receipts_until ON ${schema}.receipts (id, until);
 `;
 
+/** @param more - the SQL that later versions add */
+export const deleteLists = (schema: string, more = ''): string =>
+  `CREATE FUNCTION ${schema}.delete_lists() RETURNS trigger ${settings(schema)} AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM states WHERE id = OLD.id) AND NOT EXISTS (SELECT FROM absent WHERE id = OLD.id) THEN
+    DELETE FROM events WHERE id = OLD.id;
+    DELETE FROM receipts WHERE id = OLD.id;${more}
+  END IF;
+  RETURN NULL;
+END
+$$;`;
+
 /** They also cover what people do by hand. */
 const triggers = (schema: string): string => `
 CREATE FUNCTION ${schema}.refuse_update() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -81,15 +93,7 @@ CREATE TRIGGER refuse_update AFTER UPDATE ON ${schema}.states FOR EACH ROW
 WHEN (OLD.number = NEW.number AND OLD.bytes = NEW.bytes
   AND (OLD.entity, OLD.key, OLD.state) IS DISTINCT FROM (NEW.entity, NEW.key, NEW.state))
 EXECUTE FUNCTION ${schema}.refuse_update();
-CREATE FUNCTION ${schema}.delete_lists() RETURNS trigger ${settings(schema)} AS $$
-BEGIN
-  IF NOT EXISTS (SELECT FROM states WHERE id = OLD.id) AND NOT EXISTS (SELECT FROM absent WHERE id = OLD.id) THEN
-    DELETE FROM events WHERE id = OLD.id;
-    DELETE FROM receipts WHERE id = OLD.id;
-  END IF;
-  RETURN NULL;
-END
-$$;
+${deleteLists(schema)}
 CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.states FOR EACH ROW
 EXECUTE FUNCTION ${schema}.delete_lists();
 CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.absent FOR EACH ROW WHEN (OLD.bytes IS NOT NULL)
@@ -144,13 +148,15 @@ $$;
 /**
  * Returns a row for each key that it has opened, with the first page of its lists. `n` is the position in
  * `ids`, and bytes are in Base64.
+ *
+ * @param more - the SQL in which later versions differ
  */
-const open = (schema: string): string => `
+export const open = (schema: string, more = { variables: '', inserted: ' INTO head', end: '' }): string => `
 CREATE FUNCTION ${schema}.open(ids bytea[], with_receipts boolean[])
 RETURNS TABLE (n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text)
 ${settings(schema)} AS $$
 DECLARE
-  k record;
+  k record;${more.variables}
 BEGIN
   new_token := gen_random_uuid();
   FOR k IN SELECT * FROM unnest(ids) WITH ORDINALITY k (id, n) ORDER BY id LOOP
@@ -161,7 +167,7 @@ BEGIN
       CONTINUE WHEN EXISTS (SELECT FROM states WHERE id = k.id);
       INSERT INTO absent (id, token, number, opened_at) VALUES (k.id, new_token, 0, now())
       ON CONFLICT (id) DO UPDATE SET token = new_token, number = 0, opened_at = now()
-      RETURNING encode(bytes, 'base64') INTO head;
+      RETURNING encode(bytes, 'base64')${more.inserted};
       -- The first write of the key may have committed meanwhile.
       IF EXISTS (SELECT FROM states WHERE id = k.id) THEN
         DELETE FROM absent WHERE id = k.id;
@@ -176,7 +182,7 @@ BEGIN
   END LOOP;
   DELETE FROM absent WHERE id = ANY (ARRAY(
     SELECT id FROM absent WHERE bytes IS NULL AND opened_at < now() - interval '${UNUSED_HOURS} hours'
-    ORDER BY opened_at LIMIT 64 + cardinality(ids) FOR UPDATE SKIP LOCKED));
+    ORDER BY opened_at LIMIT 64 + cardinality(ids) FOR UPDATE SKIP LOCKED));${more.end}
 END
 $$;
 `;

@@ -1,6 +1,11 @@
 /**
  * The storage that keeps all states in one SQLite database. Saves that are made at the same time share a
  * transaction.
+ *
+ * A transaction skips its sync if it only opens keys without a row, or sweeps. Only a power failure loses it,
+ * and that ends all holders of its tokens. A removal needs to leave no row, because SQLite shows a commit
+ * only after its sync. The exception is the recovery after a crash, so the first `open` of a connection
+ * syncs.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -14,6 +19,7 @@ import type { Storage } from '../index.ts';
 import { entityOf, type Inspection, MissingStorageError } from '../reader.ts';
 import { shardsOf } from '../shards.ts';
 import { StateCodec } from '../state-codec.ts';
+import type { Sweeper } from '../sweeper.ts';
 import type { IndexEntry } from '../term-index.ts';
 import {
   APPEND_TABLES,
@@ -27,6 +33,7 @@ import {
 } from './appends.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
 import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
+import { IS_BLANK, SqliteSweep } from './sweep.ts';
 import { sqliteIndex, TERMS_TABLE, TermRows } from './terms.ts';
 
 /**
@@ -69,8 +76,12 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 
 const STATEMENTS = {
   dataVersion: 'PRAGMA data_version',
-  open: `INSERT INTO entities (key, token) VALUES (?, randomblob(16))
-    ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state, shard`,
+  hasRow: 'SELECT 1 FROM entities WHERE key = ?',
+  open: `INSERT INTO entities (key, token, alarm) VALUES (?, randomblob(16), ?)
+    ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state, shard, alarm`,
+  date: `UPDATE entities SET alarm = ? WHERE key = ? AND ${IS_BLANK}`,
+  release: `DELETE FROM entities WHERE key = ? AND token = ? AND ${IS_BLANK}`,
+  restore: 'INSERT OR IGNORE INTO entities (key, token, alarm) VALUES (?, ?, ?)',
   save: 'UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ? WHERE key = ? AND token IN (?, ?)',
   remove: 'DELETE FROM entities WHERE key = ? AND token IN (?, ?)',
   discard: 'DELETE FROM entities WHERE key = ?',
@@ -87,10 +98,14 @@ type Statements = Prepared<typeof STATEMENTS>;
 
 interface Step {
   readonly sinceMs: number;
+  needsSync(statements: Statements): boolean;
   run(statements: Statements): void;
   done(): void;
   failed(error: unknown): void;
 }
+
+const always = (): boolean => true;
+const never = (): boolean => false;
 
 interface Change {
   /** The new state, shard and alarm. Undefined removes the key. */
@@ -151,6 +166,10 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   let rows: AppendedRows;
   let termRows: TermRows;
   const sharing = new Sharing(file);
+  const sweep = new SqliteSweep((work) => run(() => work(database!), never));
+  /** Of the connection: whether its commits sync, and whether an `open` has committed. */
+  let syncs = true;
+  let hasOpened = false;
   const disconnect = (): void => {
     const closed = database;
     database = undefined;
@@ -167,6 +186,8 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     if (database !== undefined && place === placeOf(file)) return database;
     disconnect();
     beforeConnect?.();
+    // The last connection deletes this file when it closes.
+    const isAlone = placeOf(`${file}-wal`) === '';
     // The simulator replaces the class while it runs.
     const opened = new (load().DatabaseSync)(file);
     try {
@@ -174,14 +195,29 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       statements = prepareAll(opened, STATEMENTS);
       rows = new AppendedRows(opened, codec);
       termRows = new TermRows(opened);
+      sweep.connected(opened, isAlone);
     } catch (error) {
       opened.close();
       throw error;
     }
+    [syncs, hasOpened] = [true, false];
     place = placeOf(file);
     sharing.connected(versionOf(opened));
     database = opened;
     return opened;
+  };
+
+  /** SQLite lets a connection change its syncs only between transactions. */
+  const begin = (opened: Database, steps: readonly Step[]): void => {
+    const needsSync = (): boolean => steps.some((step) => step.needsSync(statements));
+    for (let wanted = needsSync(); ; wanted = true) {
+      if (wanted !== syncs) opened.exec(`PRAGMA synchronous = ${wanted ? 'FULL' : 'NORMAL'}`);
+      syncs = wanted;
+      opened.exec('BEGIN IMMEDIATE');
+      // Another program may have made a row meanwhile.
+      if (syncs || !needsSync()) return;
+      opened.exec('ROLLBACK');
+    }
   };
 
   let waiting: Step[] = [];
@@ -196,7 +232,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     waiting = [];
     try {
       const opened = connect();
-      opened.exec('BEGIN IMMEDIATE');
+      begin(opened, steps);
       try {
         sharing.writes(place, () => statements.dataVersion.get()!.data_version);
         for (const step of steps) step.run(statements);
@@ -227,11 +263,12 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     if (delayMs === 0) setImmediate(runAll);
     else setTimeout(runAll, delayMs);
   };
-  const run = <T>(work: (prepared: Statements) => T): Promise<T> =>
+  const run = <T>(work: (prepared: Statements) => T, needsSync: Step['needsSync'] = always): Promise<T> =>
     new Promise((settle, reject) => {
       let result: T;
       waiting.push({
         sinceMs: performance.now(),
+        needsSync,
         run: (prepared) => {
           result = work(prepared);
         },
@@ -304,11 +341,17 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     place: resolve(file),
     open: async (key, toAppend) => {
       const text = toText(key);
-      const { token, read } = await run((prepared) => {
-        const row = prepared.open.get(text)!;
-        const token: Token = { bytes: row.token, latest: row.token, place, hasRows: false };
-        return { token, read: readRow(row, text, token, !toAppend) };
-      });
+      const { token, read } = await run(
+        (prepared) => {
+          const nowMs = Date.now();
+          const row = prepared.open.get(text, nowMs)!;
+          if (row.state === null && row.alarm !== nowMs) prepared.date.run(nowMs, text);
+          const token: Token = { bytes: row.token, latest: row.token, place, hasRows: false };
+          return { token, read: readRow(row, text, token, !toAppend) };
+        },
+        ({ hasRow }) => !hasOpened || hasRow.get(text) !== undefined,
+      );
+      hasOpened = true;
       const findReceipt = (id: string) => {
         if (!token.hasRows) return undefined;
         try {
@@ -361,8 +404,19 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
         if (checkTables(database!, file).hasRows) rows.clear(toText(key));
       }),
   };
+  const sweeper: Sweeper = {
+    sweep: (host) => sweep.sweep(host),
+    release: (blanks) =>
+      run(({ release }) => {
+        for (const [key, token] of blanks) release.run(toText(key), (token as Token).bytes ?? null);
+      }, never),
+    restore: ([key, token]) =>
+      run(({ restore }) => {
+        if ((token as Token).place === place) restore.run(toText(key), (token as Token).bytes, Date.now());
+      }),
+  };
   const takeWarning = (): string | undefined => sharing.takeWarning();
-  return withAbilities(storage, { realName: 'sqlite()', takeWarning, appends: true, inspection });
+  return withAbilities(storage, { realName: 'sqlite()', takeWarning, appends: true, inspection, sweeper });
 }
 
 /** A read-only connection would leave the files `-wal` and `-shm` behind, so this one only refuses writes. */

@@ -1,0 +1,239 @@
+/** The sweep of the backends that need no server, also beside 0.1.0. */
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import * as current from '../../src/index.ts';
+import { files, memory, type Storage, sqlite } from '../../src/index.ts';
+import { abilitiesOf } from '../../src/storage/abilities.ts';
+import type { Appended } from '../../src/storage/appended.ts';
+import type { Database } from '../../src/storage/sqlite/appends.ts';
+import { needsSqlite } from '../support/needs.ts';
+import { Nodes } from '../support/nodes.ts';
+import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
+import { copyKeepers } from './storage-backends.ts';
+import {
+  DAY_MS,
+  DETAILS,
+  hostAt,
+  put,
+  receiptsOf,
+  SOON,
+  skipDays,
+  sweep,
+  sweepCases,
+  withReceipts,
+} from './sweep-cases.ts';
+
+const root = mkdtempSync(join(tmpdir(), 'beamish-sweep-'));
+afterAll(() => rmSync(root, { recursive: true }));
+const newPath = (): string => join(mkdtempSync(join(root, 'place-')), 'data');
+
+function closing(storage: Storage): Storage {
+  onTestFinished(() => storage.close!());
+  return storage;
+}
+
+const sqliteModule = () =>
+  process.getBuiltinModule('node:sqlite' as string) as {
+    DatabaseSync: { new (file: string): Database; prototype: Database };
+  };
+
+function count(file: string, from: string): number {
+  const database = new (sqliteModule().DatabaseSync)(file);
+  const { n } = database.prepare(`SELECT count(*) AS n FROM ${from}`).get()!;
+  database.close();
+  return Number(n);
+}
+const BLANKS = 'entities WHERE state IS NULL';
+
+describe('the sweep of memory()', () => {
+  sweepCases(() => {
+    const storage = memory();
+    return { storage: () => storage };
+  });
+});
+
+describe('the sweep of files()', () => {
+  sweepCases(() => {
+    const folder = newPath();
+    const names = (part: string) => {
+      mkdirSync(join(folder, part, 'room'), { recursive: true });
+      return readdirSync(join(folder, part, 'room'));
+    };
+    return {
+      storage: () => closing(files(folder)),
+      blanks: () => names('open').filter((name) => !names('keys').includes(name)).length,
+    };
+  });
+
+  it('leaves the keys of other hosts and of other programs that run alone', async () => {
+    const folder = newPath();
+    const storage = closing(files(folder));
+    for (const key of ['room/host', 'room/program']) await put(storage, key, withReceipts(10));
+    mkdirSync(join(folder, 'open/room/program/9_0123456789abcdef_1_elsewhere'));
+    const holderOf = (key: string) => (key === 'room/host' ? undefined : {});
+    const left = () => Promise.all(['room/host', 'room/program'].map((key) => receiptsOf(storage, key)));
+    await sweep(storage, hostAt(Date.now(), { holderOf }));
+    expect(await left()).toEqual([[10], [10]]);
+    await sweep(storage, hostAt(Date.now() + 2 * DAY_MS, { holderOf }));
+    expect(await left()).toEqual([[10], []]);
+  });
+
+  it('lets a process win that opens a key while it is swept', async () => {
+    const storage = closing(files(newPath()));
+    await put(storage, 'room/1', withReceipts(10));
+    let [looks, opening] = [0, undefined as ReturnType<Storage['open']> | undefined];
+    const holderOf = () => {
+      if (++looks === 2) opening = Promise.resolve().then(() => storage.open('room/1'));
+      return {};
+    };
+    await sweep(storage, hostAt(20, { holderOf }));
+    expect(((await opening!).state as Appended).receipts).toEqual([]);
+    await storage.save('room/1', 'new', (await opening!).token, DETAILS);
+  });
+
+  it('goes on after a damaged file', async () => {
+    const folder = newPath();
+    const storage = closing(files(folder));
+    await put(storage, 'room/b', withReceipts(10));
+    writeFileSync(join(folder, 'keys/room/a'), 'beamish-files 3 0123456789abcdef saved -\nbroken');
+    await sweep(storage, hostAt(20));
+    expect(await receiptsOf(storage, 'room/b')).toEqual([]);
+  });
+});
+
+describe('the sweep of sqlite()', needsSqlite, () => {
+  sweepCases(() => {
+    const file = newPath();
+    return { storage: () => closing(sqlite(file)), blanks: () => count(file, BLANKS) };
+  });
+
+  it('deletes a backlog in one pass of many transactions', async () => {
+    const file = newPath();
+    const storage = closing(sqlite(file));
+    await put(storage, 'room/1', withReceipts(...Array(5_000).fill(10)));
+    expect(await sweep(storage, hostAt(20))).toBeGreaterThan(10);
+    expect(count(file, 'entity_receipts')).toBe(0);
+  });
+
+  it('skips the sync of open only for a key without a row', async () => {
+    const storage = closing(sqlite(newPath()));
+    const { prototype } = sqliteModule().DatabaseSync;
+    const [{ exec }, levels] = [prototype, [] as number[]];
+    const spy = vi.spyOn(prototype, 'exec').mockImplementation(function (this: Database, sql) {
+      if (sql === 'COMMIT') levels.push(Number(this.prepare('PRAGMA synchronous').get()!.synchronous));
+      return exec.call(this, sql);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const syncs = async (work: Promise<unknown>) => (await work.then(() => levels.at(-1))) === 2;
+    // It may read what a recovery has found.
+    expect(await syncs(storage.open('room/first'))).toBe(true);
+    expect(await syncs(storage.open('room/1'))).toBe(false);
+    expect(await syncs(storage.open('room/1'))).toBe(true);
+    const { token } = await storage.open('room/2');
+    expect(
+      await syncs(Promise.all([storage.open('room/3'), storage.save('room/2', 1, token, DETAILS)])),
+    ).toBe(true);
+    expect(await syncs(Promise.all([storage.open('room/4'), storage.open('room/2')]))).toBe(true);
+  });
+});
+
+it('copies() deletes expired receipts from each copy, and a process goes on appending', async () => {
+  const keepers = copyKeepers(['a', 'b']);
+  const storage = keepers[0]!.storage(2, undefined);
+  const token = await put(storage, 'room/1', withReceipts(10, 30));
+  for (const { sweeper } of keepers) for await (const _ of sweeper.sweep(hostAt(20)));
+  const receiptsAt = async (at: number) =>
+    ((await keepers[at]!.storage(2, undefined).open('room/1')).state as Appended).receipts;
+  const added = { ...(withReceipts(40) as Appended), events: [] };
+  await storage.save('room/1', added, token, { ...DETAILS, appends: true });
+  for await (const _ of keepers[0]!.sweeper.sweep(hostAt(20)));
+  for (const at of [1, 0]) expect((await receiptsAt(at)).map(({ untilMs }) => untilMs)).toEqual([30, 40]);
+});
+
+describe('the sweep and 0.1.0', needsCommit('bcbbec1e'), () => {
+  let built: EarlierRelease;
+  let earlier: typeof current;
+  beforeAll(async () => {
+    built = await EarlierRelease.build('bcbbec1e');
+    earlier = await built.load();
+  });
+  afterAll(() => built.remove());
+
+  async function start(nodes: Nodes, release: typeof current, storage: Storage) {
+    const Room = release.entity('room', { state: { count: 0 } }, (self) => ({
+      add: () => ++self.state.count,
+      read: () => self.state.count,
+    }));
+    const node = await release.startNode(nodes.options({ entities: [Room], storage }));
+    nodes.atEnd(() => node.stop());
+    const room = (key: string, more = {}) => node.client(Room(key), { timeout: 60_000, ...more });
+    return { node, room };
+  }
+  async function openNodes(): Promise<Nodes> {
+    const nodes = await Nodes.open();
+    onTestFinished(() => nodes.close());
+    return nodes;
+  }
+
+  for (const kind of ['files', 'sqlite'] as const)
+    it(
+      `${kind}() sweeps what 0.1.0 has left, and 0.1.0 reads the rest`,
+      kind === 'sqlite' ? needsSqlite : {},
+      async () => {
+        const [nodes, path] = [await openNodes(), newPath()];
+        const old = await start(nodes, earlier, earlier[kind](path));
+        await old.room('paid', { idempotencyKey: 'old' }).add();
+        await old.room('unknown').read();
+        await old.node.stop();
+        skipDays(2);
+        const storage = { files, sqlite }[kind](path);
+        const { node, room } = await start(nodes, current, storage);
+        await room('new', { idempotencyKey: 'new' }).add();
+        await expect.poll(() => receiptsOf(storage, 'room/paid'), SOON).toEqual([]);
+        const hasBlank = () =>
+          kind === 'sqlite'
+            ? count(path, BLANKS) > 0
+            : readdirSync(join(path, 'open/room')).includes('unknown');
+        await expect.poll(hasBlank, SOON).toBe(false);
+        await node.stop();
+        const back = await start(nodes, earlier, earlier[kind](path));
+        expect([
+          await back.room('paid').add(),
+          await back.room('new', { idempotencyKey: 'new' }).add(),
+        ]).toEqual([2, 1]);
+      },
+    );
+
+  it('sqlite() gives the rows of a running 0.1.0 a day, and the last opener wins', needsSqlite, async () => {
+    const file = newPath();
+    const [old, storage] = [closing(earlier.sqlite(file)), closing(sqlite(file))];
+    const [read] = [await old.open('room/read'), await old.open('room/forgotten')];
+    await sweep(storage, hostAt(Date.now()));
+    await old.save('room/read', 1, read.token, DETAILS);
+    await sweep(storage, hostAt(Date.now() + 2 * DAY_MS));
+    expect(count(file, BLANKS)).toBe(0);
+    for (const [key, one, other] of [['room/1', old, storage] as const, ['room/2', storage, old] as const]) {
+      const [first, last] = [await one.open(key), await other.open(key)];
+      expect(await old.dueShards!(Number.MAX_SAFE_INTEGER)).toEqual([]);
+      await expect(one.save(key, 1, first.token, DETAILS)).rejects.toMatchObject({ name: 'FencedError' });
+      await other.save(key, 2, last.token, DETAILS);
+    }
+  });
+
+  it('keeps receipts while a host of 0.1.0 cannot tell its time, and logs nothing', async () => {
+    const nodes = await openNodes();
+    const [old, storage] = [await start(nodes, earlier, memory()), memory()];
+    const { node } = await start(nodes, current, storage);
+    await node.connect(old.node.name);
+    const passes = vi.spyOn(abilitiesOf(storage).sweeper!, 'sweep');
+    skipDays(1 / 24);
+    await expect.poll(() => passes.mock.calls.length, SOON).toBeGreaterThan(0);
+    const [host] = passes.mock.calls[0]!;
+    await expect.poll(() => host.slowestClock(), SOON).toEqual({ ms: Number.NEGATIVE_INFINITY, hosts: 2 });
+    expect(nodes.log.filter(({ message }) => message.includes('wallMs'))).toEqual([]);
+    await old.node.stop();
+    await expect.poll(async () => (await host.slowestClock()).ms, SOON).toBeGreaterThan(0);
+  });
+});

@@ -1,0 +1,112 @@
+/**
+ * The sweep of `files()` (`../sweeper.ts`). Nothing lists the files that have receipts, so a pass reads
+ * through `keys/` and `open/`. The more names it has found, the longer it rests.
+ *
+ * The blank row of a key is its fence (`fence.ts`). Receipts go when the file is written anew, which needs
+ * the fence too: that of the key's process, or a new one if the key has no process.
+ */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { FencedError } from '../../errors.ts';
+import { expiryIn, isJournal } from '../journal.ts';
+import { DamagedError } from '../reader.ts';
+import { BLANK_MS, type Blank, type Sweeper, type SweepingHost } from '../sweeper.ts';
+import { collect, isCode, list, readIfThere } from './disk.ts';
+import { dropFences, isUnusedSince, otherProgram } from './fence.ts';
+import type { KeyFiles } from './key-files.ts';
+import { isName, pathOf } from './names.ts';
+import type { RemovedKeys } from './removed-keys.ts';
+import { keyAt } from './saved-keys.ts';
+import { isJournalHead, parseFile, REMOVED, readLine } from './state-file.ts';
+
+/** How many names it works on at the same time. Saves need the same four threads. */
+const BATCH = 16;
+const REST_PER_NAME_MS = 50;
+
+const ignoreMissing = (error: unknown): undefined => {
+  if (!isCode(error, 'ENOENT')) throw error;
+};
+
+export class FilesSweep implements Sweeper {
+  readonly usesTokens = true;
+  readonly #keysAt: string;
+  readonly #openAt: string;
+  readonly #keyFiles: KeyFiles;
+  readonly #removed: RemovedKeys;
+  /** Nodes of one OS process may share the storage, and each sweeps its own keys. */
+  readonly #rests = new WeakMap<SweepingHost, { readonly fromMs: number; readonly forMs: number }>();
+
+  constructor(root: string, keyFiles: KeyFiles, removed: RemovedKeys) {
+    this.#keysAt = join(root, 'keys');
+    this.#openAt = join(root, 'open');
+    this.#keyFiles = keyFiles;
+    this.#removed = removed;
+  }
+
+  async *sweep(host: SweepingHost): AsyncGenerator<void> {
+    const rest = this.#rests.get(host);
+    if (rest !== undefined && Math.abs(host.nowMs() - rest.fromMs) < rest.forMs) return;
+    let untilMs: Promise<number> | undefined;
+    const slowestMs = (): Promise<number> => (untilMs ??= host.slowestClock().then(({ ms }) => ms));
+    const steps = [
+      [this.#keysAt, (entity: string, name: string) => this.#expire(host, slowestMs, entity, name)],
+      [this.#openAt, (entity: string, name: string) => this.#dropBlank(host, entity, name)],
+    ] as const;
+    const failures: unknown[] = [];
+    // One bad file must not keep the others from their turn. A key reports its own damage.
+    const failed = (error: unknown): void => {
+      if (!(error instanceof FencedError || error instanceof DamagedError)) failures[0] ??= error;
+    };
+    let count = 0;
+    for (const [folder, step] of steps)
+      for (const entity of (await list(folder)).filter(isName)) {
+        const names = await list(join(folder, entity));
+        count += names.length;
+        for (let at = 0; at < names.length; at += BATCH) {
+          const batch = names.slice(at, at + BATCH).filter(isName);
+          await Promise.all(batch.map((name) => step(entity, name).catch(failed)));
+          yield;
+        }
+      }
+    this.#rests.set(host, { fromMs: host.nowMs(), forMs: Math.min(count * REST_PER_NAME_MS, BLANK_MS) });
+    this.#removed.sweepDaily();
+    if (failures.length > 0) throw failures[0];
+  }
+
+  async release(blanks: readonly Blank[]): Promise<void> {
+    await collect(blanks, ([, token]) => this.#keyFiles.release(token));
+  }
+
+  restore([, token]: Blank): Promise<void> {
+    return this.#keyFiles.restore(token);
+  }
+
+  async #expire(
+    host: SweepingHost,
+    slowestMs: () => Promise<number>,
+    entity: string,
+    name: string,
+  ): Promise<void> {
+    const file = join(this.#keysAt, entity, name);
+    if (!isJournalHead(await readLine(file))) return;
+    const key = await keyAt(this.#keysAt, entity, name);
+    if (key === undefined || host.holderOf(key) === undefined) return;
+    const bytes = await readIfThere(file);
+    const journal = bytes && parseFile(file, bytes).state;
+    const expiryMs = journal && isJournal(journal) ? expiryIn(journal) : Number.POSITIVE_INFINITY;
+    if (expiryMs > host.nowMs() || expiryMs > (await slowestMs())) return;
+    // A program that is not connected to this host may run the key.
+    const fences = pathOf(this.#openAt, key);
+    if ((await otherProgram(fences)) && !(await isUnusedSince(fences, host.nowMs() - BLANK_MS))) return;
+    const untilMs = await slowestMs();
+    const holder = host.holderOf(key);
+    if (holder !== undefined) await this.#keyFiles.expire(key, holder.token, untilMs);
+  }
+
+  async #dropBlank(host: SweepingHost, entity: string, name: string): Promise<void> {
+    const file = join(this.#keysAt, entity, name);
+    const found = await stat(file).catch(ignoreMissing);
+    if (found !== undefined && (found.size !== REMOVED.length || (await readLine(file)) !== REMOVED)) return;
+    await dropFences(join(this.#openAt, entity, name), host.nowMs() - BLANK_MS);
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * The sweep of `postgres()` (`../sweeper.ts`). Each host sweeps the whole schema. Its statements skip locked
+ * rows, so hosts wait neither for each other nor for a write, and cannot deadlock.
+ */
+import type { Sweeper } from '../sweeper.ts';
+import type { Database } from './database.ts';
+import type { States } from './states.ts';
+import { UNUSED_HOURS } from './version-1.ts';
+import { IS_IN_EXPIRY_INDEX } from './version-4.ts';
+
+const BATCH = 1_000;
+
+export function sweeperIn(database: Database, states: () => States): Sweeper {
+  const { schema } = database;
+  const deleting = (table: string, condition: string): string => `WITH deleted AS (
+      DELETE FROM ${schema}.${table} WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM ${schema}.${table} WHERE ${condition} LIMIT ${BATCH} FOR UPDATE SKIP LOCKED))
+      RETURNING 1)
+    SELECT count(*) AS count`;
+  // The row of a removal must outlast any lag of a standby, so no clock of a host has a say.
+  const blanks = `${deleting('absent', `bytes IS NULL AND opened_at < now() - interval '${UNUSED_HOURS} hours'`)},
+    EXISTS (SELECT FROM ${schema}.receipts WHERE ${IS_IN_EXPIRY_INDEX} AND until <= $1) AS has_expired FROM deleted`;
+  // The server's clock stands in for those of the hosts that this one is not connected to.
+  const untilMs = `(SELECT least($1::double precision,
+      CASE WHEN count(*) > $2 THEN extract(epoch FROM now())::double precision * 1000 END)
+    FROM ${schema}.hosts WHERE entities <> '[]')`;
+  const receipts = `${deleting('receipts', `${IS_IN_EXPIRY_INDEX} AND until <= ${untilMs}`)} FROM deleted`;
+
+  return {
+    async *sweep(host) {
+      let row: { readonly count: number; readonly has_expired: boolean } | undefined;
+      do {
+        [row] = await database.byIndex<NonNullable<typeof row>>(blanks, [host.nowMs()]);
+        yield;
+      } while (row!.count === BATCH);
+      if (!row!.has_expired) return;
+      const { ms, hosts } = await host.slowestClock();
+      do yield;
+      while ((await database.byIndex(receipts, [ms, hosts]))[0]!.count === BATCH);
+    },
+    release: (blanks) => states().release(blanks),
+    restore: async ([, token]) => states().restore(token),
+  };
+}

@@ -1,0 +1,67 @@
+/**
+ * How a built-in storage deletes what has lost its cause. `entity/host/sweep.ts` drives it.
+ *
+ * **Receipts** go when they have expired on the clock of each host. The head of their key stays as it is, and
+ * its token stays valid.
+ *
+ * **A blank row** holds only the token of a key without a value. The host releases it when the key's process
+ * has ended. What a crash or an earlier release has left goes after `BLANK_MS`. A token whose row is gone is
+ * invalid, so a sweep lets no stale writer in. If the process still runs, its host restores the row.
+ */
+
+export const BLANK_MS = 86_400_000;
+
+/** A key, and a token with which nothing was written. */
+export type Blank = readonly [key: string, token: unknown];
+
+/** The host that sweeps. Times are milliseconds since 1970. */
+export interface SweepingHost {
+  nowMs(): number;
+  /**
+   * Asks the connected hosts, so call it only if something has expired by `nowMs`. `ms` is the time of the
+   * slowest clock among so many `hosts`, or -Infinity if one has not answered.
+   */
+  slowestClock(): Promise<{ readonly ms: number; readonly hosts: number }>;
+  /**
+   * With `usesTokens`: the token of the key's process, or none if it has no process. Undefined if the key
+   * belongs to another host, or its process is starting.
+   */
+  holderOf(key: string): { readonly token?: unknown } | undefined;
+}
+
+export interface Sweeper {
+  /** Set if only the holder of a key's token can delete its receipts. */
+  readonly usesTokens?: true;
+  /** One pass. It yields after each bounded batch, and the host may end it there. */
+  sweep(host: SweepingHost): AsyncIterable<void>;
+  /** Deletes the blank rows that still have these tokens. */
+  release?(blanks: readonly Blank[]): Promise<void>;
+  /** Makes the token valid again, unless the key has a row. */
+  restore?(blank: Blank): Promise<void>;
+}
+
+/** A pass through memory looks at so many keys between two yields. Each rewrite counts a hundredfold. */
+const KEYS_PER_BATCH = 20_000;
+const REWRITE = 100;
+
+/** A pass through memory. @param expire - deletes the receipts of an item that have expired by then */
+export async function* sweepInMemory<T>(
+  host: SweepingHost,
+  items: Iterable<T>,
+  expiryOf: (item: T) => number,
+  expire: (item: T, untilMs: number) => void,
+): AsyncGenerator<void> {
+  const nowMs = host.nowMs();
+  let untilMs: number | undefined;
+  let work = 0;
+  for (const item of items) {
+    if (expiryOf(item) <= (untilMs ?? nowMs)) {
+      untilMs ??= (await host.slowestClock()).ms;
+      expire(item, untilMs);
+      work += REWRITE;
+    }
+    if (++work < KEYS_PER_BATCH) continue;
+    work = 0;
+    yield;
+  }
+}
