@@ -31,7 +31,7 @@ export interface SweepingHost {
 
 export interface Sweeper {
   /** Set if only the holder of a key's token can delete its receipts. */
-  readonly usesTokens?: true;
+  readonly usesTokens?: boolean;
   /** One pass. It yields after each bounded batch, and the host may end it there. */
   sweep(host: SweepingHost): AsyncIterable<void>;
   /** Deletes the blank rows that still have these tokens. */
@@ -39,6 +39,16 @@ export interface Sweeper {
   /** Makes the token valid again, unless the key has a row. */
   restore?(blank: Blank): Promise<void>;
 }
+
+/** For a storage that chooses its backend at its first use. */
+export const forwardingSweeper = (current: () => Sweeper): Sweeper => ({
+  get usesTokens() {
+    return current().usesTokens === true;
+  },
+  sweep: (host) => current().sweep(host),
+  release: async (blanks) => await current().release?.(blanks),
+  restore: async (blank) => await current().restore?.(blank),
+});
 
 /** A pass through memory looks at so many keys between two yields. Each rewrite counts a hundredfold. */
 const KEYS_PER_BATCH = 20_000;
