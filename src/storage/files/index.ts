@@ -32,10 +32,10 @@ import { FilesSweep } from './sweep.ts';
 import { turns } from './turns.ts';
 
 /**
- * How many changes run at the same time. More would hardly be faster, because Node.js has four threads for
- * files.
+ * How many changes run at the same time. More of them share a sync of their folder, but the user's own files
+ * and lookups wait behind them, because Node.js has four threads for all.
  */
-const CHANGES = 8;
+const CHANGES = 16;
 
 /**
  * Keeps each state in a file. `save` resolves when the state is on the disk: it survives a crash and a power

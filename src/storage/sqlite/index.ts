@@ -31,6 +31,7 @@ import {
   type RowChange,
   rowsOf,
 } from './appends.ts';
+import { GroupCommit } from './group-commit.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
 import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
 import { IS_BLANK, SqliteSweep } from './sweep.ts';
@@ -257,10 +258,11 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       for (const step of steps) step.failed(explained(error, file));
     }
   };
+  const group = new GroupCommit(() => waiting.length, runAll);
   const schedule = (delayMs: number): void => {
     if (isScheduled) return;
     isScheduled = true;
-    if (delayMs === 0) setImmediate(runAll);
+    if (delayMs === 0) group.schedule();
     else setTimeout(runAll, delayMs);
   };
   const run = <T>(work: (prepared: Statements) => T, needsSync: Step['needsSync'] = always): Promise<T> =>
