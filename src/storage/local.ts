@@ -25,6 +25,7 @@ import type { Storage } from './index.ts';
 import { type Inspection, MissingStorageError, type Reader } from './reader.ts';
 import { sqliteAt } from './sqlite/index.ts';
 import { createDatabase, whyNotShared } from './sqlite/sharing.ts';
+import { forwardingSweeper } from './sweeper.ts';
 
 type Kind = 'SQLite' | 'files';
 
@@ -179,6 +180,7 @@ export function local(folder: string): Storage {
     takeWarning: () => abilitiesOf(choice?.backend).takeWarning?.(),
     appends: true,
     inspection,
+    sweeper: forwardingSweeper(() => abilitiesOf(chosen().backend).sweeper!),
   });
 }
 

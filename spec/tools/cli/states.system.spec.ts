@@ -1,8 +1,8 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { copies, entity, files, states } from '../../../src/index.ts';
+import { copies, entity, files, local, states } from '../../../src/index.ts';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 import { ADA, Cart, done, fill, RICH, shop, Till } from '../../entity/operations/states/cases.ts';
@@ -131,6 +131,20 @@ it('a node of this machine that hosts the entity prevents changes, but only of i
   expect(await statesJson('copy', storage, `files:${newFolder()}`)).toEqual(done(4));
   expect(await statesJson('remove', storage, 'till')).toEqual({ removed: 1 });
   expect(await statesJson('remove', storage, 'cart/ada', '--ignore', host.name)).toEqual({ removed: 1 });
+});
+
+it('local: is a source and a target, and a node that uses the folder prevents changes', async () => {
+  const [[, from], folder] = [await filled(), join(newFolder(), 'new')];
+  expect((await runStates('list', `local:${folder}`)).err).toContain('there is no folder');
+  expect(await statesJson('copy', `local:${from}`, `local:${folder}`)).toEqual(done(4));
+  expect(await statesJson('list', `local:${folder}`, 'cart')).toHaveLength(2);
+  const { open, save, remove, due, keys, close } = local(folder);
+  const storage = { open, save, remove, due, keys, close, place: folder };
+  const host = await nodes.start({ entities: [Cart], storage });
+  const isSqlite = statSync(join(folder, 'keys')).isFile();
+  for (const same of [`local:${folder}`, isSqlite ? `sqlite:${folder}/keys` : `files:${folder}`])
+    expect((await runStates('remove', same, 'cart/ada')).err).toContain(`${host.name} hosts cart`);
+  expect(await statesJson('remove', `local:${folder}`, 'till')).toEqual({ removed: 1 });
 });
 
 it('a node that cannot be asked prevents changes, and so does a host in the cluster of a node', async () => {
