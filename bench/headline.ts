@@ -51,7 +51,7 @@ export const HEADLINES: readonly Headline[] = [
     what: 'Failover: one of five nodes is killed, until all of 100,000 entities have answered',
     row: 'entities, all of 100,000 answer after one of five nodes was killed',
   },
-  { what: 'Memory of an idle entity', row: 'idle entity' },
+  { what: 'Memory of an idle entity', row: 'idle entity with state, sqlite()' },
   {
     what: 'Rooms: CPU time to send an event to 1,000 browsers on another node, relative to plain `ws` servers',
     row: 'rooms: an event to 1,000 browsers on another node, CPU of both servers',

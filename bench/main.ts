@@ -51,6 +51,7 @@ import { groupRows } from './rows/groups.ts';
 import { importRows } from './rows/import.ts';
 import { liveRows } from './rows/live.ts';
 import { localRows } from './rows/local.ts';
+import { manyKeysRows } from './rows/many-keys.ts';
 import { meshRows } from './rows/mesh.ts';
 import { millionRows } from './rows/million.ts';
 import { peerRows } from './rows/peers.ts';
@@ -99,6 +100,7 @@ const ROWS: readonly Row[] = [
   ...globalRows,
   ...groupRows,
   ...entityRows,
+  ...manyKeysRows,
   ...entityLoadRows,
   ...coordinatorRows,
   ...stateRows,
@@ -307,7 +309,9 @@ async function measureAll(
         progress(round === 0 ? `warm-up: ${row.name}` : `round ${round} of ${rounds}: ${row.name}`);
         try {
           const used = fleet;
-          const value = await withinLimit(row.measure(used), limitMs, () => used.describe());
+          const value = await withinLimit(row.measure(used), Math.max(limitMs, row.limitMs ?? 0), () =>
+            used.describe(),
+          );
           if (round > 0) numbers.push(value);
         } catch (error) {
           const text = error instanceof Error ? error.message : String(error);

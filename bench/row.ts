@@ -46,6 +46,8 @@ export interface Row {
   readonly messages?: number;
   /** Measure only once and without a warm-up, because it takes long and starts new processes each time. */
   readonly once?: boolean;
+  /** For a measurement that takes longer than the option `--limit`. */
+  readonly limitMs?: number;
   /** Returns the result in `unit`. Rejects if messages are lost or out of order. */
   measure(fleet: Fleet): Promise<number>;
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { AlarmSearch } from '../../../src/entity/host/alarm-search.ts';
+import { AlarmStarts } from '../../../src/entity/key/alarm-starts.ts';
 import { Pacer } from '../../../src/entity/key/pacer.ts';
 import {
   copies,
@@ -119,6 +120,81 @@ it('alarms go on while calls fill the storage', async () => {
   expect(rung).toEqual(['late']);
   isOver = true;
   await cluster.run(Promise.all(callers));
+});
+
+describe('on a storage that calls to new keys keep busy', () => {
+  async function busyWorld(cluster: SimCluster, kind: 'state' | 'onSave', idleTimeout: number) {
+    const inner = memory();
+    const slowly =
+      (method) =>
+      async (...args) => {
+        await new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, 500));
+        return inner[method](...args);
+      };
+    const storage = { ...inner, open: slowly('open'), save: slowly('save') };
+    const lateMs: number[] = [];
+    const setup = (self, _key) => {
+      let count = 0;
+      if (kind === 'onSave') self.onSave(() => count);
+      self.onAlarm((name) => void lateMs.push(cluster.clock.wallMs() - Number(name)));
+      return { plan: (atMs: number) => self.alarm(atMs, String(atMs)), add: () => ++count };
+    };
+    const Job =
+      kind === 'state'
+        ? entity('job', { state: {}, storage, idleTimeout }, setup)
+        : entity('job', setup, { storage, idleTimeout });
+    const nodeOptions = { entities: [Job], discovery: hosts([A, B]) };
+    const node = await cluster.start(A, nodeOptions);
+    let keys = 0;
+    const crawl = (forMs: number) => {
+      const endMs = cluster.nowMs + forMs;
+      const caller = async () => {
+        while (cluster.nowMs < endMs) await node.client(Job(`${keys++}`), { timeout: 60_000 }).add();
+      };
+      return cluster.run(Promise.all(Array.from({ length: 70 }, caller)));
+    };
+    return { Job, node, crawl, lateMs };
+  }
+
+  it.each(['state', 'onSave'] as const)(
+    'idle stops of keys with %s keep up, and delay no alarm',
+    async (kind) => {
+      await using cluster = new SimCluster({ seed: 1, record: false });
+      const { Job, node, crawl, lateMs } = await busyWorld(cluster, kind, 1_000);
+      await cluster.run(node.call(Job('due'), 'plan', cluster.clock.wallMs() + 6_000));
+      await crawl(10_000);
+      expect(node.inspect().entities.hosted.job!.runningKeys).toBeLessThan(600);
+      expect(lateMs.map((ms) => ms < 2_000)).toEqual([true]);
+    },
+  );
+});
+
+it('alarms, stops and moves take turns, however much of one kind waits', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const pacer = new Pacer(cluster.clock);
+  const done: string[] = [];
+  for (const [lane, rank] of [
+    ['moves', 'storage call'],
+    ['stops', 'message'],
+    ['alarms', 'start'],
+  ] as const)
+    for (let at = 0; at < 1_000; at += 1) pacer.add(lane, rank, () => done.push(lane));
+  await cluster.advance(1);
+  expect(done.slice(0, 3).toSorted()).toEqual(['alarms', 'moves', 'stops']);
+});
+
+it('a host remembers only so many far alarms, and all near ones', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const { clock } = cluster;
+  const alarms = new AlarmStarts({
+    clock,
+    hasStorage: true,
+    owns: () => true,
+    hasProcess: () => false,
+  } as never);
+  for (let at = 0; at < 30_000; at += 1) alarms.set(`${at}`, clock.wallMs() + 3_600_000);
+  alarms.set('near', clock.wallMs() + 90_000);
+  expect([alarms.times.size, alarms.awaits('29999'), alarms.awaits('near')]).toEqual([20_001, true, false]);
 });
 
 it('keys whose saves hang delay the alarms of others only for seconds', async () => {

@@ -11,7 +11,8 @@ const ASK_MS = 60_000;
 /** How long it waits until it asks again if the storage has failed. */
 const ASK_AGAIN_MS = 5_000;
 /**
- * A storage may answer without a turn of the event loop. After this many keys, the calls of users get one.
+ * A storage may answer without a turn of the event loop. After this many keys, the calls of users get one,
+ * and the search waits for their starts, so that a million due alarms are not in memory at once.
  */
 const KEYS_PER_TURN = 4_096;
 
@@ -20,6 +21,8 @@ export interface Searcher {
   readonly owned: ReadonlySet<number>;
   /** `key` is empty for a singleton. It may belong to a shard of another host. */
   found(key: string): void;
+  /** Resolves when the keys that were found have started. */
+  started?(): Promise<void>;
   /** Whether the key depends on `found` for its alarm. */
   awaits(key: string): boolean;
 }
@@ -105,7 +108,8 @@ export class AlarmSearch {
         const [entity = ''] = key.split('/', 1);
         const searcher = this.#entities.get(entity);
         if (searcher !== undefined && visit(searcher, key.slice(entity.length + 1))) return true;
-        if (++found % KEYS_PER_TURN === 0) await new Promise<void>((resolve) => clock.setImmediate(resolve));
+        if (++found % KEYS_PER_TURN === 0)
+          await (searcher?.started?.() ?? new Promise<void>((resolve) => clock.setImmediate(resolve)));
       }
     }
     return false;

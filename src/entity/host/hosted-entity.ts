@@ -139,9 +139,11 @@ export class HostedEntity implements KeyHost {
         storage: this.storage,
         owned: this.holdings.owned,
         found: (key) => this.#found(key),
+        started: () => this.alarms.started(),
         awaits: (key) => this.alarms.awaits(key),
       });
     this.alarms = new AlarmStarts({
+      hasStorage: storage !== undefined,
       clock: links.system.clock,
       pacer,
       owns: (key) => this.owns(key),

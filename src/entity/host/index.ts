@@ -117,6 +117,10 @@ export class Entities {
     return this.#storages.meter;
   }
 
+  get budget(): HostCore['budget'] {
+    return this.#core.budget;
+  }
+
   hosted(name: string): HostedEntity | undefined {
     return this.#core.hosted.get(name);
   }

@@ -4,7 +4,12 @@ import { BEAT_MS } from '../placement/failure-detector.ts';
 import { FailingAlarms } from './failing-alarms.ts';
 import type { Pacer } from './pacer.ts';
 
+/** With more keys in `times`, a far alarm is left to the search of the storage, which looks a minute ahead. */
+const MAX_TIMES = 20_000;
+const FAR_MS = 120_000;
+
 interface Host {
+  readonly hasStorage: boolean;
   readonly clock: Clock;
   readonly pacer: Pacer;
   owns(key: string): boolean;
@@ -50,8 +55,13 @@ export class AlarmStarts {
 
   set(key: string, atMs: number | undefined): void {
     if (this.stuck.size > 0) this.stuck.delete(key);
-    if (atMs === undefined) this.times.delete(key);
+    if (atMs === undefined || this.#isLeftToSearch(atMs)) this.times.delete(key);
     else this.times.set(key, atMs);
+  }
+
+  #isLeftToSearch(atMs: number): boolean {
+    const { hasStorage, clock } = this.#host;
+    return hasStorage && this.times.size >= MAX_TIMES && atMs > clock.wallMs() + FAR_MS;
   }
 
   /** Called once a second. */
@@ -82,6 +92,11 @@ export class AlarmStarts {
       this.#starting.delete(key);
       if (this.#isNeeded(key)) this.#host.start(key);
     });
+  }
+
+  /** Resolves when the starts that wait now have begun. */
+  started(): Promise<void> {
+    return new Promise((resolve) => this.#host.pacer.add('alarms', 'start', resolve));
   }
 
   /** How long `tick` has no key to start. */

@@ -17,6 +17,11 @@ export interface EntityOptions<State = any> {
   /**
    * The process stops after this many milliseconds without a message. The next message starts it again.
    * Without `storage`, its state is lost when it stops.
+   *
+   * With `state`, an idle key may stop earlier: when such keys take a third of the heap, those that were used
+   * longest ago are evicted, and `onStop` gets `'idle'`. `Infinity` prevents that, and so do an open stream
+   * and a waiting `sendAfter()`. Singletons are never evicted. The budget is shared by all nodes of an OS
+   * process, and shrinks while the heap is tight. It is fixed at 64 MiB in a simulation, and 171 MiB on Bun.
    * @default 300_000 for an entity with `state`, otherwise Infinity
    */
   readonly idleTimeout?: number;

@@ -24,7 +24,12 @@ export interface EntityNumbers {
   readonly movingShards: number;
   /** How many keys have a process on this node. */
   readonly runningKeys: number;
-  /** How many of this node's keys have an alarm that the node knows of, whether their process runs or not. */
+  /** How often a key has stopped before its `idleTimeout`, to free memory. Absent if none has. */
+  readonly evictions?: number;
+  /**
+   * How many of this node's keys have an alarm that the node knows of, whether their process runs or not. Of
+   * keys without a process, it remembers about 20,000, and leaves the others to the storage backend.
+   */
   readonly keysWithAlarms: number;
   /** How many keys have an alarm whose handler has failed, and will be repeated. Absent if there are none. */
   readonly keysWithFailingAlarms?: number;
@@ -48,6 +53,15 @@ export interface EntitiesSnapshot {
   readonly hosted: Readonly<Record<string, EntityNumbers>>;
   /** The latest 50 moves of keys to this node, the oldest first. */
   readonly moves: readonly EntityMove[];
+  /** Of the whole OS process. Absent while no key with `state` runs, unless the heap is full. */
+  readonly memory?: {
+    /** An estimate of the heap that the running keys with `state` take. */
+    readonly bytes: number;
+    /** Above this, idle keys are evicted. It is a third of the heap's limit, and less while the heap is tight. */
+    readonly budgetBytes: number;
+    /** Whether the heap was over 80 % full after a collection, so that calls to new keys may be refused. */
+    readonly isHeapFull: boolean;
+  };
 }
 
 /** Where one key of an entity lives, from `node.locate()`. */
@@ -132,11 +146,12 @@ export class EntityView {
 
   snapshot(): EntitiesSnapshot {
     const { hosted, system, moves } = this.#host;
-    const nowMs = system.clock.nowMs();
+    const { bytes, limitBytes: budgetBytes, isHeapFull } = this.#host.budget;
     return {
       coordinator: this.#host.coordinator,
-      hosted: Object.fromEntries([...hosted].map(([name, entity]) => [name, numbersOf(entity, nowMs)])),
+      hosted: Object.fromEntries([...hosted].map(([name, entity]) => [name, numbersOf(entity, system)])),
       moves: moves.recent(),
+      ...(hosted.size > 0 && (bytes > 0 || isHeapFull) && { memory: { bytes, budgetBytes, isHeapFull } }),
     };
   }
 
@@ -273,7 +288,8 @@ function firstKeys(keys: Iterable<string>, limit: number, search: string): reado
   return [...(isExact ? [search] : []), ...first.sort()].slice(0, limit);
 }
 
-function numbersOf(hosted: EntityOfHost, nowMs: number): EntityNumbers {
+function numbersOf(hosted: EntityOfHost, { clock, telemetry }: Host['system']): EntityNumbers {
+  const evictions = telemetry.counters()[`entity.evicted.${hosted.name}`];
   const { failing, stuckAlarms } = hosted.alarms;
   let [runningKeys, keysWithAlarms] = [0, 0];
   for (const { hasBegun, state } of hosted.keyProcesses()) {
@@ -289,13 +305,14 @@ function numbersOf(hosted: EntityOfHost, nowMs: number): EntityNumbers {
     shards: hosted.holdings.owned.size,
     movingShards: hosted.holdings.giving.size,
     runningKeys,
+    ...(evictions !== undefined && { evictions }),
     keysWithAlarms,
     ...(failing.size > 0 && {
       keysWithFailingAlarms: failing.size,
       failingAlarms: [...failing.keys()].slice(0, NAMED_KEYS).map((key) => failing.of(key)[0]!),
     }),
     ...(stuckAlarms.size > 0 && { keysWithStuckAlarms: stuckAlarms.size }),
-    hasLease: nowMs < hosted.leaseMs,
+    hasLease: clock.nowMs() < hosted.leaseMs,
   };
 }
 

@@ -21,6 +21,7 @@ export interface Host {
     connected(): readonly string[];
     call(node: string, method: Question, args: readonly unknown[], timeoutMs?: number): Promise<unknown>;
   };
+  readonly budget: { readonly bytes: number; readonly limitBytes: number; readonly isHeapFull: boolean };
   readonly coordinator: string | undefined;
   /** Whether the node drains or stops. */
   readonly isEnding: boolean;

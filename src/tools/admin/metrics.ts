@@ -163,6 +163,30 @@ export const METRICS: readonly Metric[] = [
     read: countedPerEntity('started'),
   },
   {
+    name: 'beamish_entity_memory_bytes',
+    type: 'gauge',
+    help: 'Estimated heap of the running keys with state, of all nodes in this OS process.',
+    read: ({ entities }) => entities.budget.bytes,
+  },
+  {
+    name: 'beamish_entity_memory_budget_bytes',
+    type: 'gauge',
+    help: 'Above this, idle keys are evicted. A third of the heap limit, and less while the heap is tight.',
+    read: ({ entities }) => entities.budget.limitBytes,
+  },
+  {
+    name: 'beamish_entity_evictions',
+    type: 'counter',
+    help: 'Keys that stopped before their idleTimeout to free memory, by entity.',
+    read: countedPerEntity('evicted'),
+  },
+  {
+    name: 'beamish_entity_memory_refusals',
+    type: 'counter',
+    help: 'Calls to keys without a process that were refused because the heap was nearly full, by entity.',
+    read: countedPerEntity('refused'),
+  },
+  {
     name: 'beamish_entity_moves',
     type: 'counter',
     help: 'Keys that moved from this node to another one while their process ran, by entity.',

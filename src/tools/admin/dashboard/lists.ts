@@ -59,7 +59,9 @@ export function entityList(
   answers: readonly { readonly node: string; readonly answer: EntitiesSnapshot | undefined }[],
 ): EntityList {
   const names = [...new Set(answers.flatMap(({ answer }) => Object.keys(answer?.hosted ?? {})))].sort();
+  const memory = answers.flatMap(({ node, answer }) => (answer?.memory ? [{ node, ...answer.memory }] : []));
   return {
+    ...(memory.length > 0 && { memory }),
     coordinators: [...new Set(answers.flatMap(({ answer }) => answer?.coordinator ?? []))],
     moves: answers
       .flatMap(({ answer }) => answer?.moves ?? [])

@@ -1,6 +1,6 @@
 /** What the server sends to the page of the dashboard. Both use these types. */
 
-import type { EntityMove, EntityNumbers } from '../../../index.ts';
+import type { EntitiesSnapshot, EntityMove, EntityNumbers } from '../../../index.ts';
 import type { NodeFinding } from '../../doctor/index.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type {
@@ -311,6 +311,7 @@ export interface EntityRow {
     readonly shards: number;
     readonly movingShards: number;
     readonly runningKeys: number;
+    readonly evictions?: number;
     readonly hasLease: boolean;
     readonly keysWithFailingAlarms?: number;
     readonly failingAlarms?: EntityNumbers['failingAlarms'];
@@ -335,6 +336,8 @@ export interface RecordView {
 }
 
 export interface EntityList {
+  /** Of the nodes that run keys with `state`. */
+  readonly memory?: readonly ({ readonly node: string } & NonNullable<EntitiesSnapshot['memory']>)[];
   readonly coordinators: readonly string[];
   /** The latest move is the first. */
   readonly moves: readonly EntityMove[];

@@ -13,7 +13,7 @@ import type {
 import { type Query, usePolled } from './data.ts';
 import { NodeName } from './node-name.tsx';
 import type { OpenProcess } from './process.tsx';
-import { clockText, countText, partsOf, plural, timeText } from './text.ts';
+import { clockText, countText, partsOf, plural, sizeText, timeText } from './text.ts';
 
 interface ListProps {
   /** The text in the search field of the page. If it is empty, the list has everything. */
@@ -236,6 +236,7 @@ export function Entities({ open }: { readonly open: OpenProcess }) {
       {data.entities.map((entity) => (
         <Entity key={entity.name} entity={entity} open={open} />
       ))}
+      {data.memory && <Memory nodes={data.memory} />}
       <Moves moves={data.moves} />
       <p class="soft">{assignedBy(data.coordinators)}</p>
     </>
@@ -246,6 +247,43 @@ function assignedBy(coordinators: readonly string[]): string {
   if (coordinators.length === 0) return 'The nodes have not agreed yet which of them assigns keys to nodes.';
   const each = coordinators.length > 1 ? ', each for the nodes that it is connected to' : '';
   return `Keys are assigned to nodes by ${coordinators.join(' and ')}${each}.`;
+}
+
+function Memory({ nodes }: { readonly nodes: NonNullable<EntityList['memory']> }) {
+  return (
+    <section class="card">
+      <header>
+        <h2>Memory of keys</h2>
+        <p>Above the budget of its OS process, a node evicts idle keys</p>
+      </header>
+      <div class="scroll">
+        <table>
+          <thead>
+            <tr>
+              <th>Node</th>
+              <th class="number">Estimate</th>
+              <th class="number">Budget</th>
+              <th>Heap</th>
+            </tr>
+          </thead>
+          <tbody>
+            {nodes.map(({ node, bytes, budgetBytes, isHeapFull }) => (
+              <tr key={node}>
+                <td>
+                  <NodeName name={node} />
+                </td>
+                <td class="number">{sizeText(bytes)}</td>
+                <td class="number">{sizeText(budgetBytes)}</td>
+                <td class={isHeapFull ? 'warn' : ''}>
+                  {isHeapFull ? 'nearly full: refuses new keys' : 'has room'}
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
+  );
 }
 
 function Moves({ moves }: { readonly moves: readonly EntityMove[] }) {
@@ -315,6 +353,7 @@ function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: O
   const running = hosts.reduce((sum, { runningKeys }) => sum + runningKeys, 0);
   const owners = hosts.filter(({ shards }) => shards > 0);
   const host = hosts.find(({ runningKeys }) => runningKeys > 0);
+  const hasEvicted = hosts.some(({ evictions }) => evictions !== undefined);
   const [pages, setPages] = useState<readonly string[]>(['']);
   return (
     <section class="card">
@@ -345,18 +384,20 @@ function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: O
             <tr>
               <th>Node</th>
               <th class="number">Running keys</th>
+              {hasEvicted && <th class="number">Evictions</th>}
               <th class="number">Shards</th>
               <th class="number wide">Shards that move away</th>
               <th>State</th>
             </tr>
           </thead>
           <tbody>
-            {hosts.map(({ node, runningKeys, shards, movingShards, hasLease }) => (
+            {hosts.map(({ node, runningKeys, evictions = 0, shards, movingShards, hasLease }) => (
               <tr key={node}>
                 <td>
                   <NodeName name={node} />
                 </td>
                 <td class="number">{countText(runningKeys)}</td>
+                {hasEvicted && <td class="number">{countText(evictions)}</td>}
                 <td class="number">{countText(shards)}</td>
                 <td class="number wide">{countText(movingShards)}</td>
                 <td class={hasLease ? '' : 'warn'}>{hasLease ? 'ready' : 'waits until it may run keys'}</td>
