@@ -39,6 +39,7 @@ import { describeMachine, machineLines, table } from './report.ts';
 import { NO_RESULTS, type Results, readResults, renew, writeResults } from './results.ts';
 import { median, type Need, type Result, type Row, type Skipped, spread, summarise } from './row.ts';
 import { ACTOR_TS_ARMS, actorTsRows } from './rows/actor-ts.ts';
+import { burstRows } from './rows/bursts.ts';
 import { coordinatorRows } from './rows/coordinator.ts';
 import { discoveryRows } from './rows/discovery.ts';
 import { durableRows, PEERS, SLOW_DISK } from './rows/durable.ts';
@@ -106,6 +107,7 @@ const ROWS: readonly Row[] = [
   ...stateRows,
   ...durableRows(options.peers),
   ...taskRows(options.peers),
+  ...burstRows,
   ...liveRows,
   ...roomRows,
   ...meshRows,

@@ -34,6 +34,8 @@ interface Load {
   readonly kind: string;
   readonly keys: number;
   readonly callers?: number;
+  /** How each call gets an idempotency key. */
+  readonly keyedBy?: 'retry' | 'idempotencyKey';
   /** The callers run in a second program. */
   readonly isHttp?: boolean;
   /** The folder in which the peers are installed. */
@@ -99,10 +101,12 @@ function httpRows(name: string, keys: number, peers: string, atLeast: number): R
   });
   const ours = DATABASES.flatMap(({ kind, byHand, label }) => {
     const batched = http(label, byHand);
+    // With one key, batched SQL on PostgreSQL itself stays below 3 times the best peer.
+    const isHot = kind === 'postgres' && keys === 1;
     const goals = [
-      { against: others.map((other) => other.name), atLeast: 3 },
-      { against: bare.name, atLeast: 0.8 },
-      { against: batched.name },
+      { against: others.map((other) => other.name), ...(!isHot && { atLeast: 3 }) },
+      { against: bare.name, ...(!isHot && { atLeast: 0.8 }) },
+      { against: batched.name, ...(isHot && { atLeast: 0.85 }) },
     ];
     return [batched, http(`${kind}()`, kind, { goals, needsOneGoal: true })];
   });
@@ -111,10 +115,20 @@ function httpRows(name: string, keys: number, peers: string, atLeast: number): R
   return [bare, ...others, local, http('files()', 'files', { goals: [{ against }] }), ...ours];
 }
 
+/** The key has too many receipts to remember, so each call is looked up. */
+const onceRows = DATABASES.flatMap(({ kind }) =>
+  (['retry', 'idempotencyKey'] as const).map((keyedBy) => {
+    const against = `durable calls, one key, ${kind}()`;
+    const goals = [{ against, ...(kind === 'postgres' && { atLeast: 0.6 }) }];
+    return row(`one key, ${kind}() with ${keyedBy}`, { kind, keys: 1, keyedBy }, { goals });
+  }),
+);
+
 const oneCaller = row('one key, files() with one caller', { kind: 'files', keys: 1, callers: 1 });
 
 export const durableRows = (peers = '.'): readonly Row[] => [
   ...directRows('one key', 1, { sqlite: 0.8, postgres: 0.7 }),
+  ...onceRows,
   oneCaller,
   row('one key, files()', { kind: 'files', keys: 1 }, { goals: [{ against: oneCaller.name, atLeast: 30 }] }),
   ...directRows('1,000 keys', 1_000, { sqlite: 0.5, postgres: 0.5 }),

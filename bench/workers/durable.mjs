@@ -14,10 +14,11 @@ const MEASURE_MS = 2_000;
 
 /** Each returns a function that adds 1 to a key, and resolves with the sum. A peer may return its port. */
 const COUNTERS = {
-  sqlite: ({ folder }) => beamish(sqlite(join(folder, 'states.db'))),
+  sqlite: ({ folder, keyedBy }) => beamish(sqlite(join(folder, 'states.db')), keyedBy),
   local: ({ folder }) => beamish(local(folder)),
   files: ({ folder }) => beamish(files(folder)),
-  postgres: async ({ bin, folder }) => beamish(postgres((await startDatabase(bin, folder)).url)),
+  postgres: async ({ bin, folder, keyedBy }) =>
+    beamish(postgres((await startDatabase(bin, folder)).url), keyedBy),
   batched,
   batchedPostgres,
   bare,
@@ -41,7 +42,7 @@ serve({
   },
 });
 
-async function beamish(storage) {
+async function beamish(storage, keyedBy) {
   const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
   const node = await startNode({
     name: 'durable@127.0.0.1',
@@ -50,7 +51,8 @@ async function beamish(storage) {
     entities: [Counter],
     storage,
   });
-  return (key) => node.call(Counter(key), 'add');
+  if (keyedBy === undefined) return (key) => node.call(Counter(key), 'add');
+  return (key) => node.client(Counter(key), { [keyedBy]: keyedBy === 'retry' || crypto.randomUUID() }).add();
 }
 
 /** Stores nothing. */

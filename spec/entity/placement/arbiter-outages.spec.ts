@@ -304,7 +304,10 @@ describe('with a slow database', () => {
   ])('a call that waits for %s says so, on each node', async (slow, text) => {
     using lab = await start([A, B]);
     const key = await lab.keyOn(B);
-    if (slow !== 'open') await lab.cluster.run(lab.call(B, 'add', key));
+    const add = (idempotencyKey: string) =>
+      lab.cluster.node(B).client(lab.Account(key), { idempotencyKey }).add();
+    // Only the repetition of a call needs a lookup here.
+    if (slow !== 'open') await lab.cluster.run(Promise.all((slow === 'save' ? ['first'] : [A, B]).map(add)));
     lab.db.latencyMs = (_, method) => (method === slow ? 10_000 : 2);
     for (const from of [A, B]) {
       const options = { timeout: 3_000, idempotencyKey: from };

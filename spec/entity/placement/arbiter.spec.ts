@@ -300,7 +300,8 @@ describe('a node that was frozen', () => {
     const { cluster, db } = lab;
     const account = (idempotencyKey: string) =>
       cluster.node(A).client(lab.Account('one'), { idempotencyKey, timeout: 60_000 });
-    await cluster.run(account('first').add());
+    // A process remembers a few ids, and needs no lookup then.
+    await cluster.run(Promise.all(Array.from({ length: 40 }, (_, at) => account(`${at}`).add())));
     db.latencyMs = (_, method) => (method === 'receipt' ? 3_000 : 2);
     const noted = account('second').note();
     await cluster.advance(3_100);

@@ -24,7 +24,7 @@ import { survivor } from '../key/survivor.ts';
 import type { StorageUses } from '../operations/states/users.ts';
 import type { CodeVersion } from '../placement/code-version.ts';
 import { Holdings } from '../placement/holdings.ts';
-import type { AlarmSearch } from './alarm-search.ts';
+import { type AlarmSearch, ASK_MS } from './alarm-search.ts';
 import { CodeSwap } from './code-swap.ts';
 import { Holds } from './holds.ts';
 import { IdleStops } from './idle-stops.ts';
@@ -32,6 +32,7 @@ import type { KeyBudget } from './key-budget.ts';
 import { type KeyHost, KeyProcess } from './key-process.ts';
 import type { Leases } from './leases.ts';
 import { LongHandlers } from './long-handlers.ts';
+import type { StartQueue } from './start-queue.ts';
 import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
 import type { StorageMeter } from './storage-meter.ts';
 import type { Storages } from './storages.ts';
@@ -73,6 +74,7 @@ export class HostedEntity implements KeyHost {
   readonly keys: Keys<Process>;
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
+  readonly starts: StartQueue;
   readonly handoff: StateHandoff;
   readonly longHandlers = new LongHandlers();
   readonly #swap: CodeSwap;
@@ -119,13 +121,14 @@ export class HostedEntity implements KeyHost {
           report: this.logError,
         })!,
       );
-    const { kind, storage, pacer, search, sweep, leases } = links.storages.attach(
+    const { kind, storage, pacer, search, sweep, starts, leases } = links.storages.attach(
       options.storage,
       options.merge && merge,
       (name) => this.keyProcessOf(addressOf(name).key)?.resumes(),
     );
     this.storage = storage;
     this.pacer = pacer;
+    this.starts = starts;
     this.#search = search;
     this.#sweep = sweep;
     sweep?.add(this.name, {
@@ -360,6 +363,9 @@ export class HostedEntity implements KeyHost {
     program.behave = undefined;
     machine.process = process;
     if (this.storage === undefined) this.#unsendable.started(key);
+    // A search of the storage finds a later alarm.
+    if ((this.alarms.times.get(key) ?? Infinity) < system.clock.wallMs() + 2 * ASK_MS)
+      this.starts.hurry(process);
     this.alarms.set(key, undefined);
     system.telemetry.count(`entity.started.${this.name}`);
     this.idleStops.started();
@@ -475,6 +481,8 @@ export class HostedEntity implements KeyHost {
 
   /** The storage has an alarm of this key for the next minute. */
   #found(key: string): void {
+    const process = this.processOf(key);
+    if (process !== undefined) this.starts.hurry(process);
     if (this.definition.isSingleton) this.#startSingleton();
     else if (key !== '') this.alarms.start(key);
   }

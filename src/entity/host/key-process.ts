@@ -33,6 +33,7 @@ import { CommittedState } from '../state/index.ts';
 import type { KeyBudget, Resident } from './key-budget.ts';
 import type { LongHandlers } from './long-handlers.ts';
 import { type PauseSources, whyPaused } from './pauses.ts';
+import type { StartQueue } from './start-queue.ts';
 
 export interface KeyHost extends StateOwner, PauseSources {
   readonly leases: PauseSources['leases'];
@@ -41,6 +42,7 @@ export interface KeyHost extends StateOwner, PauseSources {
   /** Set when a drain has reached its limit: streams and deferred replies no longer keep their keys here. */
   readonly isOutOfTime: boolean;
   readonly longHandlers: LongHandlers;
+  readonly starts: StartQueue;
   readonly idleStops: { readonly budget: KeyBudget; evict(keyProcess: KeyProcess): void };
   mayOpen(key: string): boolean;
   /** Called when the database has failed to open a key. */
@@ -157,6 +159,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   whyPaused(): string | undefined {
+    if (this.#owner.starts.has(this)) return 'it has not started, because many other keys start now';
     return whyPaused(this.process, this.#machine.phase, this.#owner);
   }
 
@@ -232,7 +235,9 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       );
     const states = await this.#awaitOpening();
     if (states === undefined) return;
-    const exists = await this.state.load(states).catch((error: unknown) => this.#notLoaded(error));
+    const loading = this.state.load(states);
+    this.#owner.starts.opens(this, loading);
+    const exists = await loading.catch((error: unknown) => this.#notLoaded(error));
     if (exists === undefined) return;
     if (this.#owner.leases !== undefined) this.#step({ type: 'read' });
     if (exists) await this.state.begin();
@@ -264,10 +269,13 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       if (this.#states === undefined && this.#machine.phase !== 'leaving') await this.#nextAction();
       const states = this.#states;
       this.#states = undefined;
-      const turn = states && this.turn();
+      // A state from an earlier process must not wait here, or end with the calls.
+      const isQueued = states?.length === 0 && this.#owner.storage !== undefined;
+      const turn = states && (this.turn() ?? (isQueued ? this.#owner.starts.turn(this) : undefined));
       if (turn === undefined) return states;
       await turn;
       if (this.process.alive && this.#owner.mayOpen(this.key) && this.order === undefined) return states;
+      this.#owner.starts.skipped(this);
       this.#step({ type: 'not opened', states: states! });
     }
     return undefined;

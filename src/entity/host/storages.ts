@@ -12,6 +12,7 @@ import type { Arbitration, ArbitrationEvent } from '../placement/arbitration.ts'
 import { AlarmSearch } from './alarm-search.ts';
 import { Leases } from './leases.ts';
 import type { Peers } from './peers.ts';
+import { StartQueue } from './start-queue.ts';
 import { StorageMeter } from './storage-meter.ts';
 import { Sweep } from './sweep.ts';
 
@@ -20,6 +21,7 @@ interface Shared {
   readonly search: AlarmSearch;
   /** Undefined unless the storage is built in. */
   readonly sweep: Sweep | undefined;
+  readonly starts: StartQueue;
 }
 
 export interface Attached extends Shared {
@@ -66,13 +68,26 @@ export class Storages {
     if (!this.#shared.has(identity)) {
       const { sweeper } = kind === 'copies' ? this.#copies : abilitiesOf(given);
       const sweep = sweeper && new Sweep(system, this.#peers, sweeper, arbiter !== undefined);
-      this.#shared.set(identity, { pacer: new Pacer(system.clock), search: new AlarmSearch(system), sweep });
+      this.#shared.set(identity, {
+        pacer: new Pacer(system.clock),
+        search: new AlarmSearch(system),
+        sweep,
+        starts: new StartQueue(system),
+      });
     }
-    const { pacer, search, sweep } = this.#shared.get(identity)!;
+    const { pacer, search, sweep, starts } = this.#shared.get(identity)!;
     // `copies()` gets no time limit. It waits until each other node has answered or is lost.
     const inner = given && (onNode?.(this.#copies, merge) ?? limited(given, system.clock));
     const metered = inner && this.meter.watch(pacer.watch(sweep?.watch(inner) ?? inner), waited);
-    return { kind, storage: metered && (leases?.guard(metered) ?? metered), pacer, search, sweep, leases };
+    return {
+      kind,
+      storage: metered && (leases?.guard(metered) ?? metered),
+      pacer,
+      search,
+      sweep,
+      starts,
+      leases,
+    };
   }
 
   async endSweeps(): Promise<void> {

@@ -35,6 +35,8 @@ export interface StateOwner {
   /** Knows the next alarm of each key, and starts a process at that time if none runs. */
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
+  /** Learns of the first write of each process, which is a part of its start. */
+  readonly starts: { writes(write: Promise<void>): void };
   readonly deathWatch: DeathWatch;
   entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
 }

@@ -62,6 +62,11 @@ export class Gate {
     return this.#committed;
   }
 
+  /** Whether the storage has a commit point of this process. */
+  get hasWritten(): boolean {
+    return this.#durable > 0;
+  }
+
   /** How many outputs wait in the queue. */
   get length(): number {
     return this.#queue?.length ?? 0;

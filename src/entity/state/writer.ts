@@ -116,7 +116,9 @@ export class Writer {
     try {
       envelope = this.#source.take(!appends);
       if (this.#crashesAt('before', envelope)) return;
-      await (envelope === undefined ? this.remove() : this.#save(envelope, appends));
+      const write = envelope === undefined ? this.remove() : this.#save(envelope, appends);
+      if (!gate.hasWritten) this.#owner.starts.writes(write);
+      await write;
       if (this.#crashesAt('after', envelope)) return;
     } catch (error) {
       if (!this.#hasFailed) this.#source.failed(error);

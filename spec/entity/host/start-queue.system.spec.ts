@@ -1,0 +1,159 @@
+/** Bursts of calls to keys that have no process. */
+import { expect, it } from 'vitest';
+import { type BeamishError, entity, memory, type Storage } from '../../../src/index.ts';
+import { converged, SimCluster } from '../../../src/testing/index.ts';
+
+/** A node whose storage has `connections`, each of which needs `ms()` for a call. */
+async function start(cluster: SimCluster, connections: number, ms: (key: string) => number) {
+  const seen = { ran: new Set<string>(), opens: 0, rang: [] as number[] };
+  const sleep = (time: number) =>
+    new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, time));
+  const real = memory();
+  const queue: (() => void)[] = [];
+  let free = connections;
+  const slowly = async <T>(key: string, work: () => Promise<T>): Promise<T> => {
+    if (--free < 0) await new Promise<void>((resolve) => queue.push(resolve));
+    await sleep(ms(key));
+    if (free++ < 0) queue.shift()!();
+    return await work();
+  };
+  const storage: Storage = {
+    ...real,
+    open: (key) => {
+      seen.opens += 1;
+      return slowly(key, () => real.open(key));
+    },
+    save: (...args) => slowly(args[0], () => real.save(...args)),
+  };
+  const Order = entity('order', { state: { log: [] as unknown[] }, idleTimeout: 20_000 }, (self, key) => {
+    const task = self.task('ship', async ({ step }) => {
+      for (let at = 0; at < 2; at += 1) await step('work', () => at);
+    });
+    self.onAlarm(() => void seen.rang.push(cluster.nowMs));
+    const add = (item?: unknown) => {
+      if (item === undefined) seen.ran.add(key);
+      self.state.log.push(item);
+      return self.state.log;
+    };
+    return {
+      add,
+      ship: () => add() && task.start(),
+      remind: (inMs: number) => self.alarm({ in: inMs }),
+      nest: async (): Promise<unknown> => add(await self.client(Order(`child of ${key}`)).add()),
+    };
+  });
+  const node = await cluster.start('a@a.sim', { entities: [Order], storage, log: 'silent' });
+  await cluster.run(node.client(Order('warm'), { timeout: 60_000 }).add());
+  /** Counts the outcomes. `refused`: the error says that the method has not run. */
+  const burst = async (
+    length: number,
+    method = 'add' as 'add' | 'ship' | 'nest',
+    timeout = 5_000,
+    from = node,
+  ) => {
+    const counts = { succeeded: 0, refused: 0, unknown: 0 };
+    const refused: string[] = [];
+    const calls = Array.from({ length }, async (_, at) => {
+      const error = await from
+        .client(Order(`${at}`), { timeout })
+        [method]()
+        .then(
+          () => undefined,
+          (thrown: BeamishError) => thrown,
+        );
+      counts[error === undefined ? 'succeeded' : error.mayHaveRun ? 'unknown' : 'refused'] += 1;
+      if (error?.mayHaveRun === false) refused.push(`${at}`);
+    });
+    await Promise.all(calls);
+    await sleep(5_000);
+    expect(refused.filter((key) => seen.ran.has(key))).toEqual([]);
+    return counts;
+  };
+  return { node, Order, seen, burst, sleep };
+}
+
+/** 200 calls a second, so 500 keys can open and write in 5 s. */
+const narrow = (cluster: SimCluster) => start(cluster, 2, () => 10);
+
+it('a burst gets the capacity of the storage, and the other calls are refused and leave nothing', async () => {
+  await using cluster = new SimCluster();
+  const { node, seen, burst } = await narrow(cluster);
+  const { succeeded, unknown } = await cluster.run(burst(1_000));
+  expect(succeeded).toBeGreaterThan(400);
+  expect([unknown, seen.opens]).toEqual([0, succeeded + 1]);
+  expect(node.inspect().entities!.hosted.order!.runningKeys).toBe(succeeded + 1);
+});
+
+it('tasks that have started slow the admission down, and a caller on another node learns of refusals', async () => {
+  await using cluster = new SimCluster();
+  const { burst } = await start(cluster, 4, () => 10);
+  const other = await cluster.start('b@b.sim');
+  await cluster.run(other.connect('a@a.sim'));
+  await cluster.until(converged, { withinMs: 10_000 });
+  const { succeeded, unknown } = await cluster.run(burst(800, 'ship', 5_000, other));
+  expect(succeeded).toBeGreaterThan(0.8 * 400);
+  expect(unknown).toBe(0);
+});
+
+it('patient calls all succeed, and keep no running key and no urgent call waiting', async () => {
+  await using cluster = new SimCluster();
+  const { node, Order, burst } = await narrow(cluster);
+  const all = burst(800, 'add', 60_000);
+  await cluster.advance(500);
+  for (const key of ['warm', 'cold', '799'])
+    await cluster.run(node.client(Order(key), { timeout: 4_000 }).add());
+  expect(await cluster.run(all)).toMatchObject({ succeeded: 800 });
+});
+
+it.each([
+  ['300 ms', () => 300],
+  ['2 s', () => 2_000],
+  ['5 to 500 ms', (key: string) => 5 + ((Number.parseInt(key.slice(6), 10) * 37) % 495 || 0)],
+])('a storage that has room and takes %s is not overloaded', async (_, ms) => {
+  await using cluster = new SimCluster();
+  const { burst } = await start(cluster, Number.POSITIVE_INFINITY, ms);
+  expect(await cluster.run(burst(800))).toMatchObject({ succeeded: 800 });
+});
+
+it('a pause of the storage, or keys that hang, get no other call refused', async () => {
+  for (const slowMs of [() => 2_500, (key: string) => (/\/\d\d?$/.test(key) ? 20_000 : 2)]) {
+    await using cluster = new SimCluster();
+    let untilMs = 0;
+    const { burst } = await start(cluster, 1_000, (key) => (cluster.nowMs < untilMs ? slowMs(key) : 2));
+    untilMs = cluster.nowMs + 2_000;
+    expect((await cluster.run(burst(400))).succeeded).toBe(slowMs('/1') > 5_000 ? 300 : 400);
+  }
+});
+
+it('the calls of running handlers go first', async () => {
+  await using cluster = new SimCluster();
+  const { burst } = await start(cluster, 4, () => 10);
+  const { succeeded, unknown } = await cluster.run(burst(1_000, 'nest'));
+  expect(succeeded).toBeGreaterThan(350);
+  expect(unknown).toBeLessThan(succeeded / 4);
+});
+
+it('casts are never refused and keep their order, and the alarm of a refused key rings on time', async () => {
+  await using cluster = new SimCluster();
+  const { node, Order, seen, burst } = await narrow(cluster);
+  await cluster.run(node.client(Order('799')).remind(30_000));
+  const dueMs = cluster.nowMs + 30_000;
+  await cluster.advance(27_000);
+  const all = burst(800);
+  node.cast(Order('cast'), 'add', 'first');
+  node.cast(Order('cast'), 'add', 'second');
+  await cluster.run(all);
+  expect(await cluster.run(node.client(Order('cast')).add('last'))).toEqual(['first', 'second', 'last']);
+  expect(seen.rang).toHaveLength(1);
+  expect(seen.rang[0]! - dueMs).toBeLessThan(1_000);
+});
+
+it('a node that stops ends the keys that wait', async () => {
+  await using cluster = new SimCluster();
+  const { node, seen, burst } = await narrow(cluster);
+  const all = burst(500, 'add', 60_000);
+  await cluster.advance(100);
+  await cluster.run(node.stop(), { withinMs: 3_000 });
+  expect((await cluster.run(all)).succeeded).toBeLessThan(100);
+  expect(seen.opens).toBeLessThan(200);
+});

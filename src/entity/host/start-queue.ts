@@ -1,0 +1,247 @@
+/**
+ * Admission control for the keys that messages start, on one storage. If thousands began at once, each would
+ * wait for all others at the storage, and most calls would time out, some of them after their method has run.
+ *
+ * So only as many start as `start-limit.ts` allows. The others wait before they open the storage, with their
+ * messages in their mailboxes, and the earliest deadline goes first. A key gets no turn if its calls have too
+ * little time left. These are refused shortly before their timeouts, so that a caller on another node also
+ * learns that they have not run. A process whose calls are all gone ends, and never reaches the storage.
+ *
+ * A start counts only while it waits for the storage or the CPU. The user's code may wait for anything, also
+ * for another key in this queue.
+ */
+import type { TimerHandle } from '../../platform/clock.ts';
+import {
+  type Deadline,
+  OVERLOADED,
+  PendingCall,
+  type Process,
+  type ProcessSystem,
+} from '../../process/index.ts';
+import type { Leave } from '../key/key-machine.ts';
+import { type Part, type Running, StartLimit } from './start-limit.ts';
+
+export interface StartingKey {
+  readonly process: Process;
+  readonly order: Leave | undefined;
+  leave(why: Leave): void;
+}
+
+interface Waiting {
+  readonly key: StartingKey;
+  readonly sinceMs: number;
+  readonly resume: () => void;
+  /** Decides the order. */
+  dueMs: number;
+}
+
+/** How often the waiting keys are sorted and their late calls refused. A long queue gets fewer sweeps. */
+const SWEEP_MS = 50;
+const KEYS_PER_SWEEP_MS = 200;
+/** A call keeps this share of its timeout for its answer, or for its refusal. */
+const RESERVE = 1 / 10;
+/** A message without a deadline has the place of a call with this timeout. */
+const PATIENT_MS = 60_000;
+/** So many keys leave the queue in one turn of the event loop. */
+const PER_TURN = 128;
+/** With fewer starts, the storage is idle. How long they took earlier, as in a failover, says nothing. */
+const IDLE = 8;
+/** A part that takes this long, and four times as long as a start, hangs. The other keys must go on. */
+const HANGS_MS = 1_000;
+
+/** Undefined unless the message is a call that can be refused as not run. */
+const deadlineOf = (message: unknown): Deadline | undefined =>
+  message instanceof PendingCall && !message.hasMaybeRun ? message.deadline : undefined;
+
+function dueMsOf({ key: { process }, sinceMs }: Waiting): number {
+  let dueMs = sinceMs + PATIENT_MS;
+  for (let at = 0; at < process.mailbox!.length; at += 1) {
+    const call = process.mailbox!.at(at);
+    if (!(call instanceof PendingCall) || call.deadline === undefined) continue;
+    const { deadlineMs, timeoutMs } = call.deadline;
+    // A handler waits for this call. Work that has begun comes first.
+    const isNested = (call.origin ?? call.owner) !== undefined;
+    dueMs = Math.min(dueMs, deadlineMs - (isNested ? timeoutMs * (1 - RESERVE) : 0));
+  }
+  return dueMs;
+}
+
+export class StartQueue {
+  readonly #system: ProcessSystem;
+  readonly #limit = new StartLimit();
+  /** An open is found by its key, a write by its promise. */
+  readonly #running = new Map<object, Running>();
+  readonly #waiting = new Map<Process, Waiting>();
+  /** The waiting keys in order. Those before `#next` have left, or are passed over until the next sweep. */
+  #order: Waiting[] = [];
+  #next = 0;
+  /** The keys that were passed over. The last has the most time. */
+  #late: Waiting[] = [];
+  /** The keys that have no reason to open any more. */
+  readonly #leaving: Waiting[] = [];
+  readonly #urgent = new WeakSet<Process>();
+  #timer: TimerHandle | undefined;
+  #isScheduled = false;
+
+  constructor(system: ProcessSystem) {
+    this.#system = system;
+  }
+
+  /** Returns a promise if the key must wait. `opens` or `skipped` must follow. */
+  turn(key: StartingKey): Promise<void> | undefined {
+    if (!key.process.mailbox?.length || key.order !== undefined || this.#urgent.has(key.process))
+      return undefined;
+    const nowMs = this.#system.clock.nowMs();
+    if (this.#waiting.size === 0 && this.#running.size < this.#limit.at(nowMs))
+      return void this.#begin(key, 'open', nowMs);
+    return new Promise((resume) => {
+      const waiting = { key, sinceMs: nowMs, resume, dueMs: 0 };
+      this.#waiting.set(key.process, waiting);
+      this.#order.push(waiting);
+      this.#timer ??= this.#system.clock.setTimeout(this.#sweep, SWEEP_MS);
+      this.#schedule();
+    });
+  }
+
+  has(key: StartingKey): boolean {
+    return this.#waiting.has(key.process);
+  }
+
+  /** For a key with an alarm, which must neither be late nor end with the key's calls. */
+  hurry(process: Process): void {
+    this.#urgent.add(process);
+    this.#waiting.get(process)?.resume();
+    this.#waiting.delete(process);
+  }
+
+  /** An open counts until the process gets the CPU for its first message. */
+  opens(key: StartingKey, loading: Promise<unknown>): void {
+    if (!this.#running.has(key)) return;
+    const end = (): void => this.#system.scheduler.enqueue({ queued: false, run: () => this.#end(key) });
+    loading.then(end, end);
+  }
+
+  /** The key has got its turn, and does not open. */
+  skipped(key: StartingKey): void {
+    if (this.#running.delete(key)) this.#schedule();
+  }
+
+  /** Counts the first write of a process. */
+  writes(write: Promise<void>): void {
+    const end = (): void => this.#end(write);
+    this.#begin(write, 'write', this.#system.clock.nowMs());
+    write.then(end, end);
+  }
+
+  #begin(id: object, part: Part, nowMs: number): void {
+    this.#running.set(id, this.#limit.begin(part, nowMs));
+  }
+
+  #end(id: object): void {
+    this.#limit.end(this.#running.get(id)!, this.#system.clock.nowMs(), this.#waiting.size > 0);
+    this.#running.delete(id);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.size + this.#leaving.length === 0) return;
+    this.#isScheduled = true;
+    this.#system.clock.setImmediate(this.#admit);
+  }
+
+  readonly #admit = (): void => {
+    this.#isScheduled = false;
+    const nowMs = this.#system.clock.nowMs();
+    const hangsMs = nowMs - Math.max(HANGS_MS, 4 * this.#limit.startMs);
+    let running = this.#running.size;
+    for (const { sinceMs } of this.#running.values()) {
+      if (sinceMs > hangsMs) break;
+      running -= 1;
+    }
+    const room = Math.min(PER_TURN, this.#limit.at(nowMs) - running);
+    let admitted = 0;
+    while (admitted < room && this.#next < this.#order.length) {
+      const waiting = this.#order[this.#next++]!;
+      if (!this.#hasTime(waiting, nowMs)) this.#late.push(waiting);
+      else if (this.#start(waiting, nowMs)) admitted += 1;
+    }
+    while (running + admitted < IDLE && this.#late.length > 0)
+      if (this.#start(this.#late.pop()!, nowMs)) admitted += 1;
+    // The calls that have run come first.
+    if (!this.#system.scheduler.isBehind) this.#dismiss();
+    if (admitted === PER_TURN || this.#leaving.length > 0) this.#schedule();
+  };
+
+  /** Whether a message of the key can get its answer in time. */
+  #hasTime({ key }: Waiting, nowMs: number): boolean {
+    const { mailbox } = key.process;
+    const { startMs } = this.#limit;
+    if (mailbox === undefined) return false;
+    for (let at = 0; at < mailbox.length; at += 1) {
+      const deadline = deadlineOf(mailbox.at(at));
+      if (deadline === undefined) return true;
+      const { deadlineMs, timeoutMs } = deadline;
+      if (deadlineMs - nowMs >= timeoutMs * RESERVE + startMs) return true;
+    }
+    return false;
+  }
+
+  #start({ key, resume }: Waiting, nowMs: number): boolean {
+    if (!this.#waiting.delete(key.process)) return false;
+    this.#begin(key, 'open', nowMs);
+    resume();
+    return true;
+  }
+
+  #dismiss(): void {
+    for (const { key, resume } of this.#leaving.splice(-PER_TURN)) {
+      // A message that has come meanwhile goes to the next process.
+      if (key.process.alive && key.order === undefined && !this.#urgent.has(key.process))
+        key.leave('removed');
+      resume();
+    }
+  }
+
+  readonly #sweep = (): void => {
+    const nowMs = this.#system.clock.nowMs();
+    const { isOnlySlow } = this.#limit;
+    for (const waiting of this.#waiting.values()) {
+      const { key } = waiting;
+      const stays = key.process.alive && key.order === undefined;
+      if (stays) this.#refuseLate(key.process, nowMs);
+      if (!stays || key.process.mailbox!.length === 0) {
+        this.#waiting.delete(key.process);
+        this.#leaving.push(waiting);
+      } else if (isOnlySlow && !this.#hasTime(waiting, nowMs)) this.#start(waiting, nowMs);
+      else waiting.dueMs = dueMsOf(waiting);
+    }
+    this.#order = [...this.#waiting.values()].sort((one, other) => one.dueMs - other.dueMs);
+    this.#next = 0;
+    this.#late = [];
+    const { length } = this.#order;
+    const afterMs = Math.max(SWEEP_MS, length / KEYS_PER_SWEEP_MS);
+    this.#timer = length === 0 ? undefined : this.#system.clock.setTimeout(this.#sweep, afterMs);
+    this.#schedule();
+  };
+
+  #refuseLate(process: Process, nowMs: number): void {
+    const mailbox = process.mailbox!;
+    for (let at = 0; at < mailbox.length; at += 1) {
+      const call = mailbox.at(at);
+      if (!(call instanceof PendingCall)) continue;
+      const { deadlineMs = Number.POSITIVE_INFINITY, timeoutMs = 0 } = deadlineOf(call) ?? {};
+      const reserveMs = timeoutMs * RESERVE;
+      if (!call.isCancelled && deadlineMs - nowMs >= reserveMs + Math.min(reserveMs, SWEEP_MS)) continue;
+      mailbox.takeAt(at--);
+      if (!call.settled) this.#refuse(call, process);
+    }
+  }
+
+  #refuse(call: PendingCall, { label }: Process): void {
+    const { calls, logger, telemetry } = this.#system;
+    telemetry.count('call.overloaded');
+    const line = `more keys must start than this node and its storage can start in time, such as ${label}, so their calls are refused. Spread such calls, or give them a longer timeout`;
+    logger.oncePerMinute('process', 'overloaded starts', line);
+    calls.fail(call, 'refused', OVERLOADED);
+  }
+}
