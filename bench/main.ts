@@ -55,6 +55,7 @@ import { localRows } from './rows/local.ts';
 import { manyKeysRows } from './rows/many-keys.ts';
 import { meshRows } from './rows/mesh.ts';
 import { millionRows } from './rows/million.ts';
+import { newKeyRows } from './rows/new-keys.ts';
 import { peerRows } from './rows/peers.ts';
 import { poolRows } from './rows/pool.ts';
 import { remoteRows } from './rows/remote.ts';
@@ -103,6 +104,7 @@ const ROWS: readonly Row[] = [
   ...entityRows,
   ...manyKeysRows,
   ...entityLoadRows,
+  ...newKeyRows,
   ...coordinatorRows,
   ...stateRows,
   ...durableRows(options.peers),

@@ -6,6 +6,7 @@
  * Fails if a message is lost, changed or out of order, if the heap grows by more than a fifth, or if in any
  * minute more than one call in a thousand takes longer than 50 ms.
  *
+ *   --keys STORAGE makes new keys with tasks instead, 200 a second: see `soak-keys.ts`
  *   --minutes N    duration (default 10)
  *   --rate N       messages per second (default: half of the highest rate)
  */
@@ -13,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { beamAvailable } from '../spec/support/beam-node.ts';
 import { Fleet } from './fleet.ts';
 import { describeMachine, machineLines } from './report.ts';
+import { soakKeys } from './soak-keys.ts';
 import { withinLimit } from './watchdog.ts';
 import type { Worker } from './worker.ts';
 
@@ -21,6 +23,7 @@ const P999_AT_MOST_MS = 50;
 const GROWTH_AT_MOST = 1.2;
 const SENDER = 'soak1@127.0.0.1';
 const RECEIVER = 'soak2@127.0.0.1';
+const KEYS_PER_SECOND = 200;
 const MIB = 1024 * 1024;
 
 interface Minute {
@@ -49,7 +52,7 @@ async function pausesOf(worker: Worker): Promise<string> {
 }
 
 const { values: options } = parseArgs({
-  options: { minutes: { type: 'string', default: '10' }, rate: { type: 'string' } },
+  options: { minutes: { type: 'string', default: '10' }, rate: { type: 'string' }, keys: { type: 'string' } },
 });
 const minutes = Number(options.minutes);
 if (!(minutes > 0)) throw new Error('--minutes needs a number above 0');
@@ -57,9 +60,8 @@ if (!(minutes > 0)) throw new Error('--minutes needs a number above 0');
 const givenRate = Number(options.rate ?? 1);
 if (!(givenRate >= 1)) throw new Error('--rate needs a number from 1');
 
-console.log(machineLines(describeMachine(beamAvailable())));
-const fleet = new Fleet();
-try {
+/** Returns whether it has passed. */
+async function soakMessages(fleet: Fleet): Promise<boolean> {
   const sender = fleet.worker('soak', ['--expose-gc']);
   const receiver = fleet.worker('soak', ['--expose-gc']);
   await receiver.ask('start', await fleet.nodeOptions(RECEIVER));
@@ -96,7 +98,16 @@ try {
     `${passed ? 'passed' : 'FAILED'}: no message lost; heap ×${growth.toFixed(2)} since the first minute (limit ×${GROWTH_AT_MOST}); ` +
       `worst p99.9 ${p999Ms.toFixed(2)} ms (limit ${P999_AT_MOST_MS} ms); ${spikes} of ${calls} calls took more than 50 ms`,
   );
-  if (!passed) process.exitCode = 1;
+  return passed;
+}
+
+console.log(machineLines(describeMachine(beamAvailable())));
+const fleet = new Fleet();
+try {
+  const keysPerSecond = options.rate === undefined ? KEYS_PER_SECOND : givenRate;
+  const soak =
+    options.keys === undefined ? soakMessages(fleet) : soakKeys(fleet, options.keys, minutes, keysPerSecond);
+  if (!(await soak)) process.exitCode = 1;
 } finally {
   await fleet.end();
 }
