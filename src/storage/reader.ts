@@ -44,7 +44,7 @@ export interface Inspection {
   discard?(key: string): Promise<void>;
   /** Why tools cannot change this storage. */
   readonly whyReadOnly?: string;
-  readonly index?: TermIndex;
+  readonly index?: TermIndex | undefined;
 }
 
 export const entityOf = (key: string): string => key.split('/', 1)[0]!;
