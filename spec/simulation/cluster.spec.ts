@@ -85,6 +85,16 @@ describe('SimCluster', () => {
     );
   });
 
+  it('says how to start a node again that the test has drained', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const node = await cluster.start('a@sim');
+    await cluster.run(node.stop({ drain: 1_000 }));
+    await expect(cluster.start('a@sim')).rejects.toThrow(/node\.stop\(\).*await cluster\.stop\('a@sim'\)/);
+    await cluster.stop('a@sim');
+    expect(cluster.isRunning('a@sim')).toBe(false);
+    expect((await cluster.start('a@sim')).creation).not.toBe(node.creation);
+  });
+
   it('leaves no sockets and timers of a stopped node', async () => {
     await using cluster = new SimCluster({ seed: 4 });
     await cluster.start('a@sim');

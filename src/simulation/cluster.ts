@@ -4,7 +4,7 @@
  */
 import { checkBoolean, checkMs, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
-import type { Node } from '../node.ts';
+import { type Node, runtimeOf } from '../node.ts';
 import type { ServiceRecord } from '../platform/index.ts';
 import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
@@ -201,6 +201,11 @@ export class SimCluster {
    */
   async start(name: string, options: SimNodeOptions = {}): Promise<Node> {
     let member = this.#members.get(name);
+    if (member?.node !== undefined && runtimeOf(member.node).stopped !== undefined)
+      throw new OptionsError(
+        'name',
+        `the OS process of ${name} still runs, because node.stop() ends only its node. First call await cluster.stop('${name}')`,
+      );
     if (member?.isAlive)
       throw new OptionsError(
         'name',
@@ -402,7 +407,7 @@ export class SimCluster {
     return [...this.#members.keys()];
   }
 
-  /** Whether the node is up. */
+  /** Whether the node is up. After `node.stop()` it counts as up until `cluster.stop` or `cluster.crash`. */
   isRunning(name: string): boolean {
     return this.#members.get(fullName(name))?.node !== undefined;
   }
