@@ -1,5 +1,6 @@
 /** The end of a host: a drain moves its keys to other hosts, and the processes that are left save and end. */
 
+import { CallTimeoutError } from '../../errors.ts';
 import { atMost } from '../../platform/wait.ts';
 import { entranceName, type ProcessSystem } from '../../process/index.ts';
 import { STOP_MS } from '../../process/shutdown.ts';
@@ -44,9 +45,13 @@ export class Departure {
   async leave(limitMs: number): Promise<void> {
     this.#core.isEnding = true;
     const endMs = this.#system.clock.nowMs() + limitMs;
-    const hasElixirCallers = dismissElixirCallers(this.#system);
+    const elixirCallers = dismissElixirCallers(this.#system);
     if (this.#machine.isOpen) await this.#moveKeys(limitMs, endMs);
-    await this.#waitWhile(hasElixirCallers, endMs);
+    await this.#waitWhile(() => elixirCallers().length > 0, endMs);
+    this.#reportAwaited(
+      elixirCallers().map((node) => `Beamish.Entity on ${node}`),
+      'which is frozen, out of reach, or still has calls open here. Check that node, or give stop() a longer drain time',
+    );
     // Nobody waits for a cast, so it may still be here when all nodes have let this host go.
     const forwarders = Array.from(this.#hosted.keys(), (name) => this.#system.named(entranceName(name)));
     const isQueued = (): boolean => forwarders.some((one) => one?.mailbox?.length);
@@ -59,6 +64,12 @@ export class Departure {
     const { clock } = this.#system;
     while (isBusy() && clock.nowMs() < endMs)
       await new Promise<void>((resolve) => clock.setTimeout(resolve, CHECK_MS));
+  }
+
+  #reportAwaited(awaited: readonly string[], why: string): void {
+    if (awaited.length === 0) return;
+    const line = `the drain reached its limit while it waited for ${listed(awaited)}, ${why}`;
+    this.#system.logger.warn('process', line);
   }
 
   async #moveKeys(limitMs: number, endMs: number): Promise<void> {
@@ -84,7 +95,13 @@ export class Departure {
     // When all nodes have answered, no node sends calls for our keys to this node any more.
     const timeout = Math.max(ANSWER_MS, endMs - clock.nowMs());
     const tell = (node: string) => this.#core.peers.call(node, 'left', [this.#system.node, table], timeout);
-    await Promise.allSettled(this.#core.peers.connected().map(tell));
+    const peers = [...this.#core.peers.connected()];
+    const answers = await Promise.allSettled(peers.map(tell));
+    const isLate = answers.map((one) => one.status === 'rejected' && one.reason instanceof CallTimeoutError);
+    this.#reportAwaited(
+      peers.filter((_, at) => isLate[at]),
+      'which is frozen or out of reach. Check that node',
+    );
   }
 
   /** Called whenever the last key may have gone. */

@@ -16,13 +16,13 @@ const LEAVING = atom('$beamish:leaving');
 const watchersOf = (system: ProcessSystem): Pid[] =>
   (system.named(ENTITIES)?.info(undefined).monitoredBy ?? []).filter((pid) => system.isBeam(pid));
 
-/** Call it when a drain begins. The returned function says whether an Elixir node may still send. */
-export function dismissElixirCallers(system: ProcessSystem): () => boolean {
+/** Call it when a drain begins. The returned function names the Elixir nodes that may still send. */
+export function dismissElixirCallers(system: ProcessSystem): () => string[] {
   let open = watchersOf(system);
   for (const pid of open) system.send(pid, LEAVING, system.outside);
   return () => {
     const still = new Set(watchersOf(system));
     open = open.filter((pid) => still.has(pid));
-    return open.length > 0;
+    return [...new Set(open.map(({ node }) => node))];
   };
 }
