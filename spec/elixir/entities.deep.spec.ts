@@ -158,6 +158,45 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     ).toBe('"awake"');
   });
 
+  it('feeds with retry open just after a host has frozen, also with a short timeout', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    await run(`
+      rooms = for host <- ["a", "b"], _ <- 1..10, do: {"room", key_on.("room", host)}
+      for room <- rooms, do: Beamish.Entity.call(room, {:say, "before"}, timeout: 60_000)`);
+    cluster.freeze('a');
+    expect(
+      await run(`
+        first = &(&1 |> Beamish.Entity.stream(:messages, [retry: true] ++ &2) |> Enum.take(1))
+        tasks = for room <- rooms, options <- [[], [timeout: 4_000], [timeout: 60_000]] do
+          Task.async(fn -> try do first.(room, options) catch _, why -> why end end)
+        end
+        {tasks |> Task.await_many(:infinity) |> Enum.uniq(), :"a@127.0.0.1" in Node.list(:connected)}`),
+    ).toBe('{[["before"]], true}');
+  });
+
+  it('the timeout of a stream extends its first call', async () => {
+    await join('a');
+    expect(
+      await run(`
+        Beamish.Entity.call({"room", "a"}, {:say, 1}, timeout: 60_000)
+        {"room", "a"} |> Beamish.Entity.stream({:slowMessages, 5_500}, timeout: 60_000) |> Enum.take(1)`),
+    ).toBe('[1]');
+  });
+
+  it('searches pile up no questions for a frozen node, which is asked again when it wakes', async () => {
+    await cluster.start('a');
+    cluster.freeze('a');
+    expect(
+      await run(`
+        alias Beamish.Entity.Directory
+        for n <- 1..100, entity <- ["account", "unknown#{n}"], do: :silent = Directory.search(entity)
+        peer = :sys.get_state(Directory).nodes[:"a@127.0.0.1"]
+        {Process.info(peer.watcher, :message_queue_len), peer[:questions]}`),
+    ).toBe('{{:message_queue_len, 0}, ["account"]}');
+    cluster.thaw('a');
+    expect(await run('Beamish.Entity.call({"plain", "a"}, :get, timeout: 60_000)')).toBe('1');
+  });
+
   it('a call whose owner is lost names the owner, and not the host that has passed it on', async () => {
     for (const alive of ['a', 'b']) await join(alive);
     await run(`

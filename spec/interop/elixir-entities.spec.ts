@@ -227,6 +227,9 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await read(':nope')).toBe('{:exit, {:undef, :nope}}');
     expect(await read(':where')).toBe('{:exit, {:not_a_stream, "one@127.0.0.1"}}');
     expect(await read(':count, on_missed: :skip')).toMatch(/:on_missed .* got: :skip/);
+    expect(await read(':count, retry: 1')).toMatch(/:retry .* got: 1/);
+    expect(await read(':count, timeout: :never')).toMatch(/:timeout .* got: :never/);
+    expect(await read(':messages, timeout: 50, retry: true')).toBe('{:exit, :timeout}');
     expect(await read(':messages, timeout: 50')).toBe('{:exit, :timeout}');
   });
 

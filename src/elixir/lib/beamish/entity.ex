@@ -60,14 +60,21 @@ defmodule Beamish.Entity do
       Beamish.Entity.stream({"room", "lobby"}, :messages) |> Enum.each(&IO.inspect/1)
 
   A feed resumes after a move, a failover or a lost connection, without a gap or a duplicate: the method is then called again. So
-  do `self.latest()` and lists of users. It takes the options of `Beamish.Stream.read/2`.
+  do `self.latest()` and lists of users.
+
+  It takes the options of `Beamish.Stream.read/2`, and `:retry`. The first call waits for `:timeout`, or 5 seconds if that is
+  `:infinity`. It is not repeated, because only its answer says whether the stream resumes. With `retry: true` it is repeated as
+  in `call/3`, and waits at least 20 seconds, so the stream opens while a host is frozen or lost.
 
   The reader exits if the first call fails, and with `{:error, data_or_message}` if the method throws a `ReplyError`.
   """
-  @spec stream(address, term, [Beamish.Stream.option()]) :: Enumerable.t()
+  @spec stream(address, term, [Beamish.Stream.option() | {:retry, boolean}]) :: Enumerable.t()
   def stream(address, request, options \\ []) do
     parsed = parse(address)
-    source = %{ask: &call(address, request, timeout: &1), moved?: &Hosts.moved?(parsed, &1)}
+    {retry, options} = Keyword.pop(options, :retry, false)
+    check_option({:retry, retry})
+    ask = &call(address, request, timeout: &1, retry: retry)
+    source = %{ask: ask, retries?: retry, moved?: &Hosts.moved?(parsed, &1)}
     Beamish.Stream.follow(source, options, {__MODULE__, :stream, [address, request]})
   end
 

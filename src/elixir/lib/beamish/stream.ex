@@ -22,6 +22,8 @@ defmodule Beamish.Stream do
   # A producer ends if no reader has come after this many milliseconds.
   @unread_ms 5_000
   @ask_ms 5_000
+  # A call that is repeated must outlast a failover. The same as `OPENING_MS` in `src/inbox.ts`.
+  @retry_ms 20_000
   @check_ms 1_000
 
   defguardp is_handle(term) when elem(term, 0) == :"$stream" and is_pid(elem(term, 1))
@@ -67,6 +69,7 @@ defmodule Beamish.Stream do
   @doc false
   # `source.ask` gets a timeout and returns a handle. It is called again whenever the producer of a stream that resumes is lost,
   # or `source.moved?` says that its node has been replaced. The connection to a frozen node closes only after `net_ticktime`.
+  # With `source.retries?`, `source.ask` itself repeats a call that is lost.
   def follow(source, options, location) do
     reader = reader(options, source, location)
     Stream.resource(fn -> reader end, &next/1, &close/1)
@@ -75,6 +78,9 @@ defmodule Beamish.Stream do
   defp reader(options, source, location) do
     options = Keyword.validate!(options, timeout: :infinity, positions: false, from: nil, on_missed: nil)
     from = options[:from]
+
+    unless options[:timeout] == :infinity or is_integer(options[:timeout]),
+      do: raise(ArgumentError, "expected :timeout to be milliseconds or :infinity, got: #{inspect(options[:timeout])}")
 
     unless from == nil or is_binary(from) or (is_integer(from) and from >= 0),
       do: raise(ArgumentError, "expected :from to be the position of an item, got: #{inspect(from)}")
@@ -126,7 +132,7 @@ defmodule Beamish.Stream do
     if left(reader) == 0, do: fail(reader, :timeout)
 
     case ask(reader) do
-      {:ok, handle} when is_handle(handle) -> {[], attach(reader, handle)}
+      {:ok, handle} when is_handle(handle) -> {[], reader |> opened() |> attach(handle)}
       {:ok, {:error, _} = error} -> fail(reader, error)
       {:ok, value} -> fail(reader, {:not_a_stream, value})
       {:exit, {:undef, _} = reason} -> fail(reader, reason)
@@ -167,10 +173,25 @@ defmodule Beamish.Stream do
   end
 
   defp ask(reader) do
-    {:ok, reader.source.ask.(min(@ask_ms, left(reader)))}
+    {:ok, reader.source.ask.(ask_ms(reader))}
   catch
     :exit, {reason, _call} -> {:exit, reason}
   end
+
+  defp ask_ms(reader) do
+    usual = if reader.source.retries?, do: @retry_ms, else: @ask_ms
+
+    cond do
+      # If this call goes to a frozen host, the next one may find another.
+      reader.resumes? or reader.timeout == :infinity -> min(usual, left(reader))
+      reader.source.retries? -> max(usual, left(reader))
+      true -> left(reader)
+    end
+  end
+
+  # A first call with `retry` may outlast the timeout, which then begins again for the first item.
+  defp opened(%{resumes?: false, source: %{retries?: true}} = reader), do: %{reader | deadline: nil}
+  defp opened(reader), do: reader
 
   defp give(reader, item) do
     item = if reader.positions, do: {item, reader.position}, else: item

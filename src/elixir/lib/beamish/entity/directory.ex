@@ -2,7 +2,8 @@ defmodule Beamish.Entity.Directory do
   @moduledoc false
   # Knows the hosts of the entities that this node has called. Callers read them from a table, and wait for this process only
   # when they find none. The first such caller starts it. It never sends to another node, which might block: each node has a
-  # `Watcher` for that.
+  # `Watcher` for that. A watcher gets one question at a time, so none pile up for a frozen node: a node's `questions` name
+  # each entity once, and the watcher has the first.
   #
   # A node is in one of these modes:
   #
@@ -89,7 +90,8 @@ defmodule Beamish.Entity.Directory do
     case state.nodes do
       %{^node => %{watcher: ^watcher} = peer} ->
         state = stop_waiting(state, node, [entity])
-        {:reply, :ok, put_peer(state, node, learn(%{peer | silent?: false}, entity, answer))}
+        peer = %{peer | silent?: false} |> learn(entity, answer) |> next_question(entity)
+        {:reply, :ok, put_peer(state, node, peer)}
 
       _ ->
         {:reply, :ok, state}
@@ -185,9 +187,28 @@ defmodule Beamish.Entity.Directory do
 
     for node <- new, reduce: state do
       state ->
-        peer = state.nodes[node] || %{watcher: Watcher.start(node), mode: :unknown, silent?: false, entities: %{}}
-        send(peer.watcher, {:ask, entity})
-        put_in(state.nodes[node], peer)
+        peer =
+          state.nodes[node] ||
+            %{watcher: Watcher.start(node), mode: :unknown, silent?: false, entities: %{}, questions: []}
+
+        if peer.questions == [], do: send(peer.watcher, {:ask, entity})
+        put_in(state.nodes[node], %{peer | questions: Enum.uniq(peer.questions ++ [entity])})
+    end
+  end
+
+  defp next_question(%{questions: [entity | rest]} = peer, entity) do
+    if rest != [], do: send(peer.watcher, {:ask, hd(rest)})
+    %{peer | questions: rest}
+  end
+
+  defp next_question(peer, _entity), do: peer
+
+  # The next search asks again. But an entity that gets a host has no next search, and must learn of those that wake.
+  defp drop_questions(state, entity, _nodes) when is_map_key(state.known, entity), do: state
+
+  defp drop_questions(state, entity, nodes) do
+    for node <- nodes, reduce: state do
+      state -> update_in(state.nodes[node].questions, fn [first | rest] -> [first | List.delete(rest, entity)] end)
     end
   end
 
@@ -214,6 +235,6 @@ defmodule Beamish.Entity.Directory do
     hosts = Keyword.keys(hosts_in(state, entity))
     result = if hosts != [], do: :found, else: if(search.open == [], do: :none, else: :silent)
     for caller <- Enum.reverse(search.callers), do: GenServer.reply(caller, result)
-    if hosts == [], do: state, else: put_in(state.known[entity], hosts)
+    if hosts == [], do: drop_questions(state, entity, search.open), else: put_in(state.known[entity], hosts)
   end
 end
