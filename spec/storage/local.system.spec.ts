@@ -10,6 +10,7 @@ import { compiled } from '../support/compiled.ts';
 import { needsSqlite } from '../support/needs.ts';
 import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
+import { sweepCases } from './sweep-cases.ts';
 
 const parent = mkdtempSync(join(tmpdir(), 'beamish-local-'));
 afterAll(() => rmSync(parent, { recursive: true }));
@@ -28,6 +29,19 @@ async function program(...execArgv: string[]) {
 
 it('programs that start in a new folder and are killed lose no acknowledged save', () =>
   expectKillsLoseNothing('local', newRoot()));
+
+describe('the sweep of local()', () => {
+  sweepCases(() => {
+    const folder = newRoot();
+    return {
+      storage: () => {
+        const storage = local(folder);
+        onTestFinished(() => storage.close!());
+        return storage;
+      },
+    };
+  });
+});
 
 describe('local() with SQLite', needsSqlite, () => {
   it('runtimes that race for a new folder agree on its kind, and the folder has each save', async () => {
