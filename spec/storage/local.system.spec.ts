@@ -58,14 +58,14 @@ describe('local() with SQLite', needsSqlite, () => {
     }
   });
 
-  it('other uses of the folder in this OS process do not take the locks from its database', async () => {
+  it('a database keeps its log while others read the folder, or write it through another path', async () => {
     const [save, folder] = [await program(), newRoot()];
     const storage = local(folder);
     onTestFinished(() => storage.close!());
     const { token } = await storage.open('k/own');
     await states(local(folder)).list();
     await expect(files(folder).open('k/own')).rejects.toThrow('local()');
-    // Another path to the same folder. Without a lock, this program would delete the log when it closes.
+    // A program that believed itself alone would delete the log when it closes.
     symlinkSync(folder, `${folder}-link`);
     expect(await save(`${folder}-link`, 'k/other')).toBe('saved');
     expect(existsSync(join(folder, 'keys-wal'))).toBe(true);
