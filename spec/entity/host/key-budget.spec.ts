@@ -211,7 +211,7 @@ describe('above the budget', () => {
     const node = await start('a@a.sim', [Counter]);
     for (const method of ['alarm', 'sleep']) await crawl(node, Counter, 1, method, method);
     await clock.advance(1);
-    await crawl(node, Counter, 200);
+    await crawl(node, Counter, 250);
     await clock.advance(100);
     expect(live.has('alarm 0') || live.has('sleep 0')).toBe(false);
     await clock.advance(12_000);
@@ -252,6 +252,46 @@ describe('above the budget', () => {
     await crawl(node, Counter, 3);
     await clock.advance(6_000);
     expect(got).toEqual(['timer']);
+  });
+});
+
+describe('in a burst of new keys', () => {
+  function slowWorld() {
+    const { clock, start } = world();
+    const inner = memory();
+    const open = (...args) =>
+      new Promise<void>((resolve) => clock.setTimeout(resolve, 100)).then(() => inner.open(...args));
+    return { clock, start, storage: { ...inner, open }, ...counters() };
+  }
+
+  it('most wait without a process, and each gets its casts and calls in order', async () => {
+    const { clock, start, storage, Counter } = slowWorld();
+    const node = await start('a@a.sim', [Counter], { storage });
+    await clock.run(node.call(Counter('warm'), 'get'));
+    const before = node.inspect().processes;
+    const keys = Array.from({ length: 600 }, (_, at) => Counter(`${at}`));
+    for (const key of keys) node.cast(key, 'add');
+    const second = keys.map((key) => node.call(key, 'add'));
+    expect(node.inspect().processes - before).toBeLessThan(200);
+    await clock.advance(150);
+    const third = keys.map((key) => node.call(key, 'add'));
+    expect(new Set(await clock.run(Promise.all(second)))).toEqual(new Set([2]));
+    expect(new Set(await clock.run(Promise.all(third)))).toEqual(new Set([3]));
+  });
+
+  it('those that wait follow their shards when the node drains', async () => {
+    const { clock, start, storage, Counter } = slowWorld();
+    const options = { storage, discovery: hosts(['a@a.sim', 'b@a.sim']) };
+    const [a, b] = [await start('a@a.sim', [Counter], options), await start('b@a.sim', [Counter], options)];
+    await clock.advance(5_000);
+    const clients = Array.from({ length: 800 }, (_, at) => b.client(Counter(`${at}`), { timeout: 30_000 }));
+    const first = Promise.all(clients.map((one) => one.add()));
+    await clock.advance(20);
+    const stopped = a.stop({ drain: 20_000 });
+    await clock.advance(50);
+    const second = Promise.all(clients.map((one) => one.add()));
+    const answers = await clock.run(Promise.all([first, second, stopped]));
+    expect([new Set(answers[0]), new Set(answers[1])]).toEqual([new Set([1]), new Set([2])]);
   });
 });
 

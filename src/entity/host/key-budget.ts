@@ -32,6 +32,10 @@ const RESERVED = 1 / 8;
 /** One huge key counts as at most this share of the budget, so that it does not evict all others. */
 const MAX_WEIGHT = 0.6;
 
+/** Each entity may have one key starting for this many bytes of the budget, which is about half of it. */
+const BYTES_PER_START = 6_000;
+const LEAST_STARTS = 64;
+
 /** The heap is read at every so many starts, because a burst of them may come without a tick. */
 const STARTS_PER_READING = 64;
 const READING_MS = 100;
@@ -67,6 +71,8 @@ export class KeyBudget {
   /** The weight of all keys. */
   bytes = 0;
   limitBytes: number;
+  /** How many keys of one entity may have a process that has not read its state yet. */
+  readonly maxStarts: number;
   readonly #heap: Heap;
   readonly #mostBytes: number;
   /**
@@ -86,6 +92,7 @@ export class KeyBudget {
     this.#heap = heap;
     this.#mostBytes = Math.floor(heap.limitBytes * BUDGET);
     this.limitBytes = this.#mostBytes;
+    this.maxStarts = Math.max(LEAST_STARTS, this.#mostBytes / BYTES_PER_START);
     this.#ring.older = this.#ring;
     this.#ring.newer = this.#ring;
   }

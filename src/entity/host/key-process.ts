@@ -43,7 +43,11 @@ export interface KeyHost extends StateOwner, PauseSources {
   readonly isOutOfTime: boolean;
   readonly longHandlers: LongHandlers;
   readonly starts: StartQueue;
-  readonly idleStops: { readonly budget: KeyBudget; evict(keyProcess: KeyProcess): void };
+  readonly idleStops: {
+    readonly budget: KeyBudget;
+    readonly starting: Set<KeyProcess>;
+    evict(keyProcess: KeyProcess): void;
+  };
   mayOpen(key: string): boolean;
   /** Called when the database has failed to open a key. */
   notLoaded(): void;
@@ -131,6 +135,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     if (machine.isExpecting) this.#cause = 'moved in';
     const hasState = this.definition.options.state !== undefined;
     this.state = hasState ? new CommittedState(this, owner) : new SavedState(this, owner);
+    if (hasState) owner.idleStops.starting.add(this);
     this.usedMs = process.system.clock.nowMs();
     this.startedAtMs = process.system.clock.wallMs();
   }
@@ -238,11 +243,14 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     const loading = this.state.load(states);
     this.#owner.starts.opens(this, loading);
     const exists = await loading.catch((error: unknown) => this.#notLoaded(error));
+    this.#owner.idleStops.starting.delete(this);
     if (exists === undefined) return;
     if (this.#owner.leases !== undefined) this.#step({ type: 'read' });
     if (exists) await this.state.begin();
     // The key was removed. Its setup must not create it again, unless a message asks for the key.
     else if (this.order === undefined) this.leave('removed');
+    // The setup has added its feeds and tasks.
+    this.state.weigh?.();
     this.#step({ type: 'opened' });
   }
 
@@ -560,6 +568,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     state.ended?.();
     this.#waits?.forget();
     this.#owner.longHandlers.delete(this);
+    this.#owner.idleStops.starting.delete(this);
     this.#owner.idleStops.budget.ended(this);
     if (this.#machine.process !== process) return;
     let rest = state.crashed(process.exit!.reason) || this.#isAbandoned ? this.#takeMessages() : [];

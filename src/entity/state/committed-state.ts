@@ -42,7 +42,7 @@ import { type ActorParts, StateActor } from './state-actor.ts';
 import { commandTask } from './tasks/command.ts';
 import { Tasks } from './tasks/index.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
-import { ALARMS_BYTES, KEY_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
+import { ALARMS_BYTES, KEY_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
 import { Writer, type Written } from './writer.ts';
 
 const LARGE_BYTES = 1_000_000;
@@ -297,7 +297,8 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   }
 
   weigh(): void {
-    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + (this.tasks === undefined ? 0 : TASKS_BYTES);
+    const tasks = this.tasks === undefined ? 0 : TASKS_BYTES + (this.tasks.hasHadTurn ? RUN_BYTES : 0);
+    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks;
     this.life.weighs(
       KEY_BYTES + parts + this.transaction.shadow.weight + (this.#feeds?.weight ?? 0) + this.#receiptsWeight,
     );

@@ -46,6 +46,7 @@ import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
 import { isLeaveReason } from '../key-process.ts';
 import { Followers } from './followers.ts';
+import { WaitingStarts } from './waiting-starts.ts';
 
 /**
  * The first element of the messages that Beamish nodes send each other for entities, except calls:
@@ -72,15 +73,21 @@ interface Queue {
    * Earlier calls that the previous owner has not answered yet. If there are none, the messages wait because
    * the owner is not known.
    */
-  readonly inFlight: Set<PendingCall>;
+  inFlight: Set<PendingCall>;
   /**
    * The nodes that have refused calls to this key. Such a node refuses all calls from here until it gets the
    * message `SENDS_AGAIN`.
    */
-  readonly refusedBy: Set<string>;
+  refusedBy: Set<string>;
   /** Messages in the order in which they were sent. */
-  readonly waiting: { readonly order: number; readonly send: () => void }[];
+  waiting: { readonly order: number; readonly send: () => void }[];
+  /** Set if the messages wait only because too many keys are starting here. */
+  awaitsStart: boolean;
 }
+
+/** A burst makes a queue for each of its keys, so they share this until they need a set. */
+const NONE = new Set<never>();
+const withOne = <T>(set: Set<T>, one: T): Set<T> => (set === NONE ? new Set<T>() : set).add(one);
 
 /** Stands for the callers on another Beamish node. If a call is refused, that node sends it again. */
 class Relay implements Caller {
@@ -99,6 +106,7 @@ export class Router implements AddressRouter {
   readonly #needsRoutes: () => void;
   readonly #system: ProcessSystem;
   readonly #followers: Followers;
+  readonly #starts: WaitingStarts<Queue>;
   readonly #queues = new Map<string, Queue>();
   #made = 0;
   #watch: TimerHandle | undefined;
@@ -117,6 +125,10 @@ export class Router implements AddressRouter {
     this.#system = core.system;
     this.#needsRoutes = needsRoutes;
     this.#followers = new Followers(core, (node) => this.#isSilent(node), needsRoutes);
+    this.#starts = new WaitingStarts(core, (queue) => {
+      queue.awaitsStart = false;
+      if (this.#queues.get(fullKey(queue.to.entity, queue.to.key)) === queue) this.#flush(queue);
+    });
   }
 
   /** Whether heartbeats to or from a node have stopped. Such a node does not answer calls either. */
@@ -180,14 +192,19 @@ export class Router implements AddressRouter {
     }
     const process = this.#ours(to, call);
     if (process === 'failed') return;
-    if (process !== undefined) {
+    if (process === 'crowded') this.#awaitStart(to, call.order, this.#route.bind(this, call, to));
+    else if (process === undefined) this.#routeAway(call, to, relay);
+    else {
       call.target = process;
       if (call.once !== undefined && !this.wantsCopies(to))
         calls.fail(call, 'refused', IDEMPOTENCY_UNSUPPORTED);
       else if (!this.#system.messages.post(process, call, call.caller.pid))
         calls.fail(call, 'refused', MAILBOX_FULL);
-      return;
     }
+  }
+
+  #routeAway(call: PendingCall, to: EntityAddress, relay: Relay | undefined): void {
+    const { calls } = this.#system;
     const owner = this.#core.routes.ownerOf(to.entity, to.key);
     const isAway = this.#isAway(owner);
     // Beamish nodes send a refused call again. But if this node knows no owner, it may itself be the new
@@ -241,7 +258,7 @@ export class Router implements AddressRouter {
   }
 
   /** Starts the process if this node owns the key and none runs. */
-  #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | undefined {
+  #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | 'crowded' | undefined {
     const hosted = this.#core.hosted.get(to.entity);
     const process = hosted?.receiver(to.key);
     if (process !== undefined || hosted?.owns(to.key) !== true) return process;
@@ -250,6 +267,7 @@ export class Router implements AddressRouter {
       this.#system.calls.fail(call, 'refused', HEAP_FULL);
       return 'failed';
     }
+    if (hosted.idleStops.isCrowded) return 'crowded';
     const started = hosted.start(to.key);
     if (started === undefined && call !== undefined) this.#system.calls.fail(call, 'refused', SHUTDOWN);
     return started ?? 'failed';
@@ -259,6 +277,10 @@ export class Router implements AddressRouter {
     const system = this.#system;
     const process = this.#ours(to);
     if (process === 'failed') return;
+    if (process === 'crowded') {
+      this.#awaitStart(to, order, () => this.#routeMessage(to, message, hops, sinceMs, order));
+      return;
+    }
     if (process !== undefined) {
       system.messages.post(process, message, undefined);
       return;
@@ -285,9 +307,23 @@ export class Router implements AddressRouter {
     if (queue.waiting.length === 1) this.#needsRoutes();
   }
 
+  /** The key has no queue, or the message would have joined that. */
+  #awaitStart(to: EntityAddress, order: number, send: () => void): void {
+    const queue = this.#queueOf(to);
+    queue.waiting = [{ order, send }];
+    queue.awaitsStart = true;
+    this.#starts.add(queue);
+  }
+
   #queueOf(to: EntityAddress): Queue {
     const name = fullKey(to.entity, to.key);
-    const queue = this.#queues.get(name) ?? { to, inFlight: new Set(), refusedBy: new Set(), waiting: [] };
+    const queue = this.#queues.get(name) ?? {
+      to,
+      inFlight: NONE,
+      refusedBy: NONE,
+      waiting: [],
+      awaitsStart: false,
+    };
     this.#queues.set(name, queue);
     return queue;
   }
@@ -304,7 +340,8 @@ export class Router implements AddressRouter {
   /** Must be called when owners have changed, and each second. */
   retry(): void {
     for (const queue of [...this.#queues.values()])
-      if (queue.inFlight.size === 0) this.#flush(queue);
+      if (queue.awaitsStart && this.#starts.mustWait(queue.to)) continue;
+      else if (queue.inFlight.size === 0) this.#flush(queue);
       else for (const call of [...queue.inFlight]) this.#reconsider(call, queue);
   }
 
@@ -346,6 +383,7 @@ export class Router implements AddressRouter {
     const { hosted, routes, options } = this.#core;
     const problem = hosted.get(to.entity)?.leases?.problem;
     if (problem !== undefined) return `this node cannot run ${to.entity}, because ${problem}`;
+    if (this.#starts.mustWait(to)) return `too many keys of ${to.entity} are starting on this node`;
     const owner = routes.ownerOf(to.entity, to.key);
     if (owner !== undefined && this.#isSilent(owner)) return silentOwner(owner);
     const unsettled = options.whyUnsettled();
@@ -427,6 +465,7 @@ export class Router implements AddressRouter {
 
   stop(): void {
     this.#system.clock.clearTimeout(this.#watch);
+    this.#starts.stop();
   }
 
   /** @param to - the new owner of the key, if the node that has refused the call knows it */
@@ -435,7 +474,8 @@ export class Router implements AddressRouter {
     const refusedBy = (call.target as At).node;
     this.#system.telemetry.count(`entity.resent.${address.entity}`);
     this.#core.routes.setKey(address.entity, address.key, to);
-    this.#queueOf(address).refusedBy.add(refusedBy);
+    const queue = this.#queueOf(address);
+    queue.refusedBy = withOne(queue.refusedBy, refusedBy);
     this.#rerouted();
     this.dispatch(call, address);
     this.settled(call);
@@ -479,7 +519,9 @@ export class Router implements AddressRouter {
       const { routed: to, target } = call;
       if (to === undefined || !(target instanceof At)) continue;
       const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
-      if (isRefused || this.#ownerOf(to) !== target.node) this.#queueOf(to).inFlight.add(call);
+      if (!isRefused && this.#ownerOf(to) === target.node) continue;
+      const queue = this.#queueOf(to);
+      queue.inFlight = withOne(queue.inFlight, call);
     }
   }
 
