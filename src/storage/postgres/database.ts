@@ -43,7 +43,9 @@ export class Database {
   readonly #given: pg.Pool | undefined;
   readonly #config: pg.PoolConfig;
   readonly #own: () => { readonly pool: Connections; readonly preparation: Preparation };
-  #settings = settingsWith('false');
+  /** An SQL condition for `row_security`. */
+  #appliesPolicies = 'false';
+  #settings = settingsWith(this.#appliesPolicies);
   readonly #warnings = new Set<string>();
 
   constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
@@ -113,6 +115,24 @@ export class Database {
     return (await this.#send(this.#own().pool, statements, timeoutMs, waitMs)) as R[];
   }
 
+  /**
+   * Runs PL/pgSQL that can wait only for locks. It makes its own settings, so it is one statement instead of
+   * three, unless the server's default isolation or row-level security fails it.
+   */
+  async block(code: string): Promise<void> {
+    if (!this.isPrepared) await this.prepare();
+    this.isClosed = false;
+    const settings = `PERFORM set_config('lock_timeout', '${Math.ceil(this.timeoutMs)}', true),
+      set_config('row_security', (${this.#appliesPolicies})::text, true)`;
+    const alone: Statement = [`DO $$ BEGIN ${settings}; ${code}; END $$`];
+    await this.#own()
+      .pool.send([alone], this.timeoutMs + GRACE_MS, { repeats: true })
+      .catch((error: Failure) => {
+        if (error.code !== NOT_SERIALIZABLE && !isOfRowSecurity(error)) throw error;
+        return this.query(`DO $$ BEGIN ${code}; END $$`);
+      });
+  }
+
   /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */
   async look<R = Row>(sql: string, values: readonly unknown[] = []): Promise<R[]> {
     return (await this.#send(this.#own().pool, [[sql, values]], this.timeoutMs)) as R[];
@@ -135,7 +155,8 @@ export class Database {
     } catch (error) {
       if (!isOfRowSecurity(error)) throw error;
       // The policies may hide nothing. To check that takes time, so only such databases do it.
-      this.#settings = settingsWith(seesAllRows(this.schemaName));
+      this.#appliesPolicies = seesAllRows(this.schemaName);
+      this.#settings = settingsWith(this.#appliesPolicies);
       return await send();
     }
   }

@@ -2,13 +2,12 @@
  * Knows whether this OS process can load and save. Its lease does not tell: that has a connection of its own,
  * which outlives a changed password and does not wait for a full pool.
  *
- * A failed load or save may be the fault of one key, so it only starts a probe: statements that need what
- * loads and saves need, and concern no key. The verdict is bad if the probe fails, and no load or save has
+ * A failed load or save may be the fault of one key, so it only starts a probe: a statement that needs what
+ * loads and saves need, and concerns no key. The verdict is bad if the probe fails, and no load or save has
  * succeeded meanwhile. A host without traffic probes too, so that no keys move to it in vain.
  */
 import { messageOf } from '../../errors.ts';
 import type { Database } from './database.ts';
-import type { Statement } from './statement.ts';
 
 /**
  * A host probes after this time without a success. More often would keep the pool from closing idle
@@ -23,7 +22,7 @@ export class Health {
   /** Why loads and saves fail. */
   problem: string | undefined;
   readonly #database: Database;
-  readonly #probe: readonly Statement[];
+  readonly #probe: string;
   #succeededMs = Number.NEGATIVE_INFINITY;
   #hasFailed = false;
   #probing: Promise<void> | undefined;
@@ -33,12 +32,12 @@ export class Health {
     const { schema } = database;
     this.#database = database;
     this.#probe = [
-      [`SELECT FROM ${schema}.open('{}', '{}')`],
-      [`SELECT FROM ${schema}.write(${Array(12).fill("'{}'")})`],
+      `PERFORM FROM ${schema}.open('{}', '{}')`,
+      `PERFORM FROM ${schema}.write(${Array(12).fill("'{}'")})`,
       ...['states', 'absent', 'events', 'receipts'].map(
-        (table): Statement => [`INSERT INTO ${schema}.${table} (id) SELECT NULL WHERE false`],
+        (table) => `INSERT INTO ${schema}.${table} (id) SELECT NULL WHERE false`,
       ),
-    ];
+    ].join('; ');
   }
 
   succeeded(): void {
@@ -75,7 +74,7 @@ export class Health {
     const beforeMs = this.#succeededMs;
     this.#hasFailed = false;
     try {
-      await this.#database.transaction(this.#probe);
+      await this.#database.block(this.#probe);
       this.succeeded();
     } catch (error) {
       if (this.#succeededMs === beforeMs) this.problem = messageOf(error);
