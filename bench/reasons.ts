@@ -57,6 +57,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'SQLite blocks the thread while it syncs, so the CPU time of the calls adds to each sync. Its profile is flat.',
   ],
   [
+    /^durable calls, one key, postgres\(\) with/,
+    'The calls of a round share one lookup and one commit, but the server inserts a row with two index entries for each call.',
+  ],
+  [
     /^durable calls, .*postgres/,
     'The CPU time of the node and of the server adds to each sync, so a busy machine lowers the ratio. The profile is flat.',
   ],

@@ -107,7 +107,7 @@ export {
   type SpawnOnOptions,
   type SpawnOptions,
 } from './options.ts';
-export { type Deadline, OVERLOADED } from './overload.ts';
+export { OVERLOADED } from './overload.ts';
 export {
   type Caller,
   Cast,

@@ -91,7 +91,7 @@ it('tasks that have started slow the admission down, and a caller on another nod
   await cluster.run(other.connect('a@a.sim'));
   await cluster.until(converged, { withinMs: 10_000 });
   const { succeeded, unknown } = await cluster.run(burst(800, 'ship', 5_000, other));
-  expect(succeeded).toBeGreaterThan(0.8 * 400);
+  expect(succeeded).toBeGreaterThan(0.75 * 400);
   expect(unknown).toBe(0);
 });
 

@@ -437,15 +437,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a repeated call does not look for its receipt in a storage that appends',
     file: 'entity/state/receipts.ts',
-    find: 'this.#known.get(id) ?? this.#findStored(id, nowMs, process)',
-    replace: 'this.#known.get(id)',
+    find: 'this.#known?.get(id) ?? this.#findStored(id, nowMs, process)',
+    replace: 'this.#known?.get(id)',
     caughtBy: 'onlyDurableStatesShow',
     seeds: 40,
   },
   {
     bug: 'a repeated call does not find the receipts that were loaded with the state',
     file: 'entity/state/receipts.ts',
-    find: 'this.#known.get(id) ?? this.#findStored(id, nowMs, process)',
+    find: 'this.#known?.get(id) ?? this.#findStored(id, nowMs, process)',
     replace: 'this.#findStored(id, nowMs, process)',
     caughtBy: 'onlyDurableStatesShow',
     seeds: 40,

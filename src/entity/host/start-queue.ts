@@ -11,13 +11,7 @@
  * for another key in this queue.
  */
 import type { TimerHandle } from '../../platform/clock.ts';
-import {
-  type Deadline,
-  OVERLOADED,
-  PendingCall,
-  type Process,
-  type ProcessSystem,
-} from '../../process/index.ts';
+import { OVERLOADED, PendingCall, type Process, type ProcessSystem } from '../../process/index.ts';
 import type { Leave } from '../key/key-machine.ts';
 import { type Part, type Running, StartLimit } from './start-limit.ts';
 
@@ -40,6 +34,8 @@ const SWEEP_MS = 50;
 const KEYS_PER_SWEEP_MS = 200;
 /** A call keeps this share of its timeout for its answer, or for its refusal. */
 const RESERVE = 1 / 10;
+/** A call from another node has also waited in the connection, and its deadline does not show that. */
+const RELAYED_RESERVE = 1 / 5;
 /** A message without a deadline has the place of a call with this timeout. */
 const PATIENT_MS = 60_000;
 /** So many keys leave the queue in one turn of the event loop. */
@@ -49,9 +45,13 @@ const IDLE = 8;
 /** A part that takes this long, and four times as long as a start, hangs. The other keys must go on. */
 const HANGS_MS = 1_000;
 
-/** Undefined unless the message is a call that can be refused as not run. */
-const deadlineOf = (message: unknown): Deadline | undefined =>
-  message instanceof PendingCall && !message.hasMaybeRun ? message.deadline : undefined;
+/** Returns the time that a message has beyond its reserve. Infinity unless it can be refused as not run. */
+function spareMsOf(message: unknown, nowMs: number): number {
+  if (!(message instanceof PendingCall) || message.hasMaybeRun || message.deadline === undefined)
+    return Number.POSITIVE_INFINITY;
+  const { deadlineMs, timeoutMs } = message.deadline;
+  return deadlineMs - nowMs - timeoutMs * (message.relayed === undefined ? RESERVE : RELAYED_RESERVE);
+}
 
 function dueMsOf({ key: { process }, sinceMs }: Waiting): number {
   let dueMs = sinceMs + PATIENT_MS;
@@ -177,12 +177,8 @@ export class StartQueue {
     const { mailbox } = key.process;
     const { startMs } = this.#limit;
     if (mailbox === undefined) return false;
-    for (let at = 0; at < mailbox.length; at += 1) {
-      const deadline = deadlineOf(mailbox.at(at));
-      if (deadline === undefined) return true;
-      const { deadlineMs, timeoutMs } = deadline;
-      if (deadlineMs - nowMs >= timeoutMs * RESERVE + startMs) return true;
-    }
+    for (let at = 0; at < mailbox.length; at += 1)
+      if (spareMsOf(mailbox.at(at), nowMs) >= startMs) return true;
     return false;
   }
 
@@ -229,9 +225,9 @@ export class StartQueue {
     for (let at = 0; at < mailbox.length; at += 1) {
       const call = mailbox.at(at);
       if (!(call instanceof PendingCall)) continue;
-      const { deadlineMs = Number.POSITIVE_INFINITY, timeoutMs = 0 } = deadlineOf(call) ?? {};
-      const reserveMs = timeoutMs * RESERVE;
-      if (!call.isCancelled && deadlineMs - nowMs >= reserveMs + Math.min(reserveMs, SWEEP_MS)) continue;
+      // The next sweep would be too late.
+      const earlyMs = Math.min(SWEEP_MS, (call.deadline?.timeoutMs ?? 0) * RESERVE);
+      if (!call.isCancelled && spareMsOf(call, nowMs) >= earlyMs) continue;
       mailbox.takeAt(at--);
       if (!call.settled) this.#refuse(call, process);
     }

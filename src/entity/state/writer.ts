@@ -34,6 +34,10 @@ export class Writer {
   readonly #peeks: Peeks | undefined;
   #token: unknown;
   #isWriting = false;
+  /** Whether the callers that were answered last have not called again at once, as if over a network. */
+  #hasFarCallers = false;
+  /** The last commit point of a write that has ended, until the gate learns of it. Otherwise 0. */
+  #unreleased = 0;
 
   constructor(life: Life, owner: StateOwner, gate: Gate, source: Written) {
     this.#life = life;
@@ -121,16 +125,46 @@ export class Writer {
       await write;
       if (this.#crashesAt('after', envelope)) return;
     } catch (error) {
+      this.#release();
       if (!this.#hasFailed) this.#source.failed(error);
       return;
     }
+    this.#release();
     if (this.#hasFailed) return;
     this.isStored = envelope !== undefined;
     this.#isWriting = false;
     this.#peeks?.written(this.#life.process, envelope);
     this.#source.written(envelope);
+    if (gate.committed > committed && this.#owner.leases !== undefined) return this.#overlap(committed);
     if (gate.committed > committed) this.request();
     gate.written(committed);
     if (!this.#isWriting) this.#source.rest();
+  }
+
+  /**
+   * Begins the next write to a database server. Callers that call again as soon as they have their answers
+   * should share it. For others it goes first, so that the server works while this node sends the answers.
+   */
+  #overlap(committed: number): void {
+    const { clock } = this.#life.process.system;
+    const goesFirst = this.#hasFarCallers;
+    let before = 0;
+    this.#unreleased = committed;
+    this.#isWriting = true;
+    if (goesFirst) void this.#write();
+    clock.setImmediate(() => {
+      before = this.#gate.committed;
+      this.#release();
+    });
+    clock.setImmediate(() => {
+      this.#hasFarCallers = this.#gate.committed === before;
+      if (!goesFirst) void this.#write();
+    });
+  }
+
+  #release(): void {
+    const committed = this.#unreleased;
+    this.#unreleased = 0;
+    if (committed > 0 && !this.#hasFailed) this.#gate.written(committed);
   }
 }
