@@ -13,7 +13,7 @@ const where = (node: Node, key = 'tea', timeout = 20_000) => node.client(Room(ke
 
 function lossesOf(node: Node): string[] {
   const lost: string[] = [];
-  node.on('nodedown', ({ name }) => lost.push(name));
+  node.on('nodedown', (name) => lost.push(name));
   return lost;
 }
 

@@ -77,6 +77,12 @@ export interface ServerOptions {
 /** The reason of a `NodeDown` if a new connection has replaced the old connection. */
 const REPLACED = atom('replaced');
 
+/**
+ * `{beamish_timeout, Timer}` waits in the mailbox, behind the messages that arrived in time. Otherwise a name
+ * server that is suspended or behind would disconnect a peer whose answer it has not read yet.
+ */
+const TIMEOUT = atom('beamish_timeout');
+
 const MAX_LOSS_CAUSES = 1_024;
 
 const CASTS = ['init_connect', 'exchange', 'resolved', 'new_nodes', 'in_sync', 'lock_set'] as const;
@@ -225,7 +231,9 @@ class NameServer {
   }
 
   #receive(message: unknown): void {
-    if (message instanceof NodeUp) {
+    if (message instanceof Tuple && message.elements[0] === TIMEOUT)
+      this.#step({ type: 'timeout', timer: message.elements[1] as number });
+    else if (message instanceof NodeUp) {
       this.#o.processes.lossCauses.delete(message.node);
       this.#step({ type: 'nodeup', node: message.node });
     } else if (message instanceof NodeDown) {
@@ -256,10 +264,7 @@ class NameServer {
     this.#perform(this.#machine.step(event));
   }
 
-  /**
-   * For events outside of message handlers, such as the end of a timer. An error ends the name server, as in
-   * a handler.
-   */
+  /** For events outside of message handlers. An error ends the name server, as in a handler. */
   #stepLater(event: GlobalEvent): void {
     const { server } = this.#roles;
     if (!server.alive) return;
@@ -398,9 +403,10 @@ class NameServer {
   }
 
   #startTimer(timer: number, delayMs: number): void {
-    const { clock } = this.#o.processes;
+    const { processes } = this.#o;
+    const { clock } = processes;
     const fire = (): void => {
-      if (this.#timers.delete(timer)) this.#stepLater({ type: 'timeout', timer });
+      if (this.#timers.delete(timer)) processes.send(this.#self.pid, tuple(TIMEOUT, timer));
     };
     if (delayMs > 0) this.#timers.set(timer, clock.setTimeout(fire, delayMs));
     else {
