@@ -216,7 +216,8 @@ describe('a state with two copies', () => {
       expect(await cluster.run(Promise.all(keys.map(add)))).toEqual(keys.map(() => 1));
       cluster.resume(name);
       expect(await cluster.run(Promise.all(running), { withinMs: 60_000 })).toEqual(keys.map(() => 0));
-      await cluster.advance(15_000);
+      // `friend` has answered only the first process. The others wait until their calls time out.
+      await cluster.advance(75_000);
       expect(await cluster.run(Promise.all(keys.map(add)))).toEqual(keys.map(() => 2));
     },
   );

@@ -4,7 +4,9 @@ import { BEAT_MS } from '../placement/failure-detector.ts';
 import { FailingAlarms } from './failing-alarms.ts';
 import type { Pacer } from './pacer.ts';
 
-/** With more keys in `times`, a far alarm is left to the search of the storage, which looks a minute ahead. */
+/**
+ * With more keys in `times`, a far alarm is left to the search of the storage, which looks a minute ahead.
+ */
 const MAX_TIMES = 20_000;
 const FAR_MS = 120_000;
 

@@ -57,7 +57,9 @@ export interface EntitiesSnapshot {
   readonly memory?: {
     /** An estimate of the heap that the running keys with `state` take. */
     readonly bytes: number;
-    /** Above this, idle keys are evicted. It is a third of the heap's limit, and less while the heap is tight. */
+    /**
+     * Above this, idle keys are evicted. It is a third of the heap's limit, and less while the heap is tight.
+     */
     readonly budgetBytes: number;
     /** Whether the heap was over 80 % full after a collection, so that calls to new keys may be refused. */
     readonly isHeapFull: boolean;
