@@ -11,7 +11,7 @@
  * for another key in this queue.
  */
 import type { TimerHandle } from '../../platform/clock.ts';
-import { OVERLOADED, PendingCall, type Process, type ProcessSystem } from '../../process/index.ts';
+import { Mailbox, OVERLOADED, PendingCall, type Process, type ProcessSystem } from '../../process/index.ts';
 import type { Leave } from '../key/key-machine.ts';
 import { type Part, type Running, StartLimit } from './start-limit.ts';
 
@@ -79,6 +79,8 @@ export class StartQueue {
   #late: Waiting[] = [];
   /** The keys that have no reason to open any more. */
   readonly #leaving: Waiting[] = [];
+  /** Taken out of their mailboxes. To reject thousands at once would delay the calls that have run. */
+  readonly #refused = new Mailbox<PendingCall>();
   readonly #urgent = new WeakSet<Process>();
   #timer: TimerHandle | undefined;
   #isScheduled = false;
@@ -144,7 +146,7 @@ export class StartQueue {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.size + this.#leaving.length === 0) return;
+    if (this.#isScheduled || this.#waiting.size + this.#leaving.length + this.#refused.length === 0) return;
     this.#isScheduled = true;
     this.#system.clock.setImmediate(this.#admit);
   }
@@ -167,9 +169,9 @@ export class StartQueue {
     }
     while (running + admitted < IDLE && this.#late.length > 0)
       if (this.#start(this.#late.pop()!, nowMs)) admitted += 1;
-    // The calls that have run come first.
-    if (!this.#system.scheduler.isBehind) this.#dismiss();
-    if (admitted === PER_TURN || this.#leaving.length > 0) this.#schedule();
+    if (this.#refused.length > 0) this.#reject();
+    else if (!this.#system.scheduler.isBehind) this.#dismiss();
+    if (admitted === PER_TURN || this.#leaving.length + this.#refused.length > 0) this.#schedule();
   };
 
   /** Whether a message of the key can get its answer in time. */
@@ -187,6 +189,11 @@ export class StartQueue {
     this.#begin(key, 'open', nowMs);
     resume();
     return true;
+  }
+
+  #reject(): void {
+    for (let left = Math.min(PER_TURN, this.#refused.length); left > 0; left -= 1)
+      this.#system.calls.fail(this.#refused.shift(), 'refused', OVERLOADED);
   }
 
   #dismiss(): void {
@@ -229,15 +236,15 @@ export class StartQueue {
       const earlyMs = Math.min(SWEEP_MS, (call.deadline?.timeoutMs ?? 0) * RESERVE);
       if (!call.isCancelled && spareMsOf(call, nowMs) >= earlyMs) continue;
       mailbox.takeAt(at--);
-      if (!call.settled) this.#refuse(call, process);
+      if (!call.isCancelled) this.#refuse(call, process);
     }
   }
 
   #refuse(call: PendingCall, { label }: Process): void {
-    const { calls, logger, telemetry } = this.#system;
+    const { logger, telemetry } = this.#system;
     telemetry.count('call.overloaded');
     const line = `more keys must start than this node and its storage can start in time, such as ${label}, so their calls are refused. Spread such calls, or give them a longer timeout`;
     logger.oncePerMinute('process', 'overloaded starts', line);
-    calls.fail(call, 'refused', OVERLOADED);
+    this.#refused.push(call);
   }
 }
