@@ -272,7 +272,7 @@ describe('in a burst of new keys', () => {
     const keys = Array.from({ length: 600 }, (_, at) => Counter(`${at}`));
     for (const key of keys) node.cast(key, 'add');
     const second = keys.map((key) => node.call(key, 'add'));
-    expect(node.inspect().processes - before).toBeLessThan(200);
+    expect(node.inspect().processes - before).toBeLessThan(100);
     await clock.advance(150);
     const third = keys.map((key) => node.call(key, 'add'));
     expect(new Set(await clock.run(Promise.all(second)))).toEqual(new Set([2]));
@@ -329,7 +329,7 @@ describe('the heap after a collection', () => {
     // Without another collection, a few keys may try, and no more.
     await clock.advance(3_000);
     await expect(crawl(node, Counter, 200)).rejects.toMatchObject({ mayHaveRun: false });
-    expect([live.size, live.has('cast')]).toEqual([101, true]);
+    expect([live.size, live.has('cast')]).toEqual([17, true]);
     await collect(0.7);
     await crawl(node, Counter, 200);
   });

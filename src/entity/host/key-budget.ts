@@ -32,12 +32,14 @@ const RESERVED = 1 / 8;
 /** One huge key counts as at most this share of the budget, so that it does not evict all others. */
 const MAX_WEIGHT = 0.6;
 
-/** Each entity may have one key starting for this many bytes of the budget, which is about half of it. */
-const BYTES_PER_START = 6_000;
+/** Each entity may have one key starting for this many bytes of the budget, which is an eighth of it. */
+const BYTES_PER_START = 24_000;
 const LEAST_STARTS = 64;
+/** A simulated node admits a burst as one with the default heap does. */
+const FIXED_STARTS = 20_000;
 
 /** The heap is read at every so many starts, because a burst of them may come without a tick. */
-const STARTS_PER_READING = 64;
+const STARTS_PER_READING = 16;
 const READING_MS = 100;
 /** How long all new keys are refused after a collection has left the heap full. */
 const REFUSAL_MS = 2_000;
@@ -45,7 +47,7 @@ const REFUSAL_MS = 2_000;
  * Then the node may have this many keys more than before. Only a collection shows that memory is free again,
  * and a node that refuses all work would not cause one.
  */
-const TRIAL_KEYS = 100;
+const TRIAL_KEYS = 16;
 
 interface Link {
   /** Undefined while it is not in the ring. */
@@ -92,7 +94,8 @@ export class KeyBudget {
     this.#heap = heap;
     this.#mostBytes = Math.floor(heap.limitBytes * BUDGET);
     this.limitBytes = this.#mostBytes;
-    this.maxStarts = Math.max(LEAST_STARTS, this.#mostBytes / BYTES_PER_START);
+    this.maxStarts =
+      heap === FIXED_HEAP ? FIXED_STARTS : Math.max(LEAST_STARTS, this.#mostBytes / BYTES_PER_START);
     this.#ring.older = this.#ring;
     this.#ring.newer = this.#ring;
   }

@@ -12,6 +12,11 @@ import type { Heap } from '../index.ts';
 const MIB = 1024 * 1024;
 /** Above this share of the limit, collections are watched. */
 const WATCHED = 0.5;
+/**
+ * Above this one, half of the gaps in pages count. V8 limits the pages, and large objects do not fit into
+ * gaps.
+ */
+const FRAGMENTED = 0.65;
 /** Without flags, the young generation has less than this share of `heap_size_limit`, */
 const YOUNG_SHARE = 0.1;
 /** and never more than this. */
@@ -68,12 +73,15 @@ class V8Heap implements Heap {
     this.#profiler ??= new v8.GCProfiler();
     this.#profiler.start();
     if (collections === undefined) return this.#witness?.deref() === undefined ? usedBytes : undefined;
-    return collections
-      .findLast(({ gcType }) => gcType === 'MarkSweepCompact')
-      ?.afterGC.heapSpaceStatistics.reduce(
-        (sum, { spaceName, spaceUsedSize }) => (isOld(spaceName) ? sum + spaceUsedSize : sum),
-        0,
-      );
+    const last = collections.findLast(({ gcType }) => gcType === 'MarkSweepCompact');
+    if (last === undefined) return undefined;
+    let [liveBytes, gapBytes] = [0, 0];
+    for (const { spaceName, spaceSize, spaceUsedSize } of last.afterGC.heapSpaceStatistics) {
+      if (!isOld(spaceName)) continue;
+      liveBytes += spaceUsedSize;
+      gapBytes += spaceSize - spaceUsedSize;
+    }
+    return liveBytes > FRAGMENTED * this.limitBytes ? liveBytes + gapBytes / 2 : liveBytes;
   }
 
   stop(): void {

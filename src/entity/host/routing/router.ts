@@ -340,7 +340,7 @@ export class Router implements AddressRouter {
   /** Must be called when owners have changed, and each second. */
   retry(): void {
     for (const queue of [...this.#queues.values()])
-      if (queue.awaitsStart && this.#starts.mustWait(queue.to)) continue;
+      if (queue.awaitsStart) continue;
       else if (queue.inFlight.size === 0) this.#flush(queue);
       else for (const call of [...queue.inFlight]) this.#reconsider(call, queue);
   }
