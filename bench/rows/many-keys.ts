@@ -38,6 +38,6 @@ const busy = measured('busy', {}, 'many-keys');
 
 export const manyKeysRows: readonly Row[] = [
   ...sizeRows,
-  busy('overloaded storage, delay of alarms', 'delay', '× the overload', { atMost: 0.03 }),
+  busy('overloaded storage, delay of alarms', 'delay', '% of the overload', { atMost: 3 }),
   busy('overloaded storage, keys that still run', 'live', 'keys', { atMost: 1_000 }),
 ];

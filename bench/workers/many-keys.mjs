@@ -103,5 +103,5 @@ async function busy() {
   await cluster.advance(10_000);
   await cluster.dispose();
   if (lateMs.length !== 10) throw new Error(`${lateMs.length} of 10 alarms have rung`);
-  return { delay: Math.max(...lateMs) / overloadMs, live };
+  return { delay: (100 * Math.max(...lateMs)) / overloadMs, live };
 }

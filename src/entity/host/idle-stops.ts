@@ -13,7 +13,7 @@ const STOPS_PER_START = 2;
 
 const MORE_HEAP = 'Give the OS process more heap (node --max-old-space-size), or add nodes';
 
-const megabytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MB`;
+const megabytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
 
 interface Entity extends Pick<KeyHost, 'definition' | 'storage' | 'pacer'> {
   keyProcesses(): Iterable<KeyProcess>;

@@ -131,21 +131,26 @@ export class Leases {
       call.catch((error: unknown) => this.#rejections.add(Object(error)));
       return call;
     };
+    const leased = async <T>(run: string, key: string, read: Promise<T>): Promise<T> => {
+      const result = await noted(read);
+      if (!(await this.leased(run))) throw fenced(key);
+      return result;
+    };
+    // Each key keeps its function, so that is bound, which is smaller than a closure.
+    const leasedFind = (run: string, key: string, find: FindReceipt, ...args: Parameters<FindReceipt>) => {
+      const found = find(...args);
+      return found instanceof Promise ? leased(run, key, found) : found;
+    };
     return {
       ...storage,
       open: async (...args) => {
         const { run } = this.machine;
-        const leased = async <T>(read: Promise<T>): Promise<T> => {
-          const result = await noted(read);
-          if (!(await this.leased(run))) throw fenced(args[0]);
-          return result;
+        const { state, token, findReceipt: find } = await leased(run, args[0], storage.open(...args));
+        return {
+          state,
+          token: [run, token],
+          findReceipt: find && leasedFind.bind(undefined, run, args[0], find),
         };
-        const { state, token, findReceipt } = await leased(storage.open(...args));
-        const find: FindReceipt = (id, ahead) => {
-          const found = findReceipt!(id, ahead);
-          return found instanceof Promise ? leased(found) : found;
-        };
-        return { state, token: [run, token], findReceipt: findReceipt && find };
       },
       save: async (key, state, token, details) =>
         noted(storage.save(key, state, tokenOf(key, token), details)),
