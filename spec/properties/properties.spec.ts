@@ -41,7 +41,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 const FOUND: Readonly<Record<string, readonly number[]>> = {
   membershipConverges: [586_206_614, 686_174_967],
   actorGuaranteesHold: [731_000_004, 731_000_034, 811_000_949, 811_001_299],
-  namesAndGroupsAgree: [24, 731_000_285, 811_000_171],
+  namesAndGroupsAgree: [24, 731_000_285, 811_000_171, 815_001_510],
   locksAreFreed: [814_000_239],
   entitiesKeepTheirPromises: [
     5_102, 17_022, 60_111, 5_000_161, 6_000_047, 46_368_928, 106_282_668, 140_435_082, 250_054_128,

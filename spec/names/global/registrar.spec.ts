@@ -14,6 +14,7 @@ describe('a registrar', () => {
     expect(a.call()).toBe('set_lock on b@h,z@h');
     a.addMembers('b@h', ['c@h']);
     a.step({ type: 'nodeup', node: 'c@h' });
+    a.inSync('c@h');
     a.answer();
     expect(a.call()).toBe('del_lock on b@h');
     expect(a.table.size).toBe(0);
@@ -29,6 +30,31 @@ describe('a registrar', () => {
     expect(a.settled).toBeUndefined();
     a.answer();
     expect(a.settled).toBe(true);
+  });
+
+  /** `c` may not know of the join that has made it a member, and have names that it has not sent here. */
+  function withUnconfirmedMember(): SingleServer {
+    const a = new SingleServer('b@h');
+    a.addMembers('b@h', ['c@h']);
+    a.step({ type: 'nodeup', node: 'c@h' });
+    a.register('x');
+    a.sent();
+    return a;
+  }
+
+  it('changes no name until each member has confirmed that it knows this node', () => {
+    const a = withUnconfirmedMember();
+    expect(a.call()).toBe('nothing');
+    a.inSync('c@h');
+    expect(a.call()).toBe('set_lock on c@h');
+  });
+
+  it('disconnects a member that never confirms, and goes on without it', () => {
+    const a = withUnconfirmedMember();
+    a.wait(25_000);
+    expect(a.sent()).toContain('disconnect c@h');
+    a.step({ type: 'nodedown', node: 'c@h' });
+    expect(a.call()).toBe('set_lock on b@h');
   });
 
   it('sends no change to a member that was lost after it was locked, even if it is connected again', () => {

@@ -34,7 +34,13 @@ export class SingleServer {
     this.step({ type: 'nodeup', node: members[0]! });
     this.addMembers(members[0]!, members);
     for (const node of members.slice(1)) this.step({ type: 'nodeup', node });
+    for (const node of members) this.inSync(node);
     expect(this.#machine.known).toEqual(members);
+  }
+
+  /** The member confirms that it knows this node. */
+  inSync(node: string): void {
+    this.step({ type: 'message', message: tuple(atom('in_sync'), atom(node), true) });
   }
 
   addMembers(node: string, members: readonly string[]): void {

@@ -1,5 +1,6 @@
 /**
- * Keeps this node from taking the lock on names while it is still connecting to a member (`new-members.ts`).
+ * Keeps this node from taking the lock on names while a new member is not ready, for example because this
+ * node is still connecting to it (`new-members.ts`).
  *
  * Whatever happens under that lock must reach every member. If this node took the lock and then waited for a
  * connection, no other node could change a name or join meanwhile. So it waits first, without the lock.
@@ -10,7 +11,8 @@ import type { Members } from './partitions.ts';
 export interface LockGateOptions {
   readonly members: Members;
   readonly actions: Actions;
-  /** After this wait, the members that are not connected count as lost. */
+  readonly isReady: (member: string) => boolean;
+  /** After this wait, the members that are not ready count as lost. */
   readonly limitMs: number;
   /** Whether the lock is still wanted. */
   readonly isWanted: () => boolean;
@@ -21,17 +23,17 @@ export interface LockGateOptions {
 
 export class LockGate {
   readonly #o: LockGateOptions;
-  /** `nodes` are the members that were not connected when the wait began. */
+  /** `nodes` are the members that were not ready when the wait began. */
   #wait: { readonly nodes: readonly string[]; readonly timer: number } | undefined;
 
   constructor(options: LockGateOptions) {
     this.#o = options;
   }
 
-  /** Returns true if all members are connected. Otherwise `resume` is called later. */
+  /** Returns true if all members are ready. Otherwise `resume` is called later. */
   pass(): boolean {
-    const { members, actions, limitMs } = this.#o;
-    const nodes = members.unconnected();
+    const { actions, limitMs } = this.#o;
+    const nodes = this.#awaited();
     if (nodes.length === 0) return true;
     this.#wait ??= { nodes, timer: actions.startTimer(limitMs, () => this.#expire()) };
     return false;
@@ -39,17 +41,22 @@ export class LockGate {
 
   /** Must be called after each event. */
   check(): void {
-    const { members, actions, resume } = this.#o;
-    if (this.#wait === undefined || this.#wait.nodes.some((node) => members.isUnconnected(node))) return;
+    const { actions, resume } = this.#o;
+    if (this.#wait === undefined || this.#awaited(this.#wait.nodes).length > 0) return;
     actions.stopTimer(this.#wait.timer);
     this.#wait = undefined;
     resume();
   }
 
+  #awaited(nodes: Iterable<string> = this.#o.members.known.keys()): string[] {
+    const { members, isReady } = this.#o;
+    return [...nodes].filter((node) => members.known.has(node) && !isReady(node));
+  }
+
   /** Also gives up the members that were added during the wait, so that each does not cause another wait. */
   #expire(): void {
-    const { members, limitMs, isWanted, giveUp } = this.#o;
+    const { limitMs, isWanted, giveUp } = this.#o;
     if (!isWanted()) this.#wait = undefined;
-    else for (const node of members.unconnected()) giveUp(node, `global names have waited for ${limitMs} ms`);
+    else for (const node of this.#awaited()) giveUp(node, `global names have waited for ${limitMs} ms`);
   }
 }

@@ -91,6 +91,7 @@ export class Locker {
     this.#o = options;
     this.gate = new LockGate({
       ...options,
+      isReady: (node) => options.members.connected.has(node),
       limitMs: CONNECT_WAIT_MS,
       isWanted: () => this.#queue.length > 0,
       resume: () => this.#next(),

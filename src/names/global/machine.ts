@@ -103,7 +103,8 @@ export class GlobalMachine {
     const writer = new NameWriter(table, locks, actions);
     this.#writer = writer;
     const joinLimitMs = () => options.joinLimitMs + MS_PER_NAME * table.size;
-    const giveUp = (node: string, why: string): void => this.#unreachable(node, why);
+    const giveUp = (node: string, why: string): void =>
+      members.connected.has(node) ? this.#giveUp(node, why) : this.#unreachable(node, why);
     const locker = new Locker({
       self,
       members,

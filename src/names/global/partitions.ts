@@ -43,10 +43,6 @@ export class Members {
     return this.known.has(node) && !this.connected.has(node);
   }
 
-  unconnected(): string[] {
-    return [...this.known.keys()].filter((node) => !this.connected.has(node));
-  }
-
   list(): Member[] {
     return [...this.known];
   }

@@ -77,6 +77,9 @@ export class Registrar {
     this.#lock = tuple(GLOBAL, options.requester);
     this.gate = new LockGate({
       ...options,
+      // Until its `in_sync`, a member may not know this node, and so register names without telling it. This
+      // node would take them for free, and overwrite them.
+      isReady: (node) => options.members.synced.has(node),
       limitMs: CONNECT_WAIT_MS,
       isWanted: () => this.#waiting.length > 0,
       resume: () => this.#next(),
