@@ -19,7 +19,7 @@ export interface Running {
 }
 
 /** Enough to fill a pool of connections or a transaction. */
-const LEAST = 64;
+export const LEAST = 64;
 /** How long a part may wait behind others. The writes of running keys wait as long. */
 const QUEUE_MS = 200;
 /** A storage has a queue if it is this many times slower than under a light load. */

@@ -13,7 +13,7 @@
 import type { TimerHandle } from '../../platform/clock.ts';
 import { Mailbox, OVERLOADED, PendingCall, type Process, type ProcessSystem } from '../../process/index.ts';
 import type { Leave } from '../key/key-machine.ts';
-import { type Part, type Running, StartLimit } from './start-limit.ts';
+import { LEAST, type Part, type Running, StartLimit } from './start-limit.ts';
 
 export interface StartingKey {
   readonly process: Process;
@@ -84,6 +84,8 @@ export class StartQueue {
   readonly #urgent = new WeakSet<Process>();
   #timer: TimerHandle | undefined;
   #isScheduled = false;
+  /** Whether a call from another node has started the key that came last. */
+  #isFromOtherNode = false;
 
   constructor(system: ProcessSystem) {
     this.#system = system;
@@ -96,6 +98,8 @@ export class StartQueue {
     const nowMs = this.#system.clock.nowMs();
     if (this.#waiting.size === 0 && this.#running.size < this.#limit.at(nowMs))
       return void this.#begin(key, 'open', nowMs);
+    const first = key.process.mailbox.at(0);
+    this.#isFromOtherNode = first instanceof PendingCall && first.relayed !== undefined;
     return new Promise((resume) => {
       const waiting = { key, sinceMs: nowMs, resume, dueMs: 0 };
       this.#waiting.set(key.process, waiting);
@@ -160,7 +164,10 @@ export class StartQueue {
       if (sinceMs > hangsMs) break;
       running -= 1;
     }
-    const room = Math.min(PER_TURN, this.#limit.at(nowMs) - running);
+    // Connections pause while processes wait for the CPU. Calls should wait here, where their time counts.
+    const least = this.#isFromOtherNode ? IDLE : LEAST;
+    const limit = this.#system.scheduler.isBehind ? least : this.#limit.at(nowMs);
+    const room = Math.min(PER_TURN, limit - running);
     let admitted = 0;
     while (admitted < room && this.#next < this.#order.length) {
       const waiting = this.#order[this.#next++]!;
