@@ -209,7 +209,8 @@ export class Process implements Runnable, Caller, RejectionOwner {
   readonly system: ProcessSystem;
   readonly number: number;
   readonly pid: Pid;
-  readonly #program: { readonly name: string };
+  /** Of an entity only the name, which is all that is left of its program. */
+  #program: { readonly name: string } | string;
   /**
    * Copied from `#program`, because each message from another node needs it, and reading it from there takes
    * longer.
@@ -253,7 +254,13 @@ export class Process implements Runnable, Caller, RejectionOwner {
   }
 
   get label(): string {
+    if (typeof this.#program === 'string') return this.#program;
     return this.#program.name === '' ? 'function' : this.#program.name;
+  }
+
+  /** For a program that was made for this process alone. */
+  forgetProgram(): void {
+    this.#program = this.label;
   }
 
   describe(): string {

@@ -352,15 +352,14 @@ export class HostedEntity implements KeyHost {
     const { system } = this.#links;
     this.#links.uses.starts(this.name);
     const machine = this.keys.machines.get(key)!;
-    const program: { name: string; behave: unknown } = {
+    const program = {
       name: fullKey(this.name, key),
       behave: (process: Process) => new KeyProcess(process, this, key, machine),
       ...(this.definition.usesJson && { fromBeam: messageToJson }),
     };
     const { mailbox } = this.definition.options;
     const process = system.start(program as never, [], mailbox && { mailbox });
-    // The process keeps its program, but needs only the name.
-    program.behave = undefined;
+    process.forgetProgram();
     machine.process = process;
     if (this.storage === undefined) this.#unsendable.started(key);
     // A search of the storage finds a later alarm.

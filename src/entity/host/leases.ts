@@ -123,7 +123,7 @@ export class Leases {
     const fenced = (key: string): FencedError =>
       new FencedError(key, `this node has lost its lease, so ${key} was not loaded or saved here`);
     const tokenOf = (key: string, given: unknown): unknown => {
-      const [run, token] = given as readonly [string, unknown];
+      const { run, token } = given as { readonly run: string; readonly token: unknown };
       if (run !== this.machine.run) throw fenced(key);
       return token;
     };
@@ -148,7 +148,7 @@ export class Leases {
         const { state, token, findReceipt: find } = await leased(run, args[0], storage.open(...args));
         return {
           state,
-          token: [run, token],
+          token: { run, token },
           findReceipt: find && leasedFind.bind(undefined, run, args[0], find),
         };
       },

@@ -62,8 +62,6 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   readonly alarmChanges: AlarmChanges;
   readonly handlers: Handlers;
   readonly access: Access;
-  /** It exists from `load` on. */
-  receipts!: Receipts;
   actor: StateActor | undefined;
   /** Undefined unless the code or the storage has one. */
   tasks: Tasks | undefined;
@@ -71,6 +69,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   repeatsCalls = false;
   readonly #writer: Writer;
   #feeds: Feeds | undefined;
+  #receipts: Receipts | undefined;
   /** From `load` until `begin`. */
   #loaded: Envelope | undefined;
   /** The earliest alarm that the storage may have. */
@@ -100,6 +99,11 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
 
   get nowMs(): number {
     return this.life.process.system.clock.wallMs();
+  }
+
+  get receipts(): Receipts {
+    this.#receipts ??= new Receipts([], 0, this.#writer.findReceipt);
+    return this.#receipts;
   }
 
   get feeds(): Feeds {
@@ -139,7 +143,8 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
       report: this.owner.logError,
     });
     const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
-    this.receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
+    if (receipts.length > 0 || receiptsUntilMs > 0)
+      this.#receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
     if (feeds?.length) this.#makeFeeds(feeds, events);
     this.#wakeMs = stored && dueMsOf(stored);
     this.#weighReceipts(stored);
@@ -309,8 +314,9 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   take(isWhole: boolean): Envelope | undefined {
     const savedMs = this.nowMs;
     const { version = 1 } = this.life.definition.options;
-    const receiptsUntilMs = this.receipts.untilMs > savedMs ? this.receipts.untilMs : 0;
-    const lists = { receipts: this.receipts.toWrite(savedMs), receiptsUntilMs, savedMs };
+    const { untilMs = 0 } = this.#receipts ?? {};
+    const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
+    const lists = { receipts: this.#receipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
     if (!this.#exists) {
       const absent = { ...lists, feeds: [], events: [], isAbsent: true };
       return receiptsUntilMs === 0 ? undefined : { state: undefined, version, alarms: {}, lists: absent };
@@ -331,7 +337,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   }
 
   written(envelope: Envelope | undefined): void {
-    this.receipts.written(envelope?.lists?.receipts ?? []);
+    this.#receipts?.written(envelope?.lists?.receipts ?? []);
     this.#wakeMs = envelope && dueMsOf(envelope);
     this.owner.alarms.set(this.life.key, this.#wakeMs);
     this.#weighReceipts(envelope);
