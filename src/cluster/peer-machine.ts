@@ -163,6 +163,8 @@ export class PeerMachine<C extends PeerConnection> {
     const { state, attempt } = this;
     // After a pause, both nodes renew. `alive` lets the peer notice that the old connection works again.
     if (state.name === 'renewing' && state.connection.reads !== state.reads) return 'alive';
+    // A peer behind a firewall may never be reached, and this node tries for as long as the peer is silent.
+    if (state.name === 'renewing' && state.attempt.name === 'connecting' && this.isGreater) return 'alive';
     if (attempt !== undefined && attempt.name !== 'waiting') {
       if (this.isGreater) return 'nok';
       return 'ok_simultaneous';

@@ -58,6 +58,22 @@ describe('a node without entities', () => {
     expect(await cluster.run(where(caller, 'tea', 2_000))).toBe(A);
   });
 
+  it('reaches a key within 10 s of a heal, although the host cannot connect to it', async () => {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
+    // The host has the greater name, so it wins if both nodes connect at the same time.
+    const host = await cluster.start(B, HOST);
+    const caller = await cluster.start(A, { discovery: hosts([B]) });
+    const firewall = await cluster.start('wall@wall.sim', { discovery: {} });
+    await cluster.run(where(caller));
+    await cluster.run(host.connect(A, { host: 'wall.sim', port: 4_000 }));
+    await cluster.advance(3_000);
+    cluster.partition(B, [A, firewall.name]);
+    await cluster.run(where(caller, 'tea', 27_000).catch(() => {}));
+    cluster.heal();
+    cluster.partition(B, firewall.name);
+    expect(await cluster.run(where(caller, 'tea', 10_000))).toBe(B);
+  });
+
   it('keeps its connection through a long pause', async () => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
     const lost = lossesOf(await cluster.start(A, HOST));
