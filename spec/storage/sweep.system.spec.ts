@@ -1,5 +1,6 @@
 /** The sweep of the backends that need no server, also beside 0.1.0. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -20,6 +21,7 @@ import {
   receiptsOf,
   SOON,
   skipDays,
+  stored,
   sweep,
   sweepCases,
   withReceipts,
@@ -80,17 +82,52 @@ describe('the sweep of files()', () => {
     expect(await left()).toEqual([[10], []]);
   });
 
-  it('lets a process win that opens a key while it is swept', async () => {
-    const storage = closing(files(newPath()));
+  it.each([0, 4, 16])('lets a program win that opens a key %i turns into its sweep', async (turns) => {
+    const folder = newPath();
+    const [storage, other] = [closing(files(folder)), closing(files(folder))];
     await put(storage, 'room/1', withReceipts(10));
-    let [looks, opening] = [0, undefined as ReturnType<Storage['open']> | undefined];
+    const open = async () => {
+      for (let turn = 0; turn < turns; turn += 1) await stat(folder);
+      return await other.open('room/1');
+    };
+    let [looks, opening] = [0, undefined as ReturnType<typeof open> | undefined];
     const holderOf = () => {
-      if (++looks === 2) opening = Promise.resolve().then(() => storage.open('room/1'));
+      if (++looks === 2) opening = open();
       return {};
     };
     await sweep(storage, hostAt(20, { holderOf }));
-    expect(((await opening!).state as Appended).receipts).toEqual([]);
-    await storage.save('room/1', 'new', (await opening!).token, DETAILS);
+    await other.save('room/1', 'new', (await opening!).token, DETAILS);
+    expect(await stored(storage, 'room/1')).toBe('new');
+  });
+
+  it('leaves the fence that the next owner of a key has just taken', async () => {
+    const folder = newPath();
+    const storage = closing(files(folder));
+    await put(storage, 'room/1', withReceipts(10));
+    let looks = 0;
+    const holderOf = () => {
+      if (++looks === 2) mkdirSync(join(folder, 'open/room/1/2_0123456789abcdef_1_elsewhere'));
+      return {};
+    };
+    await sweep(storage, hostAt(20, { holderOf }));
+    expect(readdirSync(join(folder, 'open/room/1'))).toContain('2_0123456789abcdef_1_elsewhere');
+    expect(await receiptsOf(storage, 'room/1')).toEqual([10]);
+  });
+
+  it('fails no open of a key whose last token is being released', async () => {
+    const folder = newPath();
+    const storage = closing(files(folder));
+    const reopen = async (key: string) => {
+      let { token } = await storage.open(key);
+      for (let round = 0; round < 60; round += 1) {
+        const released = abilitiesOf(storage).sweeper!.release!([[key, token]]);
+        for (let turn = 0; turn < round % 2; turn += 1) await stat(folder);
+        [{ token }] = await Promise.all([storage.open(key), released]);
+      }
+      await storage.save(key, 'saved', token, DETAILS);
+    };
+    await Promise.all(['room/1', 'room/2', 'room/3', 'room/4'].map(reopen));
+    expect(await storage.keys('room')).toHaveLength(4);
   });
 
   it('goes on after a damaged file', async () => {

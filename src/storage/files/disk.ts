@@ -87,8 +87,10 @@ export async function refresh(folder: string): Promise<void> {
 }
 
 /** Returns the first folder that it has made, if any. The folders are not on the disk yet. */
-export function makeFolder(folder: string): Promise<string | undefined> {
+export function makeFolder(folder: string, tries = 3): Promise<string | undefined> {
   return mkdir(folder, { recursive: true }).catch((cause: unknown) => {
+    // Node.js looks at a folder that exists in a second step, and somebody may remove it in between.
+    if (isCode(cause, 'ENOENT') && tries > 1) return makeFolder(folder, tries - 1);
     const why = `${messageOf(cause)}. Check that the program may write there, and that the disk is not read-only`;
     throw new Error(`the storage files() cannot create the folder ${folder}: ${why}`, { cause });
   });

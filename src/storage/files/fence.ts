@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, rm, rmdir, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { isCode, isDone, list, makeFolder } from './disk.ts';
 import { nameOf, textOf } from './names.ts';
@@ -31,8 +31,7 @@ const PAUSE_MS = 10;
  */
 export async function takeFence(folder: string): Promise<string> {
   for (;;) {
-    const last = Math.max(0, ...(await fencesIn(folder)).map(numberOf));
-    const name = `${last + 1}_${randomBytes(8).toString('hex')}_${PROGRAM}`;
+    const name = nameAfter(await fencesIn(folder));
     const own = join(folder, name);
     await makeFolder(folder);
     // The folder of the key is missing if another program has just removed or swept it.
@@ -51,35 +50,57 @@ export async function takeFence(folder: string): Promise<string> {
 /** Gives the right back. */
 export async function dropFence(own: string): Promise<void> {
   await clear(own);
-  await isDone(rmdir(dirname(own)), 'ENOENT', 'ENOTEMPTY', 'EEXIST');
+  await removeIfEmpty(dirname(own));
 }
 
 /** Takes the right again with the same folder, unless somebody else has it. */
 export async function restoreFence(own: string): Promise<void> {
-  if ((await fencesIn(dirname(own))).length > 0) return;
+  await takeOnlyFrom([], own);
+}
+
+/**
+ * Like `takeFence`, for a sweep, which must end no process.
+ *
+ * @param ended - the names of fences whose processes have ended
+ * @returns undefined if the key has another fence
+ */
+export async function takeEndedFence(folder: string, ended: readonly string[]): Promise<string | undefined> {
+  const own = join(folder, nameAfter(ended));
+  return (await takeOnlyFrom(ended, own)) ? own : undefined;
+}
+
+/** An `open` that makes its fence after this look finds `own`, and removes it. */
+async function takeOnlyFrom(ended: readonly string[], own: string): Promise<boolean> {
+  const folder = dirname(own);
   await makeFolder(own);
-  if ((await fencesIn(dirname(own))).length > 1) await dropFence(own);
+  const others = (await fencesIn(folder)).filter((name) => name !== basename(own));
+  const isFree = others.every((name) => ended.includes(name));
+  if (isFree) for (const name of others) await clear(join(folder, name));
+  else await dropFence(own);
+  return isFree;
 }
 
-/** Returns the folders of the fences, if none has been used since that time. */
-async function unusedSince(folder: string, sinceMs: number): Promise<string[] | undefined> {
-  const fences = (await fencesIn(folder)).map((name) => join(folder, name));
-  for (const fence of fences) {
-    const found = await stat(fence).catch(() => undefined);
-    if (found === undefined || found.mtimeMs >= sinceMs) return undefined;
-  }
-  return fences;
-}
-
-export async function isUnusedSince(folder: string, sinceMs: number): Promise<boolean> {
-  return (await unusedSince(folder, sinceMs)) !== undefined;
+/** Returns the names of a key's fences, or undefined if another program has used one since that time. */
+export async function ownOrUnusedFences(folder: string, sinceMs: number): Promise<string[] | undefined> {
+  const names = await fencesIn(folder);
+  const ofOthers = names.filter((name) => !name.endsWith(`_${PROGRAM}`));
+  return (await areUnused(folder, ofOthers, sinceMs)) ? names : undefined;
 }
 
 /** Removes the folder of a key in `open`, unless one of its fences has been used since that time. */
-export async function dropFences(folder: string, sinceMs: number): Promise<void> {
-  const fences = await unusedSince(folder, sinceMs);
-  for (const fence of fences ?? []) await dropFence(fence);
-  if (fences?.length === 0) await isDone(rmdir(folder), 'ENOENT', 'ENOTEMPTY', 'EEXIST');
+export async function dropUnusedFences(folder: string, sinceMs: number): Promise<void> {
+  const names = await fencesIn(folder);
+  if (!(await areUnused(folder, names, sinceMs))) return;
+  for (const name of names) await clear(join(folder, name));
+  await removeIfEmpty(folder);
+}
+
+async function areUnused(folder: string, names: readonly string[], sinceMs: number): Promise<boolean> {
+  for (const name of names) {
+    const found = await stat(join(folder, name)).catch(() => undefined);
+    if (found === undefined || found.mtimeMs >= sinceMs) return false;
+  }
+  return true;
 }
 
 /** Returns the program that has the right to change the key, or undefined if it is this program, or none. */
@@ -94,6 +115,10 @@ async function fencesIn(folder: string): Promise<string[]> {
   return (await list(folder)).filter((name) => FENCE.test(name));
 }
 
+function nameAfter(names: readonly string[]): string {
+  return `${Math.max(0, ...names.map(numberOf)) + 1}_${randomBytes(8).toString('hex')}_${PROGRAM}`;
+}
+
 function numberOf(name: string): number {
   return Number.parseInt(name, 10);
 }
@@ -101,6 +126,10 @@ function numberOf(name: string): number {
 function isNewer(name: string, than: string): boolean {
   const difference = numberOf(name) - numberOf(than);
   return difference === 0 ? name > than : difference > 0;
+}
+
+async function removeIfEmpty(folder: string): Promise<void> {
+  await isDone(rmdir(folder), 'ENOENT', 'ENOTEMPTY', 'EEXIST');
 }
 
 async function clear(folder: string): Promise<void> {

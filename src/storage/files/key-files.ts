@@ -82,8 +82,6 @@ function inOrder<T>(token: Token, work: () => Promise<T>): Promise<T> {
 export class KeyFiles {
   readonly #folders = new LastingFolders();
   readonly #syncs = new SharedSyncs();
-  /** The keys whose fence a sweep has taken. An `open` waits, so that it is the last one. */
-  readonly #sweeping = new Map<string, Promise<unknown>>();
   readonly #root: string;
   readonly #alarms: AlarmFiles;
   readonly #codec: StateCodec;
@@ -95,11 +93,6 @@ export class KeyFiles {
   }
 
   async open(key: string, toAppend = false): Promise<OpenedToAppend> {
-    await this.#sweeping.get(key);
-    return await this.#open(key, toAppend);
-  }
-
-  async #open(key: string, toAppend: boolean): Promise<OpenedToAppend> {
     const file = this.#fileOf(key);
     await this.#folders.make(join(this.#root, 'keys'));
     for (;;) {
@@ -159,28 +152,22 @@ export class KeyFiles {
     await dropFence(token.own);
   }
 
-  /** Writes a journal anew, without expired receipts. Without a token, it opens the key meanwhile. */
-  async expire(key: string, given: unknown, untilMs: number): Promise<void> {
-    const rewrite = (token: Token): Promise<void> =>
-      inOrder(token, async () => {
-        if (token.index === undefined) return;
-        const journal = compacted(
-          this.#codec,
-          await this.#readJournal(token, key, 0, token.index.size),
-          untilMs,
-        );
-        const line = journalHeadOf(key, journal);
-        await this.#change(token, key, { line, state: framed(idIn(line), journal), details: token.details });
-      });
-    if (given !== undefined) return isToken(given) ? await rewrite(given) : undefined;
-    const work = this.#open(key, false).then(({ token }) =>
-      rewrite(token as Token).finally(() => dropFence((token as Token).own)),
-    );
-    this.#sweeping.set(
-      key,
-      work.catch(() => {}),
-    );
-    await work.finally(() => this.#sweeping.delete(key));
+  /** Writes a journal anew, without expired receipts. */
+  async expire(key: string, token: unknown, untilMs: number): Promise<void> {
+    if (!isToken(token)) return;
+    await inOrder(token, async () => {
+      if (token.index === undefined) return;
+      const before = await this.#readJournal(token, key, 0, token.index.size);
+      const journal = compacted(this.#codec, before, untilMs);
+      const line = journalHeadOf(key, journal);
+      await this.#change(token, key, { line, state: framed(idIn(line), journal), details: token.details });
+    });
+  }
+
+  /** Returns a token for a fence that the caller has taken. */
+  async tokenWith(key: string, own: string): Promise<unknown> {
+    const file = this.#fileOf(key);
+    return this.#read(own, file, await readIfThere(file), false).token;
   }
 
   async release(token: unknown): Promise<void> {
@@ -188,7 +175,7 @@ export class KeyFiles {
   }
 
   async restore(token: unknown): Promise<void> {
-    if (isToken(token)) await restoreFence(token.own);
+    if (isToken(token)) await inOrder(token, () => restoreFence(token.own));
   }
 
   isAbsent(token: unknown): boolean {

@@ -12,7 +12,7 @@ import { expiryIn, isJournal } from '../journal.ts';
 import { DamagedError } from '../reader.ts';
 import { BLANK_MS, type Blank, type Sweeper, type SweepingHost } from '../sweeper.ts';
 import { collect, isCode, list, readIfThere } from './disk.ts';
-import { dropFences, isUnusedSince, otherProgram } from './fence.ts';
+import { dropFence, dropUnusedFences, ownOrUnusedFences, takeEndedFence } from './fence.ts';
 import type { KeyFiles } from './key-files.ts';
 import { isName, pathOf } from './names.ts';
 import type { RemovedKeys } from './removed-keys.ts';
@@ -95,18 +95,27 @@ export class FilesSweep implements Sweeper {
     const journal = bytes && parseFile(file, bytes).state;
     const expiryMs = journal && isJournal(journal) ? expiryIn(journal) : Number.POSITIVE_INFINITY;
     if (expiryMs > host.nowMs() || expiryMs > (await slowestMs())) return;
-    // A program that is not connected to this host may run the key.
-    const fences = pathOf(this.#openAt, key);
-    if ((await otherProgram(fences)) && !(await isUnusedSince(fences, host.nowMs() - BLANK_MS))) return;
     const untilMs = await slowestMs();
+    const fences = pathOf(this.#openAt, key);
+    // A program that is not connected to this host may run the key.
+    const ended = await ownOrUnusedFences(fences, host.nowMs() - BLANK_MS);
+    // Asked after that look, so that none of those fences is of a process that starts here.
     const holder = host.holderOf(key);
-    if (holder !== undefined) await this.#keyFiles.expire(key, holder.token, untilMs);
+    if (holder === undefined || ended === undefined) return;
+    if (holder.token !== undefined) return await this.#keyFiles.expire(key, holder.token, untilMs);
+    const own = await takeEndedFence(fences, ended);
+    if (own === undefined) return;
+    try {
+      await this.#keyFiles.expire(key, await this.#keyFiles.tokenWith(key, own), untilMs);
+    } finally {
+      await dropFence(own);
+    }
   }
 
   async #dropBlank(host: SweepingHost, entity: string, name: string): Promise<void> {
     const file = join(this.#keysAt, entity, name);
     const found = await stat(file).catch(ignoreMissing);
     if (found !== undefined && (found.size !== REMOVED.length || (await readLine(file)) !== REMOVED)) return;
-    await dropFences(join(this.#openAt, entity, name), host.nowMs() - BLANK_MS);
+    await dropUnusedFences(join(this.#openAt, entity, name), host.nowMs() - BLANK_MS);
   }
 }
