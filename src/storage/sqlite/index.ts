@@ -3,7 +3,7 @@
  * transaction.
  *
  * A transaction skips its sync if it only opens keys without a row, or sweeps. Only a power failure loses it,
- * and that ends all holders of its tokens. A removal needs to leave no row, because SQLite shows a commit
+ * and that ends all holders of its tokens. A removal need not leave a row, because SQLite shows a commit
  * only after its sync. The exception is the recovery after a crash, so the first `open` of a connection
  * syncs.
  */
@@ -406,15 +406,20 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
         if (checkTables(database!, file).hasRows) rows.clear(toText(key));
       }),
   };
+  // A user may have replaced `open` with a method that returns other tokens. That must fail no transaction.
+  const bytesOf = (token: unknown): unknown => {
+    const given = token as Partial<Token> | undefined;
+    return given?.place === place ? given.bytes : undefined;
+  };
   const sweeper: Sweeper = {
     sweep: (host) => sweep.sweep(host),
     release: (blanks) =>
       run(({ release }) => {
-        for (const [key, token] of blanks) release.run(toText(key), (token as Token).bytes ?? null);
+        for (const [key, token] of blanks) release.run(toText(key), bytesOf(token) ?? null);
       }, never),
     restore: ([key, token]) =>
       run(({ restore }) => {
-        if ((token as Token).place === place) restore.run(toText(key), (token as Token).bytes, Date.now());
+        if (bytesOf(token) !== undefined) restore.run(toText(key), bytesOf(token), Date.now());
       }),
   };
   const takeWarning = (): string | undefined => sharing.takeWarning();
