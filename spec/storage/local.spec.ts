@@ -4,6 +4,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -177,6 +178,19 @@ describe('in a simulation', () => {
     cluster.crash('app', { silently: true });
     expect(await run('get')).toBe('open');
     expect(existsSync('simulated-data')).toBe(false);
+  });
+
+  it('a program sweeps its own disk', async () => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const hasReply = () =>
+      cluster.as('app', async () => readFileSync('simulated-data/keys/order/1').includes('expires'));
+    await cluster.as('app', async () => {
+      const node = await startNode({ entities: [Order], storage: local('simulated-data') });
+      await node.client(Order('1'), { idempotencyKey: 'expires' }).set('open');
+    });
+    expect(await hasReply()).toBe(true);
+    await cluster.advance(86_400_000 + 300_000);
+    expect(await hasReply()).toBe(false);
   });
 
   it('a relative folder of the test is refused', async () => {

@@ -1,6 +1,7 @@
 /** The sweep of the backends that need no server, also beside 0.1.0. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { linkSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { stat } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -130,6 +131,30 @@ describe('the sweep of files()', () => {
     expect(await storage.keys('room')).toHaveLength(4);
   });
 
+  it('holds no list of all keys, and ends although new ones keep coming', async () => {
+    const folder = newPath();
+    const storage = closing(files(folder));
+    await put(storage, 'room/1', withReceipts(10));
+    let count = 0;
+    const add = (more: number) => {
+      for (const end = count + more; count < end; count += 1)
+        linkSync(join(folder, 'keys/room/1'), join(folder, `keys/room/other${count}`));
+    };
+    add(1_100);
+    const lists = vi.spyOn(fs, 'readdir');
+    syncBuiltinESMExports();
+    onTestFinished(() => {
+      lists.mockRestore();
+      syncBuiltinESMExports();
+    });
+    const holderOf = vi.fn(() => undefined);
+    for await (const _ of abilitiesOf(storage).sweeper!.sweep(hostAt(20, { holderOf }))) add(32);
+    expect(holderOf).toHaveBeenCalledTimes(1_101);
+    const listed = lists.mock.calls.map(([path]) => path);
+    expect(listed).toContain(join(folder, 'keys'));
+    expect(listed).not.toContain(join(folder, 'keys/room'));
+  });
+
   it('goes on after a damaged file', async () => {
     const folder = newPath();
     const storage = closing(files(folder));
@@ -152,6 +177,16 @@ describe('the sweep of sqlite()', needsSqlite, () => {
     await put(storage, 'room/1', withReceipts(...Array(5_000).fill(10)));
     expect(await sweep(storage, hostAt(20))).toBeGreaterThan(10);
     expect(count(file, 'entity_receipts')).toBe(0);
+  });
+
+  it('fails no save beside the release of a token that a replaced open has made', async () => {
+    const storage = closing(sqlite(newPath()));
+    const { token } = await storage.open('room/1');
+    await Promise.all([
+      abilitiesOf(storage).sweeper!.release!([['room/2', undefined]]),
+      storage.save('room/1', 'saved', token, DETAILS),
+    ]);
+    expect(await stored(storage, 'room/1')).toBe('saved');
   });
 
   it('skips the sync of open only for a key without a row', async () => {

@@ -2,7 +2,7 @@
  * Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several
  * programs use them.
  */
-import { type FileHandle, mkdir, open, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, opendir, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { messageOf, OptionsError } from '../../errors.ts';
@@ -36,6 +36,28 @@ export async function list(folder: string): Promise<string[]> {
     if (isCode(error, 'ENOENT', 'ENOTDIR')) return [];
     throw error;
   }
+}
+
+/**
+ * Like `list`, for a folder whose names may not fit into memory. It may leave some out while the folder
+ * changes. Some file systems list a file again after each rename, so it ends after the count of a quick look.
+ */
+export async function* listInBatches(folder: string, size: number): AsyncGenerator<string[]> {
+  const entries = () => opendir(folder, { bufferSize: 1_024 });
+  let left = 0;
+  let batch: string[] = [];
+  try {
+    for await (const _ of await entries()) left += 1;
+    for await (const { name } of await entries()) {
+      if (--left < 0) break;
+      if (batch.push(name) < size) continue;
+      yield batch;
+      batch = [];
+    }
+  } catch (error) {
+    if (!isCode(error, 'ENOENT', 'ENOTDIR')) throw error;
+  }
+  if (batch.length > 0) yield batch;
 }
 
 /** Returns each name in a folder, and whether it surely is a file. */

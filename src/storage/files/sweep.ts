@@ -11,7 +11,7 @@ import { FencedError } from '../../errors.ts';
 import { expiryIn, isJournal } from '../journal.ts';
 import { DamagedError } from '../reader.ts';
 import { BLANK_MS, type Blank, type Sweeper, type SweepingHost } from '../sweeper.ts';
-import { collect, isCode, list, readIfThere } from './disk.ts';
+import { collect, isCode, list, listInBatches, readIfThere } from './disk.ts';
 import { dropFence, dropUnusedFences, ownOrUnusedFences, takeEndedFence } from './fence.ts';
 import type { KeyFiles } from './key-files.ts';
 import { isName, pathOf } from './names.ts';
@@ -59,15 +59,12 @@ export class FilesSweep implements Sweeper {
     };
     let count = 0;
     for (const [folder, step] of steps)
-      for (const entity of (await list(folder)).filter(isName)) {
-        const names = await list(join(folder, entity));
-        count += names.length;
-        for (let at = 0; at < names.length; at += BATCH) {
-          const batch = names.slice(at, at + BATCH).filter(isName);
-          await Promise.all(batch.map((name) => step(entity, name).catch(failed)));
+      for (const entity of (await list(folder)).filter(isName))
+        for await (const names of listInBatches(join(folder, entity), BATCH)) {
+          count += names.length;
+          await Promise.all(names.filter(isName).map((name) => step(entity, name).catch(failed)));
           yield;
         }
-      }
     this.#rests.set(host, { fromMs: host.nowMs(), forMs: Math.min(count * REST_PER_NAME_MS, BLANK_MS) });
     this.#removed.sweepDaily();
     if (failures.length > 0) throw failures[0];
