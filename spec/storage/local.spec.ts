@@ -26,7 +26,7 @@ import {
 } from '../../src/index.ts';
 import { abilitiesOf, indexOf } from '../../src/storage/abilities.ts';
 import { whyNotShared } from '../../src/storage/sqlite/sharing.ts';
-import { SimCluster, storageCases } from '../../src/testing/index.ts';
+import { SimCluster } from '../../src/testing/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const parent = mkdtempSync(join(tmpdir(), 'beamish-local-'));
@@ -45,11 +45,6 @@ async function start(storage: Storage) {
   onTestFinished(() => nodes.close());
   return { nodes, node: await nodes.start({ entities: [Order], storage }) };
 }
-
-describe('the contract of storage backends', () => {
-  const root = newRoot();
-  for (const { name, run } of storageCases(() => local(root), 10)) it(name, run);
-});
 
 it('local() needs the path of a folder', () => {
   expect(() => local('')).toThrow(OptionsError);

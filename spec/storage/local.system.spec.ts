@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { files, local, states } from '../../src/index.ts';
+import { storageCases } from '../../src/testing/index.ts';
 import { compiled } from '../support/compiled.ts';
 import { needsSqlite } from '../support/needs.ts';
 import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
@@ -26,6 +27,11 @@ async function program(...execArgv: string[]) {
     return (await once(child, 'message'))[0];
   };
 }
+
+describe('the contract of storage backends', () => {
+  const root = newRoot();
+  for (const { name, run } of storageCases(() => local(root), 10)) it(name, run);
+});
 
 it('programs that start in a new folder and are killed lose no acknowledged save', () =>
   expectKillsLoseNothing('local', newRoot()));
