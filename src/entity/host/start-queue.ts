@@ -40,6 +40,7 @@ const RELAYED_RESERVE = 1 / 5;
 const PATIENT_MS = 60_000;
 /** So many keys leave the queue in one turn of the event loop. */
 const PER_TURN = 128;
+const LEAST_PER_TURN = 4;
 /** With fewer starts, the storage is idle. How long they took earlier, as in a failover, says nothing. */
 const IDLE = 8;
 /** A part that takes this long, and four times as long as a start, hangs. The other keys must go on. */
@@ -78,7 +79,7 @@ export class StartQueue {
   /** The keys that were passed over. The last has the most time. */
   #late: Waiting[] = [];
   /** The keys that have no reason to open any more. */
-  readonly #leaving: Waiting[] = [];
+  readonly #leaving = new Mailbox<Waiting>();
   /** Taken out of their mailboxes. To reject thousands at once would delay the calls that have run. */
   readonly #refused = new Mailbox<PendingCall>();
   readonly #urgent = new WeakSet<Process>();
@@ -166,7 +167,8 @@ export class StartQueue {
     }
     // Connections pause while processes wait for the CPU. Calls should wait here, where their time counts.
     const least = this.#isFromOtherNode ? IDLE : LEAST;
-    const limit = this.#system.scheduler.isBehind ? least : this.#limit.at(nowMs);
+    const { isBehind } = this.#system.scheduler;
+    const limit = isBehind ? least : this.#limit.at(nowMs);
     const room = Math.min(PER_TURN, limit - running);
     let admitted = 0;
     while (admitted < room && this.#next < this.#order.length) {
@@ -176,8 +178,9 @@ export class StartQueue {
     }
     while (running + admitted < IDLE && this.#late.length > 0)
       if (this.#start(this.#late.pop()!, nowMs)) admitted += 1;
-    if (this.#refused.length > 0) this.#reject();
-    else if (!this.#system.scheduler.isBehind) this.#dismiss();
+    // Answers and refusals come first. But a node may be busy for ever, and these keys take no calls.
+    this.#dismiss(isBehind || this.#refused.length > 0 ? LEAST_PER_TURN : PER_TURN);
+    this.#reject();
     if (admitted === PER_TURN || this.#leaving.length + this.#refused.length > 0) this.#schedule();
   };
 
@@ -203,8 +206,9 @@ export class StartQueue {
       this.#system.calls.fail(this.#refused.shift(), 'refused', OVERLOADED);
   }
 
-  #dismiss(): void {
-    for (const { key, resume } of this.#leaving.splice(-PER_TURN)) {
+  #dismiss(most: number): void {
+    for (let left = Math.min(most, this.#leaving.length); left > 0; left -= 1) {
+      const { key, resume } = this.#leaving.shift();
       // A message that has come meanwhile goes to the next process.
       if (key.process.alive && key.order === undefined && !this.#urgent.has(key.process))
         key.leave('removed');
