@@ -279,6 +279,17 @@ describe('in a burst of new keys', () => {
     expect(new Set(await clock.run(Promise.all(third)))).toEqual(new Set([3]));
   });
 
+  it('a drain of the last node lets the casts run that wait', async () => {
+    const { clock, start, storage } = slowWorld();
+    const ran = new Set();
+    const { Counter } = counters('counter', {}, (self) => ({ note: () => void ran.add(self.key) }));
+    const node = await start('a@a.sim', [Counter], { storage });
+    await clock.run(node.call(Counter('warm'), 'get'));
+    for (let at = 0; at < 300; at += 1) node.cast(Counter(`${at}`), 'note');
+    await clock.run(node.stop({ drain: 20_000 }));
+    expect(ran.size).toBe(300);
+  });
+
   it('those that wait follow their shards when the node drains', async () => {
     const { clock, start, storage, Counter } = slowWorld();
     const options = { storage, discovery: hosts(['a@a.sim', 'b@a.sim']) };

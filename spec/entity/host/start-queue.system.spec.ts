@@ -1,6 +1,6 @@
 /** Bursts of calls to keys that have no process. */
 import { expect, it } from 'vitest';
-import { type BeamishError, entity, memory, type Storage } from '../../../src/index.ts';
+import { actor, type BeamishError, entity, memory, type Storage, startNode } from '../../../src/index.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 
 /** A node whose storage has `connections`, each of which needs `ms()` for a call. */
@@ -156,4 +156,70 @@ it('a node that stops ends the keys that wait', async () => {
   await cluster.run(node.stop(), { withinMs: 3_000 });
   expect((await cluster.run(all)).succeeded).toBeLessThan(100);
   expect(seen.opens).toBeLessThan(200);
+});
+
+it('a key whose call was refused starts later, although a process keeps the CPU busy', async () => {
+  const real = memory();
+  let open!: () => void;
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  const storage: Storage = { ...real, open: (key) => opened.then(() => real.open(key)) };
+  const Key = entity('key', { state: {} }, () => ({ get: () => 1 }));
+  await using node = await startNode({ entities: [Key], storage, log: 'silent' });
+  const Busy = actor('busy', (self) => {
+    self.onMessage((message) => self.send(self.pid, message));
+    return {};
+  });
+  const busy = await node.spawn(Busy);
+  node.send(busy, 'again');
+  const first = Array.from({ length: 100 }, (_, at) => node.client(Key(`${at}`), { timeout: 20_000 }).get());
+  await expect(node.client(Key('late'), { timeout: 300 }).get()).rejects.toThrow();
+  open();
+  await Promise.all(first);
+  expect(await node.client(Key('late')).get()).toBe(1);
+});
+
+it('an alarm that a search has found rings on time, although a call with little time starts its key', async () => {
+  await using cluster = new SimCluster();
+  const real = memory();
+  const sleep = (ms: number) => new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, ms));
+  let onDue = () => {};
+  const storage: Storage = {
+    ...real,
+    open: (key) => sleep(key === 'key/alarm' ? 0 : 400).then(() => real.open(key)),
+    due: async (...args) => {
+      const keys = await real.due(...args);
+      if (keys.length > 0) onDue();
+      return keys;
+    },
+  };
+  const rang: number[] = [];
+  const Key = entity('key', { state: {} }, (self) => {
+    self.onAlarm(() => void rang.push(cluster.nowMs));
+    return { get: () => 1, remind: () => self.alarm({ in: 100_000 }) };
+  });
+  const options = { entities: [Key], storage, log: 'silent' as const };
+  await cluster.run((await cluster.start('a@a.sim', options)).client(Key('alarm')).remind());
+  const dueMs = cluster.nowMs + 100_000;
+  await cluster.stop('a@a.sim');
+  const node = await cluster.start('a@a.sim', options);
+  // The burst fills the storage, so the start for the alarm waits, and the call comes before it.
+  onDue = () => {
+    onDue = () => {};
+    for (let at = 0; at < 300; at += 1) node.cast(Key(`${at}`), 'get');
+    void sleep(1).then(() =>
+      node
+        .client(Key('alarm'), { timeout: 800 })
+        .get()
+        .catch(() => {}),
+    );
+  };
+  await cluster.advance(130_000);
+  expect(rang).toHaveLength(1);
+  expect(rang[0]! - dueMs).toBeLessThan(1_000);
+});
+
+it('calls without a time limit wait for their turn', async () => {
+  await using cluster = new SimCluster();
+  const { burst } = await narrow(cluster);
+  expect(await cluster.run(burst(200, 'add', Number.POSITIVE_INFINITY))).toMatchObject({ succeeded: 200 });
 });

@@ -7,7 +7,7 @@ import type { ProcessSystem } from '../../process/index.ts';
 import type { Storage } from '../../storage/index.ts';
 
 /** A process with an alarm may start this long before the alarm. It sets its own timer. */
-export const ASK_MS = 60_000;
+const ASK_MS = 60_000;
 /** How long it waits until it asks again if the storage has failed. */
 const ASK_AGAIN_MS = 5_000;
 /**

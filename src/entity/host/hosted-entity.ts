@@ -24,7 +24,7 @@ import { survivor } from '../key/survivor.ts';
 import type { StorageUses } from '../operations/states/users.ts';
 import type { CodeVersion } from '../placement/code-version.ts';
 import { Holdings } from '../placement/holdings.ts';
-import { type AlarmSearch, ASK_MS } from './alarm-search.ts';
+import type { AlarmSearch } from './alarm-search.ts';
 import { CodeSwap } from './code-swap.ts';
 import { Holds } from './holds.ts';
 import { IdleStops } from './idle-stops.ts';
@@ -362,9 +362,7 @@ export class HostedEntity implements KeyHost {
     process.forgetProgram();
     machine.process = process;
     if (this.storage === undefined) this.#unsendable.started(key);
-    // A search of the storage finds a later alarm.
-    if ((this.alarms.times.get(key) ?? Infinity) < system.clock.wallMs() + 2 * ASK_MS)
-      this.starts.hurry(process);
+    if (this.alarms.isNear(key)) this.starts.hurry(process);
     this.alarms.set(key, undefined);
     system.telemetry.count(`entity.started.${this.name}`);
     this.idleStops.started();

@@ -4,11 +4,10 @@ import { BEAT_MS } from '../placement/failure-detector.ts';
 import { FailingAlarms } from './failing-alarms.ts';
 import type { Pacer } from './pacer.ts';
 
-/**
- * With more keys in `times`, a far alarm is left to the search of the storage, which looks a minute ahead.
- */
-const MAX_TIMES = 20_000;
+/** The search of the storage finds an alarm in time if it is this far away. */
 const FAR_MS = 120_000;
+/** With more keys in `times`, a far alarm is left to that search. */
+const MAX_TIMES = 20_000;
 
 interface Host {
   readonly hasStorage: boolean;
@@ -64,6 +63,11 @@ export class AlarmStarts {
   #isLeftToSearch(atMs: number): boolean {
     const { hasStorage, clock } = this.#host;
     return hasStorage && this.times.size >= MAX_TIMES && atMs > clock.wallMs() + FAR_MS;
+  }
+
+  /** Whether the key has an alarm that the next search would find too late. */
+  isNear(key: string): boolean {
+    return this.#starting.has(key) || (this.times.get(key) ?? Infinity) <= this.#host.clock.wallMs() + FAR_MS;
   }
 
   /** Called once a second. */
