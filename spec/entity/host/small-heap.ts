@@ -1,4 +1,4 @@
-/** Run by `key-budget.system.spec.ts` with a small heap. It calls each of so many keys once. */
+/** Run by `small-heap.system.spec.ts` with a small heap. It calls each of so many keys once. */
 import { entity, memory, startNode } from '../../../src/index.ts';
 
 const [kind, count] = [process.argv[2], Number(process.argv[3])];

@@ -72,7 +72,10 @@ class V8Heap implements Heap {
     }
     this.#profiler ??= new v8.GCProfiler();
     this.#profiler.start();
-    if (collections === undefined) return this.#witness?.deref() === undefined ? usedBytes : undefined;
+    if (collections === undefined) {
+      const hasCollected = this.#witness !== undefined && this.#witness.deref() === undefined;
+      return hasCollected ? usedBytes : undefined;
+    }
     const last = collections.findLast(({ gcType }) => gcType === 'MarkSweepCompact');
     if (last === undefined) return undefined;
     let [liveBytes, gapBytes] = [0, 0];
@@ -86,7 +89,7 @@ class V8Heap implements Heap {
 
   stop(): void {
     this.#profiler?.stop();
-    this.#profiler = undefined;
+    this.#profiler = this.#witness = undefined;
   }
 }
 
