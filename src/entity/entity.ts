@@ -379,7 +379,7 @@ export function checkEntities(
     if (state !== undefined && storage === undefined)
       throw new OptionsError(
         'storage',
-        `storage: ${definition.name} has the option state, and no storage for it. Give startNode() or the entity one of: local('data') for the disk of one machine, postgres() for several, copies() for the memory of several nodes, memory() for tests, or your own`,
+        `storage: ${definition.name} has the option state, and no storage for it. Give startNode() or the entity one of: local('data') for the disk of one machine (it chooses files() or sqlite()), postgres() for several, copies() for the memory of several nodes, memory() for tests, or your own`,
       );
     const real = abilitiesOf(storage).realName;
     if (isSimulated && real !== undefined)

@@ -1,4 +1,4 @@
-/** Events of production, with a real server. `spec/entity/placement/arbiter-outages.spec.ts` has the rules, in virtual time. */
+/** Events of production, with a real server. `spec/entity/placement/arbiter-outages.system.spec.ts` has the rules, in virtual time. */
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
