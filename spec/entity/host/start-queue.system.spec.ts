@@ -223,3 +223,10 @@ it('calls without a time limit wait for their turn', async () => {
   const { burst } = await narrow(cluster);
   expect(await cluster.run(burst(200, 'add', Number.POSITIVE_INFINITY))).toMatchObject({ succeeded: 200 });
 });
+
+it.each([150, 200])('patient calls all succeed on a storage that serves one call in %i ms', async (ms) => {
+  await using cluster = new SimCluster();
+  const { burst } = await start(cluster, 1, () => ms);
+  const counts = await cluster.run(burst(400, 'add', Number.POSITIVE_INFINITY), { withinMs: 600_000 });
+  expect(counts).toMatchObject({ succeeded: 400 });
+});

@@ -22,6 +22,8 @@ export interface Running {
 export const LEAST = 64;
 /** How long a part may wait behind others. The writes of running keys wait as long. */
 const QUEUE_MS = 200;
+/** A call of the storage fails after 30 s, so no queue behind the limit may come near that. */
+const MAX_HORIZON_MS = 8_000;
 /** A storage has a queue if it is this many times slower than under a light load. */
 const CONGESTED = 1.5;
 /** If no start is quicker than this, the limit grows too slowly for the usual timeouts. */
@@ -87,7 +89,7 @@ export class StartLimit {
 
   get #horizonMs(): number {
     const lightMs = this.#sum('lightMs');
-    return QUEUE_MS + (lightMs / 2) * (this.startMs < CONGESTED * lightMs ? 4 : 1);
+    return Math.min(MAX_HORIZON_MS, QUEUE_MS + (lightMs / 2) * (this.startMs < CONGESTED * lightMs ? 4 : 1));
   }
 
   #endedAt(nowMs: number): number {

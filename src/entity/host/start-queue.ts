@@ -43,7 +43,10 @@ const PER_TURN = 128;
 const LEAST_PER_TURN = 4;
 /** With fewer starts, the storage is idle. How long they took earlier, as in a failover, says nothing. */
 const IDLE = 8;
-/** A part that takes this long, and four times as long as a start, hangs. The other keys must go on. */
+/**
+ * A part hangs if it takes this long, and four times as long as a start. The other keys must go on. In a
+ * storage that works off a queue, it only waits: other parts end, and none of them began after it.
+ */
 const HANGS_MS = 1_000;
 
 /** Returns the time that a message has beyond its reserve. Infinity unless it can be refused as not run. */
@@ -85,6 +88,9 @@ export class StartQueue {
   readonly #urgent = new WeakSet<Process>();
   #timer: TimerHandle | undefined;
   #isScheduled = false;
+  /** When a part last ended, and the latest beginning of any part that has ended. */
+  #endedMs = Number.NEGATIVE_INFINITY;
+  #overtakenMs = Number.NEGATIVE_INFINITY;
   /** Whether a call from another node has started the key that came last. */
   #isFromOtherNode = false;
 
@@ -145,7 +151,10 @@ export class StartQueue {
   }
 
   #end(id: object): void {
-    this.#limit.end(this.#running.get(id)!, this.#system.clock.nowMs(), this.#waiting.size > 0);
+    const part = this.#running.get(id)!;
+    this.#endedMs = this.#system.clock.nowMs();
+    this.#overtakenMs = Math.max(this.#overtakenMs, part.sinceMs);
+    this.#limit.end(part, this.#endedMs, this.#waiting.size > 0);
     this.#running.delete(id);
     this.#schedule();
   }
@@ -162,7 +171,7 @@ export class StartQueue {
     const hangsMs = nowMs - Math.max(HANGS_MS, 4 * this.#limit.startMs);
     let running = this.#running.size;
     for (const { sinceMs } of this.#running.values()) {
-      if (sinceMs > hangsMs) break;
+      if (sinceMs > hangsMs || (sinceMs >= this.#overtakenMs && this.#endedMs > hangsMs)) break;
       running -= 1;
     }
     // Connections pause while processes wait for the CPU. Calls should wait here, where their time counts.
