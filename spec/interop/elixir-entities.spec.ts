@@ -39,10 +39,12 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await call('{:account, 5}, :balance')).toMatch(/expected an entity and a key .*{:account, 5}/);
     expect(await call('{"account", <<255>>}, :balance, timeout: 100')).toMatch(/UTF-8 .*<<255>>/);
     expect(await call('"bank", :balance, idempotency_key: 5')).toMatch(/:idempotency_key .* got: 5/);
+    // At most one of the calls runs, and one waits in the mailbox.
     expect(
       await run(`
-        for _ <- 1..3, do: GenServer.cast(via.({"narrow", "a"}), {:wait, 60_000})
-        GenServer.call(via.({"narrow", "a"}), {:wait, 0})`),
+        wait = fn _ -> try do GenServer.call(via.({"narrow", "a"}), {:wait, 60_000}, :infinity) catch :exit, why -> why end end
+        [ok: why] = 1..3 |> Task.async_stream(wait, ordered: false, max_concurrency: 3, timeout: :infinity) |> Enum.take(1)
+        exit(why)`),
     ).toBe('{:exit, :mailbox_full}');
   });
 
