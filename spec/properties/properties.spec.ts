@@ -51,6 +51,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   plannedMovesFailNoCall: [9, 813_000_083],
   restartsKeepStates: [14, 23, 250_054_071],
   onlyDurableStatesShow: [1],
+  denseNames: [816_001_983],
   denseEntities: [811_000_163, 811_000_588],
 };
 

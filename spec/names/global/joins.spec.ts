@@ -236,3 +236,51 @@ describe('the loss of a member', () => {
     expect(a.sent()).toEqual(['lost_connection to b@h']);
   });
 });
+
+// n@h has heard of a@h from before its restart. So it sends `in_sync`, although it has never seen the names of a@h.
+describe('a name server that another node counts as a member by mistake', () => {
+  function mistaken(): SingleServer {
+    const a = new SingleServer('b@h');
+    a.table.add({ name: 'mine', pid: pid(9), resolver: RANDOM_EXIT });
+    a.table.add({ name: 'ours', pid: internPid('b@h', 9, 0, 1), resolver: RANDOM_EXIT });
+    a.step({ type: 'nodeup', node: 'n@h' });
+    a.inSync('n@h');
+    a.sent();
+    return a;
+  }
+  const holders = (a: SingleServer) => ['mine', 'ours'].map((name) => a.table.get(name)?.pid.node);
+
+  function change(a: SingleServer, node: string, kind: 'register' | 'unregister'): void {
+    const from = internPid(node, 3, 0, 1);
+    const args = kind === 'register' ? [internPid(node, 8, 0, 1), RANDOM_EXIT] : [];
+    expect(a.serveFrom(from, atom('set_lock'), tuple(atom('global'), from))).toBe(true);
+    for (const name of ['mine', 'ours']) a.serveFrom(from, atom(kind), name, ...args);
+  }
+
+  it('takes no new members from that node, and exchanges names with both', () => {
+    const a = mistaken();
+    a.step({ type: 'nodeup', node: 'z@h' });
+    a.sent();
+    a.addMembers('n@h', ['z@h']);
+    a.inSync('z@h');
+    expect(a.known).toEqual(['b@h']);
+    expect(a.sent()).toEqual([]);
+    a.wait();
+    expect(a.sent()).toEqual(['init_connect to n@h', 'init_connect to z@h']);
+  });
+
+  it.each(['register', 'unregister'] as const)(
+    'keeps the names of its partition if that node sends %s',
+    (kind) => {
+      const a = mistaken();
+      change(a, 'n@h', kind);
+      expect(holders(a)).toEqual(['a@h', 'b@h']);
+    },
+  );
+
+  it('still lets a member give these names to another process', () => {
+    const a = mistaken();
+    change(a, 'b@h', 'register');
+    expect(holders(a)).toEqual(['b@h', 'b@h']);
+  });
+});

@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
 import type { Action } from '../../../src/names/global/actions.ts';
 import { type GlobalEvent, GlobalMachine } from '../../../src/names/global/machine.ts';
+import { exchange, initConnect, lockSet, resolved } from '../../../src/names/global/messages.ts';
 import { NameTable } from '../../../src/names/global/names.ts';
 import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
 import { atom } from '../../../src/term/atom.ts';
@@ -31,11 +32,22 @@ export class SingleServer {
   #timers: { readonly timer: number; readonly delayMs: number }[] = [];
 
   constructor(...members: readonly string[]) {
-    this.step({ type: 'nodeup', node: members[0]! });
-    this.addMembers(members[0]!, members);
+    this.#join(members[0]!);
+    this.addMembers(members[0]!, members.slice(1));
     for (const node of members.slice(1)) this.step({ type: 'nodeup', node });
     for (const node of members) this.inSync(node);
     expect(this.#machine.known).toEqual(members);
+  }
+
+  #join(node: string): void {
+    const locker = internPid(node, 2, 0, 1);
+    const receive = (message: Tuple) => this.step({ type: 'message', message });
+    this.step({ type: 'nodeup', node });
+    receive(initConnect(-1, node, [], locker));
+    receive(lockSet(locker, true, [], 1));
+    receive(exchange(node, [], 1));
+    receive(resolved(node, [], [], 8, [], 1));
+    while (this.#calls.length > 0) this.answer();
   }
 
   /** The member confirms that it knows this node. */

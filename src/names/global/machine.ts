@@ -316,7 +316,7 @@ export class GlobalMachine {
         joins.resolved(message);
         return;
       case 'new_nodes':
-        joins.newNodes(message);
+        if (this.#heeds(message.node)) joins.newNodes(message);
         return;
       case 'in_sync':
         joins.inSync(message.node, message.isMember);
@@ -346,7 +346,7 @@ export class GlobalMachine {
       }
       case 'unregister/1':
         if (!isTerm(args[0])) return MALFORMED;
-        if (this.#hasLock(from)) {
+        if (this.#mayChange(args[0], from)) {
           this.#writer.delete(args[0]);
           this.#remember(from, args[0]);
         }
@@ -387,11 +387,32 @@ export class GlobalMachine {
 
   #register([name, pid, resolver]: readonly unknown[], from: Pid): boolean {
     if (!isTerm(name) || !(pid instanceof Pid) || !isTerm(resolver)) return false;
-    if (this.#hasLock(from)) {
+    if (this.#mayChange(name, from)) {
       this.#writer.insert(name, pid, resolver, from);
       this.#remember(from, name);
     }
     return true;
+  }
+
+  #isMember(node: string): boolean {
+    return node === this.#self || this.#members.known.has(node);
+  }
+
+  /**
+   * A node can count this node as a member by mistake, for example from before a restart. It has not seen the
+   * names of our partition, so it can neither take them away nor bring in members, which would take them for
+   * free. The join that follows compares the names, and resolves conflicts.
+   */
+  #heeds(sender: string): boolean {
+    if (this.#isMember(sender)) return true;
+    this.#actions.count('global.ignored.late');
+    return false;
+  }
+
+  #mayChange(name: unknown, from: Pid): boolean {
+    const holder = this.#table.get(name)?.pid;
+    const isOurs = holder !== undefined && this.#isMember(holder.node);
+    return this.#hasLock(from) && (!isOurs || this.#heeds(from.node));
   }
 
   /**
