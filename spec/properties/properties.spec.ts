@@ -52,7 +52,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   restartsKeepStates: [14, 23, 250_054_071],
   onlyDurableStatesShow: [1],
   denseNames: [816_001_983],
-  denseEntities: [811_000_163, 811_000_588],
+  denseEntities: [811_000_163, 811_000_588, 820_000_011],
 };
 
 describe('in a simulated cluster', () => {

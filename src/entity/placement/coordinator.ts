@@ -134,10 +134,14 @@ export class Coordinator {
     return standing === 'lost' && owned.length > 0 && [...this.members.byName.values()].some(isSteady);
   }
 
-  private claim({ host, entities }: Report, entity: string, nowMs: number, give: Give[]): void {
+  private claim({ host, entities, isExpired }: Report, entity: string, nowMs: number, give: Give[]): void {
     const reported = entities[entity]!;
     if (!this.entities.has(entity)) this.entities.set(entity, new Owners(reported.shards));
-    const lost = this.entities.get(entity)!.claim(host, reported, nowMs, (owner) => this.keeps(host, owner));
+    // The losers cannot give a shard to a winner that is lost, and must not both run it until its lease ends.
+    const isLost = (owner: string): boolean => nowMs - this.members.byName.get(owner)!.atMs > HEARD_MS;
+    const keeps = (owner: string, hasRivals: boolean): boolean =>
+      this.keeps(host, owner) || (hasRivals && !isExpired && isLost(owner));
+    const lost = this.entities.get(entity)!.claim(host, reported, nowMs, keeps);
     for (const [shard, to] of lost) give.push({ entity, shard, to, isConflict: true });
   }
 

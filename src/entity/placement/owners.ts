@@ -67,14 +67,14 @@ export class Owners {
   /**
    * Records which shards a host owns. If another host owns the same shard, one of the two must give it up.
    *
-   * @param keeps - whether `host` wins against that owner
+   * @param keeps - whether `host` wins against that owner. `hasRivals`: a third host runs the shard too
    * @returns the shards that `host` must give up, each with its owner
    */
   claim(
     host: string,
     { shards, owned, giving, given }: EntityReport,
     nowMs: number,
-    keeps: (owner: string) => boolean,
+    keeps: (owner: string, hasRivals: boolean) => boolean,
   ): [shard: number, owner: string][] {
     const { list, moving, expected, disputed } = this;
     const isAtRest = giving.length + given.length + moving.size + expected.size + disputed.size === 0;
@@ -107,7 +107,10 @@ export class Owners {
         if ((expected.get(shard) ?? 0) <= nowMs) this.release(shard);
       } else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
       else if (!giving.some(([moved]) => moved === shard)) {
-        const isKept = keeps(owner);
+        const isKept = keeps(
+          owner,
+          [...(disputed.get(shard) ?? [])].some((rival) => rival !== host),
+        );
         disputed.set(shard, (disputed.get(shard) ?? new Set<string>()).add(isKept ? owner : host));
         if (isKept) this.own(shard, host);
         else lost.push([shard, owner]);
