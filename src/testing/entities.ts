@@ -10,6 +10,8 @@ import { memory } from '../storage/memory.ts';
 
 /** After this time, nodes that were kept apart agree on the owner of each key. */
 const AGREED_MS = 10_000;
+/** If the coordinator is lost before they agree, they need this long from then. */
+const FAILOVER_MS = 15_000;
 /** Nodes do not lose each other in a shorter pause. */
 const SHORT_PAUSE_MS = 1_000;
 
@@ -29,8 +31,8 @@ const APART: Pair = { ...TOGETHER, state: 'apart' };
 /**
  * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
  * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
- * connected again. The same holds for other nodes that connect in this time, such as a new one.
- * Make a new predicate for each cluster.
+ * connected again, or 15 s after another node was lost in this time. The same holds for other nodes that
+ * connect in this time, such as a new one. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -48,6 +50,7 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
   const { name } = definitionOf(entity)!;
   /** By the names of the nodes, so that nodes that were apart are still apart after a restart. */
   const pairs = new Map<string, Pair>();
+  let reachable: readonly string[] = [];
   /** Returns the pairs of connected nodes, each with the time until which both may run the same key. */
   const connectedPairs = (cluster: SimCluster): [one: string, other: string, excusedUntilMs: number][] => {
     const { nowMs } = cluster;
@@ -56,15 +59,23 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
     const all = names.flatMap((one) =>
       names.flatMap((other) => (one < other ? [{ one, other, id: `${one} ${other}` }] : [])),
     );
+    const isCut = (one: string, other: string): boolean =>
+      cluster.isPaused(one) || cluster.isPaused(other) || !cluster.canReach(one, other);
+    const before = reachable;
+    reachable = all.flatMap(({ one, other, id }) => (isCut(one, other) ? [] : [id]));
+    if (before.some((id) => !reachable.includes(id)))
+      for (const [id, pair] of pairs)
+        if (nowMs <= pair.excusedUntilMs && reachable.includes(id))
+          pairs.set(id, { ...pair, excusedUntilMs: nowMs + FAILOVER_MS });
     const isSplit = all.some(({ id }) => {
       const { state, excusedUntilMs } = pairs.get(id) ?? TOGETHER;
       return state === 'apart' || nowMs <= excusedUntilMs;
     });
     return all.flatMap(({ one, other, id }): [string, string, number][] => {
       const isConnected = peers.get(one)!.has(other) && peers.get(other)!.has(one);
-      const isCut = cluster.isPaused(one) || cluster.isPaused(other) || !cluster.canReach(one, other);
-      const known = isSplit && !isConnected && !isCut ? APART : (pairs.get(id) ?? TOGETHER);
-      const pair = nextPair(known, isCut, isConnected, nowMs);
+      const isReachable = reachable.includes(id);
+      const known = isSplit && !isConnected && isReachable ? APART : (pairs.get(id) ?? TOGETHER);
+      const pair = nextPair(known, !isReachable, isConnected, nowMs);
       pairs.set(id, pair);
       return isConnected && pair.state === 'together' ? [[one, other, pair.excusedUntilMs]] : [];
     });

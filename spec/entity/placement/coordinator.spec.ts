@@ -57,6 +57,18 @@ describe('if two hosts run the same keys', () => {
     expect(losers({ part, isLeaving: true }, { part })).toEqual([A, A]);
   });
 
+  it('two losers merge with each other if the winner is lost, and a single one waits for it', () => {
+    const C = 'c@c.sim';
+    const ordersAt = (coordinator: Coordinator, host: string, nowMs: number) =>
+      coordinator
+        .renew(report(host, nowMs), { nowMs, heard: [], lostAtMs: -LOST_MS, mayGrow: false })!
+        .give.map(({ to }) => to);
+    const [three, two] = [new Coordinator('id', 0), new Coordinator('id', 0)];
+    expect([A, B, C].map((host) => ordersAt(three, host, 1))).toEqual([[], [A], [A]]);
+    expect([B, C].map((host) => ordersAt(three, host, 6_000))).toEqual([[], [B]]);
+    expect([ordersAt(two, A, 1), ordersAt(two, B, 1), ordersAt(two, B, 6_000)]).toEqual([[], [A], [A]]);
+  });
+
   it('no host starts them anew if the winner has meanwhile given them to the loser', () => {
     const around = { nowMs: 100_000, heard: [A, B], lostAtMs: -LOST_MS, mayGrow: false };
     const coordinator = new Coordinator('id', 0);
