@@ -1,7 +1,16 @@
 /** One folder of `local()`, and several OS processes, runtimes and releases. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -35,6 +44,14 @@ describe('the contract of storage backends', () => {
 
 it('programs that start in a new folder and are killed lose no acknowledged save', () =>
   expectKillsLoseNothing('local', newRoot()));
+
+it('a folder that has lost its database, but not its log, gives an error and stays as it is', async () => {
+  const root = newRoot();
+  mkdirSync(root);
+  writeFileSync(join(root, 'keys-wal'), 'the last saves');
+  await expect(local(root).open('room/1')).rejects.toThrow(/has lost its database/);
+  expect(readdirSync(root)).toEqual(['keys-wal']);
+});
 
 describe('the sweep of local()', () => {
   sweepCases(() => {

@@ -30,12 +30,14 @@ export async function finishWork(system: ProcessSystem, limitMs: number): Promis
   const deadlineMs = clock.nowMs() + limitMs;
   for (;;) {
     const busy = system.all().filter((process) => isBusy(process) && isOfProgram(process));
-    if (busy.length === 0 && outside.pendingCalls === undefined) return;
+    const awaitsStarts = system.router?.awaitsStarts === true;
+    if (busy.length === 0 && outside.pendingCalls === undefined && !awaitsStarts) return;
     const leftMs = deadlineMs - clock.nowMs();
     if (leftMs <= 0) {
       const names = busy.slice(0, MAX_NAMED).map((process) => process.describe());
       const more = busy.length > MAX_NAMED ? ` and ${busy.length - MAX_NAMED} more` : '';
-      const who = busy.length === 0 ? 'calls from outside of all processes' : `${names.join(', ')}${more}`;
+      const others = awaitsStarts ? 'keys that wait for their start' : 'calls from outside of all processes';
+      const who = busy.length === 0 ? others : `${names.join(', ')}${more}`;
       logger.warn(
         'process',
         `stopping before all work is done: ${who} took longer than ${Math.round(limitMs)} ms. Give stop() a longer drain time`,

@@ -126,6 +126,8 @@ export interface AddressRouter {
   whyWaiting(to: RoutedAddress): string;
   /** Whether messages to the address wait on this node. */
   isHolding(to: RoutedAddress): boolean;
+  /** Whether messages wait here for their turn to start a process. */
+  readonly awaitsStarts: boolean;
   /** Whether no node is known to host the address. */
   lacksHost(to: RoutedAddress): boolean;
   /** What to add to the error of a call whose target has no such method. */

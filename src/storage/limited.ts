@@ -26,7 +26,7 @@ export function limited(storage: AppendingStorage, clock: Clock): AppendingStora
     work: () => Promise<T>,
     late = (): Error =>
       new CallTimeoutError(
-        `the storage has not answered within ${STORAGE_MS / 1_000} s: ${method} of ${key}. Check that it is reachable`,
+        `the storage has not answered within ${STORAGE_MS / 1_000} s: ${method} of ${key}. Check that it is reachable and not overloaded`,
         STORAGE_MS,
       ),
   ): Promise<T> =>

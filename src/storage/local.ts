@@ -107,6 +107,12 @@ export function local(folder: string): Storage {
   };
 
   const kindAt = (): Kind | undefined => {
+    // First, because another process may create the database and then its log.
+    const hasLog = existsSync(`${keys}-wal`);
+    if (hasLog && !existsSync(keys))
+      throw refusal(
+        `has lost its database ${keys}: only ${keys}-wal is there. Restore the folder from a backup, or delete it to begin without states`,
+      );
     try {
       // A link whose target is missing, as on a volume that is not mounted, is no new folder.
       if (lstatSync(keys, { throwIfNoEntry: false }) === undefined) return undefined;

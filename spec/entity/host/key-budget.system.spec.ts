@@ -278,6 +278,28 @@ describe('in a burst of new keys', () => {
     expect(new Set(await clock.run(Promise.all(third)))).toEqual(new Set([3]));
   });
 
+  it('large stored states are loaded only a few at a time', async () => {
+    const { clock, start } = world(12 * MIB);
+    const inner = memory();
+    const opens = { now: 0, most: 0 };
+    const open = async (...args) => {
+      opens.most = Math.max(opens.most, ++opens.now);
+      await new Promise<void>((resolve) => clock.setTimeout(resolve, 10));
+      opens.now -= 1;
+      return inner.open(...args);
+    };
+    const fill = (self) => ({ fill: () => void self.state.data.push('x'.repeat(100_000)) });
+    const { Counter } = counters('large', {}, fill);
+    const keys = Array.from({ length: 100 }, (_, at) => Counter(`${at}`));
+    const first = await start('a@a.sim', [Counter], { storage: inner });
+    for (const key of keys) await clock.run(first.call(key, 'fill'));
+    await clock.run(first.stop());
+    const node = await start('a@a.sim', [Counter], { storage: { ...inner, open } });
+    await clock.run(Promise.all(keys.map((key) => node.call(key, 'add'))));
+    expect(opens.most).toBeGreaterThan(3);
+    expect(opens.most).toBeLessThan(12);
+  });
+
   it('a drain of the last node lets the casts run that wait', async () => {
     const { clock, start, storage } = slowWorld();
     const ran = new Set();

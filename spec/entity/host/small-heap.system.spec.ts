@@ -12,8 +12,8 @@ async function crawl(kind: string): Promise<{ answered: number; refused: number 
   return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout);
 }
 
-it('keys whose closures take far more than their states are evicted before the heap is full', async () => {
-  expect((await crawl('closures')).answered).toBeGreaterThan(KEYS / 3);
+it('keys whose closures take far more than their states are evicted, so that each new key gets its answer', async () => {
+  expect((await crawl('closures')).answered).toBe(KEYS);
 });
 
 it('a node whose spared keys fill the heap refuses new keys, and lives', async () => {

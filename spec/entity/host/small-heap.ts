@@ -1,4 +1,8 @@
-/** Run by `small-heap.system.spec.ts` with a small heap. It calls each of so many keys once. */
+/**
+ * Run by `small-heap.system.spec.ts` with a small heap. It calls each of so many keys once. Unless the keys
+ * are spared, it repeats a refused call until it is answered.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { entity, memory, startNode } from '../../../src/index.ts';
 
 const [kind, count] = [process.argv[2], Number(process.argv[3])];
@@ -18,6 +22,7 @@ for (let at = 0; at < count; at += 1)
   } catch (error) {
     if (error.mayHaveRun !== false) throw error;
     result.refused += 1;
+    if (kind !== 'spared') at -= await sleep(100, 1);
   }
 console.log(JSON.stringify(result));
 process.exit(0);

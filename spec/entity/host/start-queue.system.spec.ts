@@ -230,3 +230,36 @@ it.each([150, 200])('patient calls all succeed on a storage that serves one call
   const counts = await cluster.run(burst(400, 'add', Number.POSITIVE_INFINITY), { withinMs: 600_000 });
   expect(counts).toMatchObject({ succeeded: 400 });
 });
+
+it('keys wait without processes, and an urgent call overtakes any number of patient ones', async () => {
+  await using cluster = new SimCluster({ record: false });
+  const { node, Order } = await narrow(cluster);
+  const before = node.inspect().processes;
+  for (let at = 0; at < 25_000; at += 1) node.cast(Order(`${at}`), 'add');
+  await cluster.advance(100);
+  expect(node.inspect().processes - before).toBeLessThan(100);
+  await cluster.run(node.client(Order('urgent'), { timeout: 4_000 }).add());
+});
+
+it('a call runs although its caller has ended while the key waited', async () => {
+  await using cluster = new SimCluster();
+  const { node, Order, seen, burst } = await narrow(cluster);
+  const all = burst(200, 'add', 60_000);
+  const Caller = actor('caller', (self) => ({
+    go: () => void self.client(Order('last'), { timeout: 60_000 }).add(),
+  }));
+  const caller = node.spawn(Caller);
+  await cluster.run(node.call(caller, 'go'));
+  node.exit(caller, 'kill');
+  await cluster.run(all);
+  expect(seen.ran).toContain('last');
+});
+
+it('a drain of the last node runs the calls and casts that wait', async () => {
+  await using cluster = new SimCluster();
+  const { node, Order, seen, burst } = await narrow(cluster);
+  const calls = burst(300, 'add', 20_000);
+  for (let at = 0; at < 600; at += 1) node.cast(Order(`cast ${at}`), 'add');
+  await cluster.run(node.stop({ drain: 30_000 }));
+  expect([(await cluster.run(calls)).succeeded, seen.ran.size]).toEqual([300, 901]);
+});

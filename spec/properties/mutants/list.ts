@@ -316,8 +316,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'calls to the new host of a key overtake earlier calls to the former host',
     file: 'entity/host/routing/router.ts',
-    find: 'if (inFlight.size > 0) return;',
-    replace: '',
+    find: 'if (inFlight.size > 0 || awaitsStart) return;',
+    replace: 'if (awaitsStart) return;',
     caughtBy: 'plannedMovesFailNoCall',
     seeds: 30,
   },

@@ -32,7 +32,8 @@ import type { KeyBudget } from './key-budget.ts';
 import { type KeyHost, KeyProcess } from './key-process.ts';
 import type { Leases } from './leases.ts';
 import { LongHandlers } from './long-handlers.ts';
-import type { StartQueue } from './start-queue.ts';
+import { whyNoLease } from './pauses.ts';
+import type { Need, StartQueue } from './start-queue.ts';
 import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
 import type { StorageMeter } from './storage-meter.ts';
 import type { Storages } from './storages.ts';
@@ -41,6 +42,9 @@ import { Unsendable } from './unsendable.ts';
 
 /** If the wall clock moves by more than this against the clock for durations, it has jumped. */
 const JUMP_MS = 500;
+
+/** If so many keys await a lease or a state, messages start no more of them. */
+const MAX_AWAITING = 64;
 
 const RESTART_MS = 500;
 /**
@@ -323,6 +327,18 @@ export class HostedEntity implements KeyHost {
     }
   }
 
+  /** For the start queue. A few keys await their lease with a process, which opens as soon as it comes. */
+  needs(key: string): Need {
+    const isStartable = this.owns(key) && this.processOf(key) === undefined && !this.#links.system.stopping;
+    if (!isStartable || this.storage === undefined) return 'nothing';
+    if (this.mayOpen(key)) return 'turn';
+    return this.keys.waitingCount < MAX_AWAITING ? 'nothing' : 'lease';
+  }
+
+  whyNotStarted(key: string): string {
+    return this.mayOpen(key) ? 'it has not started, because many other keys start now' : whyNoLease(this);
+  }
+
   /** Returns undefined while the node stops. */
   start(key: string, state?: Envelope): Process | undefined {
     this.step(key, { type: 'needed', state: this.#swap.stateOf(key) ?? state });
@@ -362,7 +378,6 @@ export class HostedEntity implements KeyHost {
     process.forgetProgram();
     machine.process = process;
     if (this.storage === undefined) this.#unsendable.started(key);
-    if (this.alarms.isNear(key)) this.starts.hurry(process);
     this.alarms.set(key, undefined);
     system.telemetry.count(`entity.started.${this.name}`);
     this.idleStops.started();
@@ -455,7 +470,7 @@ export class HostedEntity implements KeyHost {
     const { isSingleton } = this.definition;
     const { owned, giving } = this.holdings;
     const nowMs = this.#links.system.clock.nowMs();
-    if (giving.size > 0 || this.leases?.problem !== undefined || this.keys.isAnyWaiting) return 0;
+    if (giving.size > 0 || this.leases?.problem !== undefined || this.keys.waitingCount > 0) return 0;
     if (this.#swap.isUnderWay) return 0;
     if (owned.size > 0 && (nowMs >= this.leaseMs || (isSingleton && !this.processOf('')))) return 0;
     const limitMs = Math.min(this.alarms.idleMs, this.longHandlers.idleMs(nowMs));
@@ -478,8 +493,6 @@ export class HostedEntity implements KeyHost {
 
   /** The storage has an alarm of this key for the next minute. */
   #found(key: string): void {
-    const process = this.processOf(key);
-    if (process !== undefined) this.starts.hurry(process);
     if (this.definition.isSingleton) this.#startSingleton();
     else if (key !== '') this.alarms.start(key);
   }

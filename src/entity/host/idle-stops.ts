@@ -22,8 +22,6 @@ interface Entity extends Pick<KeyHost, 'definition' | 'storage' | 'pacer'> {
 
 export class IdleStops {
   readonly budget: KeyBudget;
-  /** The processes with `state` that have not read it yet. */
-  readonly starting = new Set<KeyProcess>();
   readonly #entity: Entity;
   readonly #system: ProcessSystem;
   readonly #clock: Clock;
@@ -88,11 +86,6 @@ export class IdleStops {
     const line = `the heap is nearly full, so calls to keys of ${name} that have no process are refused. ${MORE_HEAP}. Only idle keys with state and a finite idleTimeout stop to make room`;
     logger.oncePerMinute('process', `refusals of ${name}`, line);
     return false;
-  }
-
-  /** Whether a message must wait before it starts a key. */
-  get isCrowded(): boolean {
-    return this.starting.size >= this.budget.maxStarts && !this.#system.stopping;
   }
 
   #mayEvict(one: KeyProcess): boolean {

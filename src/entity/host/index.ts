@@ -73,7 +73,7 @@ export class Entities {
     this.#deadlocks = new Deadlocks(core);
 
     // Storage.
-    this.#storages = new Storages(system, core.copies, peers, (machine, event) =>
+    this.#storages = new Storages(core, (machine, event) =>
       core.perform(core.driver.arbitrate(machine, event, core.around())),
     );
     this.#uses = new StorageUses(system);

@@ -32,11 +32,8 @@ const RESERVED = 1 / 8;
 /** One huge key counts as at most this share of the budget, so that it does not evict all others. */
 const MAX_WEIGHT = 0.6;
 
-/** Each entity may have one key starting for this many bytes of the budget, which is an eighth of it. */
-const BYTES_PER_START = 24_000;
-const LEAST_STARTS = 64;
-/** A simulated node admits a burst as one with the default heap does. */
-const FIXED_STARTS = 20_000;
+/** The keys that start on one storage may take this share of the heap's limit, besides the budget. */
+const STARTS = 1 / 6;
 
 /** The heap is read at every so many starts, because a burst of them may come without a tick. */
 const STARTS_PER_READING = 16;
@@ -73,8 +70,7 @@ export class KeyBudget {
   /** The weight of all keys. */
   bytes = 0;
   limitBytes: number;
-  /** How many keys of one entity may have a process that has not read its state yet. */
-  readonly maxStarts: number;
+  readonly startBytes: number;
   readonly #heap: Heap;
   readonly #mostBytes: number;
   /**
@@ -94,8 +90,7 @@ export class KeyBudget {
     this.#heap = heap;
     this.#mostBytes = Math.floor(heap.limitBytes * BUDGET);
     this.limitBytes = this.#mostBytes;
-    this.maxStarts =
-      heap === FIXED_HEAP ? FIXED_STARTS : Math.max(LEAST_STARTS, this.#mostBytes / BYTES_PER_START);
+    this.startBytes = heap.limitBytes * STARTS;
     this.#ring.older = this.#ring;
     this.#ring.newer = this.#ring;
   }

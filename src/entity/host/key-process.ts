@@ -45,7 +45,6 @@ export interface KeyHost extends StateOwner, PauseSources {
   readonly starts: StartQueue;
   readonly idleStops: {
     readonly budget: KeyBudget;
-    readonly starting: Set<KeyProcess>;
     evict(keyProcess: KeyProcess): void;
   };
   mayOpen(key: string): boolean;
@@ -135,7 +134,6 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     if (machine.isExpecting) this.#cause = 'moved in';
     const hasState = this.definition.options.state !== undefined;
     this.state = hasState ? new CommittedState(this, owner) : new SavedState(this, owner);
-    if (hasState) owner.idleStops.starting.add(this);
     this.usedMs = process.system.clock.nowMs();
     this.startedAtMs = process.system.clock.wallMs();
   }
@@ -164,8 +162,9 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   whyPaused(): string | undefined {
-    if (this.#owner.starts.has(this)) return 'it has not started, because many other keys start now';
-    return whyPaused(this.process, this.#machine.phase, this.#owner);
+    const isAtGate = this.process.state !== BUSY && this.state.holdsAnswers;
+    const atGate = isAtGate ? 'its answers wait until its state is saved' : undefined;
+    return whyPaused(this.process, this.#machine.phase, this.#owner) ?? atGate;
   }
 
   awaits(): void {
@@ -240,11 +239,9 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       );
     const states = await this.#awaitOpening();
     if (states === undefined) return;
-    const loading = this.state.load(states);
-    this.#owner.starts.opens(this, loading);
-    const exists = await loading.catch((error: unknown) => this.#notLoaded(error));
-    this.#owner.idleStops.starting.delete(this);
+    const exists = await this.state.load(states).catch((error: unknown) => this.#notLoaded(error));
     if (exists === undefined) return;
+    this.#owner.starts.opened(this.definition.name, this);
     if (this.#owner.leases !== undefined) this.#step({ type: 'read' });
     if (exists) await this.state.begin();
     // The key was removed. Its setup must not create it again, unless a message asks for the key.
@@ -277,13 +274,10 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       if (this.#states === undefined && this.#machine.phase !== 'leaving') await this.#nextAction();
       const states = this.#states;
       this.#states = undefined;
-      // A state from an earlier process must not wait here, or end with the calls.
-      const isQueued = states?.length === 0 && this.#owner.storage !== undefined;
-      const turn = states && (this.turn() ?? (isQueued ? this.#owner.starts.turn(this) : undefined));
+      const turn = states && this.turn();
       if (turn === undefined) return states;
       await turn;
       if (this.process.alive && this.#owner.mayOpen(this.key) && this.order === undefined) return states;
-      this.#owner.starts.skipped(this);
       this.#step({ type: 'not opened', states: states! });
     }
     return undefined;
@@ -568,7 +562,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     state.ended?.();
     this.#waits?.forget();
     this.#owner.longHandlers.delete(this);
-    this.#owner.idleStops.starting.delete(this);
+    this.#owner.starts.ended(process);
     this.#owner.idleStops.budget.ended(this);
     if (this.#machine.process !== process) return;
     let rest = state.crashed(process.exit!.reason) || this.#isAbandoned ? this.#takeMessages() : [];

@@ -23,6 +23,11 @@ export interface PauseSources {
   readonly place: string;
 }
 
+export const whyNoLease = ({ leases }: Pick<PauseSources, 'leases'>): string =>
+  leases === undefined
+    ? 'it waits until the coordinator confirms that its node still owns it'
+    : `it has not started, because ${leases.status.whyUnclaimed}`;
+
 export function whyPaused(
   process: Process,
   phase: Phase,
@@ -30,10 +35,7 @@ export function whyPaused(
 ): string | undefined {
   if (leases?.hasLease === false) return `its node runs no handler, because ${leases.problem}`;
   if (phase === 'awaiting state') return 'it is moving, and waits for its state from its previous node';
-  if (phase === 'awaiting lease')
-    return leases === undefined
-      ? 'it waits until the coordinator confirms that its node still owns it'
-      : `it has not started, because ${leases.status.whyUnclaimed}`;
+  if (phase === 'awaiting lease') return whyNoLease({ leases });
   const awaited = meter.awaitedBy(process.label);
   const busyMs = isBusy(process) ? process.system.clock.nowMs() - process.busySinceMs : 0;
   if (awaited === undefined || awaited.forMs < Math.max(ORDINARY_MS, Math.min(SLOW_MS, busyMs / 2)))

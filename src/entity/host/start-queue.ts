@@ -1,32 +1,59 @@
 /**
  * Admission control for the keys that messages start, on one storage. If thousands began at once, each would
  * wait for all others at the storage, and most calls would time out, some of them after their method has run.
+ * Their processes and states could also fill the heap.
  *
- * So only as many start as `start-limit.ts` allows. The others wait before they open the storage, with their
- * messages in their mailboxes, and the earliest deadline goes first. A key gets no turn if its calls have too
+ * So only as many start as `start-limit.ts` and the memory budget allow. The others get no process yet. The
+ * router holds their messages, and the earliest deadline goes first. A key gets no turn if its calls have too
  * little time left. These are refused shortly before their timeouts, so that a caller on another node also
- * learns that they have not run. A process whose calls are all gone ends, and never reaches the storage.
+ * learns that they have not run. A key whose calls are all gone never reaches the storage.
  *
  * A start counts only while it waits for the storage or the CPU. The user's code may wait for anything, also
- * for another key in this queue.
+ * for another key in this queue. Starts for alarms and moves do not come here: `../key/pacer.ts` paces them.
  */
 import type { TimerHandle } from '../../platform/clock.ts';
-import { Mailbox, OVERLOADED, PendingCall, type Process, type ProcessSystem } from '../../process/index.ts';
-import type { Leave } from '../key/key-machine.ts';
+import {
+  type EntityAddress,
+  Mailbox,
+  OVERLOADED,
+  type PendingCall,
+  type Process,
+  type ProcessSystem,
+} from '../../process/index.ts';
+import { fullKey } from '../../storage/shards.ts';
+import type { KeyBudget } from './key-budget.ts';
 import { LEAST, type Part, type Running, StartLimit } from './start-limit.ts';
 
-export interface StartingKey {
-  readonly process: Process;
-  readonly order: Leave | undefined;
-  leave(why: Leave): void;
+/** What a key needs before a message can go on: its turn here, first the lease of its shard, or nothing. */
+export type Need = 'turn' | 'lease' | 'nothing';
+
+export interface StartingEntity {
+  readonly name: string;
+  needs(key: string): Need;
+  /** Returns undefined while the node stops. */
+  start(key: string): Process | undefined;
+}
+
+/** The messages that the router holds for one key. */
+export interface HeldMessages {
+  readonly to: EntityAddress;
+  /** A cast has no `call`. The queue takes out the calls that it refuses. */
+  readonly waiting: { readonly call: PendingCall | undefined }[];
 }
 
 interface Waiting {
-  readonly key: StartingKey;
+  readonly entity: StartingEntity;
+  readonly held: HeldMessages;
   readonly sinceMs: number;
-  readonly resume: () => void;
+  /** Lets the router send the messages. */
+  readonly release: () => void;
   /** Decides the order. */
   dueMs: number;
+}
+
+interface RunningPart extends Running {
+  /** The heap that it may need. */
+  readonly bytes: number;
 }
 
 /** How often the waiting keys are sorted and their late calls refused. A long queue gets fewer sweeps. */
@@ -38,9 +65,8 @@ const RESERVE = 1 / 10;
 const RELAYED_RESERVE = 1 / 5;
 /** A message without a deadline has the place of a call with this timeout. */
 const PATIENT_MS = 60_000;
-/** So many keys leave the queue in one turn of the event loop. */
+/** So many keys start, and so many calls are refused, in one turn of the event loop. */
 const PER_TURN = 128;
-const LEAST_PER_TURN = 4;
 /** With fewer starts, the storage is idle. How long they took earlier, as in a failover, says nothing. */
 const IDLE = 8;
 /**
@@ -48,20 +74,25 @@ const IDLE = 8;
  * storage that works off a queue, it only waits: other parts end, and none of them began after it.
  */
 const HANGS_MS = 1_000;
+/** The weight that is expected of a key until one of its entity has opened. */
+const UNKNOWN_BYTES = 500_000;
+/** The expected weight rises at once, and falls by this factor with each lighter key. */
+const DECAY = 0.9;
+
+/** A part also needs its promises, and the state once more in its stored form. */
+const heapOf = (weight: number): number => 4_000 + 2 * weight;
 
 /** Returns the time that a message has beyond its reserve. Infinity unless it can be refused as not run. */
-function spareMsOf(message: unknown, nowMs: number): number {
-  if (!(message instanceof PendingCall) || message.hasMaybeRun || message.deadline === undefined)
-    return Number.POSITIVE_INFINITY;
-  const { deadlineMs, timeoutMs } = message.deadline;
-  return deadlineMs - nowMs - timeoutMs * (message.relayed === undefined ? RESERVE : RELAYED_RESERVE);
+function spareMsOf(call: PendingCall | undefined, nowMs: number): number {
+  if (call?.deadline === undefined || call.hasMaybeRun) return Number.POSITIVE_INFINITY;
+  const { deadlineMs, timeoutMs } = call.deadline;
+  return deadlineMs - nowMs - timeoutMs * (call.relayed === undefined ? RESERVE : RELAYED_RESERVE);
 }
 
-function dueMsOf({ key: { process }, sinceMs }: Waiting): number {
+function dueMsOf({ held, sinceMs }: Waiting): number {
   let dueMs = sinceMs + PATIENT_MS;
-  for (let at = 0; at < process.mailbox!.length; at += 1) {
-    const call = process.mailbox!.at(at);
-    if (!(call instanceof PendingCall) || call.deadline === undefined) continue;
+  for (const { call } of held.waiting) {
+    if (call?.deadline === undefined) continue;
     const { deadlineMs, timeoutMs } = call.deadline;
     // A handler waits for this call. Work that has begun comes first.
     const isNested = (call.origin ?? call.owner) !== undefined;
@@ -72,95 +103,105 @@ function dueMsOf({ key: { process }, sinceMs }: Waiting): number {
 
 export class StartQueue {
   readonly #system: ProcessSystem;
+  readonly #budget: KeyBudget;
   readonly #limit = new StartLimit();
-  /** An open is found by its key, a write by its promise. */
-  readonly #running = new Map<object, Running>();
-  readonly #waiting = new Map<Process, Waiting>();
-  /** The waiting keys in order. Those before `#next` have left, or are passed over until the next sweep. */
+  /** An open is found by its process, a write by its promise. */
+  readonly #running = new Map<object, RunningPart>();
+  #runningBytes = 0;
+  /** By the name of the entity. */
+  readonly #expectedBytes = new Map<string, number>();
+  readonly #waiting = new Set<Waiting>();
+  /** The keys that wait for their turn, in order. Those before `#next` have left, or were passed over. */
   #order: Waiting[] = [];
   #next = 0;
-  /** The keys that were passed over. The last has the most time. */
+  /** The keys that were passed over since the last sweep. The last has the most time. */
   #late: Waiting[] = [];
-  /** The keys that have no reason to open any more. */
-  readonly #leaving = new Mailbox<Waiting>();
-  /** Taken out of their mailboxes. To reject thousands at once would delay the calls that have run. */
+  /** To reject thousands at once would delay the calls that have run. */
   readonly #refused = new Mailbox<PendingCall>();
-  readonly #urgent = new WeakSet<Process>();
   #timer: TimerHandle | undefined;
   #isScheduled = false;
   /** When a part last ended, and the latest beginning of any part that has ended. */
   #endedMs = Number.NEGATIVE_INFINITY;
   #overtakenMs = Number.NEGATIVE_INFINITY;
-  /** Whether a call from another node has started the key that came last. */
-  #isFromOtherNode = false;
 
-  constructor(system: ProcessSystem) {
+  constructor(system: ProcessSystem, budget: KeyBudget) {
     this.#system = system;
+    this.#budget = budget;
   }
 
-  /** Returns a promise if the key must wait. `opens` or `skipped` must follow. */
-  turn(key: StartingKey): Promise<void> | undefined {
-    if (!key.process.mailbox?.length || key.order !== undefined || this.#urgent.has(key.process))
-      return undefined;
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /** Starts a key for a message. After `waits`, the router must call `add`. */
+  start(entity: StartingEntity, key: string): Process | 'waits' | undefined {
+    const need = entity.needs(key);
+    if (need === 'nothing') return entity.start(key);
     const nowMs = this.#system.clock.nowMs();
-    if (this.#waiting.size === 0 && this.#running.size < this.#limit.at(nowMs))
-      return void this.#begin(key, 'open', nowMs);
-    const first = key.process.mailbox.at(0);
-    this.#isFromOtherNode = first instanceof PendingCall && first.relayed !== undefined;
-    return new Promise((resume) => {
-      const waiting = { key, sinceMs: nowMs, resume, dueMs: 0 };
-      this.#waiting.set(key.process, waiting);
-      this.#order.push(waiting);
-      this.#timer ??= this.#system.clock.setTimeout(this.#sweep, SWEEP_MS);
-      this.#schedule();
-    });
+    const isNext = need === 'turn' && this.#order.length === 0;
+    const hasRoom = this.#running.size < this.#limit.at(nowMs) && this.#hasMemory;
+    return isNext && hasRoom ? this.#open(entity, key, nowMs) : 'waits';
   }
 
-  has(key: StartingKey): boolean {
-    return this.#waiting.has(key.process);
-  }
-
-  /** For a key with an alarm, which must neither be late nor end with the key's calls. */
-  hurry(process: Process): void {
-    this.#urgent.add(process);
-    this.#waiting.get(process)?.resume();
-    this.#waiting.delete(process);
-  }
-
-  /** An open counts until the process gets the CPU for its first message. */
-  opens(key: StartingKey, loading: Promise<unknown>): void {
-    if (!this.#running.has(key)) return;
-    const end = (): void => this.#system.scheduler.enqueue({ queued: false, run: () => this.#end(key) });
-    loading.then(end, end);
-  }
-
-  /** The key has got its turn, and does not open. */
-  skipped(key: StartingKey): void {
-    if (this.#running.delete(key)) this.#schedule();
-  }
-
-  /** Counts the first write of a process. */
-  writes(write: Promise<void>): void {
-    const end = (): void => this.#end(write);
-    this.#begin(write, 'write', this.#system.clock.nowMs());
-    write.then(end, end);
-  }
-
-  #begin(id: object, part: Part, nowMs: number): void {
-    this.#running.set(id, this.#limit.begin(part, nowMs));
-  }
-
-  #end(id: object): void {
-    const part = this.#running.get(id)!;
-    this.#endedMs = this.#system.clock.nowMs();
-    this.#overtakenMs = Math.max(this.#overtakenMs, part.sinceMs);
-    this.#limit.end(part, this.#endedMs, this.#waiting.size > 0);
-    this.#running.delete(id);
+  add(entity: StartingEntity, held: HeldMessages, release: () => void): void {
+    const { clock } = this.#system;
+    const waiting = { entity, held, sinceMs: clock.nowMs(), release, dueMs: 0 };
+    this.#waiting.add(waiting);
+    this.#order.push(waiting);
+    this.#timer ??= clock.setTimeout(this.#sweep, SWEEP_MS);
     this.#schedule();
   }
 
+  /**
+   * Called when a process has read its state. The open counts until the process gets the CPU for its first
+   * message.
+   */
+  opened(entity: string, key: { readonly process: Process; readonly weight: number }): void {
+    const run = (): void => {
+      this.#expectedBytes.set(entity, Math.max(key.weight, DECAY * (this.#expectedBytes.get(entity) ?? 0)));
+      this.ended(key.process);
+    };
+    if (this.#running.has(key.process)) this.#system.scheduler.enqueue({ queued: false, run });
+  }
+
+  /** Counts the first write of a process. */
+  writes(write: Promise<void>, weight: number): void {
+    const end = (): void => this.ended(write);
+    this.#begin(write, 'write', weight, this.#system.clock.nowMs());
+    write.then(end, end);
+  }
+
+  /** Called for each process that ends, because it may not have opened. */
+  ended(id: Process | Promise<void>): void {
+    const part = this.#running.get(id);
+    if (part === undefined) return;
+    this.#endedMs = this.#system.clock.nowMs();
+    this.#overtakenMs = Math.max(this.#overtakenMs, part.sinceMs);
+    this.#limit.end(part, this.#endedMs, this.#order.length > 0);
+    this.#running.delete(id);
+    this.#runningBytes -= part.bytes;
+    this.#schedule();
+  }
+
+  get #hasMemory(): boolean {
+    return this.#runningBytes < this.#budget.startBytes;
+  }
+
+  #open(entity: StartingEntity, key: string, nowMs: number): Process | undefined {
+    const process = entity.start(key);
+    const weight = this.#expectedBytes.get(entity.name) ?? UNKNOWN_BYTES;
+    if (process !== undefined) this.#begin(process, 'open', weight, nowMs);
+    return process;
+  }
+
+  #begin(id: object, part: Part, weight: number, nowMs: number): void {
+    const bytes = Math.ceil(heapOf(weight));
+    this.#running.set(id, { ...this.#limit.begin(part, nowMs), bytes });
+    this.#runningBytes += bytes;
+  }
+
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.size + this.#leaving.length + this.#refused.length === 0) return;
+    if (this.#isScheduled || this.#order.length + this.#refused.length === 0) return;
     this.#isScheduled = true;
     this.#system.clock.setImmediate(this.#admit);
   }
@@ -168,102 +209,103 @@ export class StartQueue {
   readonly #admit = (): void => {
     this.#isScheduled = false;
     const nowMs = this.#system.clock.nowMs();
-    const hangsMs = nowMs - Math.max(HANGS_MS, 4 * this.#limit.startMs);
-    let running = this.#running.size;
-    for (const { sinceMs } of this.#running.values()) {
-      if (sinceMs > hangsMs || (sinceMs >= this.#overtakenMs && this.#endedMs > hangsMs)) break;
-      running -= 1;
-    }
+    const running = this.#running.size - this.#hanging(nowMs);
     // Connections pause while processes wait for the CPU. Calls should wait here, where their time counts.
-    const least = this.#isFromOtherNode ? IDLE : LEAST;
-    const { isBehind } = this.#system.scheduler;
-    const limit = isBehind ? least : this.#limit.at(nowMs);
+    const limit = this.#system.scheduler.isBehind ? LEAST : this.#limit.at(nowMs);
     const room = Math.min(PER_TURN, limit - running);
     let admitted = 0;
-    while (admitted < room && this.#next < this.#order.length) {
+    while (admitted < room && this.#hasMemory && this.#next < this.#order.length) {
       const waiting = this.#order[this.#next++]!;
       if (!this.#hasTime(waiting, nowMs)) this.#late.push(waiting);
       else if (this.#start(waiting, nowMs)) admitted += 1;
     }
-    while (running + admitted < IDLE && this.#late.length > 0)
+    while (running + admitted < IDLE && this.#hasMemory && this.#late.length > 0)
       if (this.#start(this.#late.pop()!, nowMs)) admitted += 1;
-    // Answers and refusals come first. But a node may be busy for ever, and these keys take no calls.
-    this.#dismiss(isBehind || this.#refused.length > 0 ? LEAST_PER_TURN : PER_TURN);
-    this.#reject();
-    if (admitted === PER_TURN || this.#leaving.length + this.#refused.length > 0) this.#schedule();
+    if (this.#waiting.size === 0) this.#setOrder([]);
+    for (let left = Math.min(PER_TURN, this.#refused.length); left > 0; left -= 1)
+      this.#system.calls.fail(this.#refused.shift(), 'refused', OVERLOADED);
+    if (admitted === PER_TURN || this.#refused.length > 0) this.#schedule();
   };
 
-  /** Whether a message of the key can get its answer in time. */
-  #hasTime({ key }: Waiting, nowMs: number): boolean {
-    const { mailbox } = key.process;
-    const { startMs } = this.#limit;
-    if (mailbox === undefined) return false;
-    for (let at = 0; at < mailbox.length; at += 1)
-      if (spareMsOf(mailbox.at(at), nowMs) >= startMs) return true;
-    return false;
+  #hanging(nowMs: number): number {
+    const hangsMs = nowMs - Math.max(HANGS_MS, 4 * this.#limit.startMs);
+    let count = 0;
+    for (const { sinceMs } of this.#running.values()) {
+      if (sinceMs > hangsMs || (sinceMs >= this.#overtakenMs && this.#endedMs > hangsMs)) break;
+      count += 1;
+    }
+    return count;
   }
 
-  #start({ key, resume }: Waiting, nowMs: number): boolean {
-    if (!this.#waiting.delete(key.process)) return false;
-    this.#begin(key, 'open', nowMs);
-    resume();
+  /** Whether a message of the key can get its answer in time. */
+  #hasTime({ held }: Waiting, nowMs: number): boolean {
+    const { startMs } = this.#limit;
+    return held.waiting.some(({ call }) => !call?.isCancelled && spareMsOf(call, nowMs) >= startMs);
+  }
+
+  /** Returns false if the key cannot use its turn. Then the next sweep decides. */
+  #start(waiting: Waiting, nowMs: number): boolean {
+    const { entity, held } = waiting;
+    if (entity.needs(held.to.key) !== 'turn' || held.waiting.every(({ call }) => call?.isCancelled))
+      return false;
+    this.#open(entity, held.to.key, nowMs);
+    this.#release(waiting);
     return true;
   }
 
-  #reject(): void {
-    for (let left = Math.min(PER_TURN, this.#refused.length); left > 0; left -= 1)
-      this.#system.calls.fail(this.#refused.shift(), 'refused', OVERLOADED);
-  }
-
-  #dismiss(most: number): void {
-    for (let left = Math.min(most, this.#leaving.length); left > 0; left -= 1) {
-      const { key, resume } = this.#leaving.shift();
-      // A message that has come meanwhile goes to the next process.
-      if (key.process.alive && key.order === undefined && !this.#urgent.has(key.process))
-        key.leave('removed');
-      resume();
-    }
+  #release(waiting: Waiting): void {
+    this.#waiting.delete(waiting);
+    waiting.release();
   }
 
   readonly #sweep = (): void => {
     const nowMs = this.#system.clock.nowMs();
     const { isOnlySlow } = this.#limit;
-    for (const waiting of this.#waiting.values()) {
-      const { key } = waiting;
-      const stays = key.process.alive && key.order === undefined;
-      if (stays) this.#refuseLate(key.process, nowMs);
-      if (!stays || key.process.mailbox!.length === 0) {
-        this.#waiting.delete(key.process);
-        this.#leaving.push(waiting);
-      } else if (isOnlySlow && !this.#hasTime(waiting, nowMs)) this.#start(waiting, nowMs);
-      else waiting.dueMs = dueMsOf(waiting);
+    const order: Waiting[] = [];
+    // A released message may come back to the end of the set, and is then looked at too.
+    for (const waiting of this.#waiting) {
+      const { entity, held } = waiting;
+      const need = entity.needs(held.to.key);
+      if (need !== 'nothing') this.#dropLate(held, need, nowMs);
+      if (need === 'nothing' || held.waiting.length === 0) this.#release(waiting);
+      else if (need === 'lease') continue;
+      else if (isOnlySlow && this.#hasMemory && !this.#hasTime(waiting, nowMs)) this.#start(waiting, nowMs);
+      else {
+        waiting.dueMs = dueMsOf(waiting);
+        order.push(waiting);
+      }
     }
-    this.#order = [...this.#waiting.values()].sort((one, other) => one.dueMs - other.dueMs);
-    this.#next = 0;
-    this.#late = [];
-    const { length } = this.#order;
-    const afterMs = Math.max(SWEEP_MS, length / KEYS_PER_SWEEP_MS);
-    this.#timer = length === 0 ? undefined : this.#system.clock.setTimeout(this.#sweep, afterMs);
+    this.#setOrder(order.sort((one, other) => one.dueMs - other.dueMs));
+    const { size } = this.#waiting;
+    const afterMs = Math.max(SWEEP_MS, size / KEYS_PER_SWEEP_MS);
+    this.#timer = size === 0 ? undefined : this.#system.clock.setTimeout(this.#sweep, afterMs);
     this.#schedule();
   };
 
-  #refuseLate(process: Process, nowMs: number): void {
-    const mailbox = process.mailbox!;
-    for (let at = 0; at < mailbox.length; at += 1) {
-      const call = mailbox.at(at);
-      if (!(call instanceof PendingCall)) continue;
-      // The next sweep would be too late.
-      const earlyMs = Math.min(SWEEP_MS, (call.deadline?.timeoutMs ?? 0) * RESERVE);
-      if (!call.isCancelled && spareMsOf(call, nowMs) >= earlyMs) continue;
-      mailbox.takeAt(at--);
-      if (!call.isCancelled) this.#refuse(call, process);
-    }
+  #setOrder(order: Waiting[]): void {
+    this.#order = order;
+    this.#next = 0;
+    this.#late = [];
   }
 
-  #refuse(call: PendingCall, { label }: Process): void {
+  /** Without a lease, load is not the cause, and a call waits until its own timeout, whose error says why. */
+  #dropLate({ to, waiting }: HeldMessages, need: Need, nowMs: number): void {
+    let kept = 0;
+    for (const message of waiting) {
+      const { call } = message;
+      if (call?.isCancelled) continue;
+      // The next sweep would be too late.
+      const earlyMs = Math.min(SWEEP_MS, (call?.deadline?.timeoutMs ?? 0) * RESERVE);
+      if (need === 'lease' || spareMsOf(call, nowMs) >= earlyMs) waiting[kept++] = message;
+      else this.#refuse(call!, to);
+    }
+    waiting.length = kept;
+  }
+
+  #refuse(call: PendingCall, { entity, key }: EntityAddress): void {
     const { logger, telemetry } = this.#system;
     telemetry.count('call.overloaded');
-    const line = `more keys must start than this node and its storage can start in time, such as ${label}, so their calls are refused. Spread such calls, or give them a longer timeout`;
+    const line = `more keys must start than this node and its storage can start in time, such as ${fullKey(entity, key)}, so their calls are refused. Spread such calls, or give them a longer timeout`;
     logger.oncePerMinute('process', 'overloaded starts', line);
     this.#refused.push(call);
   }

@@ -10,6 +10,7 @@ import type { Traits } from '../key/key-machine.ts';
 import { Pacer } from '../key/pacer.ts';
 import type { Arbitration, ArbitrationEvent } from '../placement/arbitration.ts';
 import { AlarmSearch } from './alarm-search.ts';
+import type { KeyBudget } from './key-budget.ts';
 import { Leases } from './leases.ts';
 import type { Peers } from './peers.ts';
 import { StartQueue } from './start-queue.ts';
@@ -31,6 +32,13 @@ export interface Attached extends Shared {
   readonly leases: Leases | undefined;
 }
 
+interface Host {
+  readonly system: ProcessSystem;
+  readonly copies: CopyKeeper;
+  readonly peers: Peers;
+  readonly budget: KeyBudget;
+}
+
 type Arbitrate = (machine: Arbitration, event: ArbitrationEvent) => void;
 
 export class Storages {
@@ -40,13 +48,15 @@ export class Storages {
   readonly #system: ProcessSystem;
   readonly #copies: CopyKeeper;
   readonly #peers: Peers;
+  readonly #budget: KeyBudget;
   readonly #arbitrate: Arbitrate;
 
-  constructor(system: ProcessSystem, copies: CopyKeeper, peers: Peers, arbitrate: Arbitrate) {
+  constructor({ system, copies, peers, budget }: Host, arbitrate: Arbitrate) {
     this.meter = new StorageMeter(system);
     this.#system = system;
     this.#copies = copies;
     this.#peers = peers;
+    this.#budget = budget;
     this.#arbitrate = arbitrate;
   }
 
@@ -72,7 +82,7 @@ export class Storages {
         pacer: new Pacer(system.clock),
         search: new AlarmSearch(system),
         sweep,
-        starts: new StartQueue(system),
+        starts: new StartQueue(system, this.#budget),
       });
     }
     const { pacer, search, sweep, starts } = this.#shared.get(identity)!;

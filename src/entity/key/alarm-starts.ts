@@ -65,11 +65,6 @@ export class AlarmStarts {
     return hasStorage && this.times.size >= MAX_TIMES && atMs > clock.wallMs() + FAR_MS;
   }
 
-  /** Whether the key has an alarm that the next search would find too late. */
-  isNear(key: string): boolean {
-    return this.#starting.has(key) || (this.times.get(key) ?? Infinity) <= this.#host.clock.wallMs() + FAR_MS;
-  }
-
   /** Called once a second. */
   tick(): void {
     const { pacer, owns } = this.#host;

@@ -78,8 +78,8 @@ export class Keys<Process = unknown> {
     return keys;
   }
 
-  get isAnyWaiting(): boolean {
-    return this.waiting.size > 0;
+  get waitingCount(): number {
+    return this.waiting.size;
   }
 
   awaitingLease(): string[] {

@@ -36,7 +36,7 @@ export interface StateOwner {
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
   /** Learns of the first write of each process, which is a part of its start. */
-  readonly starts: { writes(write: Promise<void>): void };
+  readonly starts: { writes(write: Promise<void>, weight: number): void };
   readonly deathWatch: DeathWatch;
   entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
 }
@@ -72,6 +72,7 @@ export interface Life {
   defers(call: object): void;
   /** Tells how much heap the key takes, as an estimate. */
   weighs(bytes: number): void;
+  readonly weight: number;
   /** Ends the process after the running handler. */
   leave(why: Leave): void;
   /** Returns a promise if a call of the storage must wait for its turn. */

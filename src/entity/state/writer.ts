@@ -121,7 +121,7 @@ export class Writer {
       envelope = this.#source.take(!appends);
       if (this.#crashesAt('before', envelope)) return;
       const write = envelope === undefined ? this.remove() : this.#save(envelope, appends);
-      if (!gate.hasWritten) this.#owner.starts.writes(write);
+      if (!gate.hasWritten) this.#owner.starts.writes(write, this.#life.weight);
       await write;
       if (this.#crashesAt('after', envelope)) return;
     } catch (error) {

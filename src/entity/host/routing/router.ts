@@ -46,7 +46,7 @@ import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
 import { isLeaveReason } from '../key-process.ts';
 import { Followers } from './followers.ts';
-import { WaitingStarts } from './waiting-starts.ts';
+import { type Held, KeyQueue } from './key-queue.ts';
 
 /**
  * The first element of the messages that Beamish nodes send each other for entities, except calls:
@@ -67,28 +67,6 @@ export const MAX_HOPS = 8;
 /** How long a message waits for an owner. A call waits until its own timeout. */
 const HOLD_MS = 30_000;
 
-interface Queue {
-  readonly to: EntityAddress;
-  /**
-   * Earlier calls that the previous owner has not answered yet. If there are none, the messages wait because
-   * the owner is not known.
-   */
-  inFlight: Set<PendingCall>;
-  /**
-   * The nodes that have refused calls to this key. Such a node refuses all calls from here until it gets the
-   * message `SENDS_AGAIN`.
-   */
-  refusedBy: Set<string>;
-  /** Messages in the order in which they were sent. */
-  waiting: { readonly order: number; readonly send: () => void }[];
-  /** Set if the messages wait only because too many keys are starting here. */
-  awaitsStart: boolean;
-}
-
-/** A burst makes a queue for each of its keys, so they share this until they need a set. */
-const NONE = new Set<never>();
-const withOne = <T>(set: Set<T>, one: T): Set<T> => (set === NONE ? new Set<T>() : set).add(one);
-
 /** Stands for the callers on another Beamish node. If a call is refused, that node sends it again. */
 class Relay implements Caller {
   readonly pid: Pid;
@@ -106,8 +84,7 @@ export class Router implements AddressRouter {
   readonly #needsRoutes: () => void;
   readonly #system: ProcessSystem;
   readonly #followers: Followers;
-  readonly #starts: WaitingStarts<Queue>;
-  readonly #queues = new Map<string, Queue>();
+  readonly #queues = new Map<string, KeyQueue>();
   #made = 0;
   #watch: TimerHandle | undefined;
   readonly #relays = new Map<string, Relay>();
@@ -125,10 +102,6 @@ export class Router implements AddressRouter {
     this.#system = core.system;
     this.#needsRoutes = needsRoutes;
     this.#followers = new Followers(core, (node) => this.#isSilent(node), needsRoutes);
-    this.#starts = new WaitingStarts(core, (queue) => {
-      queue.awaitsStart = false;
-      if (this.#queues.get(fullKey(queue.to.entity, queue.to.key)) === queue) this.#flush(queue);
-    });
   }
 
   /** Whether heartbeats to or from a node have stopped. Such a node does not answer calls either. */
@@ -141,9 +114,7 @@ export class Router implements AddressRouter {
   }
 
   receiver(to: EntityAddress): Process | undefined {
-    return this.#queues.size > 0 && this.#queues.has(fullKey(to.entity, to.key))
-      ? undefined
-      : this.#core.hosted.get(to.entity)?.receiver(to.key);
+    return this.isHolding(to) ? undefined : this.#core.hosted.get(to.entity)?.receiver(to.key);
   }
 
   origin(): Origin | undefined {
@@ -157,7 +128,7 @@ export class Router implements AddressRouter {
   dispatch(call: PendingCall, to: EntityAddress): void {
     if (call.order === 0) call.order = ++this.#made;
     if (this.#queues.size === 0) this.#route(call, to);
-    else this.#inOrder(to, call.order, () => this.#route(call, to));
+    else this.#inOrder(to, this.#heldCall(call, to));
   }
 
   /**
@@ -171,17 +142,26 @@ export class Router implements AddressRouter {
     sinceMs = this.#system.clock.nowMs(),
     order = ++this.#made,
   ): void {
-    this.#inOrder(to, order, () => this.#routeMessage(to, message, hops, sinceMs, order));
+    const held: Held = {
+      order,
+      call: undefined,
+      send: () => this.#routeMessage(to, message, hops, sinceMs, held),
+    };
+    this.#inOrder(to, held);
   }
 
-  #inOrder(to: EntityAddress, order: number, send: () => void): void {
-    const queue = this.#queues.get(fullKey(to.entity, to.key));
-    if (queue === undefined) send();
-    else this.#hold(to, order, send);
+  #heldCall(call: PendingCall, to: EntityAddress): Held {
+    return { order: call.order, call, send: this.#route.bind(this, call, to) };
   }
 
+  #inOrder(to: EntityAddress, held: Held): void {
+    if (this.isHolding(to)) this.#hold(to, held);
+    else held.send();
+  }
+
+  /** A call whose caller has ended is not cancelled, and still reaches a key of this node. */
   #route(call: PendingCall, to: EntityAddress): void {
-    if (call.settled) return;
+    if (call.isCancelled) return;
     const { calls } = this.#system;
     call.routed = to;
     call.target = to;
@@ -192,7 +172,7 @@ export class Router implements AddressRouter {
     }
     const process = this.#ours(to, call);
     if (process === 'failed') return;
-    if (process === 'crowded') this.#awaitStart(to, call.order, this.#route.bind(this, call, to));
+    if (process === 'waits') this.#awaitStart(to, this.#heldCall(call, to));
     else if (process === undefined) this.#routeAway(call, to, relay);
     else {
       call.target = process;
@@ -204,6 +184,7 @@ export class Router implements AddressRouter {
   }
 
   #routeAway(call: PendingCall, to: EntityAddress, relay: Relay | undefined): void {
+    if (call.settled) return;
     const { calls } = this.#system;
     const owner = this.#core.routes.ownerOf(to.entity, to.key);
     const isAway = this.#isAway(owner);
@@ -211,7 +192,7 @@ export class Router implements AddressRouter {
     // owner, and may not have been told yet. Then the call waits.
     if (relay !== undefined && (!isAway || this.#core.machine.isLeaving)) this.#refuse(call, relay, to);
     else if (isAway && this.#system.stopping) calls.fail(call, 'refused', SHUTDOWN);
-    else if (isAway) this.#hold(to, call.order, () => this.#route(call, to));
+    else if (isAway) this.#hold(to, this.#heldCall(call, to));
     else {
       calls.transmit(call, entranceOf(to, owner));
       if (call.once !== undefined) this.#watchSilence();
@@ -258,7 +239,7 @@ export class Router implements AddressRouter {
   }
 
   /** Starts the process if this node owns the key and none runs. */
-  #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | 'crowded' | undefined {
+  #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | 'waits' | undefined {
     const hosted = this.#core.hosted.get(to.entity);
     const process = hosted?.receiver(to.key);
     if (process !== undefined || hosted?.owns(to.key) !== true) return process;
@@ -267,18 +248,17 @@ export class Router implements AddressRouter {
       this.#system.calls.fail(call, 'refused', HEAP_FULL);
       return 'failed';
     }
-    if (hosted.idleStops.isCrowded) return 'crowded';
-    const started = hosted.start(to.key);
+    const started = hosted.starts.start(hosted, to.key);
     if (started === undefined && call !== undefined) this.#system.calls.fail(call, 'refused', SHUTDOWN);
     return started ?? 'failed';
   }
 
-  #routeMessage(to: EntityAddress, message: unknown, hops: number, sinceMs: number, order: number): void {
+  #routeMessage(to: EntityAddress, message: unknown, hops: number, sinceMs: number, held: Held): void {
     const system = this.#system;
     const process = this.#ours(to);
     if (process === 'failed') return;
-    if (process === 'crowded') {
-      this.#awaitStart(to, order, () => this.#routeMessage(to, message, hops, sinceMs, order));
+    if (process === 'waits') {
+      this.#awaitStart(to, held);
       return;
     }
     if (process !== undefined) {
@@ -292,7 +272,7 @@ export class Router implements AddressRouter {
       return;
     }
     if (this.#isAway(owner)) {
-      this.#hold(to, order, () => this.#routeMessage(to, message, hops, sinceMs, order));
+      this.#hold(to, held);
       return;
     }
     const sent = message instanceof Cast ? tuple(GEN_CAST, message.toTerm()) : message;
@@ -301,35 +281,36 @@ export class Router implements AddressRouter {
     system.calls.sendWith(system.outside.pid, entranceOf(to, owner), wrapped, context);
   }
 
-  #hold(to: EntityAddress, order: number, send: () => void): void {
+  #hold(to: EntityAddress, held: Held): void {
     const queue = this.#queueOf(to);
-    enqueue(queue, order, send);
-    if (queue.waiting.length === 1) this.#needsRoutes();
+    queue.add(held);
+    if (queue.waiting.length === 1 && !queue.awaitsStart) this.#needsRoutes();
   }
 
   /** The key has no queue, or the message would have joined that. */
-  #awaitStart(to: EntityAddress, order: number, send: () => void): void {
+  #awaitStart(to: EntityAddress, held: Held): void {
     const queue = this.#queueOf(to);
-    queue.waiting = [{ order, send }];
+    const hosted = this.#core.hosted.get(to.entity)!;
+    queue.add(held);
     queue.awaitsStart = true;
-    this.#starts.add(queue);
+    hosted.starts.add(hosted, queue, () => {
+      queue.awaitsStart = false;
+      this.#flush(queue);
+    });
   }
 
-  #queueOf(to: EntityAddress): Queue {
+  #queueOf(to: EntityAddress): KeyQueue {
     const name = fullKey(to.entity, to.key);
-    const queue = this.#queues.get(name) ?? {
-      to,
-      inFlight: NONE,
-      refusedBy: NONE,
-      waiting: [],
-      awaitsStart: false,
-    };
-    this.#queues.set(name, queue);
-    return queue;
+    if (!this.#queues.has(name)) this.#queues.set(name, new KeyQueue(to));
+    return this.#queues.get(name)!;
   }
 
   get holds(): boolean {
     return this.#queues.size > 0;
+  }
+
+  get awaitsStarts(): boolean {
+    return [...this.#core.hosted.values()].some(({ starts }) => !starts.isEmpty);
   }
 
   /** Whether messages wait because this node has no table of owners yet. */
@@ -340,13 +321,12 @@ export class Router implements AddressRouter {
   /** Must be called when owners have changed, and each second. */
   retry(): void {
     for (const queue of [...this.#queues.values()])
-      if (queue.awaitsStart) continue;
-      else if (queue.inFlight.size === 0) this.#flush(queue);
+      if (queue.inFlight.size === 0) this.#flush(queue);
       else for (const call of [...queue.inFlight]) this.#reconsider(call, queue);
   }
 
   /** Decides whether later messages still wait for a call. The last call that settles flushes the queue. */
-  #reconsider(call: PendingCall, { to, refusedBy, waiting }: Queue): void {
+  #reconsider(call: PendingCall, { to, refusedBy, waiting }: KeyQueue): void {
     const owner = this.#ownerOf(to);
     const { node } = call.target as At;
     if (owner === node) {
@@ -361,16 +341,16 @@ export class Router implements AddressRouter {
     return target instanceof At && this.#isSilent(target.node);
   }
 
-  #flush({ to, inFlight, refusedBy, waiting }: Queue): void {
-    if (inFlight.size > 0) return;
+  #flush({ to, inFlight, refusedBy, waiting, awaitsStart }: KeyQueue): void {
+    if (inFlight.size > 0 || awaitsStart) return;
     this.#queues.delete(fullKey(to.entity, to.key));
     const { node, outside, sink } = this.#system;
     for (const one of refusedBy)
       sink.sendName(outside.pid, one, entranceOf(to, one).name, tuple(SENDS_AGAIN, node, to.key));
     // If the first message must wait again, the other messages wait behind it.
-    for (const { order, send } of waiting)
+    for (const held of waiting)
       try {
-        this.#inOrder(to, order, send);
+        this.#inOrder(to, held);
       } catch (error) {
         // The sender has gone on long ago.
         if (!isUnsendable(error)) throw error;
@@ -381,9 +361,12 @@ export class Router implements AddressRouter {
 
   whyWaiting(to: EntityAddress): string {
     const { hosted, routes, options } = this.#core;
-    const problem = hosted.get(to.entity)?.leases?.problem;
+    const here = hosted.get(to.entity);
+    const problem = here?.leases?.problem;
     if (problem !== undefined) return `this node cannot run ${to.entity}, because ${problem}`;
-    if (this.#starts.mustWait(to)) return `too many keys of ${to.entity} are starting on this node`;
+    // A call that the start queue is about to refuse has left its queue.
+    const { awaitsStart = true } = this.#queues.get(fullKey(to.entity, to.key)) ?? {};
+    if (awaitsStart && here?.owns(to.key)) return here.whyNotStarted(to.key);
     const owner = routes.ownerOf(to.entity, to.key);
     if (owner !== undefined && this.#isSilent(owner)) return silentOwner(owner);
     const unsettled = options.whyUnsettled();
@@ -394,7 +377,7 @@ export class Router implements AddressRouter {
   }
 
   isHolding({ entity, key }: EntityAddress): boolean {
-    return this.#queues.has(fullKey(entity, key));
+    return this.#queues.size > 0 && this.#queues.has(fullKey(entity, key));
   }
 
   lacksHost({ entity }: EntityAddress): boolean {
@@ -465,7 +448,6 @@ export class Router implements AddressRouter {
 
   stop(): void {
     this.#system.clock.clearTimeout(this.#watch);
-    this.#starts.stop();
   }
 
   /** @param to - the new owner of the key, if the node that has refused the call knows it */
@@ -474,8 +456,7 @@ export class Router implements AddressRouter {
     const refusedBy = (call.target as At).node;
     this.#system.telemetry.count(`entity.resent.${address.entity}`);
     this.#core.routes.setKey(address.entity, address.key, to);
-    const queue = this.#queueOf(address);
-    queue.refusedBy = withOne(queue.refusedBy, refusedBy);
+    this.#queueOf(address).wasRefusedBy(refusedBy);
     this.#rerouted();
     this.dispatch(call, address);
     this.settled(call);
@@ -520,8 +501,7 @@ export class Router implements AddressRouter {
       if (to === undefined || !(target instanceof At)) continue;
       const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
       if (!isRefused && this.#ownerOf(to) === target.node) continue;
-      const queue = this.#queueOf(to);
-      queue.inFlight = withOne(queue.inFlight, call);
+      this.#queueOf(to).awaits(call);
     }
   }
 
@@ -537,9 +517,3 @@ export class Router implements AddressRouter {
 
 const silentOwner = (owner: string): string =>
   `its node ${owner} has stopped answering; another node takes over within 15 seconds`;
-
-function enqueue({ waiting }: Queue, order: number, send: () => void): void {
-  let at = waiting.length;
-  while (at > 0 && waiting[at - 1]!.order > order) at -= 1;
-  waiting.splice(at, 0, { order, send });
-}

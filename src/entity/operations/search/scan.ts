@@ -37,7 +37,7 @@ export class Scan {
     const { copies, system } = this.#host;
     const reader = isCopies(storage) ? copiesReader(copies.askHosts) : inspectionOf(storage)?.reader();
     if (reader === undefined) return await this.#ask(name, key, withEvents);
-    const text = `the storage has not answered within ${STORAGE_MS / 1_000} s: a read of ${fullKey(name, key)}. Check that it is reachable`;
+    const text = `the storage has not answered within ${STORAGE_MS / 1_000} s: a read of ${fullKey(name, key)}. Check that it is reachable and not overloaded`;
     const limit = {
       clock: system.clock,
       timeoutMs: STORAGE_MS,
