@@ -127,7 +127,9 @@ export class Calls {
     if (idempotencyKey !== undefined) return Once.of('key', idempotencyKey, true, timeout, clock.nowMs());
     this.#retryOrigin ??= [0, 1, 2].map(() => random.u32().toString(36)).join('');
     this.#retries += 1;
-    return Once.of(this.#retryOrigin, this.#retries.toString(36), false, timeout, clock.nowMs());
+    const made = Once.of(this.#retryOrigin, this.#retries.toString(36), false, timeout, clock.nowMs());
+    made.isUnseen = true;
+    return made;
   }
 
   /** @throws ExitError if the call cannot begin; OptionsError if `to` is not a destination */

@@ -32,6 +32,8 @@ export class Once {
   untilMs: number;
   /** Whether an earlier attempt may have run. */
   mayHaveRun = false;
+  /** Set while `retry` has made the id, and neither an entity nor another node has seen it. */
+  isUnseen = false;
   /** How often the storage has failed for it. */
   failures = 0;
 
@@ -63,6 +65,7 @@ export class Once {
   }
 
   wrap(request: unknown): Tuple {
+    this.isUnseen = false;
     return tuple(ONCE, this.id, this.keepMs, this.isExplicit, request);
   }
 }

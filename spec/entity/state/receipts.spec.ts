@@ -64,6 +64,21 @@ it('waiting calls share a lookup, also if they are repetitions or come from anot
   expect(seen.lookups).toBeLessThan(10);
 });
 
+it('the first attempt of a call with retry needs no lookup on its own node, and a repetition does', async () => {
+  await using cluster = new SimCluster();
+  const { node, database, seen, addAll } = await start(cluster);
+  await addAll('a', 40);
+  const add = () => cluster.run(node.client(Counter('k'), { retry: true }).add());
+  expect([await add(), seen.lookups]).toEqual([41, 0]);
+  const { save } = database.states;
+  database.states.save = async (...args) => {
+    database.states.save = save;
+    await save(...args);
+    throw new Error('the answer is lost');
+  };
+  expect([await add(), await add()]).toEqual([42, 43]);
+});
+
 it('a new process finds the stored receipts, and looks nothing up when they have expired', async () => {
   await using cluster = new SimCluster();
   const { node, seen, host, keyed } = await start(cluster);

@@ -54,8 +54,10 @@ export class Receipts {
   }
 
   /** It may return a receipt that has expired. */
-  find(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
-    return this.#known?.get(id) ?? this.#findStored(id, nowMs, process);
+  find(once: Once, nowMs: number, process: Process): ReturnType<FindReceipt> {
+    const { id, isUnseen } = once;
+    once.isUnseen = false;
+    return isUnseen ? undefined : (this.#known?.get(id) ?? this.#findStored(id, nowMs, process));
   }
 
   #findStored(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
@@ -76,7 +78,8 @@ export class Receipts {
         const ahead = new Map<string, typeof ASKED>();
         for (let at = 0; at < Math.min(mailbox?.length ?? 0, MAX_AHEAD); at += 1) {
           const call = mailbox!.at(at);
-          const id = call instanceof PendingCall && !call.isCancelled ? call.once?.id : undefined;
+          const once = call instanceof PendingCall && !call.isCancelled ? call.once : undefined;
+          const id = once?.isUnseen ? undefined : once?.id;
           // A known receipt may reach the storage just after the lookup.
           if (id !== undefined && !this.#known?.has(id) && this.#mayBeStored(id, nowMs)) ahead.set(id, ASKED);
         }

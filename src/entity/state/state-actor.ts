@@ -123,7 +123,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     }
     let receipt: ReturnType<Receipts['find']>;
     try {
-      receipt = this.parts.receipts.find(caller.once!.id, this.parts.nowMs, this.#process);
+      receipt = this.parts.receipts.find(caller.once!, this.parts.nowMs, this.#process);
     } catch (error) {
       return failed(error);
     }
