@@ -346,10 +346,7 @@ export class GlobalMachine {
       }
       case 'unregister/1':
         if (!isTerm(args[0])) return MALFORMED;
-        if (this.#mayChange(args[0], from)) {
-          this.#writer.delete(args[0]);
-          this.#remember(from, args[0]);
-        }
+        this.#change(args[0], from, () => this.#writer.delete(args[0]));
         return OK;
       case 'set_lock/1': {
         const lock = readLock(args[0]);
@@ -387,10 +384,7 @@ export class GlobalMachine {
 
   #register([name, pid, resolver]: readonly unknown[], from: Pid): boolean {
     if (!isTerm(name) || !(pid instanceof Pid) || !isTerm(resolver)) return false;
-    if (this.#mayChange(name, from)) {
-      this.#writer.insert(name, pid, resolver, from);
-      this.#remember(from, name);
-    }
+    this.#change(name, from, () => this.#writer.insert(name, pid, resolver, from));
     return true;
   }
 
@@ -409,10 +403,12 @@ export class GlobalMachine {
     return false;
   }
 
-  #mayChange(name: unknown, from: Pid): boolean {
+  #change(name: unknown, from: Pid, apply: () => void): void {
+    if (!this.#hasLock(from)) return;
     const holder = this.#table.get(name)?.pid;
     const isOurs = holder !== undefined && this.#isMember(holder.node);
-    return this.#hasLock(from) && (!isOurs || this.#heeds(from.node));
+    if (!isOurs || this.#heeds(from.node)) apply();
+    this.#remember(from, name);
   }
 
   /**
@@ -428,7 +424,8 @@ export class GlobalMachine {
 
   #remember(registrar: Pid, name: unknown): void {
     if (registrar.node === this.#self) return;
-    // The sender counts this node as a member, but is none of ours. It may not reach our members.
+    // The sender counts this node as a member, but is none of ours. It may not reach our members, and
+    // those that still count it as a member accept a change that this node has ignored.
     if (!this.#members.known.has(registrar.node)) this.#registrar.repair(name, this.#table.get(name));
     const names = this.#changes.get(registrar);
     if (names === undefined) this.#changes.set(registrar, [name]);
