@@ -78,6 +78,9 @@ class Side {
       case 'hold incoming':
         this.held = this.ends.filter((end) => end.isClaim);
         break;
+      case 'close incoming':
+        for (const end of this.ends) if (end.isClaim) this.close(end, 'abandoned');
+        break;
       case 'close':
         this.close(action.connection, action.reason);
         break;
@@ -119,10 +122,10 @@ class Side {
         break;
       case 'proof':
         send('ack');
-        this.#becameUp(end);
+        this.becameUp(end);
         break;
       case 'ack':
-        this.#becameUp(end);
+        this.becameUp(end);
         break;
       case 'nok':
         this.close(end, 'nok');
@@ -133,7 +136,7 @@ class Side {
     }
   }
 
-  #becameUp(end: End): void {
+  becameUp(end: End): void {
     end.isClaim = false;
     this.step({ type: 'up', connection: end });
     if (this.machine.state.name !== 'flushing') return;
@@ -149,8 +152,15 @@ class World {
   isLate = false;
   mayBreak: boolean;
 
-  constructor(mayBreak: boolean) {
+  /** `silentOf` has opened a connection on which nothing arrives any more, not even its end. */
+  constructor(mayBreak: boolean, silentOf?: Name) {
     this.mayBreak = mayBreak;
+    if (silentOf === undefined) return;
+    for (const name of NAMES) {
+      const end = new End(name === silentOf);
+      end.opposite = new End(!end.outgoing);
+      this.sides[name].becameUp(end);
+    }
   }
 
   choices(): (() => void)[] {
@@ -210,9 +220,9 @@ class World {
 }
 
 /** Returns each world in which nothing more can happen. */
-function outcomes(mayBreak: boolean): World[] {
+function outcomes(mayBreak: boolean, silentOf?: Name): World[] {
   const replay = (path: readonly number[]): World => {
-    const world = new World(mayBreak);
+    const world = new World(mayBreak, silentOf);
     for (const at of path) world.choices()[at]!();
     return world;
   };
@@ -237,6 +247,13 @@ describe('two nodes that connect to each other', () => {
       return `${a.machine.state.name}, ${b.machine.state.name}, ${a.up?.outgoing ? 'a' : 'b'}`;
     });
     expect(new Set(all)).toEqual(new Set(['connected, connected, a', 'connected, connected, b']));
+  });
+
+  it.each(NAMES)('have the same new connection if both replace a silent one that %s has opened', (name) => {
+    for (const { sides } of outcomes(false, name)) {
+      expect([sides.a.machine.state.name, sides.b.machine.state.name]).toEqual(['connected', 'connected']);
+      expect(sides.a.up!.opposite).toBe(sides.b.up);
+    }
   });
 
   it('have the same connection or none, if a connection breaks at any time', () => {

@@ -109,6 +109,12 @@ export class IncomingConnections {
     for (const [connection, claimed] of this.#claims) if (claimed === peerName) connection.holdUntil(until);
   }
 
+  /** Closes the connections whose peer calls itself `peerName`, and has not proven the cookie yet. */
+  abandon(peerName: string): void {
+    for (const [connection, claimed] of this.#claims)
+      if (claimed === peerName) connection.close(undefined, 'abandoned');
+  }
+
   /** Must be called when the peer has proven the cookie. */
   proven(connection: Connection): void {
     this.#limits.trust(connection.remoteHost);

@@ -301,6 +301,9 @@ export class Connections {
         this.#incoming.hold(peer.name, released);
         break;
       }
+      case 'close incoming':
+        this.#incoming.abandon(peer.name);
+        break;
       case 'close':
         action.connection.close(undefined, action.reason);
         break;

@@ -105,6 +105,8 @@ export type PeerAction<C> =
   | { readonly type: 'wait'; readonly forMs: number }
   /** Read nothing from connections that the peer has opened, until the state of the attempt changes. */
   | { readonly type: 'hold incoming' }
+  /** Close the connections that the peer has opened, and whose handshake has not ended. */
+  | { readonly type: 'close incoming' }
   | {
       readonly type: 'close';
       readonly connection: C;
@@ -302,6 +304,9 @@ export class PeerMachine<C extends PeerConnection> {
     }
     if (attempt?.name === 'in handshake' && attempt.connection !== connection)
       actions.push(close(attempt.connection, 'abandoned'));
+    // The peer has given up the held connections. One that says it replaces the old one must not replace
+    // this.
+    if (connection.outgoing && this.isGreater) actions.push({ type: 'close incoming' });
     this.state = { name: 'flushing', connection };
     return actions;
   }
