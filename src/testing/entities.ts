@@ -20,7 +20,7 @@ interface Pair {
   /** `apart`: the network or a pause separates them, or they have not connected again since. */
   readonly state: 'apart' | 'together';
   readonly sinceMs: number;
-  /** Until this time, both nodes may run the same key. */
+  /** Until this time, both nodes may run the same key. `Losses` can extend it. */
   readonly excusedUntilMs: number;
 }
 
@@ -31,8 +31,9 @@ const APART: Pair = { ...TOGETHER, state: 'apart' };
 /**
  * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
  * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
- * connected again, or 15 s after another node was lost in this time. The same holds for other nodes that
- * connect in this time, such as a new one. Make a new predicate for each cluster.
+ * connected again, or 15 s after one of them has lost another node in these 10 s: it has ended, or was out of
+ * reach for a second. The same holds for other nodes that connect in this time, such as a new one. Make a new
+ * predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -50,34 +51,32 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
   const { name } = definitionOf(entity)!;
   /** By the names of the nodes, so that nodes that were apart are still apart after a restart. */
   const pairs = new Map<string, Pair>();
-  let reachable: readonly string[] = [];
+  const losses = new Losses();
   /** Returns the pairs of connected nodes, each with the time until which both may run the same key. */
   const connectedPairs = (cluster: SimCluster): [one: string, other: string, excusedUntilMs: number][] => {
     const { nowMs } = cluster;
-    const peers = new Map(cluster.nodes().map((node) => [node.name, new Set(node.nodes('connected'))]));
-    const names = [...peers.keys()];
-    const all = names.flatMap((one) =>
-      names.flatMap((other) => (one < other ? [{ one, other, id: `${one} ${other}` }] : [])),
+    const nodes = cluster.nodes();
+    const peers = new Map(nodes.map((node) => [node, new Set(node.nodes('connected'))]));
+    const all = nodes.flatMap((one) =>
+      nodes.flatMap((other): Two[] => (one.name < other.name ? [[one, other]] : [])),
     );
-    const isCut = (one: string, other: string): boolean =>
+    const idOf = ([one, other]: Two): string => `${one.name} ${other.name}`;
+    const isCut = ([{ name: one }, { name: other }]: Two): boolean =>
       cluster.isPaused(one) || cluster.isPaused(other) || !cluster.canReach(one, other);
-    const before = reachable;
-    reachable = all.flatMap(({ one, other, id }) => (isCut(one, other) ? [] : [id]));
-    if (before.some((id) => !reachable.includes(id)))
-      for (const [id, pair] of pairs)
-        if (nowMs <= pair.excusedUntilMs && reachable.includes(id))
-          pairs.set(id, { ...pair, excusedUntilMs: nowMs + FAILOVER_MS });
-    const isSplit = all.some(({ id }) => {
-      const { state, excusedUntilMs } = pairs.get(id) ?? TOGETHER;
-      return state === 'apart' || nowMs <= excusedUntilMs;
+    const reachable = all.filter((two) => !isCut(two));
+    losses.update(reachable, nowMs);
+    const isSplit = all.some((two) => {
+      const { state, excusedUntilMs } = pairs.get(idOf(two)) ?? TOGETHER;
+      return state === 'apart' || nowMs <= losses.extend(two, excusedUntilMs);
     });
-    return all.flatMap(({ one, other, id }): [string, string, number][] => {
-      const isConnected = peers.get(one)!.has(other) && peers.get(other)!.has(one);
-      const isReachable = reachable.includes(id);
-      const known = isSplit && !isConnected && isReachable ? APART : (pairs.get(id) ?? TOGETHER);
-      const pair = nextPair(known, !isReachable, isConnected, nowMs);
-      pairs.set(id, pair);
-      return isConnected && pair.state === 'together' ? [[one, other, pair.excusedUntilMs]] : [];
+    return all.flatMap((two): [string, string, number][] => {
+      const [one, other] = two;
+      const isConnected = peers.get(one)!.has(other.name) && peers.get(other)!.has(one.name);
+      const known = isSplit && !isConnected && !isCut(two) ? APART : (pairs.get(idOf(two)) ?? TOGETHER);
+      const pair = nextPair(known, isCut(two), isConnected, nowMs);
+      pairs.set(idOf(two), pair);
+      if (!isConnected || pair.state === 'apart') return [];
+      return [[one.name, other.name, losses.extend(two, pair.excusedUntilMs)]];
     });
   };
   const holds: Predicate = (cluster) => {
@@ -108,6 +107,34 @@ function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: numb
   if (isCut || !isConnected) return { state, sinceMs, excusedUntilMs };
   const isShort = nowMs - sinceMs < SHORT_PAUSE_MS;
   return { state: 'together', sinceMs: nowMs, excusedUntilMs: isShort ? excusedUntilMs : nowMs + AGREED_MS };
+}
+
+/** Ordered by name. After a restart, a node is another object. */
+type Two = readonly [Node, Node];
+
+/** When nodes have lately lost each other. */
+class Losses {
+  #reachable: readonly Two[] = [];
+  #losses: readonly { readonly two: Two; readonly atMs: number }[] = [];
+
+  update(reachable: readonly Two[], nowMs: number): void {
+    const isLost = (two: Two): boolean =>
+      !reachable.some(([one, other]) => one === two[0] && other === two[1]);
+    const kept = this.#losses.filter(({ two, atMs }) =>
+      nowMs - atMs < SHORT_PAUSE_MS ? isLost(two) : nowMs - atMs <= FAILOVER_MS,
+    );
+    this.#losses = [...kept, ...this.#reachable.filter(isLost).map((two) => ({ two, atMs: nowMs }))];
+    this.#reachable = reachable;
+  }
+
+  /** Returns a later time if one of the nodes has lost a third one in the `AGREED_MS` before `untilMs`. */
+  extend(nodes: Two, untilMs: number): number {
+    const meanwhile = this.#losses.filter(
+      ({ two, atMs }) =>
+        nodes.includes(two[0]) !== nodes.includes(two[1]) && untilMs - AGREED_MS <= atMs && atMs <= untilMs,
+    );
+    return Math.max(untilMs, ...meanwhile.map(({ atMs }) => atMs + FAILOVER_MS));
+  }
 }
 
 /**

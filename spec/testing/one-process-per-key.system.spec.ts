@@ -1,0 +1,56 @@
+/** The check must excuse two processes for as long as the guarantees do, and no longer. */
+import { expect, it, vi } from 'vitest';
+import { entity, hosts } from '../../src/index.ts';
+import { runtimeOf } from '../../src/node.ts';
+import { oneProcessPerKey, SimCluster } from '../../src/testing/index.ts';
+
+const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
+const [A, B, C, D] = NAMES;
+const Room = entity('room', () => ({}));
+
+type Faults = Record<number, (cluster: SimCluster) => unknown>;
+
+/** A and B run one key for ever. Returns how many seconds after their partition the check complains. */
+async function complainsAfter(faults: Faults): Promise<number> {
+  await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
+  for (const name of NAMES) await cluster.start(name, { discovery: hosts([...NAMES]) });
+  await cluster.advance(1_000);
+  const check = oneProcessPerKey(Room);
+  cluster.partition(A, B);
+  check(cluster);
+  await cluster.advance(1_000);
+  for (const name of [A, B])
+    vi.spyOn(runtimeOf(cluster.node(name)).entities, 'running').mockReturnValue(['tea']);
+  cluster.heal();
+  for (let second = 0; second < 60; second += 0.5) {
+    await faults[second]?.(cluster);
+    if (check(cluster) !== true) return Math.floor(second);
+    await cluster.advance(500);
+  }
+  return Number.POSITIVE_INFINITY;
+}
+
+it.each<[string, Faults, number]>([
+  ['nothing else happens', {}, 10],
+  ['another node crashes', { 4: (cluster) => cluster.crash(C) }, 19],
+  ['another node freezes', { 4: (cluster) => cluster.pause(C) }, 19],
+  ['another node restarts', { 4: (cluster) => cluster.restart(C) }, 19],
+  ['one of them is cut off from another node', { 4: (cluster) => cluster.partition(A, C) }, 19],
+  ['two nodes crash in time', { 4: (cluster) => cluster.crash(C), 8: (cluster) => cluster.crash(D) }, 23],
+  [
+    'a second node crashes later',
+    { 4: (cluster) => cluster.crash(C), 18: (cluster) => cluster.crash(D) },
+    19,
+  ],
+  [
+    'another node pauses briefly',
+    { 4: (cluster) => cluster.pause(C), 4.5: (cluster) => cluster.resume(C) },
+    10,
+  ],
+  ['two other nodes lose only each other', { 4: (cluster) => cluster.partition(C, D) }, 10],
+])(
+  'two nodes that have reconnected may run a key twice for a limited time if %s',
+  async (_, faults, seconds) => {
+    expect(await complainsAfter(faults)).toBe(seconds);
+  },
+);
