@@ -248,6 +248,11 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   /**
    * Adds a handler that runs before the process ends, as for an actor. With `onSave`, the state is saved
    * before it runs, so a change needs its own `await self.save()`.
+   *
+   * Besides exit reasons, it gets `'idle'`, `'moved'`, `'removed'` or `'shutdown'`; `'conflict'` or
+   * `'fenced'` if another process has the key; `'partition'` if its node may no longer run it; and `'merge'`
+   * if the key restarts to read another process's state. With `copies()`, keys restart so about 10 s after a
+   * silent host is heard again.
    */
   override onStop(handler: (reason: unknown) => unknown): void {
     const entity = this.#entity;
