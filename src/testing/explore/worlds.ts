@@ -58,6 +58,7 @@ export interface EntityExploration<Result = unknown> {
 }
 
 export const CLIENT = 'client@client.sim';
+const DATABASE = 'database@database.sim';
 
 /** What one run tests. */
 export interface World {
@@ -65,6 +66,8 @@ export interface World {
   readonly names: readonly string[];
   /** Those that have a next release. */
   readonly deployed: readonly string[];
+  /** The name of the default storage in the network. To cut or hold its links causes an outage. */
+  readonly database: string | undefined;
   start(cluster: SimCluster): Promise<void>;
   startNext(cluster: SimCluster, name: string): Promise<unknown>;
   client(cluster: SimCluster, withinMs: number): Promise<unknown>;
@@ -91,6 +94,7 @@ export function worldsOfPrograms<Result>(exploration: Exploration<Result>): () =
     return {
       names,
       deployed: [...next.keys()],
+      database: undefined,
       start: (cluster) => startPrograms(cluster, programs),
       startNext: (cluster, name) => startPrograms(cluster, { [name]: next.get(name)! }),
       client: (cluster, withinMs) => cluster.as(CLIENT, client, { withinMs }),
@@ -116,7 +120,8 @@ const isPair = (program: ExploredProgram): program is readonly [ProgramSource, P
 
 const NODE_NAMES = [...'abcdefghijklmnopqrstuvwxyz'];
 
-export function worldOfEntities<Result>(exploration: EntityExploration<Result>): World {
+/** @param withDatabase - false makes `memory()` the default storage */
+export function worldOfEntities<Result>(exploration: EntityExploration<Result>, withDatabase = true): World {
   if (typeof exploration !== 'object' || exploration === null)
     throw wrongOption('setup', 'a function that returns entities, client and check', show(exploration));
   const {
@@ -141,6 +146,7 @@ export function worldOfEntities<Result>(exploration: EntityExploration<Result>):
   return {
     names,
     deployed: deploy === undefined ? [] : names,
+    database: withDatabase && node.storage === undefined ? DATABASE : undefined,
     async start(cluster) {
       await startPrograms(cluster, programs);
       for (const name of names) await cluster.start(name, { ...options, entities });
