@@ -5,6 +5,7 @@ import { onStandstill } from '../../simulation/functions/index.ts';
 import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
 import { disksOf } from '../../simulation/machine.ts';
 import { replayCommand } from '../../simulation/replay.ts';
+import { writeReport } from '../../simulation/report.ts';
 import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
 import { ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
@@ -126,7 +127,17 @@ class Run {
     const { writes, steps, hasTasks } = this.#watch;
     const excerpt =
       failure && (hasTasks || this.#crashPoint) ? excerptOf(cluster.timeline.events) : undefined;
-    if (this.#script.report !== undefined) cluster.report(this.#script.report);
+    if (this.#script.report !== undefined)
+      writeReport(
+        cluster,
+        this.#script.report,
+        failure && {
+          message: `${messageOf(failure.error).trimEnd()}${failure.hint ? `\nhint: ${failure.hint}` : ''}`,
+          faults: cluster.timeline.events
+            .filter(({ event }) => event === 'crash_point')
+            .map(({ atMs, detail }) => ({ atMs, text: detail })),
+        },
+      );
     cluster.dispose();
     // The client or a deploy may still wait.
     cluster.clock.fail(new Error('the run has ended'));

@@ -17,6 +17,15 @@ export interface RecordedRun {
   readonly isPartial: boolean;
   readonly events: readonly RecordedEvent[];
   readonly moments: readonly Moment[];
+  readonly failure?: RunFailure | undefined;
+}
+
+/** Why a test has failed. The report begins with it. */
+export interface RunFailure {
+  /** The whole message, with its hint. */
+  readonly message: string;
+  /** What has caused the failure, in the order of time. Empty if the run fails without any fault. */
+  readonly faults: readonly { readonly atMs: number; readonly text: string }[];
 }
 
 /** `node` is the name of a node, or `network`. */
