@@ -2,7 +2,7 @@
 
 import { memory, type Storage } from '../../../src/index.ts';
 import { withAbilities } from '../../../src/storage/abilities.ts';
-import type { AppendingStorage, FindReceipt, Receipt } from '../../../src/storage/appended.ts';
+import type { AppendingStorage } from '../../../src/storage/appended.ts';
 import {
   type Arbiter,
   type HostInfo,
@@ -10,8 +10,9 @@ import {
   type Renewal,
   renewalLimitMs,
 } from '../../../src/storage/arbiter.ts';
+import { ArbiterTable } from '../../../src/testing/explore/arbiter-table.ts';
+import { storageBehind } from '../../../src/testing/explore/database.ts';
 import type { SimCluster } from '../../../src/testing/index.ts';
-import { ArbiterTable } from './arbiter-table.ts';
 
 const TIMEOUT_MS = 2_000;
 
@@ -50,26 +51,13 @@ export class ArbiterDatabase {
       renew: (renewal) => ask('renew', () => this.#renew(host, own, { ...renewal, leaseMs })),
       close: (run) => ask('close', () => table.delete(run)).catch(() => {}),
     });
-    const storage: AppendingStorage = {
-      open: async (...args) => {
-        const { findReceipt, ...opened } = await ask('open', () => states.open(...args));
-        const find: FindReceipt = (id, ahead) =>
-          ask('receipt', () => {
-            for (const one of ahead?.ids() ?? []) ahead!.found(one, findReceipt!(one) as Receipt | undefined);
-            return findReceipt!(id);
-          });
-        return { ...opened, findReceipt: findReceipt && find };
+    const storage = storageBehind(ask, {
+      ...states,
+      save: (...args) => {
+        if (!args[0].startsWith('beamish.')) this.writes += 1;
+        return states.save(...args);
       },
-      save: (...args) =>
-        ask('save', () => {
-          if (!args[0].startsWith('beamish.')) this.writes += 1;
-          return states.save(...args);
-        }),
-      remove: (...args) => ask('remove', () => states.remove(...args)),
-      due: (...args) => ask('due', () => states.due(...args)),
-      dueShards: (until) => ask('dueShards', () => states.dueShards!(until)),
-      keys: (name) => ask('keys', () => states.keys(name)),
-    };
+    });
     return withAbilities(storage, { appends: true, arbiter });
   }
 

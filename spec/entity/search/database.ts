@@ -1,6 +1,6 @@
 /** The arbiter in `world.ts`: its table, and the renewals on their way there and back. */
 import type { Renewal, Renewed } from '../../../src/storage/arbiter.ts';
-import { ArbiterTable } from '../placement/arbiter-table.ts';
+import { ArbiterTable } from '../../../src/testing/explore/arbiter-table.ts';
 
 /** Then a renewal without an answer fails. */
 const TIMEOUT_MS = 2_000;

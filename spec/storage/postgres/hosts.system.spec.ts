@@ -7,7 +7,7 @@ import { runtimeOf } from '../../../src/node.ts';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
 import type { Renewal, Renewed } from '../../../src/storage/arbiter.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
-import { ArbiterTable } from '../../entity/placement/arbiter-table.ts';
+import { ArbiterTable } from '../../../src/testing/explore/arbiter-table.ts';
 import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';

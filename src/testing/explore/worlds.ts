@@ -9,6 +9,7 @@ import { fullName } from '../../simulation/machine.ts';
 import type { SimNodeOptions } from '../../simulation/member.ts';
 import type { ProgramOptions, ProgramSource } from '../../simulation/program.ts';
 import type { SimEnv } from '../../simulation/sim-env.ts';
+import { DATABASE, Database } from './database.ts';
 
 /** A program: the path of its main module, or a function that starts it; with options if needed. */
 export type ExploredProgram = ProgramSource | readonly [source: ProgramSource, options: ProgramOptions];
@@ -41,7 +42,12 @@ export interface EntityExploration<Result = unknown> {
   readonly deploy?: NonNullable<SimNodeOptions['entities']>;
   /** Number of nodes that run the entities. Their names are `a`, `b`, and so on. @default 2 */
   readonly nodes?: number;
-  /** Further options of all nodes. @default they share one `memory()`, and find each other with `hosts()` */
+  /**
+   * Further options of all nodes. Without `storage`, they share a simulated database that behaves as
+   * `postgres()` does: it decides which node runs a key, and it has outages. If your app runs on another
+   * storage backend, give `storage: memory()`, with which both sides of a partition may run a key.
+   * @default that database, and the nodes find each other with `hosts()`
+   */
   readonly node?: Omit<SimNodeOptions, 'entities'>;
   /** Services that the entities use, such as a fake HTTP server. No fault hits them. @default none */
   readonly programs?: ExploredPrograms;
@@ -58,7 +64,6 @@ export interface EntityExploration<Result = unknown> {
 }
 
 export const CLIENT = 'client@client.sim';
-const DATABASE = 'database@database.sim';
 
 /** What one run tests. */
 export interface World {
@@ -142,17 +147,22 @@ export function worldOfEntities<Result>(exploration: EntityExploration<Result>, 
   if ('entities' in checkPlain('node', node))
     throw new OptionsError('node.entities', 'give the entities in `entities`, beside `node`');
   const names = NODE_NAMES.slice(0, checkInteger('nodes', nodes, 1, NODE_NAMES.length)).map(fullName);
+  const hasDatabase = withDatabase && node.storage === undefined;
   const options = { storage: memory(), discovery: hosts(names), ...node };
+  let database: Database | undefined;
+  const optionsOf = (name: string): SimNodeOptions =>
+    database === undefined ? options : { ...options, storage: database.storageOf(name) };
   return {
     names,
     deployed: deploy === undefined ? [] : names,
-    database: withDatabase && node.storage === undefined ? DATABASE : undefined,
+    database: hasDatabase ? DATABASE : undefined,
     async start(cluster) {
+      if (hasDatabase) database = new Database(cluster.network);
       await startPrograms(cluster, programs);
-      for (const name of names) await cluster.start(name, { ...options, entities });
-      await cluster.run((await cluster.start(CLIENT, options)).joined({ nodes }));
+      for (const name of names) await cluster.start(name, { ...optionsOf(name), entities });
+      await cluster.run((await cluster.start(CLIENT, optionsOf(CLIENT))).joined({ nodes }));
     },
-    startNext: (cluster, name) => cluster.start(name, { ...options, entities: deploy! }),
+    startNext: (cluster, name) => cluster.start(name, { ...optionsOf(name), entities: deploy! }),
     client: (cluster, withinMs) => onClient(cluster, client, withinMs),
     check: (cluster, result, withinMs) =>
       onClient(cluster, (own) => check(own, result as Result, cluster), withinMs),

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { Claim } from '../../../../src/entity/operations/states/claim.ts';
 import { FencedError } from '../../../../src/index.ts';
 import type { Arbiter, Change } from '../../../../src/storage/arbiter.ts';
+import { ArbiterTable } from '../../../../src/testing/explore/arbiter-table.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
-import { ArbiterTable } from '../../placement/arbiter-table.ts';
 
 const ONE_SHARD: Change = { type: 'claim', shards: [['cart', [7]]] };
 

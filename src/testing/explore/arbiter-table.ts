@@ -1,5 +1,8 @@
-/** What the function `renew` of `postgres()` does, in memory. `spec/storage/postgres/hosts.system.spec.ts` compares the two. */
-import type { HostInfo, HostRow, Renewal, Renewed } from '../../../src/storage/arbiter.ts';
+/**
+ * What the function `renew` of `postgres()` does, in memory. `spec/storage/postgres/hosts.system.spec.ts`
+ * compares the two.
+ */
+import type { HostInfo, HostRow, Renewal, Renewed } from '../../storage/arbiter.ts';
 
 export class ArbiterTable {
   rows: HostRow[] = [];

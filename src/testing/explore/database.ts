@@ -1,0 +1,185 @@
+/**
+ * The default storage of `explore`: `memory()` and an `ArbiterTable` on a server that the network can cut off.
+ * Hosts treat it as they treat `postgres()`, but it needs no sockets and no SQL.
+ *
+ * While both directions of its link are open, a request takes effect at once. The answer to a load or a write
+ * comes after `ANSWER_MS`. All others come in the same callback, because hosts repeat them for ever, and
+ * timers for them would cost more than all the rest. A request or an answer whose direction is cut or held
+ * waits for it, as in TCP, until the time limit of `postgres()` is over.
+ */
+import { hostOf } from '../../node-name.ts';
+import type { TimerHandle } from '../../platform/clock.ts';
+import type { SimNetwork } from '../../simulation/network.ts';
+import { abilitiesOf, withAbilities } from '../../storage/abilities.ts';
+import type { AppendingStorage, FindReceipt, Receipt } from '../../storage/appended.ts';
+import { type Arbiter, type HostRow, MIN_GRANT_MS, renewalLimitMs } from '../../storage/arbiter.ts';
+import type { Storage } from '../../storage/index.ts';
+import { memory } from '../../storage/memory.ts';
+import type { Reader } from '../../storage/reader.ts';
+import { StateCodec } from '../../storage/state-codec.ts';
+import type { Sweeper } from '../../storage/sweeper.ts';
+import { ArbiterTable } from './arbiter-table.ts';
+
+export const DATABASE = 'database@database.sim';
+
+const ANSWER_MS = 2;
+/** The default `timeout` of `postgres()`, and the second that its client waits longer than the server. */
+const LIMIT_MS = 4_000;
+/** The requests whose answers take `ANSWER_MS`. */
+const OF_KEYS = ['open', 'receipt', 'save', 'remove'];
+
+/** Carries a request to a server, which calls `work`, and carries the result back. */
+export type Ask = <T>(method: string, work: () => T | Promise<T>) => Promise<T>;
+
+/** Returns a storage that reaches `states` through `ask`. */
+export function storageBehind(ask: Ask, states: AppendingStorage): AppendingStorage {
+  return {
+    open: async (...args) => {
+      const { findReceipt, ...opened } = await ask('open', () => states.open(...args));
+      const find: FindReceipt = (id, ahead) =>
+        ask('receipt', () => {
+          for (const one of ahead?.ids() ?? []) ahead!.found(one, findReceipt!(one) as Receipt | undefined);
+          return findReceipt!(id);
+        });
+      return { ...opened, findReceipt: findReceipt && find };
+    },
+    save: (...args) => ask('save', () => states.save(...args)),
+    remove: (...args) => ask('remove', () => states.remove(...args)),
+    due: (...args) => ask('due', () => states.due(...args)),
+    dueShards: (until) => ask('dueShards', () => states.dueShards!(until)),
+    keys: (name) => ask('keys', () => states.keys(name)),
+  };
+}
+
+export class Database {
+  readonly #states: AppendingStorage = memory();
+  readonly #table = new ArbiterTable();
+  /** By run. Leases do not count skipped time, so the ages of their rows must not either. */
+  readonly #renewedMs = new Map<string, number>();
+  readonly #codec = new StateCodec();
+  readonly #network: SimNetwork;
+
+  constructor(network: SimNetwork) {
+    this.#network = network;
+  }
+
+  /** Returns the storage of one node. */
+  storageOf(node: string): Storage {
+    const pool = new Connection(this.#network, node, LIMIT_MS);
+    const { ask } = pool;
+    const { inspection, sweeper } = abilitiesOf(this.#states);
+    const behind = storageBehind(ask, this.#states);
+    const storage: AppendingStorage = {
+      ...behind,
+      place: DATABASE,
+      // A state may change while its request waits.
+      save: async (key, state, ...rest) =>
+        await behind.save(key, pool.canSend ? state : this.#codec.decode(this.#codec.encode(state)), ...rest),
+    };
+    const reader = readerBehind(ask, inspection!.reader());
+    return withAbilities(storage, {
+      appends: true,
+      arbiter: this.#arbiterOf(node),
+      inspection: { reader: () => reader },
+      sweeper: sweeperBehind(ask, sweeper!),
+    });
+  }
+
+  #arbiterOf(node: string): Arbiter {
+    const { clock } = this.#network;
+    return (host) => {
+      const { ask } = new Connection(this.#network, node, renewalLimitMs(MIN_GRANT_MS));
+      return {
+        renew: (renewal) =>
+          ask('renew', () => {
+            const answer = this.#table.renew(host, renewal);
+            if (answer === 'refused') return answer;
+            const nowMs = clock.nowMs() - clock.skippedMs;
+            this.#renewedMs.set(renewal.run, nowMs);
+            const shown = (row: HostRow): HostRow => ({
+              ...row,
+              leaseMs: MIN_GRANT_MS,
+              ageMs: nowMs - this.#renewedMs.get(row.run)!,
+            });
+            return { hosts: answer.hosts.map(shown), claimed: answer.claimed };
+          }),
+        // If this fails, other hosts delete the row.
+        close: (run) => ask('close', () => this.#table.delete(run)).catch(() => {}),
+      };
+    };
+  }
+}
+
+const readerBehind = (ask: Ask, reader: Reader): Reader => ({
+  keys: (query) => ask('keys', () => reader.keys(query)),
+  read: (key) => ask('read', () => reader.read(key)),
+});
+
+const sweeperBehind = (ask: Ask, sweeper: Sweeper): Sweeper => ({
+  async *sweep(host) {
+    yield* await ask('sweep', () => sweeper.sweep(host));
+  },
+  release: (blanks) => ask('release', () => sweeper.release!(blanks)),
+  restore: (blank) => ask('restore', () => sweeper.restore!(blank)),
+});
+
+/** From one node to the database. As with `postgres()`, the lease has one of its own. */
+class Connection {
+  readonly #network: SimNetwork;
+  readonly #node: string;
+  readonly #limitMs: number;
+  /** After a timeout, the client connects again, which needs both directions. */
+  #isBroken = false;
+
+  constructor(network: SimNetwork, node: string, limitMs: number) {
+    this.#network = network;
+    this.#node = node;
+    this.#limitMs = limitMs;
+  }
+
+  get canSend(): boolean {
+    return !this.#network.isCut(this.#node, DATABASE) && (!this.#isBroken || this.#canReceive);
+  }
+
+  get #canReceive(): boolean {
+    return !this.#network.isCut(DATABASE, this.#node);
+  }
+
+  readonly ask: Ask = (method, work) =>
+    new Promise((resolve, reject) => {
+      const network = this.#network;
+      const { processes } = network.machine(hostOf(this.#node));
+      const process = processes.findLast(({ name }) => name === this.#node)!;
+      let limit: TimerHandle;
+      let isOver = false;
+      const expire = (): void => {
+        isOver = this.#isBroken = true;
+        const why = `${DATABASE} has not answered within ${this.#limitMs} ms, because the network to it is cut`;
+        reject(new Error(why));
+      };
+      const when = (isOpen: () => boolean, next: () => void): void => {
+        if (isOver || !process.isAlive) return;
+        if (isOpen()) next();
+        else {
+          limit ??= process.clock.setTimeout(expire, this.#limitMs);
+          network.hold({ release: () => network.clock.setImmediate(() => when(isOpen, next)) });
+        }
+      };
+      const answerLater = (result: ReturnType<typeof act>): void => {
+        // An error reaches the caller later, or never.
+        result.catch(() => {});
+        const deliver = (): void => {
+          process.clock.clearTimeout(limit);
+          process.run(() => resolve(result));
+        };
+        network.clock.setTimeout(() => when(() => this.#canReceive, deliver), ANSWER_MS);
+      };
+      const act = async () => work();
+      const send = (): void => {
+        this.#isBroken = false;
+        if (limit === undefined && this.#canReceive && !OF_KEYS.includes(method)) resolve(act());
+        else answerLater(act());
+      };
+      when(() => this.canSend, send);
+    });
+}
