@@ -112,7 +112,11 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
       storage,
       fullKey: this.life.fullKey,
       shard: this.owner.shardOf(this.life.key),
-      saved: (alarmMs) => this.owner.alarms.set(this.life.key, alarmMs),
+      saved: (alarmMs, state) => {
+        const { key, process } = this.life;
+        this.owner.alarms.set(key, alarmMs);
+        process.system.calls.pending.listener?.saved(process, state);
+      },
       turn: () => this.life.turn(),
     });
     const stored = await this.#stored.open();
@@ -433,7 +437,6 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
         const line = `${name} has saved a state without its feed, so readers get no events. Let self.onSave() return feed.state() too`;
         this.life.process.system.logger.oncePerHour('process', `feed of ${name}`, line, 'warn');
       }
-      this.life.process.system.calls.pending.listener?.saved(this.life.process, envelope.state);
     } catch (error) {
       if (error instanceof FencedError && error.file !== undefined) {
         const files = `files of ${this.life.definition.name}`;

@@ -17,8 +17,11 @@ export interface StoredKeyOptions {
   readonly storage: Storage;
   readonly fullKey: string;
   readonly shard: number;
-  /** Called after each save, before the next write begins. `alarmMs` is the time of the key's first alarm. */
-  readonly saved: (alarmMs: number | undefined) => void;
+  /**
+   * Called after each write, before the next one begins. `alarmMs` is the time of the key's first alarm.
+   * After a removal, both arguments are undefined.
+   */
+  readonly saved: (alarmMs: number | undefined, state: unknown) => void;
   /** Returns a promise if the next write must wait for its turn at the storage. */
   readonly turn: () => Promise<void> | undefined;
 }
@@ -97,7 +100,7 @@ export class StoredKey {
         throw error;
       }
       this.#hash = written;
-      saved(alarm);
+      saved(alarm, envelope.state);
     });
   }
 
@@ -132,8 +135,10 @@ export class StoredKey {
     this.#waiting = undefined;
     return this.#afterWrites(async () => {
       this.#hash = undefined;
-      if (this.#isOpen) await this.#options.storage.remove(this.#options.fullKey, this.#token);
+      if (!this.#isOpen) return;
+      await this.#options.storage.remove(this.#options.fullKey, this.#token);
       this.#isOpen = false;
+      this.#options.saved(undefined, undefined);
     });
   }
 

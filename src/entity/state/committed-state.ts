@@ -342,7 +342,6 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     this.owner.alarms.set(this.life.key, this.#wakeMs);
     this.#weighReceipts(envelope);
     this.weigh();
-    this.life.process.system.calls.pending.listener?.saved(this.life.process, envelope?.state);
   }
 
   rest(): void {

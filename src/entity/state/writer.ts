@@ -68,7 +68,10 @@ export class Writer {
     if (states.every((state) => state === ONLY_IF_STORED)) return await this.open(false);
     const stored = await this.open(true);
     const chosen = survivor(states, rules, { state: stored, isCopy: this.#owner.copiesStates });
-    if (chosen !== stored && chosen !== ONLY_IF_STORED) await this.#save(chosen!, false);
+    if (chosen !== stored && chosen !== ONLY_IF_STORED) {
+      await this.#save(chosen!, false);
+      this.#landed(chosen);
+    }
     return await this.open(false);
   }
 
@@ -100,6 +103,12 @@ export class Writer {
     this.#life.process.system.clock.setImmediate(() => void this.#write());
   }
 
+  /** A simulation lists each write, also if the process or its node has ended meanwhile. */
+  #landed(envelope: Envelope | undefined): void {
+    const { process } = this.#life;
+    process.system.calls.pending.listener?.saved(process, envelope?.state);
+  }
+
   /** Only in a simulation. */
   #crashesAt(side: 'before' | 'after', envelope: Envelope | undefined): boolean {
     const { process, fullKey: key } = this.#life;
@@ -123,6 +132,7 @@ export class Writer {
       const write = envelope === undefined ? this.remove() : this.#save(envelope, appends);
       if (!gate.hasWritten) this.#owner.starts.writes(write, this.#life.weight);
       await write;
+      this.#landed(envelope);
       if (this.#crashesAt('after', envelope)) return;
     } catch (error) {
       this.#release();
