@@ -8,6 +8,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { moneyIsKept } from '../../examples/simulation/property.ts';
 import { SimpleAccount } from '../../examples/simulation/transfer.ts';
 import { actor } from '../../src/index.ts';
+import { writeReport } from '../../src/simulation/report.ts';
 import { converged, SimCluster } from '../../src/testing/index.ts';
 import { draw, launchBrowser, paleTexts } from '../support/browser.ts';
 import { buildDashboard } from '../support/dashboard.ts';
@@ -135,6 +136,44 @@ describe('the report of a simulation', needs('Chromium'), () => {
     await page.getByText(`${A} has crashed`).waitFor();
     await page.getByRole('button', { name: 'Play' }).waitFor();
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+  });
+
+  it('begins with the failure, opens at the first fault, and moves to a clicked fault or to the failure', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    await cluster.start(A);
+    const faults: { atMs: number; text: string }[] = [];
+    for (const text of ['the answer of <i>charge</i> is lost', 'the answer of refund is late']) {
+      for (let call = 0; call < 100; call++) cluster.timeline.record(A, 'request', `call ${call}`);
+      await cluster.advance(1_000);
+      cluster.timeline.record('network', 'fault', text);
+      faults.push({ atMs: cluster.nowMs, text });
+    }
+    await cluster.advance(1_000);
+    cluster.timeline.record('network', 'failed', 'not equal:');
+    const values = `</script><b>$&</b>\n${'x'.repeat(500)}${'\n  line'.repeat(200)}`;
+    writeReport(cluster, file, { message: `not equal:\n\x1b[32m+ 10\x1b[39m\n${values}`, faults });
+
+    const page = await open(400);
+    const failure = page.locator('main > :first-child');
+    const message = failure.locator('pre');
+    expect(await message.textContent()).toBe(`not equal:\n+ 10\n${values}`);
+    expect((await message.boundingBox())!.height).toBeLessThan(300);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
+    expect(await paleTexts(page)).toEqual([]);
+    const isInSight = `(() => {
+      const [list, row] = ['.events', '.events [aria-current]'].map((one) => document.querySelector(one).getBoundingClientRect());
+      return row.top > list.top && row.bottom < list.bottom;
+    })()`;
+    const expectAt = async (text: string) => {
+      await page.locator('.events .bad[aria-current]', { hasText: text }).waitFor();
+      await page.locator('.player .event', { hasText: text }).waitFor();
+      await page.waitForFunction(isInSight);
+    };
+    await expectAt(faults[0]!.text);
+    await failure.getByRole('button', { name: 'the test fails' }).click();
+    await expectAt('failed not equal:');
+    await failure.getByRole('button', { name: faults[1]!.text }).click();
+    await expectAt(faults[1]!.text);
   });
 
   it('shows the run of the shortest plan of faults that fails', async () => {

@@ -16,6 +16,7 @@ import { Pools } from './pools.tsx';
 import { type ProcessId, ProcessPanel } from './process.tsx';
 import { Processes } from './processes.tsx';
 import { Run } from './run.ts';
+import { Failure } from './run-failure.tsx';
 import { RunHeader, RunOverview, useRun } from './run-overview.tsx';
 import { Search } from './search.tsx';
 import { Tasks } from './tasks.tsx';
@@ -114,6 +115,7 @@ function App() {
         {problems > 0 && plural(problems, 'problem')}
       </p>
       <main>
+        {shows('Overview') && run?.recorded.failure && <Failure run={run} failure={run.recorded.failure} />}
         {run !== undefined && <RunHeader run={run} />}
         {snapshot !== undefined && !isConnected && (
           <section class="card lost" role="alert">

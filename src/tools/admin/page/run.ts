@@ -23,6 +23,7 @@ import {
   type NodeFacts,
   type RecordedEvent,
   type RecordedRun,
+  type RunFailure,
   USUAL_NODE,
   USUAL_PROCESS,
 } from '../dashboard/recorded-run.ts';
@@ -97,6 +98,8 @@ const BAD = new Set([
   'half_open',
   'start_failed',
   'escape',
+  'crash_point',
+  'fault',
   'failed',
 ]);
 const WARNED = new Set(['pause', 'clock_skew', 'link', 'call_failed', 'request_failed']);
@@ -106,6 +109,12 @@ export function levelOf([, , event, detail]: RecordedEvent): 'bad' | 'warn' | ''
   const isServerError = event === 'request' && /: 5\d\d$/.test(detail);
   return WARNED.has(event) || isServerError || (event === 'log' && detail.startsWith('warn')) ? 'warn' : '';
 }
+
+/** The state of the nodes and links does not show these events. */
+const PROBLEMS: ReadonlyMap<string, string> = new Map([
+  ['fault', 'A fault happens'],
+  ['failed', 'The test has failed'],
+]);
 
 const isMinor = (event: RecordedEvent): boolean =>
   event[2] === 'connect' || (event[2] === 'log' && levelOf(event) === '');
@@ -140,6 +149,7 @@ export class Run implements Source {
       })),
     ];
     this.counts = this.#count();
+    if (recorded.failure !== undefined) this.chooseFault(recorded.failure.faults[0]);
   }
 
   /** Whether the list of events includes those that matter only to a person who looks for details. */
@@ -148,8 +158,10 @@ export class Run implements Source {
   }
 
   showMinor(isShown: boolean): void {
+    const chosen = this.events[this.#index];
     this.events = isShown ? this.recorded.events : this.recorded.events.filter((event) => !isMinor(event));
-    this.seek(this.#atMs);
+    if (chosen?.[0] === this.#atMs && this.events.includes(chosen)) this.choose(this.events.indexOf(chosen));
+    else this.seek(this.#atMs);
   }
 
   get atMs(): number {
@@ -176,6 +188,21 @@ export class Run implements Source {
   choose(index: number): void {
     const event = this.events[index];
     if (event !== undefined) this.#show(event[0], index);
+  }
+
+  /** Shows the moment of a fault, or without one that of the failure. */
+  chooseFault(fault: RunFailure['faults'][number] | undefined): void {
+    const index = this.#indexOf(fault);
+    if (index < 0) this.seek(fault?.atMs ?? this.recorded.endMs);
+    else this.choose(index);
+  }
+
+  /** A random fault has other words than its event, and a harmless one has no marked event. */
+  #indexOf(fault: RunFailure['faults'][number] | undefined): number {
+    const { events } = this;
+    if (fault === undefined) return events.findLastIndex(([, , event]) => event === 'failed');
+    const exact = events.findIndex(([atMs, , , detail]) => atMs === fault.atMs && detail === fault.text);
+    return exact >= 0 ? exact : events.findIndex((event) => event[0] === fault.atMs && levelOf(event) !== '');
   }
 
   #show(atMs: number, index: number): void {
@@ -263,19 +290,17 @@ export class Run implements Source {
       // A simulation has no pools.
       pools: [],
       poolCount: 0,
-      problems: [...this.#failure(), ...problemsOfRun(nodes, faults, mailboxes)],
+      problems: [...this.#problemOfEvent(), ...problemsOfRun(nodes, faults, mailboxes)],
       mailboxes: mailboxes.slice(0, SHOWN_MAILBOXES),
       events: [],
     };
     return { atMs, snapshot, nodes };
   }
 
-  /** The report often ends with the event that says why the test has failed. */
-  #failure(): readonly Problem[] {
-    const event = this.events[this.#index];
-    return event?.[2] === 'failed' && event[0] === this.#atMs
-      ? [{ title: 'The test has failed', text: event[3] }]
-      : [];
+  #problemOfEvent(): readonly Problem[] {
+    const [atMs, , event = '', text = ''] = this.events[this.#index] ?? [];
+    const title = PROBLEMS.get(event);
+    return title !== undefined && atMs === this.#atMs ? [{ title, text }] : [];
   }
 
   // ---- the lists
