@@ -113,6 +113,15 @@ describe('a report with a failure', () => {
     expect(failure!.message.replace(/x+/g, 'x')).toBe('startx\n… 900010 characters\nx\nhint');
   });
 
+  it('separates the two strings that node:assert tells apart only by colours', async () => {
+    // The format of Node.js 24 in a terminal.
+    const paint = (text: string, colour: number) => text.replace(/./g, `\x1b[${colour}m$&\x1b[39m`);
+    const line = paint("'is ", 39) + paint('ba', 31) + paint('re', 32) + paint("d'", 39);
+    const message = `\x1b[32mactual\x1b[39m \x1b[31mexpected\x1b[39m\n\n${line}\n`;
+    const { failure } = recordedRun(await failedRun(), { message, faults: [] });
+    expect(failure!.message).toBe("+ actual - expected\n\n+ 'is red'\n- 'is bad'");
+  });
+
   it('keeps a message with a fence inside of its block of Markdown', async () => {
     const file = temporary('story.md');
     writeReport(await failedRun(), file, { message: '```\r\n\t<b>\u202e', faults: [] });

@@ -96,9 +96,21 @@ function fenced(language: string, text: string): string {
   return `${fence}${language}\n${text}\n${fence}\n`;
 }
 
+const GREEN = '\x1b\\[32m';
+const RED = '\x1b\\[31m';
+const USUAL = '\x1b\\[39m';
+/** In a terminal, `node:assert` mixes two strings in one line. Only the colours tell them apart. */
+const MIXED_DIFF = new RegExp(`${GREEN}actual${USUAL} ${RED}expected${USUAL}\\n\\n(.*)`, 'g');
+
 /** Turns a message for a terminal into plain lines. */
 function readable(message: string): string {
-  const text = stripVTControlCharacters(message).replaceAll('\r\n', '\n').replaceAll('\t', '  ').trimEnd();
+  const without = (colour: string, line: string): string =>
+    line.replace(new RegExp(`${colour}.*?${USUAL}`, 'g'), '');
+  const separate = message.replace(
+    MIXED_DIFF,
+    (_, line: string) => `+ actual - expected\n\n+ ${without(RED, line)}\n- ${without(GREEN, line)}`,
+  );
+  const text = stripVTControlCharacters(separate).replaceAll('\r\n', '\n').replaceAll('\t', '  ').trimEnd();
   const hidden = text.length - MESSAGE_CHARACTERS;
   const half = MESSAGE_CHARACTERS / 2;
   return hidden > 0 ? `${text.slice(0, half)}\n… ${hidden} characters\n${text.slice(-half)}` : text;

@@ -1,7 +1,7 @@
 /** The first card of a report whose test has failed: the message, and the faults that have led to it. */
 import type { RunFailure } from '../dashboard/recorded-run.ts';
 import type { Run } from './run.ts';
-import { momentText } from './text.ts';
+import { momentText, plural } from './text.ts';
 
 export function Failure({ run, failure }: { readonly run: Run; readonly failure: RunFailure }) {
   const { message, faults } = failure;
@@ -26,7 +26,11 @@ export function Failure({ run, failure }: { readonly run: Run; readonly failure:
       </header>
       <pre>{message}</pre>
       <div>
-        <h3>{faults.length === 0 ? 'It fails without any fault' : 'The cause'}</h3>
+        <h3>
+          {faults.length === 0
+            ? 'It fails without any fault'
+            : `The cause: ${plural(faults.length, 'fault')}`}
+        </h3>
         <ul class="moments">{faults.map((fault) => row(fault.atMs, fault.text, fault))}</ul>
         <ul class="moments">{row(failedMs, 'the test fails')}</ul>
       </div>

@@ -94,6 +94,8 @@ export function RunOverview({ run, open }: { readonly run: Run; readonly open: O
 
 /** The list has only the events near the shown moment, because a run can have thousands. */
 const SHOWN_EVENTS = 60;
+/** Pixels above the chosen event. Below the card of a failure, the player hides the middle of the list. */
+const ABOVE = 140;
 
 function Events({ run }: { readonly run: Run }) {
   const list = useRef<HTMLUListElement>(null);
@@ -102,8 +104,8 @@ function Events({ run }: { readonly run: Run }) {
   useEffect(() => {
     const row = list.current?.querySelector<HTMLElement>('[aria-current]');
     if (row != null && list.current != null)
-      list.current.scrollTop = row.offsetTop - list.current.clientHeight / 2;
-  }, [index, events]);
+      list.current.scrollTop = row.offsetTop - (run.recorded.failure ? ABOVE : list.current.clientHeight / 2);
+  }, [index, events, run]);
   return (
     <section class="card">
       <header>
