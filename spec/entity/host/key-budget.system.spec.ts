@@ -342,6 +342,24 @@ describe('the heap after a collection', () => {
     expect(node.inspect().entities.memory!.budgetBytes).toBe(4 * MIB);
   });
 
+  it('refuses the calls of a burst that still wait for their start when it has become full', async () => {
+    const { clock, start, collect } = world();
+    const { Counter, live } = counters('counter', { idleTimeout: Number.POSITIVE_INFINITY });
+    const real = memory();
+    const open = (key: string) =>
+      new Promise<void>((resolve) => clock.setTimeout(resolve, 500)).then(() => real.open(key));
+    const node = await start('a@a.sim', [Counter], { storage: { ...real, open } });
+    await clock.advance(1_000);
+    const get = (at: number) => node.client(Counter(`${at}`), { timeout: 60_000 }).get();
+    const all = Promise.allSettled(Array.from({ length: 300 }, (_, at) => get(at)));
+    await collect(0.9);
+    const errors = (await clock.run(all)).flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
+    expect(live.size).toBeLessThan(150);
+    expect(errors).toHaveLength(300 - live.size);
+    for (const error of errors)
+      expect(error).toMatchObject({ mayHaveRun: false, message: expect.stringMatching(/nearly full/) });
+  });
+
   it('refuses calls to new keys from any node as not run while it is full, and serves the others', async () => {
     const { clock, start, crawl, collect, logged } = world();
     const { Counter, live } = counters('counter', { idleTimeout: Number.POSITIVE_INFINITY });

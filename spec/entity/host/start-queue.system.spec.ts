@@ -1,10 +1,18 @@
 /** Bursts of calls to keys that have no process. */
 import { expect, it } from 'vitest';
-import { actor, type BeamishError, entity, memory, type Storage, startNode } from '../../../src/index.ts';
+import {
+  actor,
+  atom,
+  type BeamishError,
+  entity,
+  memory,
+  type Storage,
+  startNode,
+} from '../../../src/index.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 
 /** A node whose storage has `connections`, each of which needs `ms()` for a call. */
-async function start(cluster: SimCluster, connections: number, ms: (key: string) => number) {
+async function start(cluster: SimCluster, connections: number, ms: (key: string) => number, more = {}) {
   const seen = { ran: new Set<string>(), opens: 0, rang: [] as number[] };
   const sleep = (time: number) =>
     new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, time));
@@ -25,7 +33,8 @@ async function start(cluster: SimCluster, connections: number, ms: (key: string)
     },
     save: (...args) => slowly(args[0], () => real.save(...args)),
   };
-  const Order = entity('order', { state: { log: [] as unknown[] }, idleTimeout: 20_000 }, (self, key) => {
+  const settings = { state: { log: [] as unknown[] }, idleTimeout: 20_000, ...more };
+  const Order = entity('order', settings, (self, key) => {
     const task = self.task('ship', async ({ step }) => {
       for (let at = 0; at < 2; at += 1) await step('work', () => at);
     });
@@ -42,7 +51,8 @@ async function start(cluster: SimCluster, connections: number, ms: (key: string)
       nest: async (): Promise<unknown> => add(await self.client(Order(`child of ${key}`)).add()),
     };
   });
-  const node = await cluster.start('a@a.sim', { entities: [Order], storage, log: 'silent' });
+  const options = { entities: [Order], storage, log: 'silent' as const };
+  const node = await cluster.start('a@a.sim', options);
   await cluster.run(node.client(Order('warm'), { timeout: 60_000 }).add());
   /** Counts the outcomes. `refused`: the error says that the method has not run. */
   const burst = async (
@@ -69,11 +79,11 @@ async function start(cluster: SimCluster, connections: number, ms: (key: string)
     expect(refused.filter((key) => seen.ran.has(key))).toEqual([]);
     return counts;
   };
-  return { node, Order, seen, burst, sleep };
+  return { node, Order, seen, burst, sleep, options };
 }
 
 /** 200 calls a second, so 500 keys can open and write in 5 s. */
-const narrow = (cluster: SimCluster) => start(cluster, 2, () => 10);
+const narrow = (cluster: SimCluster, more = {}) => start(cluster, 2, () => 10, more);
 
 it('a burst gets the capacity of the storage, and the other calls are refused and leave nothing', async () => {
   await using cluster = new SimCluster();
@@ -262,4 +272,44 @@ it('a drain of the last node runs the calls and casts that wait', async () => {
   for (let at = 0; at < 600; at += 1) node.cast(Order(`cast ${at}`), 'add');
   await cluster.run(node.stop({ drain: 30_000 }));
   expect([(await cluster.run(calls)).succeeded, seen.ran.size]).toEqual([300, 901]);
+});
+
+it('a key that waits holds no more messages than its mailbox would', async () => {
+  await using cluster = new SimCluster();
+  const { node, Order, burst } = await narrow(cluster, { mailbox: { max: 3 } });
+  const all = burst(300, 'add', 60_000);
+  for (const item of [1, 2, 3]) node.cast(Order('full'), 'add', item);
+  const refused = node
+    .client(Order('full'))
+    .add(4)
+    .catch((error) => error);
+  expect(node.cast(Order('full'), 'add', 5)).toBe(false);
+  const error = await Promise.race([refused, cluster.advance(1)]);
+  expect(error).toMatchObject({ reason: atom('mailbox_full'), mayHaveRun: false });
+  await cluster.run(all);
+  expect(await cluster.run(node.client(Order('full')).add(6))).toEqual([1, 2, 3, 6]);
+});
+
+it('a cast that has waited long for its start survives a drain', async () => {
+  await using cluster = new SimCluster({ record: false });
+  const { node, Order, seen, options } = await start(cluster, 1, () => 100);
+  for (let at = 0; at < 600; at += 1) node.cast(Order(`${at}`), 'add');
+  await cluster.advance(31_000);
+  const other = await cluster.start('b@b.sim', options);
+  await cluster.run(other.connect('a@a.sim'));
+  await cluster.run(node.stop({ drain: 60_000 }), { withinMs: 100_000 });
+  await cluster.advance(200_000);
+  expect(seen.ran.size).toBe(601);
+});
+
+it('a node that stops without a drain hands the calls that wait back to their node', async () => {
+  await using cluster = new SimCluster({ record: false });
+  const { node, burst, options } = await start(cluster, 100, () => 10);
+  const other = await cluster.start('b@b.sim', options);
+  await cluster.run(other.connect('a@a.sim'));
+  await cluster.advance(15_000);
+  const all = burst(1_000, 'add', 60_000, other);
+  await cluster.advance(8);
+  await cluster.run(node.stop());
+  expect(await cluster.run(all)).toMatchObject({ succeeded: 1_000 });
 });

@@ -418,6 +418,7 @@ export class HostedEntity implements KeyHost {
     );
     for (const { key } of ending) this.step(key, { type: 'order', why: 'shutdown' });
     for (const { begin } of this.#turns.values()) begin();
+    this.starts.sweepNow();
     return ending.map(({ process }) => process);
   }
 

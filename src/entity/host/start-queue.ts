@@ -110,7 +110,9 @@ export class StartQueue {
   #runningBytes = 0;
   /** By the name of the entity. */
   readonly #expectedBytes = new Map<string, number>();
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Map<HeldMessages, Waiting>();
+  /** The key that has its turn, while the router sends its messages and none of them has started it. */
+  #turn: Waiting | undefined;
   /** The keys that wait for their turn, in order. Those before `#next` have left, or were passed over. */
   #order: Waiting[] = [];
   #next = 0;
@@ -138,6 +140,10 @@ export class StartQueue {
     const need = entity.needs(key);
     if (need === 'nothing') return entity.start(key);
     const nowMs = this.#system.clock.nowMs();
+    if (this.#turn?.entity === entity && this.#turn.held.to.key === key) {
+      this.#turn = undefined;
+      return this.#open(entity, key, nowMs);
+    }
     const isNext = need === 'turn' && this.#order.length === 0;
     const hasRoom = this.#running.size < this.#limit.at(nowMs) && this.#hasMemory;
     return isNext && hasRoom ? this.#open(entity, key, nowMs) : 'waits';
@@ -146,10 +152,23 @@ export class StartQueue {
   add(entity: StartingEntity, held: HeldMessages, release: () => void): void {
     const { clock } = this.#system;
     const waiting = { entity, held, sinceMs: clock.nowMs(), release, dueMs: 0 };
-    this.#waiting.add(waiting);
+    this.#waiting.set(held, waiting);
     this.#order.push(waiting);
     this.#timer ??= clock.setTimeout(this.#sweep, SWEEP_MS);
     this.#schedule();
+  }
+
+  /** Starts a waiting key before its turn. */
+  hurry(held: HeldMessages): void {
+    const waiting = this.#waiting.get(held)!;
+    if (waiting.entity.needs(held.to.key) !== 'nothing') waiting.entity.start(held.to.key);
+    this.#release(waiting);
+  }
+
+  /** Called when an entity has given up all its keys. Their messages go on while the node still answers. */
+  sweepNow(): void {
+    this.#system.clock.clearTimeout(this.#timer);
+    this.#sweep();
   }
 
   /**
@@ -217,10 +236,10 @@ export class StartQueue {
     while (admitted < room && this.#hasMemory && this.#next < this.#order.length) {
       const waiting = this.#order[this.#next++]!;
       if (!this.#hasTime(waiting, nowMs)) this.#late.push(waiting);
-      else if (this.#start(waiting, nowMs)) admitted += 1;
+      else if (this.#giveTurn(waiting)) admitted += 1;
     }
     while (running + admitted < IDLE && this.#hasMemory && this.#late.length > 0)
-      if (this.#start(this.#late.pop()!, nowMs)) admitted += 1;
+      if (this.#giveTurn(this.#late.pop()!)) admitted += 1;
     if (this.#waiting.size === 0) this.#setOrder([]);
     for (let left = Math.min(PER_TURN, this.#refused.length); left > 0; left -= 1)
       this.#system.calls.fail(this.#refused.shift(), 'refused', OVERLOADED);
@@ -243,18 +262,19 @@ export class StartQueue {
     return held.waiting.some(({ call }) => !call?.isCancelled && spareMsOf(call, nowMs) >= startMs);
   }
 
-  /** Returns false if the key cannot use its turn. Then the next sweep decides. */
-  #start(waiting: Waiting, nowMs: number): boolean {
+  /** Returns whether the key has started. Its calls may be cancelled, or refused because the heap is full. */
+  #giveTurn(waiting: Waiting): boolean {
     const { entity, held } = waiting;
-    if (entity.needs(held.to.key) !== 'turn' || held.waiting.every(({ call }) => call?.isCancelled))
-      return false;
-    this.#open(entity, held.to.key, nowMs);
+    if (!this.#waiting.has(held) || entity.needs(held.to.key) !== 'turn') return false;
+    this.#turn = waiting;
     this.#release(waiting);
-    return true;
+    const hasStarted = this.#turn === undefined;
+    this.#turn = undefined;
+    return hasStarted;
   }
 
   #release(waiting: Waiting): void {
-    this.#waiting.delete(waiting);
+    this.#waiting.delete(waiting.held);
     waiting.release();
   }
 
@@ -262,14 +282,14 @@ export class StartQueue {
     const nowMs = this.#system.clock.nowMs();
     const { isOnlySlow } = this.#limit;
     const order: Waiting[] = [];
-    // A released message may come back to the end of the set, and is then looked at too.
-    for (const waiting of this.#waiting) {
+    // A released message may come back to the end of the map, and is then looked at too.
+    for (const waiting of this.#waiting.values()) {
       const { entity, held } = waiting;
       const need = entity.needs(held.to.key);
       if (need !== 'nothing') this.#dropLate(held, need, nowMs);
       if (need === 'nothing' || held.waiting.length === 0) this.#release(waiting);
       else if (need === 'lease') continue;
-      else if (isOnlySlow && this.#hasMemory && !this.#hasTime(waiting, nowMs)) this.#start(waiting, nowMs);
+      else if (isOnlySlow && this.#hasMemory && !this.#hasTime(waiting, nowMs)) this.#giveTurn(waiting);
       else {
         waiting.dueMs = dueMsOf(waiting);
         order.push(waiting);

@@ -6,6 +6,8 @@ export interface Held {
   readonly order: number;
   /** Undefined for a cast or a plain message. */
   readonly call: PendingCall | undefined;
+  /** Unless it is a call: since when it has waited for an owner. */
+  sinceMs?: number;
   /** Routes it anew. */
   readonly send: () => void;
 }

@@ -135,17 +135,12 @@ export class Router implements AddressRouter {
    * `hops` counts the nodes that have passed the message on. `order` is its place among all messages to
    * entities.
    */
-  send(
-    to: EntityAddress,
-    message: unknown,
-    hops = 0,
-    sinceMs = this.#system.clock.nowMs(),
-    order = ++this.#made,
-  ): void {
+  send(to: EntityAddress, message: unknown, hops = 0, order = ++this.#made): void {
     const held: Held = {
       order,
       call: undefined,
-      send: () => this.#routeMessage(to, message, hops, sinceMs, held),
+      sinceMs: this.#system.clock.nowMs(),
+      send: () => this.#routeMessage(to, message, hops, held),
     };
     this.#inOrder(to, held);
   }
@@ -253,7 +248,7 @@ export class Router implements AddressRouter {
     return started ?? 'failed';
   }
 
-  #routeMessage(to: EntityAddress, message: unknown, hops: number, sinceMs: number, held: Held): void {
+  #routeMessage(to: EntityAddress, message: unknown, hops: number, held: Held): void {
     const system = this.#system;
     const process = this.#ours(to);
     if (process === 'failed') return;
@@ -266,7 +261,7 @@ export class Router implements AddressRouter {
       return;
     }
     const owner = this.#core.routes.ownerOf(to.entity, to.key);
-    const isLate = system.clock.nowMs() - sinceMs > HOLD_MS;
+    const isLate = system.clock.nowMs() - held.sinceMs! > HOLD_MS;
     if (hops >= MAX_HOPS || (isLate && this.#isAway(owner))) {
       system.telemetry.count('entity.undeliverable');
       return;
@@ -284,7 +279,11 @@ export class Router implements AddressRouter {
   #hold(to: EntityAddress, held: Held): void {
     const queue = this.#queueOf(to);
     queue.add(held);
-    if (queue.waiting.length === 1 && !queue.awaitsStart) this.#needsRoutes();
+    if (queue.awaitsStart) {
+      const { definition, starts } = this.#core.hosted.get(to.entity)!;
+      // Only a process can apply the option `mailbox`.
+      if (queue.waiting.length > (definition.options.mailbox?.max ?? Infinity)) starts.hurry(queue);
+    } else if (queue.waiting.length === 1) this.#needsRoutes();
   }
 
   /** The key has no queue, or the message would have joined that. */
@@ -295,6 +294,8 @@ export class Router implements AddressRouter {
     queue.awaitsStart = true;
     hosted.starts.add(hosted, queue, () => {
       queue.awaitsStart = false;
+      // They have had an owner so far.
+      for (const one of queue.waiting) if (one.call === undefined) one.sinceMs = this.#system.clock.nowMs();
       this.#flush(queue);
     });
   }
@@ -511,7 +512,7 @@ export class Router implements AddressRouter {
       if (message instanceof PendingCall) {
         this.dispatch(message, to);
         order = message.order;
-      } else this.send(to, message, 0, undefined, order);
+      } else this.send(to, message, 0, order);
   }
 }
 
