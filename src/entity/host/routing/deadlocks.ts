@@ -106,7 +106,10 @@ export class Deadlocks {
   found(circle: readonly string[]): void {
     const [first, second] = circle;
     const call = this.#callsOf(first!).find((one) => targetOf(one) === second);
-    if (call !== undefined) this.#core.system.calls.fail(call, 'refused', deadlockReason(circle));
+    if (call === undefined) return;
+    // It is not cancelled. If it waits in a mailbox, it runs when the others have gone on.
+    call.mayHaveRun = true;
+    this.#core.system.calls.fail(call, 'refused', deadlockReason(circle));
   }
 }
 
