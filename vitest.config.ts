@@ -4,6 +4,7 @@ import { availableParallelism } from 'node:os';
 import { defineConfig, mergeConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { DISGUISES, isAboutState } from './spec/support/disguises.ts';
 import LongFirst from './spec/support/long-first.ts';
+import { plainExports } from './spec/support/plain-exports.ts';
 import { isRandomized, type Suite, specFiles, suiteOf } from './spec/support/suites.ts';
 import Summary from './spec/support/summary.ts';
 
@@ -58,6 +59,7 @@ function disguised([name, disguise]: [
 }
 
 export default defineConfig({
+  plugins: [plainExports],
   // As in tsconfig.json: the examples import the package by its name.
   resolve: {
     alias: [
