@@ -87,7 +87,11 @@ describe('a worker that does not start', () => {
     return memory;
   };
   const openStarts = (memory: Int32Array, options: PoolOptions<typeof Starts> = {}) =>
-    node.pool<typeof Starts>(new URL('starts.ts', import.meta.url), { size: 1, args: [memory], ...options });
+    node.pool<typeof Starts>(pathToFileURL(compiled('spec/pool/starts')), {
+      size: 1,
+      args: [memory],
+      ...options,
+    });
 
   it('is stopped after `startTimeout`', async () => {
     await expect(openStarts(plan(HANGS), { startTimeout: 50 })).rejects.toThrow(

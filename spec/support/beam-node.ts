@@ -47,17 +47,25 @@ interface Waiter {
 const START_LIMIT_MS = 30_000;
 const DRIVER = fileURLToPath(new URL('./beam/beamish_driver.erl', import.meta.url));
 
-/** Erlang code that receives the source of the driver (beamish_driver.erl) through a socket, compiles it in memory and runs it. */
+/** The compiled driver, for each installation of Erlang. Loading the compiler takes longer than starting a node. */
+const drivers = new Map<string, Buffer>();
+
+/**
+ * Erlang code that receives the driver (beamish_driver.erl) through a socket and runs it. If it gets the
+ * source, it first compiles that in memory.
+ */
 const bootstrap = (address: Address) => `
 spawn(fun() -> try
   {ok, S} = gen_tcp:connect(${typeof address === 'number' ? `{127,0,0,1}, ${address}, [{nodelay,true}` : `{local, "${address}"}, 0, [local`}, binary, {packet,4}, {active,false}]),
-  {ok, Source} = gen_tcp:recv(S, 0),
-  Forms = (fun Split(Text, Line) -> case erl_scan:tokens([], Text, Line) of
+  {ok, Driver} = gen_tcp:recv(S, 0),
+  Split = fun Split(Text, Line) -> case erl_scan:tokens([], Text, Line) of
     {done, {ok, Tokens, Next}, Rest} -> {ok, Form} = erl_parse:parse_form(Tokens), [Form | Split(Rest, Next)];
-    _ -> [] end end)(unicode:characters_to_list(Source), 1),
-  {ok, M, Binary} = compile:forms(Forms, [report_errors]),
+    _ -> [] end end,
+  {ok, M, Binary} = case Driver of
+    <<"FOR1", _/binary>> -> {ok, beamish_driver, Driver};
+    _ -> compile:forms(Split(unicode:characters_to_list(Driver), 1), [report_errors]) end,
   {module, M} = code:load_binary(M, "beamish_driver", Binary),
-  M:run(S)
+  M:run(S, Binary)
 catch C:R -> io:format(standard_error, "driver: ~0tp:~0tp~n", [C, R]), halt(1) end end).`;
 
 export class Beam {
@@ -225,7 +233,7 @@ export async function startBeam(options: BeamOptions): Promise<Beam> {
   const limit = setTimeout(() => signalGroup(child, 'SIGKILL'), START_LIMIT_MS);
   try {
     const socket = await Promise.race([
-      greet(server),
+      greet(server, JSON.stringify([command, prefix, options.variables?.PATH ?? process.env.PATH])),
       ended.then(() => {
         throw new Error(`${options.name} ended before it was ready\n${output.text}`);
       }),
@@ -343,18 +351,15 @@ function listenLocally(server: Server, path?: string): Promise<Address> {
   });
 }
 
-async function greet(server: Server): Promise<Socket> {
+async function greet(server: Server, installation: string): Promise<Socket> {
   const socket = await new Promise<Socket>((resolve) => server.once('connection', resolve));
   socket.on('error', () => socket.destroy());
   socket.setNoDelay(true);
-  writePacket(socket, await readFile(DRIVER));
-  await new Promise<void>((resolve) => {
-    socket.once('readable', () => {
-      // The driver's first packet: 4 bytes of length and 9 of an empty answer. It is too short to arrive in parts.
-      socket.read(13);
-      resolve();
-    });
-  });
+  writePacket(socket, drivers.get(installation) ?? (await readFile(DRIVER)));
+  const driver = await new Promise<Buffer>((resolve) => readPackets(socket, resolve));
+  // The node sends nothing more before the first request.
+  socket.removeAllListeners('data');
+  drivers.set(installation, driver);
   return socket;
 }
 

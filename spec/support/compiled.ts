@@ -27,6 +27,7 @@ const MODULES = [
   'src/beamish-epmd',
   'spec/entity/key/deaths/program',
   'spec/entity/member',
+  'spec/pool/starts',
   'spec/storage/local-program',
   'spec/storage/storage-program',
   'spec/support/descriptors/certificate',

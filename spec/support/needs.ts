@@ -34,8 +34,13 @@ const NEEDS = {
 
 type Need = keyof typeof NEEDS;
 
-export const unmet = (...needs: readonly Need[]): readonly Need[] =>
-  needs.filter((need) => !NEEDS[need].isMet());
+/** To look for Elixir starts an Erlang VM, and many files ask. */
+const met = new Set<Need>();
+
+export function unmet(...needs: readonly Need[]): readonly Need[] {
+  for (const need of needs) if (!met.has(need) && NEEDS[need].isMet()) met.add(need);
+  return needs.filter((need) => !met.has(need));
+}
 
 /** Returns options for `describe` and `it`, for example `it('opens a page', needs('Chromium'), async () => {})`. */
 export function needs(...needs: readonly Need[]): TestOptions {

@@ -1,5 +1,5 @@
 %% Executes Erlang code for a test inside an Erlang node. The test sends this file over a socket, and the node compiles it in memory, so it
-%% works with every release of OTP. Then the test sends requests:
+%% works with every release of OTP. The node sends the compiled module back, for the next nodes. Then the test sends requests:
 %%
 %%   request: Id u32, Kind u8, text UTF-8. The kind is a character: e (evaluate the text), l (load the source of a module) or s (stop)
 %%   answer:  Id u32, the character o, length u32, value printed as text UTF-8, value as external term
@@ -8,11 +8,11 @@
 %% Each request runs in its own process, so a request that waits does not delay the next. When the socket closes, the node halts, so a test
 %% that crashes leaves no node behind. This file must not use macros or includes, because no preprocessor runs.
 -module(beamish_driver).
--export([run/1]).
+-export([run/2]).
 
-run(Socket) ->
+run(Socket, Compiled) ->
     register(beamish_driver, self()),
-    ok = gen_tcp:send(Socket, <<0:32, $o, 0:32>>),
+    ok = gen_tcp:send(Socket, Compiled),
     ok = inet:setopts(Socket, [{active, true}]),
     loop(Socket).
 

@@ -2,7 +2,7 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { explore } from '../../../src/testing/index.ts';
+import { explore } from 'beamish/testing';
 
 const folder = process.argv[2]!;
 let runs = 0;
