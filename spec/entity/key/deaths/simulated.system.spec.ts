@@ -4,7 +4,7 @@ import { copies, entity, hosts, type Node, type Storage } from '../../../../src/
 import { runtimeOf } from '../../../../src/node.ts';
 import { explore } from '../../../../src/testing/index.ts';
 import { names, simulate } from '../../../properties/common.ts';
-import { SEED } from '../../../support/seeds.ts';
+import { isDeep, SEED } from '../../../support/seeds.ts';
 import { controlled } from '../../controlled.ts';
 import { type Any, MINUTE, SECOND } from '../../state/tasks/world.ts';
 
@@ -333,29 +333,30 @@ describe('a step', () => {
     expect(w.seen.log.filter((line) => line.includes('died'))).toEqual([]);
   });
 
-  it('is not blamed for the crashes of explore', async () => {
-    let most = 0;
-    const setup = () => {
-      let starts = 0;
-      const Job = entity('job', { state: {} }, (self) => {
-        const run = () => {
-          most = Math.max(most, ++starts);
-          return new Promise((resolve) => setTimeout(resolve, 10 * MINUTE));
-        };
-        const task = self.task('main', ({ step }) => step('long', run));
-        return { start: () => task.start() };
-      });
-      const client = (node: Node) => node.client(Job('1'), { retry: true, timeout: HOUR }).start();
-      return { entities: [Job], nodes: 1, client };
-    };
-    await explore(setup, { seeds: 12, processes: 1, faults: ['restart'] });
-    expect(most).toBeGreaterThan(5);
-  });
+  if (isDeep)
+    it('is not blamed for the crashes of explore', async () => {
+      let most = 0;
+      const setup = () => {
+        let starts = 0;
+        const Job = entity('job', { state: {} }, (self) => {
+          const run = () => {
+            most = Math.max(most, ++starts);
+            return new Promise((resolve) => setTimeout(resolve, 10 * MINUTE));
+          };
+          const task = self.task('main', ({ step }) => step('long', run));
+          return { start: () => task.start() };
+        });
+        const client = (node: Node) => node.client(Job('1'), { retry: true, timeout: HOUR }).start();
+        return { entities: [Job], nodes: 1, client };
+      };
+      await explore(setup, { seeds: 12, processes: 1, faults: ['restart'] });
+      expect(most).toBeGreaterThan(5);
+    });
 });
 
 describe('innocent work', () => {
   it.each([
-    ['step', 1_000, 5 * SECOND],
+    ['step', isDeep ? 1_000 : 100, 5 * SECOND],
     ['step', 100, 10 * MINUTE],
     ['alarm', 100, 5 * SECOND],
     ['onSave', 100, 5 * SECOND],
