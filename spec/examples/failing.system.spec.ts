@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { Project } from '../support/project.ts';
+import { isDeep, variants } from '../support/seeds.ts';
 
 const read = (path: string) => readFileSync(new URL(`../../examples/${path}`, import.meta.url), 'utf8');
 const readGuide = (name: string) => read(`../docs/testing/${name}.md`);
@@ -42,29 +43,31 @@ describe('docs/testing/services.md', () => {
     expect(ended.output).toContain('replay: BEAMISH_SIM_SEED=');
   });
 
-  it('the script with linearizable finds the counter that forgets', async () => {
-    const project = new Project({ 'script.ts': blockOf('services', 'linearizable(history') });
-    const ended = await project.run('--import', 'tsx', 'script.ts', 'an argument');
-    expect(ended).toEqual(failure('LinearizableError'));
-    // Shrinking has run other plans after the one that fails.
-    expect([...new Set(ended.output.match(/^replay: .*/gm))]).toEqual([
-      expect.stringMatching(/script\.ts 'an argument'$/),
-    ]);
-  });
-
-  describe('the test with a database', () => {
-    const run = (code: string) => asTest(blockOf('services', 'pglite('), { 'shop.ts': code });
-
-    it('fails with the line that the guide shows', async () => {
-      const line = blockOf('services', 'crash uncaught error').trim();
-      expect(await run(read('services/shop.ts'))).toEqual(failure(line));
+  if (isDeep)
+    it('the script with linearizable finds the counter that forgets', async () => {
+      const project = new Project({ 'script.ts': blockOf('services', 'linearizable(history') });
+      const ended = await project.run('--import', 'tsx', 'script.ts', 'an argument');
+      expect(ended).toEqual(failure('LinearizableError'));
+      // Shrinking has run other plans after the one that fails.
+      expect([...new Set(ended.output.match(/^replay: .*/gm))]).toEqual([
+        expect.stringMatching(/script\.ts 'an argument'$/),
+      ]);
     });
 
-    it('passes with the fix that the guide shows', async () => {
-      const [, fix] = /`(pool\.on\(.*?)`/.exec(readGuide('services'))!;
-      expect(await run(`${read('services/shop.ts')}${fix}`)).toMatchObject({ code: 0 });
+  if (isDeep)
+    describe('the test with a database', () => {
+      const run = (code: string) => asTest(blockOf('services', 'pglite('), { 'shop.ts': code });
+
+      it('fails with the line that the guide shows', async () => {
+        const line = blockOf('services', 'crash uncaught error').trim();
+        expect(await run(read('services/shop.ts'))).toEqual(failure(line));
+      });
+
+      it('passes with the fix that the guide shows', async () => {
+        const [, fix] = /`(pool\.on\(.*?)`/.exec(readGuide('services'))!;
+        expect(await run(`${read('services/shop.ts')}${fix}`)).toMatchObject({ code: 0 });
+      });
     });
-  });
 });
 
 describe('docs/testing/fault-injection.md', () => {
@@ -79,11 +82,16 @@ describe('docs/testing/fault-injection.md', () => {
 });
 
 describe('docs/testing/actors.md', () => {
-  it.each([
-    ['a counter adds', '(count += by)', '() => by', 'a function cannot be sent'],
-    ['an offer ends', 'isOpen = false;', '', 'true !== false'],
-    ['a stock survives', 'left -= count', 'left - count', '9 !== 5'],
-  ])('the test "%s" fails for an actor with a bug', async (title, right, wrong, text) => {
+  it.each(
+    variants(
+      [
+        ['a counter adds', '(count += by)', '() => by', 'a function cannot be sent'],
+        ['an offer ends', 'isOpen = false;', '', 'true !== false'],
+        ['a stock survives', 'left -= count', 'left - count', '9 !== 5'],
+      ],
+      3,
+    ),
+  )('the test "%s" fails for an actor with a bug', async (title, right, wrong, text) => {
     expect(await asTest(changed(blockOf('actors', title), right, wrong))).toEqual(failure(text));
   });
 });

@@ -3,9 +3,18 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, it } from 'vitest';
-import { blocksOf, compile, expectToRun, filesIn, standalone, writtenPages } from '../support/guides.ts';
+import {
+  type Block,
+  blocksOf,
+  compile,
+  expectToRun,
+  filesIn,
+  standalone,
+  writtenPages,
+} from '../support/guides.ts';
 import { describeNetns } from '../support/netns/lab.ts';
 import { linkModules, unpackInto } from '../support/packed.ts';
+import { isDeep } from '../support/seeds.ts';
 import { ROOT } from '../support/suites.ts';
 
 /** Other specs check the programs of these pages. */
@@ -20,6 +29,11 @@ const CHECKED_ELSEWHERE = [
   'docs/testing/fault-injection.md',
   'docs/testing/services.md',
 ];
+
+/** These programs run hundreds of simulations. `system` compiles them, and `deep` runs them. */
+const SLOW = ['docs/concepts/tasks.md 3', 'src/testing/check.ts 1', 'src/testing/explore/index.ts 1'];
+const runsHere = ({ name }: Block): boolean =>
+  process.env.BEAMISH_GUIDE !== undefined || SLOW.includes(name) === isDeep;
 
 describeNetns('a program in the documentation', () => {
   const documents = ['README.md', ...writtenPages(ROOT), ...filesIn(ROOT, 'src', '.ts')]
@@ -37,7 +51,7 @@ describeNetns('a program in the documentation', () => {
   afterAll(() => rmSync(user, { recursive: true, force: true }));
 
   // Many programs mostly wait, and each has its own network.
-  it.concurrent.each(standalone(programs))('runs as printed: $name', (block) =>
+  it.concurrent.each(standalone(programs).filter(runsHere))('runs as printed: $name', (block) =>
     expectToRun(join(user, 'printed'), block),
   );
 });

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,6 +8,7 @@ import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { needs } from '../support/needs.ts';
 import { freePort } from '../support/ports.ts';
+import { isDeep } from '../support/seeds.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -35,16 +37,21 @@ describe('docs/testing/fault-injection.md', () => {
   const blocks = (text: string, kind: string) =>
     [...text.matchAll(/^```(\w*)\n(.*?)\n```$/gms)].flatMap(([, of, block]) => (of === kind ? [block!] : []));
 
-  it('the guide shows the code and the output of its example', async () => {
-    const guide = await readFile(`${ROOT}docs/testing/fault-injection.md`, 'utf8');
+  const guide = readFileSync(`${ROOT}docs/testing/fault-injection.md`, 'utf8');
+
+  it('the guide shows the code of its example', async () => {
     const files = await Promise.all(['transfer.ts', 'property.ts', 'transfer.test.ts'].map(read));
     const code = files.join('\n');
     const shown = blocks(guide, 'ts').flatMap((block) => block.split('\n\n/**'));
     expect(shown).toHaveLength(5);
     for (const piece of shown) expect(code).toContain(piece);
-    // The numbers change with every change of the protocol.
-    const numbers = /\d+/g;
-    const printed = await output('simulation/main.ts');
-    expect(printed.replaceAll(numbers, 'N')).toBe(`${blocks(guide, '')[0]}\n`.replaceAll(numbers, 'N'));
   });
+
+  if (isDeep)
+    it('the guide shows the output of its example', async () => {
+      // The numbers change with every change of the protocol.
+      const numbers = /\d+/g;
+      const printed = await output('simulation/main.ts');
+      expect(printed.replaceAll(numbers, 'N')).toBe(`${blocks(guide, '')[0]}\n`.replaceAll(numbers, 'N'));
+    });
 });

@@ -19,6 +19,7 @@ import { SimCluster } from '../../src/testing/index.ts';
 import { compiled } from '../support/compiled.ts';
 import { Nodes } from '../support/nodes.ts';
 import type Worker from '../support/pool/worker.ts';
+import { isDeep } from '../support/seeds.ts';
 import { ODD_TERMS, placesIn, WIDE } from './odd-terms.ts';
 import { SENDERS, World } from './service-world.ts';
 
@@ -207,30 +208,31 @@ describe('on a node of its own', () => {
   });
 });
 
-it('the worker of a pool keeps running after any term, also inside a well-formed message', {
-  timeout: 120_000,
-}, async () => {
-  const nodes = await Nodes.open();
-  try {
-    const [node, other] = await nodes.pair();
-    const pool = await node.pool<typeof Worker>(pathToFileURL(compiled('spec/support/pool/worker')), {
-      size: 1,
-    });
-    const pid = pool.pids()[0]!;
-    const from = tuple(other.whereis('user'), 1);
-    const messages = [
-      tuple(a('$gen_call'), from, tuple(a('echo'), 1)),
-      tuple(a('$gen_cast'), tuple(a('echo'), 1)),
-      tuple(a('system'), from, a('get_state')),
-    ];
-    // These nodes are real, so no term may make them connect to another host.
-    const terms = ODD_TERMS.filter((term) => !Object.hasOwn(Object(term), 'node'));
-    for (const put of messages.flatMap(placesIn)) {
-      for (const term of terms) other.send(pid, put(term));
-      expect(await other.call(pid, 'echo', 7), String(put(a('odd')))).toBe(7);
+if (isDeep)
+  it('the worker of a pool keeps running after any term, also inside a well-formed message', {
+    timeout: 120_000,
+  }, async () => {
+    const nodes = await Nodes.open();
+    try {
+      const [node, other] = await nodes.pair();
+      const pool = await node.pool<typeof Worker>(pathToFileURL(compiled('spec/support/pool/worker')), {
+        size: 1,
+      });
+      const pid = pool.pids()[0]!;
+      const from = tuple(other.whereis('user'), 1);
+      const messages = [
+        tuple(a('$gen_call'), from, tuple(a('echo'), 1)),
+        tuple(a('$gen_cast'), tuple(a('echo'), 1)),
+        tuple(a('system'), from, a('get_state')),
+      ];
+      // These nodes are real, so no term may make them connect to another host.
+      const terms = ODD_TERMS.filter((term) => !Object.hasOwn(Object(term), 'node'));
+      for (const put of messages.flatMap(placesIn)) {
+        for (const term of terms) other.send(pid, put(term));
+        expect(await other.call(pid, 'echo', 7), String(put(a('odd')))).toBe(7);
+      }
+      expect(nodes.log.filter(({ level }) => level === 'error')).toEqual([]);
+    } finally {
+      await nodes.close();
     }
-    expect(nodes.log.filter(({ level }) => level === 'error')).toEqual([]);
-  } finally {
-    await nodes.close();
-  }
-});
+  });

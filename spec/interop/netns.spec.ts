@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { DELAY_MS } from '../support/netns/disturbance.ts';
 import { describeNetns, type Host, itOnBadCables, NetLab } from '../support/netns/lab.ts';
+import { isDeep, variants } from '../support/seeds.ts';
 
 const PORT = 45_893;
 const TICK = { netTickTime: 1_500 };
@@ -80,10 +81,15 @@ describeNetns('hosts on one network', () => {
     await fullMesh(hosts);
   });
 
-  it.each([
-    ['', {}],
-    [', if the option `multicastIf` names this interface', { multicastIf: 'eth0' }],
-  ])('find new hosts after an interface was removed and added again%s', async (_how, chosen) => {
+  it.each(
+    variants(
+      [
+        ['', {}],
+        [', if the option `multicastIf` names this interface', { multicastIf: 'eth0' }],
+      ],
+      2,
+    ),
+  )('find new hosts after an interface was removed and added again%s', async (_how, chosen) => {
     const [left, right] = [host(1), host(2)];
     // A node receives its own heartbeats too. With this `heartbeatPause`, it joins the group again after 5 s without any.
     const options = {
@@ -183,17 +189,18 @@ describeNetns('hosts on one network', () => {
     expect(left.met).toEqual(['n@10.77.0.2']);
   });
 
-  itOnBadCables(
-    'find each other although 30% of the packets are lost and the other packets take 200 ms',
-    async (by) => {
-      const hosts = [host(1), host(2), host(3)];
-      await Promise.all(hosts.map((one) => one.disturb(by)));
-      await startAll(hosts);
-      await fullMesh(hosts);
-      // Checks that packets were really lost, and delayed in both directions.
-      expect(await hosts[0]!.pingMs(`n@${hosts[1]!.address}`)).toBeGreaterThanOrEqual(2 * DELAY_MS);
-      const lost = await Promise.all(hosts.map((one) => one.lost()));
-      expect(Math.min(...lost)).toBeGreaterThan(0);
-    },
-  );
+  if (isDeep)
+    itOnBadCables(
+      'find each other although 30% of the packets are lost and the other packets take 200 ms',
+      async (by) => {
+        const hosts = [host(1), host(2), host(3)];
+        await Promise.all(hosts.map((one) => one.disturb(by)));
+        await startAll(hosts);
+        await fullMesh(hosts);
+        // Checks that packets were really lost, and delayed in both directions.
+        expect(await hosts[0]!.pingMs(`n@${hosts[1]!.address}`)).toBeGreaterThanOrEqual(2 * DELAY_MS);
+        const lost = await Promise.all(hosts.map((one) => one.lost()));
+        expect(Math.min(...lost)).toBeGreaterThan(0);
+      },
+    );
 });

@@ -35,7 +35,9 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 /**
- * Seeds that have found a bug. With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
+ * Seeds that have found a bug. Add a new one at the end: `quick` runs only the last, and `deep` runs all.
+ *
+ * With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
  * names. So the lock stayed set there, and no node could join it.
  */
 const FOUND: Readonly<Record<string, readonly number[]>> = {
@@ -57,9 +59,9 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
-    // Outside of `deep`, plans with dense faults run only with the seeds that have found a bug.
+    // Outside of `deep`, plans with dense faults run only with the last seed that has found a bug.
     const isLeftOut = name.startsWith('dense') && !isDeep;
-    const seeds = isLeftOut ? (FOUND[name] ?? []) : seedsFor(SEEDS[name] ?? 6, FOUND[name]);
+    const seeds = isLeftOut ? (FOUND[name] ?? []).slice(-1) : seedsFor(SEEDS[name] ?? 6, FOUND[name]);
     if (seeds.length > 0) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
   }
 });

@@ -23,6 +23,7 @@ import {
   type SimNodeOptions,
 } from '../../src/testing/index.ts';
 import { ArbiterDatabase } from '../entity/placement/arbiter-database.ts';
+import { isDeep } from '../support/seeds.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -218,40 +219,41 @@ describe('idle time', () => {
     expect(await cluster.run(cluster.node(B).call(Leader(), 'ping'))).toBe('pong');
   });
 
-  it('explore waits for days after its faults', async () => {
-    const callbacks: number[] = [];
-    await explore(
-      {
-        programs: () => {
-          const { Reminder, lateMs } = reminders();
-          return {
-            shop: async () => {
-              const node = await startNode({
-                name: 'shop@shop.sim',
-                entities: [Reminder],
-                storage: files('states'),
-              });
-              await node.call(Reminder('1'), 'set', 3 * DAY);
-              createServer((_request, response) => response.end(`${lateMs}`)).listen(80);
-            },
-          };
+  if (isDeep)
+    it('explore waits for days after its faults', async () => {
+      const callbacks: number[] = [];
+      await explore(
+        {
+          programs: () => {
+            const { Reminder, lateMs } = reminders();
+            return {
+              shop: async () => {
+                const node = await startNode({
+                  name: 'shop@shop.sim',
+                  entities: [Reminder],
+                  storage: files('states'),
+                });
+                await node.call(Reminder('1'), 'set', 3 * DAY);
+                createServer((_request, response) => response.end(`${lateMs}`)).listen(80);
+              },
+            };
+          },
+          async client() {
+            for (let hour = 0; hour < 72; hour += 3) {
+              await new Promise((resolve) => setTimeout(resolve, 3 * HOUR));
+              await (await fetch('http://shop.sim/')).text();
+            }
+          },
+          async check(_result, cluster) {
+            expect(await (await fetch('http://shop.sim/')).text()).toBe('0');
+            callbacks.push(cluster.clock.fired);
+          },
         },
-        async client() {
-          for (let hour = 0; hour < 72; hour += 3) {
-            await new Promise((resolve) => setTimeout(resolve, 3 * HOUR));
-            await (await fetch('http://shop.sim/')).text();
-          }
-        },
-        async check(_result, cluster) {
-          expect(await (await fetch('http://shop.sim/')).text()).toBe('0');
-          callbacks.push(cluster.clock.fired);
-        },
-      },
-      { seeds: 2, processes: 1, withinMs: 4 * DAY, recoverMs: DAY },
-    );
-    expect(callbacks.length).toBeGreaterThanOrEqual(2);
-    expect(Math.max(...callbacks)).toBeLessThan(FEW_CALLBACKS);
-  });
+        { seeds: 2, processes: 1, withinMs: 4 * DAY, recoverMs: DAY },
+      );
+      expect(callbacks.length).toBeGreaterThanOrEqual(2);
+      expect(Math.max(...callbacks)).toBeLessThan(FEW_CALLBACKS);
+    });
 });
 
 describe('time that is not idle', () => {

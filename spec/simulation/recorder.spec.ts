@@ -12,6 +12,7 @@ import type {
   ProcessView,
 } from '../../src/tools/admin/dashboard/messages.ts';
 import type { Run } from '../../src/tools/admin/page/run.ts';
+import { isDeep } from '../support/seeds.ts';
 import { ask, NAMES, Room, runOf, Till, three } from './recorded.ts';
 
 const [A, B, C] = NAMES;
@@ -189,19 +190,20 @@ describe('the recording of a simulation', () => {
     expect(run.events.some(([, , event]) => event === 'stop')).toBe(false);
   });
 
-  it('of ten minutes of five busy nodes has less than 3 MB', async () => {
-    await using cluster = new SimCluster({ seed: 3 });
-    const names = ['a@sim', 'b@sim', 'c@sim', 'd@sim', 'e@sim'];
-    for (const name of names) (await cluster.start(name)).spawn(Till, [], { name: 'till' });
-    await cluster.until(converged, { withinMs: 30_000 });
-    for (let second = 0; second < 600; second++) {
-      for (const name of names) cluster.node(name).cast('till', 'add', second);
-      await cluster.advance(1_000);
-    }
-    const run = recordedRun(cluster);
-    expect(run.moments.length).toBeGreaterThan(50);
-    expect(JSON.stringify(run).length).toBeLessThan(3_000_000);
-  });
+  if (isDeep)
+    it('of ten minutes of five busy nodes has less than 3 MB', async () => {
+      await using cluster = new SimCluster({ seed: 3 });
+      const names = ['a@sim', 'b@sim', 'c@sim', 'd@sim', 'e@sim'];
+      for (const name of names) (await cluster.start(name)).spawn(Till, [], { name: 'till' });
+      await cluster.until(converged, { withinMs: 30_000 });
+      for (let second = 0; second < 600; second++) {
+        for (const name of names) cluster.node(name).cast('till', 'add', second);
+        await cluster.advance(1_000);
+      }
+      const run = recordedRun(cluster);
+      expect(run.moments.length).toBeGreaterThan(50);
+      expect(JSON.stringify(run).length).toBeLessThan(3_000_000);
+    });
 
   it('has only the events if the option record is false', async () => {
     await using cluster = await three({ record: false });

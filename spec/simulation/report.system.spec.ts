@@ -13,6 +13,7 @@ import { converged, SimCluster } from '../../src/testing/index.ts';
 import { draw, launchBrowser, paleTexts } from '../support/browser.ts';
 import { buildDashboard } from '../support/dashboard.ts';
 import { needs } from '../support/needs.ts';
+import { isDeep } from '../support/seeds.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [A, B, C] = NAMES;
@@ -176,20 +177,21 @@ describe('the report of a simulation', needs('Chromium'), () => {
     await expectAt(faults[1]!.text);
   });
 
-  it('shows the run of the shortest plan of faults that fails', async () => {
-    const { failed, errorInstance } = await fc.check(moneyIsKept(SimpleAccount, file), {
-      seed: 4,
-      numRuns: 100,
+  if (isDeep)
+    it('shows the run of the shortest plan of faults that fails', async () => {
+      const { failed, errorInstance } = await fc.check(moneyIsKept(SimpleAccount, file), {
+        seed: 4,
+        numRuns: 100,
+      });
+      expect(failed).toBe(true);
+      expect(String(errorInstance)).toContain(`report: ${file}`);
+      const page = await open();
+      await page.getByText('The test has failed').waitFor();
+      const partition = page.getByRole('button', { name: 'network partition a@one.sim -x-> b@one.sim' });
+      await partition.click();
+      await page.getByText('The network is cut from a to b').waitFor();
+      await page.setViewportSize({ width: 1_000, height: 760 });
+      await page.mouse.move(0, 0);
+      await draw(page, 'simulation/story.webp');
     });
-    expect(failed).toBe(true);
-    expect(String(errorInstance)).toContain(`report: ${file}`);
-    const page = await open();
-    await page.getByText('The test has failed').waitFor();
-    const partition = page.getByRole('button', { name: 'network partition a@one.sim -x-> b@one.sim' });
-    await partition.click();
-    await page.getByText('The network is cut from a to b').waitFor();
-    await page.setViewportSize({ width: 1_000, height: 760 });
-    await page.mouse.move(0, 0);
-    await draw(page, 'simulation/story.webp');
-  });
 });

@@ -7,6 +7,7 @@ import { afterAll, afterEach, describe, it, vi } from 'vitest';
 import { files, memory } from '../../src/index.ts';
 import type { Copy } from '../../src/storage/copy.ts';
 import { Journal } from '../../src/storage/journal.ts';
+import { isDeep } from '../support/seeds.ts';
 import { appendingCases, entityCases, expectCostIgnoresKeep } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers } from './storage-backends.ts';
 
@@ -47,16 +48,18 @@ describe('an event at keep 10,000 costs at most twice the bytes of one at keep 1
     await expectCostIgnoresKeep(copiesInTurn(keepers)(), EVENTS, () => bytes);
   });
 
-  it('in files()', async () => {
-    const handle = await open(import.meta.filename);
-    await handle.close();
-    const prototype = Object.getPrototypeOf(handle) as FileHandle;
-    const { writeFile } = prototype;
-    let bytes = 0;
-    vi.spyOn(prototype, 'writeFile').mockImplementation(function (this: FileHandle, data) {
-      bytes += Buffer.byteLength(data as Buffer);
-      return writeFile.call(this, data);
+  // Each of these events waits for the disk.
+  if (isDeep)
+    it('in files()', async () => {
+      const handle = await open(import.meta.filename);
+      await handle.close();
+      const prototype = Object.getPrototypeOf(handle) as FileHandle;
+      const { writeFile } = prototype;
+      let bytes = 0;
+      vi.spyOn(prototype, 'writeFile').mockImplementation(function (this: FileHandle, data) {
+        bytes += Buffer.byteLength(data as Buffer);
+        return writeFile.call(this, data);
+      });
+      await expectCostIgnoresKeep(newFolder()(), EVENTS, () => bytes);
     });
-    await expectCostIgnoresKeep(newFolder()(), EVENTS, () => bytes);
-  });
 });

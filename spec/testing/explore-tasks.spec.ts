@@ -3,6 +3,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type AnyEntity, entity, memory, type Node, startNode, type TaskContext } from '../../src/index.ts';
 import { explore, remote, SimCluster } from '../../src/testing/index.ts';
+import { isDeep } from '../support/seeds.ts';
 import { failureOf, ONE_SEED, PATIENT } from './explore/support.ts';
 
 const DAY = 86_400_000;
@@ -53,16 +54,17 @@ it('the check waits for a task of two weeks, and the result says what was reache
   expect(runs).toBe(1 + 2 * crashPoints.length);
 });
 
-it('a new idempotency key for each attempt fails where the result of the step is lost', async () => {
-  const error = await failureOf(
-    explore(
-      trial(() => crypto.randomUUID()),
-      ONE_SEED,
-    ),
-  );
-  expect(error.crashPoint).toBe('a@a.sim crashes before the write of job/1 (charge ended, task done)');
-  expect(error.timeline).toContain('task job/1 work: charge runs');
-});
+if (isDeep)
+  it('a new idempotency key for each attempt fails where the result of the step is lost', async () => {
+    const error = await failureOf(
+      explore(
+        trial(() => crypto.randomUUID()),
+        ONE_SEED,
+      ),
+    );
+    expect(error.crashPoint).toBe('a@a.sim crashes before the write of job/1 (charge ended, task done)');
+    expect(error.timeline).toContain('task job/1 work: charge runs');
+  });
 
 it('a step that runs when its node crashes gets no abort, and never ends', async () => {
   const seen = new Set<string>();
@@ -120,19 +122,20 @@ const breaksInDeploy =
     };
   };
 
-it('a task may be stuck on a node that the deploy has not replaced yet, if it goes on afterwards', async () => {
-  const timelines: string[] = [];
-  await explore(
-    breaksInDeploy(
-      jobWith(({ step }) => step('poll', () => {})),
-      timelines,
-    ),
-    ONE_SEED,
-  );
-  expect(timelines.filter((timeline) => /task stuck.*task done/s.test(timeline))).not.toEqual([]);
-  const error = await failureOf(explore(breaksInDeploy(entity('other', () => ({}))), ONE_SEED));
-  expect(error.message).toContain('the task work of job/1 is stuck at the step poll');
-});
+if (isDeep)
+  it('a task may be stuck on a node that the deploy has not replaced yet, if it goes on afterwards', async () => {
+    const timelines: string[] = [];
+    await explore(
+      breaksInDeploy(
+        jobWith(({ step }) => step('poll', () => {})),
+        timelines,
+      ),
+      ONE_SEED,
+    );
+    expect(timelines.filter((timeline) => /task stuck.*task done/s.test(timeline))).not.toEqual([]);
+    const error = await failureOf(explore(breaksInDeploy(entity('other', () => ({}))), ONE_SEED));
+    expect(error.message).toContain('the task work of job/1 is stuck at the step poll');
+  });
 
 it('programs that run a task get crash points without an option', async () => {
   const failing = explore(

@@ -107,7 +107,7 @@ describe.each([
   ['node --test', inNodeTest],
   ['Vitest', inVitest],
 ])('%s prints the error and fails', (_, run) => {
-  for (const [where, code] of variants(Object.entries(ERRORS), run === inScript ? 3 : 8))
+  for (const [where, code] of variants(Object.entries(ERRORS), run === inScript ? 5 : 24))
     it(`if a check fails ${where}`, async () => {
       expect(await run(code)).toEqual({ code: 1, output: expect.stringContaining(FAILED) });
     });

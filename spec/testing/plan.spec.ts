@@ -16,6 +16,7 @@ import {
   SimCluster,
   shrinkPlan,
 } from '../../src/testing/index.ts';
+import { isDeep } from '../support/seeds.ts';
 
 const neverPaused: Predicate = (cluster) => {
   const paused = cluster.names().find((name) => cluster.isPaused(name));
@@ -66,20 +67,21 @@ describe('a fault plan', () => {
     expect([...shrinkPlan(plan)]).toEqual([]);
   });
 
-  it('with twenty faults shrinks to a single pause if only pauses make the test fail', async () => {
-    const failure = await fc.check(
-      fc.asyncProperty(faultPlan({ nodes: 3, steps: 20 }), (plan) =>
-        checkConvergence(plan, { always: neverPaused }),
-      ),
-      { seed: 1, numRuns: 20 },
-    );
-    expect(failure.failed).toBe(true);
-    const [plan] = failure.counterexample!;
-    expect(plan.nodes).toHaveLength(2);
-    expect(plan.link).toEqual({});
-    expect(plan.steps).toEqual([{ fault: 'pause', node: expect.any(String), thenMs: 0 }]);
-    expect(describePlan(plan)).toMatch(/1\. pause .@.*\.sim, then 0 ms$/);
-  });
+  if (isDeep)
+    it('with twenty faults shrinks to a single pause if only pauses make the test fail', async () => {
+      const failure = await fc.check(
+        fc.asyncProperty(faultPlan({ nodes: 3, steps: 20 }), (plan) =>
+          checkConvergence(plan, { always: neverPaused }),
+        ),
+        { seed: 1, numRuns: 20 },
+      );
+      expect(failure.failed).toBe(true);
+      const [plan] = failure.counterexample!;
+      expect(plan.nodes).toHaveLength(2);
+      expect(plan.link).toEqual({});
+      expect(plan.steps).toEqual([{ fault: 'pause', node: expect.any(String), thenMs: 0 }]);
+      expect(describePlan(plan)).toMatch(/1\. pause .@.*\.sim, then 0 ms$/);
+    });
 
   it('refuses invalid options', () => {
     expect(() => faultPlan({ nodes: 0 })).toThrow(OptionsError);

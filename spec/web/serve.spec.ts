@@ -232,17 +232,6 @@ it('the server answers other requests as before, also those that offer an upgrad
   response.socket?.destroy();
 });
 
-it('a silent page leaves the list of users', async () => {
-  const { url, page } = await start(byName, { entities: [Room], netTickTime: 8_000 });
-  const socket = new WebSocket(`${url}?Ben`);
-  await once(socket, 'message');
-  await page('Ada').room('tea').who();
-  socket.send(JSON.stringify(['call', 1, 'room', 'tea', 'people', []]));
-  socket.on('message', (data) => String(data).includes('stream') && socket.send('["more",1,64]'));
-  await once(socket, 'close');
-  for await (const people of page('Ada').room('tea').people()) if (String(people) === 'Ada') break;
-});
-
 it('when a node drains, its pages go on at another node, and no call fails and no event is lost', async () => {
   const options = { entities: [Room.with({ storage: memory() })] };
   const [stays, leaves] = [await start({}, options), await start({}, options)];

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { isDeep } from '../../support/seeds.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -163,13 +164,14 @@ describe.each(['state', 'onSave'])('with %s, keys that always owe a reply', (kin
     expect(await during(lab, KEYS, stop)).toEqual(new Set([A, B]));
   });
 
-  it('move in a rebalance, and fail no call', async () => {
-    using lab = await start(Job, [A]);
-    // Most shards have such a key, so the others are not enough.
-    const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
-    const join = () => lab.cluster.start(B, lab.options).then(() => lab.cluster.advance(10_000));
-    expect(await during(lab, keys, join)).toEqual(new Set([A, B]));
-  });
+  if (isDeep || kind === 'onSave')
+    it('move in a rebalance, and fail no call', async () => {
+      using lab = await start(Job, [A]);
+      // Most shards have such a key, so the others are not enough.
+      const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
+      const join = () => lab.cluster.start(B, lab.options).then(() => lab.cluster.advance(10_000));
+      expect(await during(lab, keys, join)).toEqual(new Set([A, B]));
+    });
 });
 
 describe('a loop with retry', () => {

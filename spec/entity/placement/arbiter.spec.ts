@@ -2,11 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory, singleton } from '../../../src/index.ts';
 import { simulate } from '../../properties/common.ts';
+import { variants } from '../../support/seeds.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
 import { A, B, C, each, ignore, KEYS, start } from './arbiter-lab.ts';
 
 describe('in a split in which all nodes reach the database', () => {
-  it.each([A, C])('no read on %s is stale, and no alarm rings twice', async (alone) => {
+  it.each(variants([A, C], 2))('no read on %s is stale, and no alarm rings twice', async (alone) => {
     using lab = await start();
     const { cluster, all } = lab;
     const others = [A, B, C].filter((name) => name !== alone);
@@ -83,11 +84,16 @@ describe('in a split in which all nodes reach the database', () => {
 });
 
 describe('a node that loses the database', () => {
-  it.each([
-    [A, 'cut'],
-    [C, 'cut'],
-    [C, 'deaf'],
-  ] as const)('is not ready, gives its keys to the others, and returns (%s, %s)', async (name, how) => {
+  it.each(
+    variants(
+      [
+        [A, 'cut'],
+        [C, 'cut'],
+        [C, 'deaf'],
+      ] as const,
+      2,
+    ),
+  )('is not ready, gives its keys to the others, and returns (%s, %s)', async (name, how) => {
     using lab = await start();
     await lab.all(B, 'add');
     lab.db[how].add(name);
@@ -315,7 +321,10 @@ describe('a node that was frozen', () => {
 });
 
 describe('the keys of a killed node', () => {
-  const cases = [A, C].flatMap((name) => [0, 400, 900].map((phaseMs) => ({ name, phaseMs })));
+  const cases = variants(
+    [A, C].flatMap((name) => [0, 400, 900].map((phaseMs) => ({ name, phaseMs }))),
+    5,
+  );
   it.each(cases)('answer within 3 s if its port refuses ($name, $phaseMs)', async ({ name, phaseMs }) => {
     using lab = await start();
     await lab.cluster.advance(phaseMs);

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Node } from '../../../src/index.ts';
 import { namesAgree, SimCluster } from '../../../src/testing/index.ts';
+import { variants } from '../../support/seeds.ts';
 
 const ALONE = { discovery: {} };
 /** In virtual time. Far less than one attempt to connect. */
@@ -54,20 +55,23 @@ describe.each(['a@member.sim', 'z@member.sim'])('while a node cannot reach the n
     expect(downs).toEqual([]);
   });
 
-  it.each([1, 2, 3, 4])('a join with it leaves both sides free, and ends later: seed %i', async (seed) => {
-    await using cluster = new SimCluster({ seed });
-    const { hub, cut, member, downs } = await start(cluster, name);
-    const joiner = await cluster.start('joiner@joiner.sim', ALONE);
-    await joinCutOff(cluster, hub, cut, member);
-    await cluster.run(joiner.connect(cut.name));
-    await expectFreeLock(cluster, hub, 25_000);
-    // A change first waits five seconds for the join.
-    await cluster.run(joiner.global.register('joined', idle(joiner)), { withinMs: 7_000 });
-    cluster.heal();
-    await cluster.until(() => member.global.whereis('joined') !== undefined, { withinMs: 15_000 });
-    await cluster.until(namesAgree, PROMPTLY);
-    expect(downs).toEqual([]);
-  });
+  it.each(variants([1, 2, 3, 4], 4))(
+    'a join with it leaves both sides free, and ends later: seed %i',
+    async (seed) => {
+      await using cluster = new SimCluster({ seed });
+      const { hub, cut, member, downs } = await start(cluster, name);
+      const joiner = await cluster.start('joiner@joiner.sim', ALONE);
+      await joinCutOff(cluster, hub, cut, member);
+      await cluster.run(joiner.connect(cut.name));
+      await expectFreeLock(cluster, hub, 25_000);
+      // A change first waits five seconds for the join.
+      await cluster.run(joiner.global.register('joined', idle(joiner)), { withinMs: 7_000 });
+      cluster.heal();
+      await cluster.until(() => member.global.whereis('joined') !== undefined, { withinMs: 15_000 });
+      await cluster.until(namesAgree, PROMPTLY);
+      expect(downs).toEqual([]);
+    },
+  );
 });
 
 const FAULTS: Record<string, (cluster: SimCluster, cut: string, member: string) => void> = {
@@ -77,20 +81,23 @@ const FAULTS: Record<string, (cluster: SimCluster, cut: string, member: string) 
   'holds all packets back': (cluster, cut, member) => cluster.hold(cut, member),
 };
 
-it.each(Object.keys(FAULTS))('if the network %s for good, changes in a row wait once', async (fault) => {
-  await using cluster = new SimCluster({ seed: 1 });
-  const { hub, cut, member } = await start(cluster);
-  FAULTS[fault]!(cluster, cut.name, member.name);
-  await cluster.run(hub.connect(member.name));
-  await cluster.advance(1_000);
-  const changes = async () => {
-    for (let i = 0; i < 5; i++) await cut.global.register(i, idle(cut));
-  };
-  const changed = changes();
-  await expectFreeLock(cluster, hub, 22_000);
-  await cluster.run(changed, { withinMs: 5_000 });
-  expect(cut.global.members()).not.toContain(member.name);
-});
+it.each(variants(Object.keys(FAULTS), 3))(
+  'if the network %s for good, changes in a row wait once',
+  async (fault) => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const { hub, cut, member } = await start(cluster);
+    FAULTS[fault]!(cluster, cut.name, member.name);
+    await cluster.run(hub.connect(member.name));
+    await cluster.advance(1_000);
+    const changes = async () => {
+      for (let i = 0; i < 5; i++) await cut.global.register(i, idle(cut));
+    };
+    const changed = changes();
+    await expectFreeLock(cluster, hub, 22_000);
+    await cluster.run(changed, { withinMs: 5_000 });
+    expect(cut.global.members()).not.toContain(member.name);
+  },
+);
 
 it('a port mapper that accepts and stays silent leaves the lock free', async () => {
   await using cluster = new SimCluster({ seed: 1 });

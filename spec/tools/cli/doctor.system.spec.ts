@@ -4,6 +4,7 @@ import type { Finding } from '../../../src/tools/doctor/index.ts';
 import { compiled } from '../../support/compiled.ts';
 import { within } from '../../support/netns/ip.ts';
 import { describeNetns, type Host, NetLab } from '../../support/netns/lab.ts';
+import { isDeep } from '../../support/seeds.ts';
 import { failuresOf, type Result } from './run-doctor.ts';
 
 describeNetns('beamish doctor on one of two machines', () => {
@@ -28,14 +29,15 @@ describeNetns('beamish doctor on one of two machines', () => {
     );
   };
 
-  it('reports a loopback address in the name of the other node, and two nodes with the same name', async () => {
-    await there.start('app', { address: '127.0.0.1' });
-    expect(await ask()).toMatchObject({
-      names: expect.stringContaining('app@127.0.0.1 runs on another machine (10.77.1.2)'),
+  if (isDeep)
+    it('reports a loopback address in the name of the other node, and two nodes with the same name', async () => {
+      await there.start('app', { address: '127.0.0.1' });
+      expect(await ask()).toMatchObject({
+        names: expect.stringContaining('app@127.0.0.1 runs on another machine (10.77.1.2)'),
+      });
+      const { names } = await ask('--name', 'app@127.0.0.1');
+      expect(names).toContain('another node, at 10.77.1.2, is called app@127.0.0.1 too');
     });
-    const { names } = await ask('--name', 'app@127.0.0.1');
-    expect(names).toContain('another node, at 10.77.1.2, is called app@127.0.0.1 too');
-  });
 
   it('reports that no machine answers at an address', async () => {
     const failures = await ask('app@10.77.1.9', '--no-gossip');
@@ -54,11 +56,12 @@ describeNetns('beamish doctor on one of two machines', () => {
     expect(await ask()).toEqual({});
   });
 
-  it('counts missing gossip of a node as a failure only if the user sets an option of gossip', async () => {
-    await there.start('app', { gossip: { port: 45894 } });
-    expect(await ask('app@10.77.1.2')).toEqual({});
-    expect(Object.keys(await ask('app@10.77.1.2', '--gossip-port', '45892'))).toEqual(['gossip']);
-  });
+  if (isDeep)
+    it('counts missing gossip of a node as a failure only if the user sets an option of gossip', async () => {
+      await there.start('app', { gossip: { port: 45894 } });
+      expect(await ask('app@10.77.1.2')).toEqual({});
+      expect(Object.keys(await ask('app@10.77.1.2', '--gossip-port', '45892'))).toEqual(['gossip']);
+    });
 
   it('checks the nodes whose gossip it receives, if no node is given', async () => {
     await there.start('app');

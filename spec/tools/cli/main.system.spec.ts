@@ -12,6 +12,7 @@ import { compiled } from '../../support/compiled.ts';
 import { CONTAINER, childrenOf, describeContainer, process1Of } from '../../support/container.ts';
 import { keepErrorsOf } from '../../support/output.ts';
 import { freePort } from '../../support/ports.ts';
+import { variants } from '../../support/seeds.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const COOKIE = 'command_line_cookie';
@@ -303,7 +304,7 @@ describe('the command', () => {
       [['dashboard', 'shop@127.0.0.1', '--host', ''], /--host needs an address/, 2],
       [['dance'], /unknown command dance; the commands are new, start, top, dashboard, ps/, 2],
     ];
-    for (const [args, text, expected = 1] of cases) {
+    for (const [args, text, expected = 1] of variants(cases, 3)) {
       const { code, out, err } = await run(...args);
       expect(err).toMatch(/^beamish: [^\n]+\n$/);
       expect(err).toMatch(text);
@@ -426,8 +427,9 @@ describe('--help', () => {
   it('explains the program and each command', async () => {
     const overview = await run('--help');
     expect(overview.code).toBe(0);
-    for (const command of ['start', 'ping', 'nodes', 'entities', 'call', 'epmd', 'doctor']) {
-      expect(overview.out).toContain(`\n  ${command}`);
+    const commands = ['start', 'ping', 'nodes', 'entities', 'call', 'epmd', 'doctor'];
+    for (const command of commands) expect(overview.out).toContain(`\n  ${command}`);
+    for (const command of variants(commands, 6)) {
       const { code, out } = await run(command, '--help');
       expect(out).toMatch(new RegExp(`^Usage: beamish ${command} `));
       expect(code).toBe(0);
