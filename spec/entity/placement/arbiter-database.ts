@@ -51,13 +51,13 @@ export class ArbiterDatabase {
       renew: (renewal) => ask('renew', () => this.#renew(host, own, { ...renewal, leaseMs })),
       close: (run) => ask('close', () => table.delete(run)).catch(() => {}),
     });
-    const storage = storageBehind(ask, {
-      ...states,
-      save: (...args) => {
-        if (!args[0].startsWith('beamish.')) this.writes += 1;
-        return states.save(...args);
-      },
-    });
+    // Tests replace methods of `states` later, so a copy would not do.
+    const counting: AppendingStorage = Object.create(states);
+    counting.save = (...args) => {
+      if (!args[0].startsWith('beamish.')) this.writes += 1;
+      return states.save(...args);
+    };
+    const storage = storageBehind(ask, counting);
     return withAbilities(storage, { appends: true, arbiter });
   }
 
