@@ -69,6 +69,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'A short run also pays for a new key: its open, its first and last write, and its idle stop. The profile is flat.',
   ],
   [
+    /^entity calls, on this node/,
+    'Each handler runs in an async context of its own, which takes a quarter of the time.',
+  ],
+  [
     /^entity calls, on another node/,
     'Both nodes look up the key, and the call passes one more process on its way.',
   ],

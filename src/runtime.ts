@@ -701,7 +701,7 @@ export class Runtime {
       ...Array.from(this.pages, (pages) => pages.drain(leftMs())),
     ]);
     await Promise.all([
-      this.processes.finishWork(leftMs()),
+      this.processes.finishWork(limitMs, startedMs),
       ...[...this.#pools.keys()].map((pool) => pool.finish(leftMs())),
     ]);
   }

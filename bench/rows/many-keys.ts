@@ -34,10 +34,21 @@ const sizeRows = (['sqlite', 'postgres'] as const).flatMap((kind): Row[] => {
   ];
 });
 
+const orderRows = Object.entries({ fill: 'a state of 1 KB', ship: 'a sleeping task' }).map(
+  ([ofOrder, what]): Row => ({
+    name: `idle entity with ${what}, sqlite()`,
+    unit: 'bytes',
+    needs: ['beamish', 'sqlite', 'linux'],
+    once: true,
+    measure: (fleet) => ask(fleet, '--expose-gc', 'idle', { kind: 'sqlite', count: 10_000, ofOrder }),
+  }),
+);
+
 const busy = measured('busy', {}, 'many-keys');
 
 export const manyKeysRows: readonly Row[] = [
   ...sizeRows,
+  ...orderRows,
   busy('overloaded storage, delay of alarms', 'delay', '% of the overload', { atMost: 3 }),
   busy('overloaded storage, keys that still run', 'live', 'keys', { atMost: 1_000 }),
 ];

@@ -13,8 +13,28 @@ const Counter = entity('counter', { state: { n: 0 } }, (self) => ({
   add: () => ++self.state.n,
 }));
 
+const Order = entity('order', { state: { lines: [] } }, (self, key) => {
+  const ship = self.task('ship', async ({ step, sleep }) => {
+    await step('pack', () => 1);
+    await sleep('delivery', 86_400_000);
+  });
+  return {
+    /** About 1 KB as JSON. */
+    fill() {
+      for (let at = 0; at < 15; at += 1)
+        self.state.lines.push({ sku: `sku-${key}-${at}`, quantity: at, price: 9.5 + at, note: 'gift wrap' });
+      return 1;
+    },
+    ship() {
+      ship.start();
+      return 1;
+    },
+  };
+});
+
 /** `work` gets a function with which 64 callers call each of `count` keys once. It counts the right answers. */
-async function withNode({ kind, bin }, work) {
+async function withNode({ kind, bin, ofOrder }, work) {
+  const Entity = ofOrder === undefined ? Counter : Order;
   const folder = mkdtempSync(join(tmpdir(), 'beamish-keys-'));
   const database = kind === 'postgres' ? await startDatabase(bin, folder) : undefined;
   const storage = database ? postgres(database.url) : sqlite(join(folder, 'states.db'));
@@ -23,14 +43,14 @@ async function withNode({ kind, bin }, work) {
     cookie: 'bench',
     epmd: { mode: 'off' },
     log: 'warn',
-    entities: [Counter],
+    entities: [Entity],
     storage,
   });
   const callEach = async (tag, count, method, expected) => {
     let [next, right] = [0, 0];
     const caller = async () => {
       while (next < count) {
-        const answer = await node.call(Counter(`${tag}${next++}`), method).catch(() => undefined);
+        const answer = await node.call(Entity(`${tag}${next++}`), method).catch(() => undefined);
         if (answer === expected) right += 1;
       }
     };
@@ -51,11 +71,13 @@ function heapBytes() {
   return process.memoryUsage().heapUsed;
 }
 
+/** `ofOrder` names a method of an order. Without it, each key is a counter. */
 function idle(args) {
   return withNode(args, async (callEach) => {
-    await callEach('warm', 2_000, 'add', 1);
+    const method = args.ofOrder ?? 'add';
+    await callEach('warm', 2_000, method, 1);
     const before = heapBytes();
-    const count = await callEach('k', args.count, 'add', 1);
+    const count = await callEach('k', args.count, method, 1);
     return (heapBytes() - before) / count;
   });
 }

@@ -3,7 +3,7 @@ import { createServer, get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { entity, startNode } from '../../src/index.ts';
+import { actor, entity, startNode } from '../../src/index.ts';
 import { remote, SimCluster } from '../../src/testing/index.ts';
 
 const bank = remote({ charge: () => sleep(2_000) });
@@ -82,4 +82,20 @@ it('a remote object keeps its fields and errors, also outside of a simulation', 
   expect(await cluster.as('shop', () => service.charge(11))).toBe(14);
   expect(await remote(Object.freeze({ one: () => 1 })).one()).toBe(1);
   expect(() => remote((() => {}) as object)).toThrow('service: expected an object with methods');
+});
+
+it('the timers of an actor that the test has spawned end with its node, not with the one that ran last', async () => {
+  let ticks = 0;
+  const Ticker = actor('ticker', () => {
+    setInterval(() => ticks++, 500);
+    return { ping() {} };
+  });
+  await using cluster = new SimCluster({ seed: 1 });
+  const node = await cluster.start('a@a.sim');
+  await cluster.start('b@b.sim');
+  await cluster.run(node.call(node.spawn(Ticker), 'ping'));
+  await cluster.advance(1_200);
+  cluster.crash('a');
+  await cluster.advance(3_000);
+  expect(ticks).toBe(2);
 });

@@ -24,10 +24,13 @@ export function isOfProgram(process: Process): boolean {
   return true;
 }
 
-/** Also waits for the pending calls of code outside of all processes. */
-export async function finishWork(system: ProcessSystem, limitMs: number): Promise<void> {
+/**
+ * Also waits for the pending calls of code outside of all processes.
+ * @param startedMs - when the drain has begun
+ */
+export async function finishWork(system: ProcessSystem, limitMs: number, startedMs: number): Promise<void> {
   const { clock, logger, outside } = system;
-  const deadlineMs = clock.nowMs() + limitMs;
+  const deadlineMs = startedMs + limitMs;
   for (;;) {
     const busy = system.all().filter((process) => isBusy(process) && isOfProgram(process));
     const awaitsStarts = system.router?.awaitsStarts === true;

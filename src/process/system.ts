@@ -488,8 +488,8 @@ export class ProcessSystem {
     this.#drainBegins.abort();
   }
 
-  finishWork(limitMs: number): Promise<void> {
-    return finishWork(this, limitMs);
+  finishWork(limitMs: number, startedMs = this.clock.nowMs()): Promise<void> {
+    return finishWork(this, limitMs, startedMs);
   }
 
   stopRoots(): Promise<void> {

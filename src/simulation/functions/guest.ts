@@ -117,7 +117,9 @@ export function currentGuest(): Guest | undefined {
   const guest = context.getStore();
   if (guest === 'none') return undefined;
   if (guest !== undefined) return guest;
-  const last = currentSimulation()?.guest();
+  const ofCallback = currentSimulation()?.guest();
+  // The test may have woken an actor of another node than that of the last callback.
+  const last = ofCallback && (guestOfActor() ?? ofCallback);
   // The code of a program has a context, so this is code of the test.
   return last?.process === undefined ? last : withoutProgram(last);
 }
@@ -125,12 +127,11 @@ export function currentGuest(): Guest | undefined {
 /** By the clocks of their nodes. */
 export const guestsOfNodes = new WeakMap<Clock, Guest>();
 
+const guestOfActor = (): Guest | undefined => runningProcess && guestsOfNodes.get(runningProcess.system.clock);
+
 /** Also finds an actor that the test has woken, and that runs before the test moves time again. */
 export const guestOfCode = (): Guest | undefined =>
-  currentGuest() ??
-  (runningProcess && context.getStore() !== 'none'
-    ? guestsOfNodes.get(runningProcess.system.clock)
-    : undefined);
+  currentGuest() ?? (context.getStore() === 'none' ? undefined : guestOfActor());
 
 const unowned = new WeakMap<Guest, Guest>();
 

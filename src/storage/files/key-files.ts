@@ -308,7 +308,7 @@ export class KeyFiles {
   async #fencedError(key: string, own: string): Promise<FencedError> {
     const other = await otherProgram(dirname(own));
     if (other === undefined) return new FencedError(key);
-    const why = `another program (${other}) has opened ${key} in ${this.#root}, so this change was not saved. If both programs should share the keys, connect them with the option discovery. Otherwise give each its own folder`;
+    const why = `another program (${other}) has opened ${key} in ${this.#root}, so this change was not saved. After a failover, that is expected. Otherwise, if both programs should share the keys, connect them with the option discovery. If not, give each its own folder`;
     return new FencedError(key, why, this.#fileOf(key));
   }
 }
