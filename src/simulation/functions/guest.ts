@@ -127,7 +127,8 @@ export function currentGuest(): Guest | undefined {
 /** By the clocks of their nodes. */
 export const guestsOfNodes = new WeakMap<Clock, Guest>();
 
-const guestOfActor = (): Guest | undefined => runningProcess && guestsOfNodes.get(runningProcess.system.clock);
+const guestOfActor = (): Guest | undefined =>
+  runningProcess && guestsOfNodes.get(runningProcess.system.clock);
 
 /** Also finds an actor that the test has woken, and that runs before the test moves time again. */
 export const guestOfCode = (): Guest | undefined =>
