@@ -104,6 +104,21 @@ describe('an outage', () => {
     expect((await cluster.run(storage.open('k/1'))).state).toEqual({ n: 1 });
   });
 
+  it('of the answers lets no write land after the first timeout, because no connection can be made', async () => {
+    using lab = await start({ nodes: 1 });
+    const { cluster, database } = lab;
+    const storage = new Database(cluster.network).storageOf(A);
+    const { token } = await cluster.run(storage.open('k/1'));
+    cluster.partitionOneWay(database, A);
+    for (const state of ['first', 'second']) {
+      const saved = storage.save('k/1', state, token, { shard: 0, alarm: undefined });
+      await expect(cluster.run(saved)).rejects.toThrow(/has not answered within 4000 ms/);
+    }
+    cluster.heal();
+    await cluster.advance(1_000);
+    expect((await cluster.run(storage.open('k/1'))).state).toBe('first');
+  });
+
   it('of the answers to one node lets the other take its keys', async () => {
     for (const [deaf, other] of [
       [A, B],
@@ -145,7 +160,7 @@ it('a sleep of 30 days costs few more callbacks than with memory(), and no lease
     expect([await cluster.run(counter(CLIENT).naps()), lab.warnings()]).toEqual(['done', []]);
     return cluster.clock.fired;
   };
-  expect(await callbacks(true)).toBeLessThan(1.2 * (await callbacks(false)));
+  expect(await callbacks(true)).toBeLessThan(1.15 * (await callbacks(false)));
 });
 
 it('singletons, quorums, onSave and entities with their own storage outlast a restart', async () => {

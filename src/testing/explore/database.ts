@@ -1,6 +1,6 @@
 /**
- * The default storage of `explore`: `memory()` and an `ArbiterTable` on a server that the network can cut off.
- * Hosts treat it as they treat `postgres()`, but it needs no sockets and no SQL.
+ * The default storage of `explore`: `memory()` and an `ArbiterTable` on a server that the network can cut
+ * off. Hosts treat it as they treat `postgres()`, but it needs no sockets and no SQL.
  *
  * While both directions of its link are open, a request takes effect at once. The answer to a load or a write
  * comes after `ANSWER_MS`. All others come in the same callback, because hosts repeat them for ever, and
