@@ -181,6 +181,8 @@ export function requestTerm(method: string, args: readonly unknown[]): Atom | Tu
 /** Hears of all calls and casts of a node, and of the states that its entities save. */
 export interface CallListener {
   began(call: PendingCall): void;
+  /** Returns true if it keeps the answer from the caller, and settles the call itself. */
+  withholds?(call: PendingCall, value: unknown): boolean;
   /** @param result - the answer or the error */
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void;
   cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void;
@@ -214,7 +216,16 @@ export interface TaskEvent {
   readonly key: string;
   readonly task: string;
   /** `began`, `ended` and `failure` (of an attempt) are about a step. `attempt`: its function is called. */
-  readonly type: 'started' | 'began' | 'attempt' | 'failure' | 'ended' | 'stuck' | 'done' | 'failed';
+  readonly type:
+    | 'started'
+    | 'began'
+    | 'attempt'
+    | 'failure'
+    | 'ended'
+    | 'cancelled'
+    | 'stuck'
+    | 'done'
+    | 'failed';
   /** The name of the step, without its number. */
   readonly step?: string | undefined;
   readonly error?: string | undefined;
@@ -318,7 +329,7 @@ export class PendingCalls {
   }
 
   resolve(call: PendingCall, value: unknown): void {
-    if (call.settled) return;
+    if (call.settled || this.listener?.withholds?.(call, value)) return;
     this.#remove(call);
     if (this.measure !== undefined) this.#report(call, this.measure, false);
     this.listener?.ended(call, false, value);

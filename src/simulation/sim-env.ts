@@ -146,7 +146,11 @@ export function simEnv(network: SimNetwork, nodeName: string, options: SimEnvOpt
       owner.usesStreams = true;
     },
     tell(event, text) {
-      if (owner.isAlive) network.timeline.record(nodeName, event, `${shortName(nodeName)} -> ${text}`);
+      if (this.isAlive()) network.timeline.record(nodeName, event, `${shortName(nodeName)} -> ${text}`);
+    },
+    asks() {
+      const { asker } = network.story;
+      return (answer) => asker !== undefined && network.story.answers(asker, answer);
     },
     onEnd: (close) => owner.onEnd(close),
     refuse(what, why, where = whereCalled() ?? 'an unknown line') {

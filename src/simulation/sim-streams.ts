@@ -83,7 +83,9 @@ function simTcp(network: SimNetwork, process: SimProcess): Tcp {
       const isHere = isLoopback(address);
       const machine = isHere ? process.machine : network.machines.find((one) => one.address === address);
       const host = isHere ? address : (machine?.name ?? address);
+      const { asker } = network.story;
       const settle = (result: SocketEnd | string): void => {
+        if (result instanceof SocketEnd) result.asker = asker;
         end();
         done(result);
       };

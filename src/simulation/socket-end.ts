@@ -11,6 +11,7 @@ import type { TimerHandle } from '../platform/clock.ts';
 import type { KeepAlive, TcpAddress, TcpOwner, TcpSocket } from './functions/index.ts';
 import { Inbox } from './inbox.ts';
 import { Prober } from './keepalive.ts';
+import { shortName } from './machine.ts';
 import type { SimNetwork } from './network.ts';
 import {
   type End,
@@ -23,10 +24,13 @@ import {
   type Segment,
   WINDOW_BYTES,
 } from './pipe.ts';
+import type { Asker } from './story.ts';
 
 export class SocketEnd implements TcpSocket, End {
   readonly at: EndAddress;
   readonly remote: TcpAddress;
+  /** The attempt of a step that has opened the socket, or has written to it last. */
+  asker: Asker | undefined;
   readonly #network: SimNetwork;
   readonly #inbox: Inbox;
   readonly #forgetEnd: () => void;
@@ -51,6 +55,10 @@ export class SocketEnd implements TcpSocket, End {
   #heardMs: number;
   #resend: TimerHandle;
   #prober: Prober | undefined;
+  /** Whether nothing has arrived since the last write. */
+  #awaitsAnswer = false;
+  /** What has arrived since `explore` has taken an answer. */
+  #withheld: Segment[] | undefined;
 
   constructor(network: SimNetwork, local: EndAddress, remote: EndAddress) {
     this.at = local;
@@ -97,6 +105,8 @@ export class SocketEnd implements TcpSocket, End {
 
   write(chunks: readonly Uint8Array[]): string | undefined {
     if (!this.#isOpen || this.#sending !== 'open') return this.#takeError() ?? 'EPIPE';
+    this.asker = this.#network.story.asker ?? this.asker;
+    this.#awaitsAnswer = true;
     const { process } = this.#peer.at;
     const isWhole = chunks.length > 1 && this.#network.keepsWritesWhole(this.at.process, process);
     // Both copy the bytes, because the program may use its memory again.
@@ -136,6 +146,7 @@ export class SocketEnd implements TcpSocket, End {
 
   arrived(segment: Segment): void {
     if (typeof segment === 'function') this.at.process.run(segment);
+    else if (this.#withholds(segment)) this.#withheld!.push(segment);
     else if (!this.#isOpen) this.#refuse(segment);
     else if (segment === 'rst') this.broke(this.#receiving === 'open' ? 'ECONNRESET' : 'EPIPE');
     else if (segment === 'ack') this.#acknowledged();
@@ -146,6 +157,26 @@ export class SocketEnd implements TcpSocket, End {
       if (this.#out.isCut) this.#peer.unanswered?.();
       this.#readSoon();
     }
+  }
+
+  #withholds(segment: Segment): boolean {
+    if (this.#withheld !== undefined) return true;
+    if (this.asker === undefined || !this.#awaitsAnswer || !(segment instanceof Uint8Array)) return false;
+    this.#awaitsAnswer = false;
+    const deliver = (): void => {
+      const segments = this.#withheld!;
+      this.#withheld = undefined;
+      this.#awaitsAnswer = false;
+      for (const one of segments) this.arrived(one);
+    };
+    const lose = (): void => {
+      this.#withheld = undefined;
+      if (this.#isOpen) this.#out.send('rst');
+      this.broke('ECONNRESET');
+    };
+    const answer = { service: shortName(this.#peer.at.process.name), patienceMs: Infinity, deliver, lose };
+    if (this.#network.story.answers(this.asker, answer)) this.#withheld = [];
+    return this.#withheld !== undefined;
   }
 
   confirm(bytes: number): boolean {

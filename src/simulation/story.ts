@@ -2,25 +2,33 @@
  * Writes into the timeline what the nodes do for the program: calls of actors and entities with their
  * answers, casts, saves of entities, and the steps of tasks. `functions/net/requests.ts` finds the HTTP
  * requests.
+ *
+ * It also shows `explore` each answer to the code of a step: that of an actor or entity, of `remote()`, and
+ * the first bytes that a socket gets after a write.
  */
+import { currentOrigin } from '../entity/key/origins.ts';
+import { type Watched as AskingStep, AttemptScope } from '../entity/state/tasks/attempt-scope.ts';
 import { isError, messageOf, nameOf } from '../errors.ts';
 import {
   At,
   type Caller,
   describeDestination,
   isOfProgram,
+  isStream,
   type PendingCall,
   Process,
   type ProcessSystem,
 } from '../process/index.ts';
 import type { CallListener, TaskEvent, WritePoint } from '../process/pending-calls.ts';
+import { NOCONNECTION } from '../process/reasons.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
+import type { Answer } from './functions/guest.ts';
 import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-export type { TaskEvent, WritePoint };
+export type { Answer, AskingStep, TaskEvent, WritePoint };
 
 /** Characters of one argument, an answer or a state. */
 const MAX_VALUE = 100;
@@ -28,6 +36,8 @@ const MAX_VALUE = 100;
 const MAX_READ = 2_000;
 const MAX_ERROR = 300;
 const MAX_ARGS = 200;
+/** A failover takes less. After it, the router repeats a call with an idempotency key. */
+const REPEATED_MS = 30_000;
 
 interface StoryNode {
   /** The name of the program that runs the node. */
@@ -35,11 +45,16 @@ interface StoryNode {
   readonly system: ProcessSystem;
 }
 
-/** `explore` follows the tasks, and crashes nodes at their writes. */
+/** The attempt of a step whose code sends a request. */
+export type Asker = AttemptScope;
+
+/** `explore` follows the tasks, crashes nodes at their writes, and takes answers. */
 export interface EntityWatcher {
   /** @param member - the name of the node, or of the program that runs it */
   task(event: TaskEvent, member: string): void;
   crashesAt(point: WritePoint, member: string): boolean;
+  /** Returns true if it calls `deliver` or `lose` later. */
+  takes(step: AskingStep, answer: Answer, member: string): boolean;
 }
 
 export class Story implements CallListener {
@@ -52,6 +67,8 @@ export class Story implements CallListener {
    * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
    */
   readonly #calls = new WeakMap<PendingCall, string>();
+  /** The calls whose answers `explore` has had. */
+  readonly #withheld = new WeakSet<PendingCall>();
   readonly #clock: VirtualClock;
   /** The last call that the test has made, and how many callbacks the clock had run by then. */
   #ofTest: { readonly call: PendingCall; readonly fired: number } | undefined;
@@ -82,6 +99,38 @@ export class Story implements CallListener {
     this.#calls.set(call, `${this.#callerText(caller)} -> ${this.#targetText(target)} ${what}`);
     if (!(caller instanceof Process || this.#clock.isCalling))
       this.#ofTest = { call, fired: this.#clock.fired };
+  }
+
+  /** Undefined unless `explore` watches, and the running code belongs to an attempt that lasts. */
+  get asker(): Asker | undefined {
+    const origin = this.watcher && currentOrigin();
+    return origin instanceof AttemptScope && origin.step !== undefined ? origin : undefined;
+  }
+
+  /** Returns true if `explore` takes the answer. */
+  answers({ step }: Asker, answer: Answer): boolean {
+    return (
+      step !== undefined && this.watcher?.takes(step, answer, this.#nodes.get(step.node)!.member) === true
+    );
+  }
+
+  withholds(call: PendingCall, value: unknown): boolean {
+    const { origin, method, routed, target, timeoutMs, deadlineMs } = call;
+    if (this.watcher === undefined || !(origin instanceof AttemptScope) || !this.#calls.has(call))
+      return false;
+    if (this.#withheld.has(call) || method === undefined || isStream(value)) return false;
+    this.#withheld.add(call);
+    const { calls, clock } = this.#nodes.get(call.caller.pid.node)!.system;
+    const patienceMs = timeoutMs > 0 ? deadlineMs - clock.nowMs() : Number.POSITIVE_INFINITY;
+    const deliver = (): void => void clock.setImmediate(() => calls.pending.resolve(call, value));
+    const lose = (): void => {
+      if (call.once === undefined) clock.setImmediate(() => calls.fail(call, 'unreachable', NOCONNECTION));
+      else if (patienceMs > REPEATED_MS) deliver();
+    };
+    const [receiver] = (routed === undefined ? this.#targetText(target) : describeDestination(routed)).split(
+      /[/ ]/,
+    );
+    return this.answers(origin, { service: `${receiver}.${method}()`, patienceMs, deliver, lose });
   }
 
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void {
@@ -162,15 +211,15 @@ export class Story implements CallListener {
 
 const nameOfProcess = ({ extras, label }: Process): string => extras?.names?.[0] ?? label;
 
-const valueText = (value: unknown): string =>
+export const valueText = (value: unknown): string =>
   cut(toText(typeof value === 'string' ? value.slice(0, MAX_READ) : value, MAX_READ), MAX_VALUE);
 
-const methodText = (method: string, args: readonly unknown[]): string =>
+export const methodText = (method: string, args: readonly unknown[]): string =>
   `${method}(${cut(args.map(valueText).join(', '), MAX_ARGS)})`;
 
 const errorLine = (text: string): string => cut(text.replace(/\s*\n\s*/g, ' '), MAX_ERROR);
 
-const errorText = (error: unknown): string =>
+export const errorText = (error: unknown): string =>
   isError(error) ? errorLine(`${nameOf(error)}: ${messageOf(error)}`) : valueText(error);
 
 /** Returns `charge began` for a step, and `task done` for the whole task. */

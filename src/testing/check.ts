@@ -253,7 +253,7 @@ export function describePlan({ seed, nodes, link, steps }: FaultPlan): string {
   ].join('\n');
 }
 
-function describeStep(step: FaultStep): string {
+export function describeStep(step: FaultStep): string {
   if ('from' in step) {
     const sign = step.fault === 'partitionOneWay' ? '-x->' : '|';
     return `${step.fault} ${step.from.join(', ')} ${sign} ${step.to.join(', ')}`;

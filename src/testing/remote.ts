@@ -1,6 +1,7 @@
 /** Fake services that outlive the crash of their caller. */
 import { show, wrongOption } from '../checks.ts';
 import { currentGuest, type Guest, within, withoutProgram } from '../simulation/functions/guest.ts';
+import { errorText, methodText, valueText } from '../simulation/story.ts';
 
 /** Virtual milliseconds for each way. */
 const MAX_LATENCY_MS = 20;
@@ -8,8 +9,8 @@ const MAX_LATENCY_MS = 20;
 /**
  * Makes the methods of an object behave as a service on another machine, for example a fake payment provider.
  * In a simulation, a call and its answer each take 1 to 20 ms. The method goes on if its caller crashes, and
- * a caller that has crashed never gets the answer. Partitions do not affect it. Outside of a simulation, the
- * method is simply called.
+ * a caller that has crashed never gets the answer. Partitions do not affect it. If a step has called it,
+ * `explore` also loses and delays the answer. Outside of a simulation, the method is simply called.
  *
  * A plain object is code of the node that calls it: its timers end with that node, and nothing can stop a
  * promise that other code resolves from waking the crashed node's code.
@@ -41,24 +42,35 @@ export function remote<Service extends object>(
       return (...args: unknown[]) => {
         const act = async (): Promise<unknown> => Reflect.apply(value, service, args);
         const caller = currentGuest();
-        return caller === undefined ? act() : call(caller, act);
+        return caller === undefined ? act() : call(caller, String(name), args, act);
       };
     },
     set: (_, name, value) => Reflect.set(service, name, value),
   });
 }
 
-function call(caller: Guest, act: () => Promise<unknown>): Promise<unknown> {
+function call(caller: Guest, method: string, args: unknown[], act: () => Promise<unknown>): Promise<unknown> {
   const service = withoutProgram(caller);
   const after = ({ env }: Guest, fn: () => void): void =>
     void env.clock.setTimeout(fn, 1 + (caller.random.u32() % MAX_LATENCY_MS));
+  // The service may change the arguments.
+  const text = `remote ${methodText(method, args)}`;
+  const isTaken = caller.asks();
   return new Promise((resolve, reject) => {
-    if (!caller.isAlive()) return;
-    after(service, () =>
-      within(service, act).then(
-        (value) => after(caller, () => resolve(value)),
-        (error) => after(caller, () => reject(error)),
-      ),
-    );
+    const fail = (error: unknown): void =>
+      after(caller, () => {
+        caller.tell('request_failed', `${text}: ${errorText(error)}`);
+        reject(error);
+      });
+    const answer = (value: unknown): void => {
+      // Also if the caller has crashed, because the service has acted.
+      service.tell('request', `${text}: ${valueText(value)}`);
+      const deliver = (): void => after(caller, () => resolve(value));
+      const lose = (): void =>
+        fail(Object.assign(new Error(`explore has lost the answer of ${method}()`), { code: 'ECONNRESET' }));
+      const patienceMs = Number.POSITIVE_INFINITY;
+      if (!isTaken({ service: `${method}()`, patienceMs, deliver, lose })) deliver();
+    };
+    if (caller.isAlive()) after(service, () => within(service, act).then(answer, fail));
   });
 }

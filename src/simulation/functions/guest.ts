@@ -27,6 +27,15 @@ export interface SharedClock extends Clock {
   needRealTurn(): void;
 }
 
+/** The answer of a service that has acted, on its way to a step. */
+export interface Answer {
+  readonly service: string;
+  /** How much longer the caller waits for it, if that is known. Otherwise Infinity. */
+  readonly patienceMs: number;
+  deliver(): void;
+  lose(): void;
+}
+
 /** A simulated program, as the functions of Node.js see it. */
 export interface Guest {
   readonly name: string;
@@ -60,6 +69,11 @@ export interface Guest {
   usesStreams(): void;
   /** Writes into the timeline what the program has done: `tell('request', 'shop GET /: 200')`. */
   tell(event: string, text: string): void;
+  /**
+   * Call it when its code sends a request. The result returns true if `explore` takes the answer.
+   * @internal
+   */
+  asks(): (answer: Answer) => boolean;
   /** Calls `close` when the program ends, unless the returned function was called before. */
   onEnd(close: () => void): () => void;
   /** The code of the program has called a function that cannot be simulated. */

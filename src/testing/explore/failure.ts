@@ -1,12 +1,11 @@
 /** Turns a run that has failed into an error, with the fewest faults that it finds for the failure. */
 
-import { messageOf } from '../../errors.ts';
 import { showIfItFails } from '../../simulation/replay.ts';
 import { describePlan } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import type { Progress } from './progress.ts';
 import { shrinkFaults } from './random-faults.ts';
-import { type Outcome, replayOf } from './run.ts';
+import { messageOfFailure, type Outcome, replayOf } from './run.ts';
 import type { Runner } from './runner.ts';
 
 /** Runs that may be spent on leaving out faults. */
@@ -25,7 +24,8 @@ export class ExploreError extends Error {
   readonly timeline: string;
   /**
    * The crash point of the run, if it had one:
-   * `a@a.sim crashes before the write of order/1 (charge ended, webhook began)`.
+   * `a@a.sim crashes before the write of order/1 (charge ended, webhook began)`. Or the fault of an answer:
+   * `the answer of charge() to the step charge of order/1 is lost`.
    */
   readonly crashPoint: string | undefined;
 
@@ -37,15 +37,15 @@ export class ExploreError extends Error {
     cause?: unknown,
     {
       crashPoint,
+      faults = crashPoint === undefined ? describeFaults(plan) : `the crash point: ${crashPoint}`,
       reached,
       excerpt,
-    }: Partial<Record<'crashPoint' | 'reached' | 'excerpt', string | undefined>> = {},
+    }: Partial<Record<'crashPoint' | 'faults' | 'reached' | 'excerpt', string | undefined>> = {},
   ) {
-    const faults = plan.steps.length > 0 ? `the faults:\n${describePlan(plan)}` : 'without any fault';
     super(
       [
         `seed ${plan.seed}: ${what}`,
-        crashPoint === undefined ? faults : `the crash point: ${crashPoint}`,
+        faults,
         `replay: ${replay}`,
         ...(reached === undefined ? [] : [reached]),
         'the last events:',
@@ -63,6 +63,11 @@ export class ExploreError extends Error {
   }
 }
 
+function describeFaults(plan: FaultPlan, write?: string): string {
+  if (plan.steps.length === 0 && Object.keys(plan.link).length === 0) return 'without any fault';
+  return `the faults${write === undefined ? '' : `, which begin at ${write}`}:\n${describePlan(plan)}`;
+}
+
 /** Describes the first line in which two timelines of one seed differ. */
 export function differenceOf(one: string, other: string): string | undefined {
   const lines = other.split('\n');
@@ -76,12 +81,13 @@ export function differenceOf(one: string, other: string): string | undefined {
 }
 
 export class Explainer {
-  /** Says which steps and crash points the search has reached. */
-  reached: string | undefined;
+  /** Says which steps and points the search has reached. */
+  readonly #reached: () => string | undefined;
   readonly #runner: Runner;
   readonly #report: string | undefined;
 
-  constructor(runner: Runner, report: string | undefined) {
+  constructor(runner: Runner, report: string | undefined, reached: () => string | undefined) {
+    this.#reached = reached;
     this.#runner = runner;
     this.#report = report;
   }
@@ -115,15 +121,16 @@ export class Explainer {
     return this.errorFor(simplest);
   }
 
-  errorFor({ plan, failure, timeline, crashPoint, excerpt }: Outcome): ExploreError {
-    const { error, hint } = failure!;
-    const what = `${typeof error === 'string' ? error : messageOf(error)}${hint ? `\nhint: ${hint}` : ''}`;
+  errorFor({ plan, failure, timeline, point, excerpt }: Outcome): ExploreError {
     const replay = replayOf(this.#runner.script, plan);
     // The last simulation may have been a smaller plan that passed.
     showIfItFails(replay);
-    return new ExploreError(what, plan, replay, timeline, error, {
-      crashPoint,
-      reached: this.reached,
+    const isRandom = plan.point?.fault === 'randomFaults';
+    const isOfAnswer = point !== undefined && 'answer' in plan.point!;
+    return new ExploreError(messageOfFailure(failure!), plan, replay, timeline, failure!.error, {
+      crashPoint: isRandom ? undefined : point,
+      faults: isRandom ? describeFaults(plan, point) : isOfAnswer ? `the fault: ${point}` : undefined,
+      reached: this.#reached(),
       excerpt,
     });
   }

@@ -3,30 +3,31 @@
  *
  * Each run has another seed, from which its faults follow (`random-faults.ts`). `run.ts` does one run,
  * `processes.ts` shares the runs between the cores, and `runner.ts` limits the memory. Random faults seldom
- * hit the moment of a write, so `crash-points.ts` tries each write, with the help of `watch.ts`. The first
- * run that fails ends the search, and `failure.ts` explains it.
+ * hit the moment of a write, so `crash-points.ts` tries each write (`watch.ts`), and each answer that a step
+ * gets (`answers.ts`). The first run that fails ends the search, and `failure.ts` explains it.
  */
-import { checkBoolean, checkInteger, checkMs, checkOptions, checkText } from '../../checks.ts';
+import {
+  checkBoolean,
+  checkInteger,
+  checkMs,
+  checkOptions,
+  checkText,
+  show,
+  wrongOption,
+} from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
 import type { SimClusterOptions } from '../../simulation/cluster.ts';
 import { hasGrownLarge } from '../../simulation/loader/index.ts';
 import { callersFile, replayedFaults, replayedSeed } from '../../simulation/replay.ts';
-import { SeededRandom } from '../../simulation/seeded-random.ts';
 import { checkPlanOptions, type FaultKind } from '../plan.ts';
 import { CrashPoints, describeExplored, type Explored } from './crash-points.ts';
 import { differenceOf, Explainer } from './failure.ts';
 import { allCores, commandOf, endShare, nameCall, SharedRuns } from './processes.ts';
 import { Progress } from './progress.ts';
-import { EXPLORED_FAULTS, randomFaults } from './random-faults.ts';
+import { EXPLORED_FAULTS } from './random-faults.ts';
 import type { Script } from './run.ts';
 import { type Order, Runner } from './runner.ts';
-import {
-  CLIENT,
-  type EntityExploration,
-  type Exploration,
-  worldOfEntities,
-  worldsOfPrograms,
-} from './worlds.ts';
+import { type EntityExploration, type Exploration, worldOfEntities, worldsOfPrograms } from './worlds.ts';
 
 /** Options of `explore`. */
 export interface ExploreOptions {
@@ -47,10 +48,16 @@ export interface ExploreOptions {
    */
   readonly withinMs?: number;
   /**
-   * Whether a node crashes before and after each write of an entity with `state`, each time in a run of its
-   * own. @default true for entities, for programs that run a task, and with `deploy`
+   * Whether a node crashes before and after each write of an entity with `state`, and each answer to a step
+   * is lost and late, each time in a run of its own. @default true for entities, for programs that run a
+   * task, and with `deploy`
    */
   readonly crashPoints?: boolean;
+  /**
+   * `basic` tries less: no answer is lost or late, random faults are short and begin with the client, and the
+   * default storage is `memory()`. @default 'full'
+   */
+  readonly search?: 'full' | 'basic';
   /** Whether a stuck task counts as ended. Otherwise it fails the run. @default false */
   readonly allowStuck?: boolean;
   /**
@@ -72,6 +79,7 @@ const KNOWN: readonly (keyof ExploreOptions)[] = [
   'recoverMs',
   'withinMs',
   'crashPoints',
+  'search',
   'allowStuck',
   'processes',
   'cluster',
@@ -87,9 +95,11 @@ const ALONE_MS = 3_000;
 
 /**
  * Tests entities and their tasks. A node crashes before and after each write, each time in a run of its own,
- * and starts again. With `deploy`, the next release also replaces the nodes after each write. Runs with
- * random faults follow. It ends with the first run that fails: a task is stuck, the client or the check
- * throws an error, or a seed gives two different runs.
+ * and starts again. With `deploy`, the next release also replaces the nodes after each write. Then each
+ * answer that a step gets from `remote()`, an entity or a socket is lost, and late: by 30 s, plus the step's
+ * timeout and backoff. If the client cancels the task within five minutes, the answer also waits for that.
+ * Runs with random faults follow, most of which begin at a write. It ends with the first run that fails: a
+ * task is stuck, the client or the check throws an error, or a seed gives two different runs.
  *
  * ```ts
  * import assert from 'node:assert/strict';
@@ -121,7 +131,7 @@ const ALONE_MS = 3_000;
  * the deploy.
  *
  * @param setup - called before each run, so that each run has fakes of its own
- * @returns the steps and crash points that it has reached. It also prints them
+ * @returns what it has reached, and the runs of tasks that have failed. It also prints them
  * @throws ExploreError with the seed and the crash point; OptionsError for invalid options
  */
 export function explore<Result>(
@@ -164,7 +174,7 @@ export async function explore<Result>(
   const file = callersFile();
   checkOptions('', options, KNOWN);
   if (typeof given === 'function') {
-    const world = async () => worldOfEntities(await given());
+    const world = async () => worldOfEntities(await given(), !isBasic(options));
     return await search(world, { ...options, crashPoints: options.crashPoints ?? true }, FOR_ENTITIES, file);
   }
   if (typeof given === 'object' && given !== null && 'entities' in given)
@@ -175,6 +185,11 @@ export async function explore<Result>(
   const world = worldsOfPrograms(given);
   await search(world, { ...(given.deploy && { crashPoints: true }), ...options }, FOR_PROGRAMS, file);
   return undefined;
+}
+
+function isBasic({ search = 'full' }: ExploreOptions): boolean {
+  if (search !== 'full' && search !== 'basic') throw wrongOption('search', "'full' or 'basic'", show(search));
+  return search === 'basic';
 }
 
 async function search(
@@ -200,12 +215,10 @@ async function search(
   };
   const { faults } = checkPlanOptions({ faults: options.faults ?? EXPLORED_FAULTS });
   const weather = checkBoolean('weather', options.weather ?? true);
-  const runner = new Runner(script, (seed, programs) =>
-    randomFaults(new SeededRandom(seed).fork('explore'), programs, CLIENT, faults, weather),
-  );
+  const runner = new Runner(script, { kinds: faults, weather, isBasic: isBasic(options) });
   const tryRun = (seed: number) => runner.run({ seed });
-  const explainer = new Explainer(runner, report);
-  const points = new CrashPoints(runner);
+  const points = new CrashPoints(runner, !isBasic(options));
+  const explainer = new Explainer(runner, report, () => describeExplored(points.explored));
 
   const replayed = replayedSeed();
   if (replayed !== undefined) {
@@ -234,11 +247,10 @@ async function search(
   let others: ReturnType<SharedRuns['startOthers']> | undefined;
   /** Only the first process tries them, once. */
   const tryCrashPoints = async (): Promise<void> => {
-    if (shared !== undefined || explainer.reached !== undefined) return;
+    if (shared !== undefined || points.explored.runs > 0) return;
     const startMs = performance.now();
     const failed = await points.search(seeds, progress);
     progress.exclude(performance.now() - startMs);
-    explainer.reached = describeExplored(points.explored);
     if (failed !== undefined) throw await explainer.explain(failed, '', progress);
   };
   try {
@@ -252,6 +264,7 @@ async function search(
           : undefined;
       const failure = difference ?? first.failure?.error;
       if (failure !== undefined) runs.fail({ seed, message: messageOf(failure) });
+      runs.note(seed, first.seen.failedRuns);
       if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
       if (shared !== undefined) {
         if (isLarge()) shared.retire();
@@ -266,6 +279,7 @@ async function search(
       return points.explored;
     }
     if (runs.failed === undefined) await others?.finish();
+    for (const [seed, failedRuns] of runs.notes) points.noteFailed(failedRuns, `first with seed ${seed}`);
     const { failed } = runs;
     if (failed !== undefined)
       throw await explainer.explain(await tryRun(failed.seed), failed.message, progress);
@@ -275,6 +289,7 @@ async function search(
       progress.end();
     }
   }
-  if (explainer.reached !== undefined) progress.tell(explainer.reached);
+  const reached = describeExplored(points.explored);
+  if (reached !== undefined) progress.tell(reached);
   return points.explored;
 }

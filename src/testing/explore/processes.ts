@@ -13,6 +13,7 @@ import {
   existsSync,
   mkdtempSync,
   openSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -27,6 +28,7 @@ import { whereCalled } from '../../simulation/functions/callers.ts';
 /** Set in the processes that `explore` starts. */
 const SHARE_VARIABLE = 'BEAMISH_EXPLORE_SHARE';
 const FAILED = 'failed';
+const NOTE = 'note-';
 const READY = 'ready';
 const RETIRED = 'retired';
 const QUESTION = 'question';
@@ -167,6 +169,20 @@ export class SharedRuns {
     const file = join(this.#folder, FAILED);
     const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
     return text === '' ? undefined : (JSON.parse(text) as FailedRun);
+  }
+
+  /** Leaves lines about a seed for the first process. */
+  note(seed: number, lines: readonly string[]): void {
+    if (lines.length > 0) this.#create(`${NOTE}${seed}`, lines.join('\n'));
+  }
+
+  /** By seed. */
+  get notes(): (readonly [seed: number, lines: string[]])[] {
+    const names = readdirSync(this.#folder).filter((name) => name.startsWith(NOTE));
+    const seeds = names.map((name) => Number(name.slice(NOTE.length))).sort((one, other) => one - other);
+    const linesOf = (seed: number): string[] =>
+      readFileSync(join(this.#folder, NOTE + seed), 'utf8').split('\n');
+    return seeds.map((seed) => [seed, linesOf(seed).filter((line) => line !== '')]);
   }
 
   /** Starts the calling file again. */

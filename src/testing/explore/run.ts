@@ -1,4 +1,7 @@
-/** One run of `explore`: a world, its client, faults or a crash point, and the check at the end. */
+/**
+ * One run of `explore`: a world, its client, random faults or the fault of one point, and the check at the
+ * end.
+ */
 import { messageOf } from '../../errors.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
 import { onStandstill } from '../../simulation/functions/index.ts';
@@ -7,8 +10,10 @@ import { disksOf } from '../../simulation/machine.ts';
 import { replayCommand } from '../../simulation/replay.ts';
 import { writeReport } from '../../simulation/report.ts';
 import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
-import { ignoreFailure, inject } from '../check.ts';
+import { toText } from '../../term/print.ts';
+import { describeStep, ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
+import { type AnswerPoint, Answers, type StepAnswer } from './answers.ts';
 import { describePoint, type Point, Watch, type Write } from './watch.ts';
 import { CLIENT, type World } from './worlds.ts';
 
@@ -21,6 +26,7 @@ const ROLLING_MS = 5_000;
  */
 const SLOW_SYNC_MS = 1_000;
 const EXCERPT_LINES = 20;
+const VALUE_CHARACTERS = 5_000;
 const MINOR_EVENTS = ['connect', 'listen', 'closed', 'nodeup', 'nodedown', 'start'];
 
 /** What happens in each run, with checked options. */
@@ -37,7 +43,7 @@ export interface Script {
 }
 
 export interface Plan extends FaultPlan {
-  readonly point?: Point | undefined;
+  readonly point?: Point | AnswerPoint | undefined;
 }
 
 export interface Outcome {
@@ -46,25 +52,41 @@ export interface Outcome {
   readonly failure: { readonly error: unknown; readonly hint?: string | undefined } | undefined;
   readonly timeline: string;
   /** Describes the point of the plan, if the run has come to it. */
-  readonly crashPoint: string | undefined;
+  readonly point: string | undefined;
   /** The part of the timeline that tells most about a failure with entities. */
   readonly excerpt: string | undefined;
   readonly hasDeploy: boolean;
-  readonly seen: Pick<Watch, 'writes' | 'steps' | 'hasTasks'>;
+  readonly seen: {
+    readonly writes: readonly Write[];
+    readonly answers: readonly StepAnswer[];
+    readonly steps: readonly string[];
+    readonly failedRuns: readonly string[];
+    readonly hasTasks: boolean;
+  };
 }
 
-/** @param planFor - returns the faults for the names of the programs */
 export async function run(
   script: Script,
   seed: number,
-  planFor: (programs: readonly string[]) => Omit<Plan, 'seed'>,
+  planFor: (world: World) => Omit<Plan, 'seed'>,
 ): Promise<Outcome> {
   const world = await worldOf(script);
-  return await new Run(script, world, { ...planFor(world.names), seed }).outcome();
+  return await new Run(script, world, { ...planFor(world), seed }).outcome();
 }
 
 export const replayOf = ({ file }: Script, { seed, link, steps, point }: Plan): string =>
   replayCommand(seed, file, { link, steps, point });
+
+/** Vitest and Chai cut the values in the message of an assertion, and keep them in its fields. */
+export function wholeMessageOf(error: unknown): string {
+  const { showDiff, actual, expected } = (error ?? {}) as Record<string, unknown>;
+  const message = messageOf(error).trimEnd();
+  if (showDiff !== true || typeof actual !== 'object') return message;
+  return `${message}\nactual: ${toText(actual, VALUE_CHARACTERS)}\nexpected: ${toText(expected, VALUE_CHARACTERS)}`;
+}
+
+export const messageOfFailure = ({ error, hint }: NonNullable<Outcome['failure']>): string =>
+  `${wholeMessageOf(error)}${hint ? `\nhint: ${hint}` : ''}`;
 
 /** Node.js would end without an error if nothing is left that can settle the promise. */
 async function worldOf(script: Script): Promise<World> {
@@ -87,12 +109,15 @@ class Run {
   readonly #plan: Plan;
   readonly #cluster: SimCluster;
   readonly #watch: Watch;
+  readonly #answers: Answers;
+  /** For the report. */
+  readonly #faults: { readonly atMs: number; readonly text: string }[] = [];
   #failure: Outcome['failure'];
   /**
-   * `disturbing`: nodes are down or being replaced, or tasks that were stuck meanwhile have not gone on yet.
+   * For a point at a write. `disturbing`: faults last, nodes are down or being replaced, or tasks that were
+   * stuck meanwhile have not gone on yet.
    */
   #point: 'ahead' | 'disturbing' | 'over' = 'ahead';
-  #crashPoint: string | undefined;
 
   constructor(script: Script, world: World, plan: Plan) {
     this.#script = script;
@@ -106,7 +131,15 @@ class Run {
       seed: plan.seed,
     });
     this.#cluster = cluster;
-    this.#watch = new Watch(plan.point, script.allowStuck ? undefined : this.#fail);
+    const { point } = plan;
+    const [atWrite, atAnswer] = point && 'answer' in point ? [undefined, point] : [point, undefined];
+    this.#answers = new Answers(atAnswer, cluster.clock, (text) => this.#tell('fault', text));
+    this.#watch = new Watch(
+      atWrite,
+      this.#answers,
+      cluster.clock,
+      script.allowStuck ? undefined : this.#fail,
+    );
     cluster.tellsOfReport = false;
     cluster.network.story.watcher = this.#watch;
     cluster.network.programFailed = (name, why) => this.#fail(new Error(`${name} ended: ${why}`));
@@ -117,6 +150,15 @@ class Run {
     this.#failure ??= { error, hint };
   };
 
+  #tell(event: 'fault' | 'crash_point', text: string): void {
+    this.#cluster.timeline.record('network', event, text);
+    this.#faults.push({ atMs: this.#cluster.nowMs, text });
+  }
+
+  get #isDisturbed(): boolean {
+    return this.#point === 'disturbing' || this.#answers.isHolding;
+  }
+
   async outcome(): Promise<Outcome> {
     const cluster = this.#cluster;
     await this.#play().catch(this.#fail);
@@ -124,19 +166,16 @@ class Run {
     if (failure !== undefined)
       cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
     const timeline = cluster.timeline.toString();
-    const { writes, steps, hasTasks } = this.#watch;
-    const excerpt =
-      failure && (hasTasks || this.#crashPoint) ? excerptOf(cluster.timeline.events) : undefined;
+    const { writes, steps, failedRuns, hasTasks, reached } = this.#watch;
+    const point = reached
+      ? describePoint(this.#plan.point!.fault as Point['fault'], reached)
+      : this.#answers.reached;
+    const excerpt = failure && (hasTasks || point) ? excerptOf(cluster.timeline.events) : undefined;
     if (this.#script.report !== undefined)
       writeReport(
         cluster,
         this.#script.report,
-        failure && {
-          message: `${messageOf(failure.error).trimEnd()}${failure.hint ? `\nhint: ${failure.hint}` : ''}`,
-          faults: cluster.timeline.events
-            .filter(({ event }) => event === 'crash_point')
-            .map(({ atMs, detail }) => ({ atMs, text: detail })),
-        },
+        failure && { message: messageOfFailure(failure), faults: this.#faults },
       );
     cluster.dispose();
     // The client or a deploy may still wait.
@@ -145,10 +184,10 @@ class Run {
       plan: this.#plan,
       failure,
       timeline,
-      crashPoint: this.#crashPoint,
+      point,
       excerpt,
       hasDeploy: this.#world.deployed.length > 0,
-      seen: { writes, steps, hasTasks },
+      seen: { writes, answers: this.#answers.all, steps: [...steps], failedRuns: [...failedRuns], hasTasks },
     };
   }
 
@@ -156,13 +195,9 @@ class Run {
     const [cluster, world, plan, watch] = [this.#cluster, this.#world, this.#plan, this.#watch];
     const { withinMs, recoverMs } = this.#script;
     await world.start(cluster);
-    const all = [...world.names, CLIENT];
-    if (Object.keys(plan.link).length > 0) cluster.link(all, all, plan.link);
+    const beginsLater = plan.point?.fault === 'randomFaults';
+    const injectFaults = beginsLater ? undefined : this.#beginFaults();
     watch.members = world.names;
-    const disks = disksOf(cluster.network);
-    const { syncMs } = disks;
-    const losesPower = syncMs > 0 && plan.steps.some(({ fault }) => /^(?:crash|restart)/.test(fault));
-    if (losesPower && cluster.network.random.fork('slow disks').chance(0.5)) disks.syncMs = SLOW_SYNC_MS;
     let client: { readonly result: unknown } | undefined;
     world.client(cluster, withinMs).then(
       (result) => {
@@ -170,14 +205,9 @@ class Run {
       },
       (error) => this.#fail(error, hintForClient(error)),
     );
-    for (const step of plan.steps) {
-      inject(cluster, plan, step, (name) => ignoreFailure(cluster.restart(name)));
-      await this.#wait(step.thenMs);
-    }
-    disks.syncMs = syncMs;
-    endFaults(cluster, plan, all, this.#script.cluster);
+    await injectFaults?.();
     await this.#wait(withinMs, () => client !== undefined);
-    const isSettled = (): boolean => watch.isSettled && this.#point !== 'disturbing';
+    const isSettled = (): boolean => watch.isSettled && !this.#isDisturbed;
     const untilMs = cluster.nowMs + withinMs;
     // While the cluster recovers, a message that was on its way may start another task.
     do {
@@ -185,13 +215,38 @@ class Run {
       await this.#wait(recoverMs);
     } while (!isSettled() && cluster.nowMs < untilMs);
     watch.members = [];
-    await this.#wait(Number.POSITIVE_INFINITY, () => this.#point !== 'disturbing');
+    await this.#wait(Number.POSITIVE_INFINITY, () => !this.#isDisturbed);
+    if (beginsLater && this.#point === 'ahead') cluster.timeline.record('network', 'faults_end');
     await world
       .check(cluster, client?.result, withinMs)
       .catch((error) => this.#fail(error, watch.describeOpen()));
   }
 
-  /** The crash point takes effect here: after the callback that has reached it, before any other. */
+  /** Makes links and disks slow at once. Returns a function that injects the faults, and then ends all. */
+  #beginFaults(): () => Promise<void> {
+    const [cluster, plan] = [this.#cluster, this.#plan];
+    const all = [...this.#world.names, CLIENT];
+    if (Object.keys(plan.link).length > 0) {
+      cluster.link(all, all, plan.link);
+      this.#faults.push({ atMs: cluster.nowMs, text: `all links get ${JSON.stringify(plan.link)}` });
+    }
+    const disks = disksOf(cluster.network);
+    const { syncMs } = disks;
+    const losesPower = syncMs > 0 && plan.steps.some(({ fault }) => /^(?:crash|restart)/.test(fault));
+    if (losesPower && cluster.network.random.fork('slow disks').chance(0.5)) disks.syncMs = SLOW_SYNC_MS;
+    return async () => {
+      for (const [at, step] of plan.steps.entries()) {
+        if (at > 0 || step.fault !== 'heal')
+          this.#faults.push({ atMs: cluster.nowMs, text: describeStep(step) });
+        inject(cluster, plan, step, (name) => ignoreFailure(cluster.restart(name)));
+        await this.#wait(step.thenMs);
+      }
+      disks.syncMs = syncMs;
+      endFaults(cluster, plan, all, this.#script.cluster);
+    };
+  }
+
+  /** A point at a write takes effect here: after the callback that has reached it, before any other. */
   async #wait(withinMs: number, isDone = (): boolean => false): Promise<void> {
     const { clock } = this.#cluster;
     const untilMs = clock.nowMs() + withinMs;
@@ -199,15 +254,20 @@ class Run {
     await clock.runUntil(() => this.#failure !== undefined || isAtPoint() || isDone(), { withinMs });
     if (this.#failure !== undefined) throw this.#failure.error;
     if (!isAtPoint()) return;
-    this.#disturb(this.#plan.point!.fault, this.#watch.reached!).catch(this.#fail);
+    const { fault } = this.#plan.point as Point;
+    this.#point = 'disturbing';
+    (fault === 'randomFaults' ? this.#beginFaults()() : this.#disturb(fault, this.#watch.reached!)).then(
+      () => {
+        this.#point = 'over';
+      },
+      this.#fail,
+    );
     await this.#wait(untilMs - clock.nowMs(), isDone);
   }
 
   async #disturb(fault: Point['fault'], write: Write): Promise<void> {
     const [cluster, world, { outdated }] = [this.#cluster, this.#world, this.#watch];
-    this.#point = 'disturbing';
-    this.#crashPoint = describePoint(fault, write);
-    cluster.timeline.record('network', 'crash_point', this.#crashPoint);
+    this.#tell('crash_point', describePoint(fault, write));
     if (fault === 'rollingDeploy' || fault === 'crashAndDeploy')
       for (const name of world.deployed) outdated.add(name);
     const writerFirst = [...new Set([write.member, ...outdated])];
@@ -228,17 +288,16 @@ class Run {
     const { recoverMs: withinMs, allowStuck } = this.#script;
     const goesOn = await cluster.clock.runUntil(() => stuck() === undefined, { withinMs });
     if (!goesOn && !allowStuck) this.#fail(stuck());
-    this.#point = 'over';
   }
 }
 
-/** Returns the events around the crash point and the last ones, without those of connections. */
+/** Returns the events around the fault of the point and the last ones, without those of connections. */
 function excerptOf(all: readonly TimelineEvent[]): string {
   const events = all.filter(
     ({ event, detail }) => !MINOR_EVENTS.includes(event) && !(event === 'log' && detail.startsWith('info')),
   );
   const lines = eventLines(events);
-  const point = events.findIndex(({ event }) => event === 'crash_point');
+  const point = events.findIndex(({ event }) => event === 'crash_point' || event === 'fault');
   const from = point < 0 ? lines.length - 2 * EXCERPT_LINES : point - EXCERPT_LINES / 2;
   const shown = lines.slice(Math.max(from, 0));
   const hidden = shown.length - 2 * EXCERPT_LINES;

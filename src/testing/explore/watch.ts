@@ -1,10 +1,15 @@
 /** Follows the tasks and the writes of entities in one run, and holds a node at the run's crash point. */
 import {
+  type Answer,
+  type AskingStep,
   describeTaskEvent,
   type EntityWatcher,
   type TaskEvent,
   type WritePoint,
 } from '../../simulation/story.ts';
+import type { VirtualClock } from '../../simulation/virtual-clock.ts';
+import { cut } from '../../term/print.ts';
+import type { Answers } from './answers.ts';
 
 /**
  * What can happen at a write:
@@ -17,7 +22,8 @@ import {
 export const POINT_FAULTS = ['crashBefore', 'crashAfter', 'rollingDeploy', 'crashAndDeploy'] as const;
 
 export interface Point {
-  readonly fault: (typeof POINT_FAULTS)[number];
+  /** With `randomFaults`, the steps of the run's plan begin at this write. */
+  readonly fault: (typeof POINT_FAULTS)[number] | 'randomFaults';
   /** The position of the write among all writes since the client has begun. */
   readonly write: number;
 }
@@ -28,10 +34,12 @@ export interface Write {
   readonly member: string;
   /** What it stores: `charge ended, webhook began`. */
   readonly content: string;
+  readonly atMs: number;
 }
 
 /** A write with more events names only the first ones. */
 const NAMED_EVENTS = 6;
+const ERROR_CHARACTERS = 200;
 
 export const entityOf = (key: string): string => key.split('/', 1)[0]!;
 
@@ -39,6 +47,8 @@ export class Watch implements EntityWatcher {
   readonly writes: Write[] = [];
   /** As `order.fulfil: charge`. */
   readonly steps = new Set<string>();
+  /** The runs of tasks that have ended as failed, as `order.fulfil at charge: the card was declined`. */
+  readonly failedRuns = new Set<string>();
   hasTasks = false;
   /** The write of the crash point, when the run has come to it. */
   reached: Write | undefined;
@@ -47,6 +57,8 @@ export class Watch implements EntityWatcher {
   /** The members that a deploy in progress has not replaced yet. */
   readonly outdated = new Set<string>();
   readonly #point: Point | undefined;
+  readonly #answers: Answers;
+  readonly #clock: VirtualClock;
   readonly #stuck: ((error: Error) => void) | undefined;
   /** By key, as the following maps. */
   readonly #unwritten = new Map<string, Set<string>>();
@@ -54,19 +66,35 @@ export class Watch implements EntityWatcher {
   readonly #open = new Map<string, WritePoint['tasks']>();
 
   /** @param stuck - hears of each stuck task. Undefined if the test allows them */
-  constructor(point: Point | undefined, stuck: ((error: Error) => void) | undefined) {
+  constructor(
+    point: Point | undefined,
+    answers: Answers,
+    clock: VirtualClock,
+    stuck: ((error: Error) => void) | undefined,
+  ) {
     this.#point = point;
+    this.#answers = answers;
+    this.#clock = clock;
     this.#stuck = stuck;
   }
 
   task(event: TaskEvent, member: string): void {
-    const { key, task, type, step } = event;
+    const { key, task, type, step, error = '' } = event;
     this.hasTasks = true;
-    if (type === 'attempt') return;
+    if (type === 'cancelled') this.#answers.cancelled(event);
+    if (type === 'attempt' || type === 'cancelled') return;
+    if (type === 'failed') {
+      const why = cut(error.split('\n', 1)[0]!, ERROR_CHARACTERS);
+      this.failedRuns.add(`${entityOf(key)}.${task}${step === undefined ? '' : ` at ${step}`}: ${why}`);
+    }
     if (type === 'began' || type === 'ended') this.steps.add(`${entityOf(key)}.${task}: ${step}`);
     this.#unwritten.set(key, (this.#unwritten.get(key) ?? new Set<string>()).add(describeTaskEvent(event)));
     // Old code may not know a step that new code has recorded. The task goes on when its node is replaced.
     if (type === 'stuck' && !this.outdated.has(member)) this.#stuck?.(stuckError(key, task, event));
+  }
+
+  takes(step: AskingStep, answer: Answer, member: string): boolean {
+    return this.members.includes(member) && this.#answers.takes(step, answer);
   }
 
   crashesAt({ key, side, tasks }: WritePoint, member: string): boolean {
@@ -79,9 +107,10 @@ export class Watch implements EntityWatcher {
     const point = this.#point;
     if (point === undefined || this.reached !== undefined || this.#lastWrite.get(key) !== point.write)
       return false;
-    if ((point.fault === 'crashBefore') !== (side === 'before')) return false;
+    const isBefore = point.fault === 'crashBefore' || point.fault === 'randomFaults';
+    if (isBefore !== (side === 'before')) return false;
     this.reached = this.writes[point.write];
-    return point.fault !== 'rollingDeploy';
+    return point.fault !== 'rollingDeploy' && point.fault !== 'randomFaults';
   }
 
   #begin(key: string, member: string): void {
@@ -89,7 +118,8 @@ export class Watch implements EntityWatcher {
     this.#unwritten.delete(key);
     if (!this.members.includes(member)) return;
     if (events.length > NAMED_EVENTS) events.splice(NAMED_EVENTS, events.length, '…');
-    this.#lastWrite.set(key, this.writes.push({ key, member, content: events.join(', ') }) - 1);
+    const write = { key, member, content: events.join(', '), atMs: this.#clock.nowMs() };
+    this.#lastWrite.set(key, this.writes.push(write) - 1);
   }
 
   /** Whether no stored task can go on by itself. */
@@ -131,5 +161,7 @@ export function describePoint(fault: Point['fault'], { key, member, content }: W
       return `a rolling deploy begins after ${write}`;
     case 'crashAndDeploy':
       return `the nodes crash after ${write}, and start with the next release`;
+    case 'randomFaults':
+      return write;
   }
 }

@@ -1,8 +1,14 @@
 /** Watches the calls of one attempt of a step, and logs two mistakes that would give a wrong result. */
+import type { TracedStep } from '../../../platform/tracing.ts';
 import { describeDestination, isRefusal, isStream, type PendingCall } from '../../../process/index.ts';
 import { StepScope } from '../scopes.ts';
+import type { RetryOptions } from './interface.ts';
 
-export interface Watched {
+export type Retry = { readonly [Name in keyof RetryOptions]-?: number };
+
+export interface Watched extends TracedStep {
+  readonly fullKey: string;
+  readonly retry: Retry;
   readonly idempotencyKey: string;
   /** Why the run has no context, and the cure. Undefined if it has one. */
   readonly noContext: string | undefined;
@@ -16,6 +22,11 @@ export class AttemptScope extends StepScope {
 
   watch(step: Watched | undefined): void {
     this.#watch = step && { step, answered: new Set(), isRefused: false };
+  }
+
+  /** Undefined unless the attempt lasts. */
+  get step(): Watched | undefined {
+    return this.#watch?.step;
   }
 
   /** A second answer for one key is the first one again. After a failure, a second call is a retry. */

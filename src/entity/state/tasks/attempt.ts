@@ -5,16 +5,13 @@ import { BeamishError, messageOf, ReplyError } from '../../../errors.ts';
 import { type CallContext, inContext } from '../../../platform/call-context.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { isolated } from '../../../platform/scope.ts';
-import type { TracedStep } from '../../../platform/tracing.ts';
 import { type Process, type ProcessSystem, partsOfReply } from '../../../process/index.ts';
 import type { StepEnd } from '../../../storage/stored-tasks.ts';
 import { storable } from '../shadow.ts';
-import { AttemptScope, type Watched } from './attempt-scope.ts';
+import { AttemptScope, type Retry, type Watched } from './attempt-scope.ts';
 import type { RetryOptions, StepContext } from './interface.ts';
 
 export const RETRY_OPTIONS = ['retries', 'backoff', 'maxBackoff', 'timeout'] as const;
-
-export type Retry = { readonly [Name in keyof RetryOptions]-?: number };
 
 export const DEFAULT_RETRY: Retry = {
   retries: 10,
@@ -56,9 +53,8 @@ export const refused = (error: ReplyError): Result => ({
   value: storable(partsOfReply(error), 'error'),
 });
 
-export interface Work extends TracedStep, Watched {
+export interface Work extends Watched {
   readonly run: (context: StepContext) => unknown;
-  readonly timeout: number;
   readonly trace: string | undefined;
 }
 
@@ -84,7 +80,8 @@ export class Attempt {
     assert(!this.hasBegun && this.outcome === undefined, 'an attempt begins once');
     this.hasBegun = true;
     const { clock, tracing } = this.#system;
-    const { run, attempt, idempotencyKey, timeout, trace, step } = work;
+    const { run, attempt, idempotencyKey, trace, step } = work;
+    const { timeout } = work.retry;
     if (timeout !== Number.POSITIVE_INFINITY)
       this.#timer = clock.setTimeout(() => {
         const error = new Error(`the step "${step}" had no result after its timeout of ${timeout} ms`);

@@ -135,6 +135,7 @@ export class Task {
     assert(run.head.cancel === undefined, 'a run is cancelled once');
     run.change({ cancel: { asked: run.steps.length, isThrown: false } });
     for (const attempt of this.attempts.values()) attempt.abort(cancellation(run));
+    this.#tell('cancelled');
     this.#resumeByCommand();
   }
 
@@ -435,19 +436,16 @@ export class Task {
         const work = this.#workOf(index);
         const origin = deaths.begin(work) ?? deathWatch.origin(state.fullKey, work);
         attempt.begin({
-          ...{
-            node: system.node,
-            entity,
-            key: state.key,
-            task: this.name,
-            step: name,
-            attempt: failures + 1,
-          },
-          ...{
-            run: (context) => deathWatch.run(origin, () => code(context)),
-            timeout: retry.timeout,
-            trace: run.head.trace,
-          },
+          node: system.node,
+          entity,
+          key: state.key,
+          fullKey: state.fullKey,
+          task: this.name,
+          step: name,
+          attempt: failures + 1,
+          run: (context) => deathWatch.run(origin, () => code(context)),
+          retry,
+          trace: run.head.trace,
           idempotencyKey: `${run.head.run}-${index}`,
           noContext: run.context ? undefined : this.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
           warn: (topic, text) =>

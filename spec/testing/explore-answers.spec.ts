@@ -1,0 +1,125 @@
+/** Lost and late answers, late random faults, and failed runs. `planted-apps.deep.spec.ts` uses default settings. */
+import assert from 'node:assert/strict';
+import { createServer, get } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { entity, ReplyError, type TaskContext } from '../../src/index.ts';
+import { randomPlan } from '../../src/testing/explore/random-faults.ts';
+import { explore, remote } from '../../src/testing/index.ts';
+import { compensation } from './explore/planted-apps.ts';
+import { failureOf, ONE_SEED, PATIENT, replayWith } from './explore/support.ts';
+
+beforeEach(() => void vi.spyOn(process.stderr, 'write').mockReturnValue(true));
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.unstubAllEnvs();
+});
+
+const Stock = entity('stock', { state: {} }, () => ({ ask: () => 'yes' }));
+
+function job(body: (context: TaskContext<object>, self) => Promise<unknown>) {
+  const Job = entity('job', { state: {} }, (self) => {
+    const work = self.task('work', (context) => body(context, self));
+    return { begin: () => work.start() };
+  });
+  return { entities: [Job, Stock], nodes: 1, client: (node) => node.client(Job('1'), PATIENT).begin() };
+}
+
+const SERVICES = {
+  'ask()': () => remote({ ask: () => 'yes' }).ask(),
+  'stock.ask()': (self) => self.client(Stock('1')).ask(),
+  shop: async () => await (await fetch('http://shop.sim/')).text(),
+  depot: () =>
+    new Promise((resolve, reject) =>
+      get('http://depot.sim/', (one) => resolve(text(one))).on('error', reject),
+    ),
+};
+
+it.each(Object.entries(SERVICES))(
+  'the answer of %s to a step is lost once and late once',
+  async (name, ask) => {
+    const outcomes: string[] = [];
+    const serve = () => void createServer((_, response) => response.end('yes')).listen(80);
+    const { answers } = await explore(
+      () => ({
+        programs: { shop: serve, depot: serve },
+        ...job(({ step }, self) =>
+          step('ask', async () => {
+            const startMs = Date.now();
+            const answer = await ask(self).catch(() => 'lost');
+            outcomes.push(Date.now() - startMs > 4_000 ? `late ${answer}` : answer);
+          }),
+        ),
+      }),
+      ONE_SEED,
+    );
+    expect(answers).toEqual([`job.work: ask, the answer of ${name}`]);
+    expect(outcomes.filter((one) => one !== 'yes')).toEqual(['lost', 'late yes']);
+  },
+);
+
+it('a cancellation after a minute meets each step, and the failure replays', async () => {
+  const setup = () => compensation(false, 60_000);
+  const error = await failureOf(explore(setup, ONE_SEED));
+  const fault = 'the answer of book() to the step book of trip/1 is held back until the task is cancelled';
+  expect(error.message).toContain(`the fault: ${fault}`);
+  replayWith(error);
+  expect((await failureOf(explore(setup, ONE_SEED))).timeline).toBe(error.timeline);
+});
+
+it('the basic search takes no answer, and another value of the option is refused', async () => {
+  const { answers } = await explore(() => compensation(false), { ...ONE_SEED, search: 'basic' });
+  expect(answers).toEqual([]);
+  await expect(explore(() => compensation(false), { search: 'old' as never })).rejects.toThrow(
+    /'full' or 'basic'/,
+  );
+});
+
+it('runs of tasks that end as failed are named, and fail no test', async () => {
+  const bank = remote({ charge: () => {} });
+  const charge = () => bank.charge().catch(() => Promise.reject(new ReplyError('the bank is down')));
+  const { failedRuns } = await explore(() => job(({ step }) => step('charge', charge)), ONE_SEED);
+  const line =
+    'job.work at charge: the bank is down (first when the answer of charge() to the step charge of job/1 is lost)';
+  expect(failedRuns).toEqual([line]);
+  expect(process.stderr.write).toHaveBeenCalledWith(expect.stringContaining(line));
+});
+
+it('random faults reach a step behind a sleep of a day', async () => {
+  const setup = () => {
+    const attempts: number[] = [];
+    const slow = remote({ work: () => new Promise((resolve) => setTimeout(resolve, 1_000)) });
+    return {
+      ...job(async ({ step, sleep }) => {
+        await sleep('a day', 86_400_000);
+        await step('work', () => attempts.push(1) && slow.work());
+      }),
+      check: () => assert.equal(attempts.length, 1),
+    };
+  };
+  const options = { ...ONE_SEED, seeds: 20, crashPoints: false, faults: ['restartAll' as const] };
+  const { message } = await failureOf(explore(setup, options));
+  expect(message).toContain('the faults, which begin at the write of job/1 (a day ended');
+});
+
+it('of twenty seeds, some have a partition or pause that outlasts a failover, and some an outage', () => {
+  const world = { names: ['a@a.sim', 'b@b.sim'], database: 'db@db.sim' };
+  const stepsOf = (isBasic: boolean) =>
+    Array.from(
+      { length: 20 },
+      (_, at) =>
+        randomPlan(at + 1, world, { kinds: ['partition', 'pause'], weather: false, isBasic }, []).steps,
+    ).flat();
+  const counts = (isBasic: boolean) => [
+    stepsOf(isBasic).filter(({ fault, thenMs }) => fault !== 'heal' && thenMs >= 20_000).length,
+    stepsOf(isBasic).filter((step) => 'from' in step && step.from.join() === world.database).length,
+  ];
+  expect(counts(true)).toEqual([0, 0]);
+  expect(Math.min(...counts(false))).toBeGreaterThanOrEqual(5);
+});
+
+it('the error has the values that the message of an assertion has cut', async () => {
+  const charges = Array.from({ length: 30 }, (_, at) => ({ order: `order ${at}` }));
+  const setup = () => ({ ...job(async () => {}), check: () => expect(charges).toEqual([]) });
+  expect((await failureOf(explore(setup, ONE_SEED))).message).toMatch(/actual: .*order 29.*\nexpected: \[\]/);
+});
