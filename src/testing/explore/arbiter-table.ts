@@ -21,10 +21,14 @@ export class ArbiterTable {
         if (this.rows.some((row) => row.run === one.run && row.number === one.number)) this.delete(one.run);
     } else
       for (const [entity, shards] of change?.shards ?? []) {
-        const ours = shards.filter((shard) => (this.owners.get(`${entity} ${shard}`) ?? run) === run);
-        for (const shard of ours)
-          if (change!.type === 'claim') this.owners.set(`${entity} ${shard}`, run);
-          else this.owners.delete(`${entity} ${shard}`);
+        const ours: number[] = [];
+        for (const shard of shards) {
+          const name = `${entity} ${shard}`;
+          if ((this.owners.get(name) ?? run) !== run) continue;
+          ours.push(shard);
+          if (change!.type === 'claim') this.owners.set(name, run);
+          else this.owners.delete(name);
+        }
         if (change!.type === 'claim' && ours.length > 0) claimed.push([entity, ours]);
       }
     return { hosts: [...this.rows], claimed };

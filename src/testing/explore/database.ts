@@ -145,11 +145,17 @@ class Connection {
     return !this.#network.isCut(DATABASE, this.#node);
   }
 
-  readonly ask: Ask = (method, work) =>
-    new Promise((resolve, reject) => {
-      const network = this.#network;
-      const { processes } = network.machine(hostOf(this.#node));
-      const process = processes.findLast(({ name }) => name === this.#node)!;
+  readonly ask: Ask = (method, work) => {
+    if (OF_KEYS.includes(method) || !this.canSend || !this.#canReceive) return this.#carry(work);
+    this.#isBroken = false;
+    return Promise.resolve(work());
+  };
+
+  #carry<T>(work: () => T | Promise<T>): Promise<T> {
+    const network = this.#network;
+    const { processes } = network.machine(hostOf(this.#node));
+    const process = processes.findLast(({ name }) => name === this.#node)!;
+    return new Promise((resolve, reject) => {
       let limit: TimerHandle;
       let isOver = false;
       const expire = (): void => {
@@ -165,7 +171,9 @@ class Connection {
           network.hold({ release: () => network.clock.setImmediate(() => when(isOpen, next)) });
         }
       };
-      const answerLater = (result: ReturnType<typeof act>): void => {
+      const send = (): void => {
+        this.#isBroken = false;
+        const result = Promise.resolve(work());
         // An error reaches the caller later, or never.
         result.catch(() => {});
         const deliver = (): void => {
@@ -174,12 +182,7 @@ class Connection {
         };
         network.clock.setTimeout(() => when(() => this.#canReceive, deliver), ANSWER_MS);
       };
-      const act = async () => work();
-      const send = (): void => {
-        this.#isBroken = false;
-        if (limit === undefined && this.#canReceive && !OF_KEYS.includes(method)) resolve(act());
-        else answerLater(act());
-      };
       when(() => this.canSend, send);
     });
+  }
 }
