@@ -1,6 +1,6 @@
 /** Steps and alarms that end their OS process, in simulated clusters. `deaths.system.spec.ts` has real ones. */
 import { describe, expect, it } from 'vitest';
-import { copies, entity, hosts, type Node, type Storage } from '../../../../src/index.ts';
+import { copies, entity, hosts, memory, type Node, type Storage } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { explore } from '../../../../src/testing/index.ts';
 import { names, simulate } from '../../../properties/common.ts';
@@ -347,7 +347,8 @@ describe('a step', () => {
           return { start: () => task.start() };
         });
         const client = (node: Node) => node.client(Job('1'), { retry: true, timeout: HOUR }).start();
-        return { entities: [Job], nodes: 1, client };
+        // With the default storage, a node waits for its lease, so quick restarts begin the step too seldom.
+        return { entities: [Job], nodes: 1, node: { storage: memory() }, client };
       };
       await explore(setup, { seeds: 12, processes: 1, faults: ['restart'] });
       expect(most).toBeGreaterThan(5);
