@@ -1,5 +1,6 @@
 /** Bursts of calls to keys that have no process. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Routes } from '../../../src/entity/host/routing/routes.ts';
 import {
   actor,
   atom,
@@ -312,4 +313,40 @@ it('a node that stops without a drain hands the calls that wait back to their no
   await cluster.advance(8);
   await cluster.run(node.stop());
   expect(await cluster.run(all)).toMatchObject({ succeeded: 1_000 });
+});
+
+it('a drain during a burst costs the calling node a few looks at each call, and keeps the order', async () => {
+  await using cluster = new SimCluster({ record: false });
+  const real = memory();
+  const sleep = (ms: number) => new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, ms));
+  const storage: Storage = { ...real, open: (key) => sleep(200).then(() => real.open(key)) };
+  const Key = entity('key', { state: { n: 0 } }, (self) => ({ add: () => ++self.state.n }));
+  const first = await cluster.start('a@a.sim', { entities: [Key], storage });
+  await cluster.start('b@b.sim', { entities: [Key], storage });
+  const caller = await cluster.start('c@c.sim');
+  await cluster.advance(3_000);
+  const lookups = vi.spyOn(Routes.prototype, 'ownerOf');
+  onTestFinished(() => lookups.mockRestore());
+  const addAll = () =>
+    Promise.all(
+      Array.from({ length: 600 }, (_, at) => caller.client(Key(`${at}`), { timeout: 60_000 }).add()),
+    );
+  const before = addAll();
+  await cluster.advance(50);
+  const stopped = first.stop({ drain: 60_000 });
+  await cluster.advance(20);
+  const answers = await cluster.run(Promise.all([before, addAll(), stopped]));
+  expect([new Set(answers[0]), new Set(answers[1])]).toEqual([new Set([1]), new Set([2])]);
+  expect(lookups.mock.calls.length).toBeLessThan(40 * 1_200);
+});
+
+it('a drain that reaches its limit says how many waiting casts are lost', async () => {
+  await using cluster = new SimCluster();
+  const storage: Storage = { ...memory(), open: () => new Promise(() => {}) };
+  const Key = entity('key', { state: {} }, () => ({ get: () => 1 }));
+  const node = await cluster.start('a@a.sim', { entities: [Key], storage });
+  await cluster.advance(3_000);
+  for (let at = 0; at < 300; at += 1) node.cast(Key(`${at}`), 'get');
+  await cluster.run(node.stop({ drain: 500 }));
+  expect(`${cluster.timeline}`).toMatch(/warn .* 2\d\d casts and messages to entities are lost/);
 });

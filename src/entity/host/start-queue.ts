@@ -177,17 +177,22 @@ export class StartQueue {
    */
   opened(entity: string, key: { readonly process: Process; readonly weight: number }): void {
     const run = (): void => {
-      this.#expectedBytes.set(entity, Math.max(key.weight, DECAY * (this.#expectedBytes.get(entity) ?? 0)));
+      this.#expect(entity, key.weight);
       this.ended(key.process);
     };
     if (this.#running.has(key.process)) this.#system.scheduler.enqueue({ queued: false, run });
   }
 
-  /** Counts the first write of a process. */
-  writes(write: Promise<void>, weight: number): void {
+  /** Counts the first write of a process. A new key may have become large only now. */
+  writes(entity: string, write: Promise<void>, weight: number): void {
     const end = (): void => this.ended(write);
+    this.#expect(entity, weight);
     this.#begin(write, 'write', weight, this.#system.clock.nowMs());
     write.then(end, end);
+  }
+
+  #expect(entity: string, weight: number): void {
+    this.#expectedBytes.set(entity, Math.max(weight, DECAY * (this.#expectedBytes.get(entity) ?? 0)));
   }
 
   /** Called for each process that ends, because it may not have opened. */

@@ -36,7 +36,7 @@ export interface StateOwner {
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
   /** Learns of the first write of each process, which is a part of its start. */
-  readonly starts: { writes(write: Promise<void>, weight: number): void };
+  readonly starts: { writes(entity: string, write: Promise<void>, weight: number): void };
   readonly deathWatch: DeathWatch;
   entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
 }

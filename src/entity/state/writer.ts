@@ -16,6 +16,8 @@ export interface Written {
   /** Returns the last commit point, or undefined if nothing is left to store. */
   take(isWhole: boolean): Envelope | undefined;
   written(envelope: Envelope | undefined): void;
+  /** Brings the weight of the key up to date. */
+  weigh(): void;
   /** All is written, and the key may stay idle for long. */
   rest(): void;
   failed(error: unknown): void;
@@ -130,7 +132,10 @@ export class Writer {
       envelope = this.#source.take(!appends);
       if (this.#crashesAt('before', envelope)) return;
       const write = envelope === undefined ? this.remove() : this.#save(envelope, appends);
-      if (!gate.hasWritten) this.#owner.starts.writes(write, this.#life.weight);
+      if (!gate.hasWritten) {
+        this.#source.weigh();
+        this.#owner.starts.writes(this.#life.definition.name, write, this.#life.weight);
+      }
       await write;
       this.#landed(envelope);
       if (this.#crashesAt('after', envelope)) return;

@@ -47,6 +47,7 @@ import type { HostCore } from '../core.ts';
 import { isLeaveReason } from '../key-process.ts';
 import { Followers } from './followers.ts';
 import { type Held, KeyQueue } from './key-queue.ts';
+import { OpenCalls } from './open-calls.ts';
 
 /**
  * The first element of the messages that Beamish nodes send each other for entities, except calls:
@@ -85,6 +86,7 @@ export class Router implements AddressRouter {
   readonly #system: ProcessSystem;
   readonly #followers: Followers;
   readonly #queues = new Map<string, KeyQueue>();
+  readonly #open: OpenCalls;
   #made = 0;
   #watch: TimerHandle | undefined;
   readonly #relays = new Map<string, Relay>();
@@ -101,6 +103,7 @@ export class Router implements AddressRouter {
     this.#core = core;
     this.#system = core.system;
     this.#needsRoutes = needsRoutes;
+    this.#open = new OpenCalls(core.system);
     this.#followers = new Followers(core, (node) => this.#isSilent(node), needsRoutes);
   }
 
@@ -190,6 +193,7 @@ export class Router implements AddressRouter {
     else if (isAway) this.#hold(to, this.#heldCall(call, to));
     else {
       calls.transmit(call, entranceOf(to, owner));
+      this.#open.sent(call);
       if (call.once !== undefined) this.#watchSilence();
     }
   }
@@ -324,6 +328,8 @@ export class Router implements AddressRouter {
     for (const queue of [...this.#queues.values()])
       if (queue.inFlight.size === 0) this.#flush(queue);
       else for (const call of [...queue.inFlight]) this.#reconsider(call, queue);
+    // A queue may no longer await a call that is still open.
+    this.#open.forget();
   }
 
   /** Decides whether later messages still wait for a call. The last call that settles flushes the queue. */
@@ -449,6 +455,12 @@ export class Router implements AddressRouter {
 
   stop(): void {
     this.#system.clock.clearTimeout(this.#watch);
+    this.#open.forget();
+    const lost = [...this.#queues.values()].flatMap(({ waiting }) =>
+      waiting.filter(({ call }) => !call),
+    ).length;
+    const line = `${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
+    if (lost > 0) this.#system.logger.warn('process', line);
   }
 
   /** @param to - the new owner of the key, if the node that has refused the call knows it */
@@ -458,7 +470,7 @@ export class Router implements AddressRouter {
     this.#system.telemetry.count(`entity.resent.${address.entity}`);
     this.#core.routes.setKey(address.entity, address.key, to);
     this.#queueOf(address).wasRefusedBy(refusedBy);
-    this.#rerouted();
+    this.#open.visit(address, (one) => this.#awaitIfRerouted(one));
     this.dispatch(call, address);
     this.settled(call);
   }
@@ -490,20 +502,19 @@ export class Router implements AddressRouter {
 
   /** Sends the messages that have waited for an owner. */
   ownersChanged(): void {
-    this.#rerouted();
+    for (const call of this.#system.signals.callsToOthers()) this.#awaitIfRerouted(call);
     this.retry();
     this.#followers.ownersChanged();
   }
 
   /** Later calls to a key with a new owner wait until the previous owner has answered the earlier calls. */
-  #rerouted(): void {
-    for (const call of this.#system.signals.callsToOthers()) {
-      const { routed: to, target } = call;
-      if (to === undefined || !(target instanceof At)) continue;
-      const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
-      if (!isRefused && this.#ownerOf(to) === target.node) continue;
-      this.#queueOf(to).awaits(call);
-    }
+  #awaitIfRerouted(call: PendingCall): boolean {
+    const { routed: to, target } = call;
+    if (to === undefined || !(target instanceof At)) return false;
+    const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
+    if (!isRefused && this.#ownerOf(to) === target.node) return false;
+    this.#queueOf(to).awaits(call);
+    return true;
   }
 
   redeliver(to: EntityAddress, messages: readonly unknown[]): void {
