@@ -198,3 +198,12 @@ it('singletons, quorums, onSave and entities with their own storage outlast a re
   expect(await cluster.run(addAll())).toEqual([2, 2, 2, 2]);
   expect(await own.keys('own')).toEqual(['1']);
 });
+
+it('a write whose answer is lost is in the timeline', async () => {
+  using lab = await start({ nodes: 1 });
+  const { cluster, counter, database } = lab;
+  await cluster.run(counter(A).add());
+  cluster.partitionOneWay(database, A);
+  await cluster.run(counter(A, {}).add().catch(String));
+  expect(`${cluster.timeline}`).toContain(`save counter/1: stored, and ${A} gets no answer now`);
+});

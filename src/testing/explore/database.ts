@@ -28,8 +28,11 @@ const LIMIT_MS = 4_000;
 /** The requests whose answers take `ANSWER_MS`. */
 const OF_KEYS = ['open', 'receipt', 'save', 'remove'];
 
-/** Carries a request to a server, which calls `work`, and carries the result back. */
-export type Ask = <T>(method: string, work: () => T | Promise<T>) => Promise<T>;
+/**
+ * Carries a request to a server, which calls `work`, and carries the result back.
+ * @param written - the key, if the request is a write
+ */
+export type Ask = <T>(method: string, work: () => T | Promise<T>, written?: string) => Promise<T>;
 
 /** Returns a storage that reaches `states` through `ask`. */
 export function storageBehind(ask: Ask, states: AppendingStorage): AppendingStorage {
@@ -43,8 +46,8 @@ export function storageBehind(ask: Ask, states: AppendingStorage): AppendingStor
         });
       return { ...opened, findReceipt: findReceipt && find };
     },
-    save: (...args) => ask('save', () => states.save(...args)),
-    remove: (...args) => ask('remove', () => states.remove(...args)),
+    save: (...args) => ask('save', () => states.save(...args), args[0]),
+    remove: (...args) => ask('remove', () => states.remove(...args), args[0]),
     due: (...args) => ask('due', () => states.due(...args)),
     dueShards: (until) => ask('dueShards', () => states.dueShards!(until)),
     keys: (name) => ask('keys', () => states.keys(name)),
@@ -145,13 +148,13 @@ class Connection {
     return !this.#network.isCut(DATABASE, this.#node);
   }
 
-  readonly ask: Ask = (method, work) => {
-    if (OF_KEYS.includes(method) || !this.canSend || !this.#canReceive) return this.#carry(work);
+  readonly ask: Ask = (method, work, written) => {
+    if (OF_KEYS.includes(method) || !this.canSend || !this.#canReceive) return this.#carry(work, written);
     this.#isBroken = false;
     return Promise.resolve(work());
   };
 
-  #carry<T>(work: () => T | Promise<T>): Promise<T> {
+  #carry<T>(work: () => T | Promise<T>, written: string | undefined): Promise<T> {
     const network = this.#network;
     const { processes } = network.machine(hostOf(this.#node));
     const process = processes.findLast(({ name }) => name === this.#node)!;
@@ -180,7 +183,17 @@ class Connection {
           process.clock.clearTimeout(limit);
           process.run(() => resolve(result));
         };
-        network.clock.setTimeout(() => when(() => this.#canReceive, deliver), ANSWER_MS);
+        // Otherwise the node tells of its write.
+        const tell = (): void =>
+          network.timeline.record(
+            'network',
+            'save',
+            `${written}: stored, and ${this.#node} gets no answer now`,
+          );
+        network.clock.setTimeout(() => {
+          if (written !== undefined && !(process.isAlive && this.#canReceive)) result.then(tell, () => {});
+          when(() => this.#canReceive, deliver);
+        }, ANSWER_MS);
       };
       when(() => this.canSend, send);
     });
