@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createServer, get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { entity, ReplyError, type TaskContext } from '../../src/index.ts';
+import { actor, entity, ReplyError, type TaskContext } from '../../src/index.ts';
 import { randomPlan } from '../../src/testing/explore/random-faults.ts';
 import { explore, remote } from '../../src/testing/index.ts';
 import { compensation } from './explore/planted-apps.ts';
@@ -122,4 +122,65 @@ it('the error has the values that the message of an assertion has cut', async ()
   const charges = Array.from({ length: 30 }, (_, at) => ({ order: `order ${at}` }));
   const setup = () => ({ ...job(async () => {}), check: () => expect(charges).toEqual([]) });
   expect((await failureOf(explore(setup, ONE_SEED))).message).toMatch(/actual: .*order 29.*\nexpected: \[\]/);
+});
+
+it('no answer of an actor on the node of the step is lost, because no connection can break', async () => {
+  const Lock = actor('lock', () => ({ take: () => true }));
+  const setup = () => job(({ step }, self) => step('lock', () => self.call(self.spawn(Lock), 'take')));
+  expect(await explore(setup, ONE_SEED)).toMatchObject({ steps: ['job.work: lock'], answers: [] });
+});
+
+it('a cancellation that the client sends only after the step is not listed as tried', async () => {
+  const setup = () => {
+    const hotel = remote({ book: () => {} });
+    let isBooked = false;
+    const Trip = entity('trip', { state: {} }, (self) => {
+      const plan = self.task('plan', async ({ step, sleep }) => {
+        await step('book', () => hotel.book());
+        isBooked = true;
+        await sleep('a day', 86_400_000);
+      });
+      return { begin: () => plan.start(), cancel: () => plan.cancel() };
+    });
+    const client = async (node) => {
+      await node.client(Trip('1'), PATIENT).begin();
+      while (!isBooked) await new Promise((resolve) => setTimeout(resolve, 500));
+      await node.client(Trip('1'), PATIENT).cancel();
+    };
+    return { entities: [Trip], nodes: 1, client };
+  };
+  expect((await explore(setup, ONE_SEED)).cancellations).toEqual([]);
+});
+
+/** Returns the timeline of each seed's last run, and the time from the end of its faults to its check. */
+async function randomRuns(app: () => ReturnType<typeof job>, seeds: number) {
+  const runs = new Map<number, { timeline: string; recoveredMs: number }>();
+  const check = (_node, _result, { seed, timeline, nowMs }) => {
+    const endMs = timeline.events.findLast(({ event }) => event === 'faults_end').atMs;
+    runs.set(seed, { timeline: timeline.toString(), recoveredMs: Math.round(nowMs - endMs) });
+  };
+  await explore(() => ({ ...app(), check }), { ...ONE_SEED, seeds, crashPoints: false, faults: ['restart'] });
+  return runs;
+}
+
+it('the check waits for the recovery from faults that begin at a write after the client has ended', async () => {
+  const Cart = entity('cart', { state: { rings: 0 } }, (self) => {
+    self.onAlarm(() => void self.state.rings++);
+    return { hold: () => self.alarm({ in: 2_000 }) };
+  });
+  const client = (node) => node.client(Cart('1'), PATIENT).hold();
+  const runs = await randomRuns(() => ({ entities: [Cart], nodes: 1, client }) as never, 5);
+  for (const { recoveredMs } of runs.values()) expect(recoveredMs).toBeGreaterThanOrEqual(5_000);
+});
+
+it('each seed has its faults and replays without them, also if seeds take different branches', async () => {
+  const app = () =>
+    job(async ({ step }) => {
+      const count = await step('count', () => Math.floor(Math.random() * 20));
+      for (let at = 0; at < count; at++) await step('work', () => at);
+    });
+  const runs = await randomRuns(app, 5);
+  for (const { timeline } of runs.values()) expect(timeline).toMatch(/ crash/);
+  vi.stubEnv('BEAMISH_SIM_SEED', '5');
+  expect((await randomRuns(app, 1)).get(5)).toEqual(runs.get(5));
 });

@@ -3,8 +3,8 @@
  * answers, casts, saves of entities, and the steps of tasks. `functions/net/requests.ts` finds the HTTP
  * requests.
  *
- * It also shows `explore` each answer to the code of a step: that of an actor or entity, of `remote()`, and
- * the first bytes that a socket gets after a write.
+ * It also shows `explore` each answer to the code of a step: that of an entity, of an actor on another node,
+ * of `remote()`, and the first bytes that a socket gets after a write.
  */
 import { currentOrigin } from '../entity/key/origins.ts';
 import { type Watched as AskingStep, AttemptScope } from '../entity/state/tasks/attempt-scope.ts';
@@ -119,8 +119,11 @@ export class Story implements CallListener {
     if (this.watcher === undefined || !(origin instanceof AttemptScope) || !this.#calls.has(call))
       return false;
     if (this.#withheld.has(call) || method === undefined || isStream(value)) return false;
+    const { node } = call.caller.pid;
+    // A key may run on any node. Other actors of this node answer without a connection, and crash with it.
+    if (routed === undefined && nodeOf(target) === node) return false;
     this.#withheld.add(call);
-    const { calls, clock } = this.#nodes.get(call.caller.pid.node)!.system;
+    const { calls, clock } = this.#nodes.get(node)!.system;
     const patienceMs = timeoutMs > 0 ? deadlineMs - clock.nowMs() : Number.POSITIVE_INFINITY;
     const deliver = (): void => void clock.setImmediate(() => calls.pending.resolve(call, value));
     const lose = (): void => {
@@ -207,6 +210,11 @@ export class Story implements CallListener {
       ? describeDestination(target)
       : `${nameOfProcess(process)} at ${process.pid.node}`;
   }
+}
+
+function nodeOf(target: PendingCall['target']): string | undefined {
+  if (target instanceof Process) return target.pid.node;
+  return target instanceof Pid || target instanceof At ? target.node : undefined;
 }
 
 const nameOfProcess = ({ extras, label }: Process): string => extras?.names?.[0] ?? label;

@@ -51,6 +51,8 @@ export class Answers {
   readonly all: StepAnswer[] = [];
   /** Describes the point, when the run has come to it. */
   reached: string | undefined;
+  /** When the fault has ended. */
+  endedMs = Number.NEGATIVE_INFINITY;
   readonly #point: AnswerPoint | undefined;
   readonly #clock: VirtualClock;
   readonly #tell: (text: string) => void;
@@ -109,6 +111,7 @@ export class Answers {
     this.#timer = this.#clock.setTimeout(() => {
       for (const answer of this.#hold!.answers) answer[how]();
       this.#hold = undefined;
+      this.endedMs = this.#clock.nowMs();
     }, afterMs);
   }
 }
@@ -117,14 +120,15 @@ const lateMsOf = ({ retry: { timeout, backoff } }: AskingStep): number =>
   LATE_MS + (Number.isFinite(timeout) ? timeout + backoff : 0);
 
 function outcomeOf(fault: AnswerFault, waitsMs: number): string {
+  const seconds = Math.round(waitsMs) / 1_000;
   switch (fault) {
     case 'lostAnswer':
       return 'is lost';
     case 'lateAnswer':
-      return `comes ${waitsMs / 1_000} s late`;
+      return `comes ${seconds} s late`;
     case 'lostAfterCancel':
-      return 'is held back until the task is cancelled, and then lost';
+      return `is held back until the task is cancelled, and then lost, or comes after ${seconds} s`;
     case 'lateAfterCancel':
-      return 'comes only after the task is cancelled';
+      return `comes only after the task is cancelled, or after ${seconds} s`;
   }
 }

@@ -14,7 +14,8 @@ export interface Explored {
   /** The runs without faults and with crash points. Those for answers and random faults come in addition. */
   readonly runs: number;
   /**
-   * The steps of tasks in those runs, as `order.fulfil: charge`. A step that is missing here was not tested.
+   * The steps of tasks, as `order.fulfil: charge`, except those that only random faults have led to. A step
+   * that is missing here was not tested.
    */
   readonly steps: readonly string[];
   /**
@@ -98,6 +99,8 @@ export class CrashPoints {
   readonly #writes = new Choice(nameOfWrite, MAX_HISTORIES.writes);
   readonly #answers = new Choice(nameOfAnswer, MAX_HISTORIES.answers);
   readonly #cancellations = new Choice(nameOfAnswer, MAX_HISTORIES.answers);
+  /** A client that waits for a step before it cancels never meets that step. */
+  readonly #metByCancel = new Set<string>();
   #runs = 0;
 
   constructor(runner: Runner, triesAnswers: boolean) {
@@ -137,6 +140,10 @@ export class CrashPoints {
       plan: point ? { link: {}, steps: [], point } : NO_FAULTS,
     });
     if (point === undefined || 'write' in point) this.#runs += 1;
+    else if (point.waitsMs !== undefined) {
+      const held = outcome.seen.answers[point.answer];
+      if ((held?.cancelledAfterMs ?? Infinity) < point.waitsMs) this.#metByCancel.add(nameOfAnswer(held!));
+    }
     for (const step of outcome.seen.steps) this.#steps.add(step);
     this.noteFailed(outcome.seen.failedRuns, point ? `first when ${outcome.point}` : 'without any fault');
     return outcome;
@@ -152,7 +159,7 @@ export class CrashPoints {
       steps: [...this.#steps],
       crashPoints: [...this.#writes.tried.keys()],
       answers: [...this.#answers.tried.keys()],
-      cancellations: [...this.#cancellations.tried.keys()],
+      cancellations: [...this.#metByCancel],
       failedRuns: Array.from(this.#failedRuns, ([run, when]) => `${run} (${when})`),
     };
   }

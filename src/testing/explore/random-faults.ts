@@ -55,7 +55,7 @@ export const beginsAtWrite = (seed: number, { isBasic }: RandomFaults): boolean 
 
 /**
  * Of four seeds, one begins with a fault that outlasts a failover, and one with an outage of the database.
- * @param writes - those of a run without faults, if the faults begin at one of them
+ * @param writes - those of the seed's run without faults, if the faults begin at one of them
  */
 export function randomPlan(
   seed: number,

@@ -110,6 +110,8 @@ class Run {
   readonly #cluster: SimCluster;
   readonly #watch: Watch;
   readonly #answers: Answers;
+  /** The point of the plan, unless it is at an answer. */
+  readonly #atWrite: Point | undefined;
   /** For the report. */
   readonly #faults: { readonly atMs: number; readonly text: string }[] = [];
   #failure: Outcome['failure'];
@@ -117,7 +119,9 @@ class Run {
    * For a point at a write. `disturbing`: faults last, nodes are down or being replaced, or tasks that were
    * stuck meanwhile have not gone on yet.
    */
-  #point: 'ahead' | 'disturbing' | 'over' = 'ahead';
+  #phase: 'ahead' | 'disturbing' | 'over' = 'ahead';
+  /** When the steps of the plan have ended. */
+  #faultsEndedMs = Number.NEGATIVE_INFINITY;
 
   constructor(script: Script, world: World, plan: Plan) {
     this.#script = script;
@@ -132,10 +136,11 @@ class Run {
     });
     this.#cluster = cluster;
     const { point } = plan;
-    const [atWrite, atAnswer] = point && 'answer' in point ? [undefined, point] : [point, undefined];
+    const atAnswer = point && 'answer' in point ? point : undefined;
+    this.#atWrite = point && 'write' in point ? point : undefined;
     this.#answers = new Answers(atAnswer, cluster.clock, (text) => this.#tell('fault', text));
     this.#watch = new Watch(
-      atWrite,
+      this.#atWrite,
       this.#answers,
       cluster.clock,
       script.allowStuck ? undefined : this.#fail,
@@ -156,7 +161,7 @@ class Run {
   }
 
   get #isDisturbed(): boolean {
-    return this.#point === 'disturbing' || this.#answers.isHolding;
+    return this.#phase === 'disturbing' || this.#answers.isHolding;
   }
 
   async outcome(): Promise<Outcome> {
@@ -167,9 +172,7 @@ class Run {
       cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
     const timeline = cluster.timeline.toString();
     const { writes, steps, failedRuns, hasTasks, reached } = this.#watch;
-    const point = reached
-      ? describePoint(this.#plan.point!.fault as Point['fault'], reached)
-      : this.#answers.reached;
+    const point = reached ? describePoint(this.#atWrite!.fault, reached) : this.#answers.reached;
     const excerpt = failure && (hasTasks || point) ? excerptOf(cluster.timeline.events) : undefined;
     if (this.#script.report !== undefined)
       writeReport(
@@ -192,11 +195,10 @@ class Run {
   }
 
   async #play(): Promise<void> {
-    const [cluster, world, plan, watch] = [this.#cluster, this.#world, this.#plan, this.#watch];
+    const [cluster, world, watch] = [this.#cluster, this.#world, this.#watch];
     const { withinMs, recoverMs } = this.#script;
     await world.start(cluster);
-    const beginsLater = plan.point?.fault === 'randomFaults';
-    const injectFaults = beginsLater ? undefined : this.#beginFaults();
+    const injectFaults = this.#atWrite?.fault === 'randomFaults' ? undefined : this.#beginFaults();
     watch.members = world.names;
     let client: { readonly result: unknown } | undefined;
     world.client(cluster, withinMs).then(
@@ -209,14 +211,15 @@ class Run {
     await this.#wait(withinMs, () => client !== undefined);
     const isSettled = (): boolean => watch.isSettled && !this.#isDisturbed;
     const untilMs = cluster.nowMs + withinMs;
-    // While the cluster recovers, a message that was on its way may start another task.
+    const recoveredMs = (): number => Math.max(this.#faultsEndedMs, this.#answers.endedMs) + recoverMs;
+    // While the cluster recovers, a message or an alarm may start another task, or lead to the point.
     do {
       await this.#wait(untilMs - cluster.nowMs, isSettled);
       await this.#wait(recoverMs);
-    } while (!isSettled() && cluster.nowMs < untilMs);
+    } while ((!isSettled() || cluster.nowMs < recoveredMs()) && cluster.nowMs < untilMs);
     watch.members = [];
     await this.#wait(Number.POSITIVE_INFINITY, () => !this.#isDisturbed);
-    if (beginsLater && this.#point === 'ahead') cluster.timeline.record('network', 'faults_end');
+    if (cluster.nowMs < recoveredMs()) await this.#wait(recoveredMs() - cluster.nowMs);
     await world
       .check(cluster, client?.result, withinMs)
       .catch((error) => this.#fail(error, watch.describeOpen()));
@@ -243,6 +246,7 @@ class Run {
       }
       disks.syncMs = syncMs;
       endFaults(cluster, plan, all, this.#script.cluster);
+      this.#faultsEndedMs = cluster.nowMs;
     };
   }
 
@@ -250,22 +254,24 @@ class Run {
   async #wait(withinMs: number, isDone = (): boolean => false): Promise<void> {
     const { clock } = this.#cluster;
     const untilMs = clock.nowMs() + withinMs;
-    const isAtPoint = (): boolean => this.#point === 'ahead' && this.#watch.reached !== undefined;
+    const isAtPoint = (): boolean => this.#phase === 'ahead' && this.#watch.reached !== undefined;
     await clock.runUntil(() => this.#failure !== undefined || isAtPoint() || isDone(), { withinMs });
     if (this.#failure !== undefined) throw this.#failure.error;
     if (!isAtPoint()) return;
-    const { fault } = this.#plan.point as Point;
-    this.#point = 'disturbing';
-    (fault === 'randomFaults' ? this.#beginFaults()() : this.#disturb(fault, this.#watch.reached!)).then(
-      () => {
-        this.#point = 'over';
-      },
-      this.#fail,
-    );
+    this.#disturb(this.#atWrite!.fault, this.#watch.reached!).catch(this.#fail);
     await this.#wait(untilMs - clock.nowMs(), isDone);
   }
 
   async #disturb(fault: Point['fault'], write: Write): Promise<void> {
+    this.#phase = 'disturbing';
+    if (fault === 'randomFaults') {
+      const injectFaults = this.#beginFaults();
+      await injectFaults();
+    } else await this.#crashOrDeploy(fault, write);
+    this.#phase = 'over';
+  }
+
+  async #crashOrDeploy(fault: Point['fault'], write: Write): Promise<void> {
     const [cluster, world, { outdated }] = [this.#cluster, this.#world, this.#watch];
     this.#tell('crash_point', describePoint(fault, write));
     if (fault === 'rollingDeploy' || fault === 'crashAndDeploy')

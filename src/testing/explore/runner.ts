@@ -25,8 +25,10 @@ export class Runner {
   #deputy: Deputy | undefined;
   #isLarge = (): boolean => false;
   #handsOver = false;
-  /** The writes of seed 1, with its random faults and without any. */
-  readonly #writes: { random?: readonly Write[]; calm?: readonly Write[] } = {};
+  /** Whether seed 1 writes an entity. Each process finds the same answer. */
+  #hasWrites: boolean | undefined;
+  /** By seed: the writes of the runs without faults that the search for crash points has done. */
+  readonly #calmWrites = new Map<number, readonly Write[]>();
 
   constructor(script: Script, faults: RandomFaults) {
     this.script = script;
@@ -43,24 +45,26 @@ export class Runner {
     this.#handsOver ||= this.#isLarge();
     const answer = this.#handsOver ? await this.#deputy!.ask(JSON.stringify(order)) : undefined;
     const outcome = answer === undefined ? await this.#runHere(order) : fromText(answer);
-    if (seed === 1 && plan === undefined) this.#writes.random = outcome.seen.writes;
-    if (seed === 1 && plan === NO_FAULTS) this.#writes.calm = outcome.seen.writes;
+    if (seed === 1 && plan === undefined) this.#hasWrites = outcome.seen.writes.length > 0;
+    if (plan === NO_FAULTS) this.#calmWrites.set(seed, outcome.seen.writes);
     return outcome;
   }
 
   async #runHere({ seed, plan, report }: Order): Promise<Outcome> {
-    const writes = plan === undefined && beginsAtWrite(seed, this.#faults) ? await this.#calmWrites() : [];
+    const writes = plan === undefined && beginsAtWrite(seed, this.#faults) ? await this.#writesOf(seed) : [];
     return await run({ ...this.script, report }, seed, (world) =>
       plan === undefined ? randomPlan(seed, world, this.#faults, writes) : { ...plan, nodes: world.names },
     );
   }
 
-  /** Each process finds the same ones. Programs that write no entity need no run for that. */
-  async #calmWrites(): Promise<readonly Write[]> {
-    if (this.#writes.random === undefined) await this.run({ seed: 1 });
-    if (this.#writes.random!.length === 0) return [];
-    if (this.#writes.calm === undefined) await this.run({ seed: 1, plan: NO_FAULTS });
-    return this.#writes.calm!;
+  /**
+   * Returns the writes of the seed without faults. Another seed may take another branch, and never reach
+   * them. Programs that write no entity need no run for that.
+   */
+  async #writesOf(seed: number): Promise<readonly Write[]> {
+    if (this.#hasWrites === undefined) await this.run({ seed: 1 });
+    if (!this.#hasWrites) return [];
+    return this.#calmWrites.get(seed) ?? (await this.#runHere({ seed, plan: NO_FAULTS })).seen.writes;
   }
 
   /** In a deputy. */
