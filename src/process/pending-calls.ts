@@ -181,15 +181,18 @@ export function requestTerm(method: string, args: readonly unknown[]): Atom | Tu
 /** Hears of all calls and casts of a node, and of the states that its entities save. */
 export interface CallListener {
   began(call: PendingCall): void;
-  /** Returns true if it keeps the answer from the caller, and settles the call itself. */
-  withholds?(call: PendingCall, value: unknown): boolean;
-  /** @param result - the answer or the error */
+  /**
+   * It may replace `call.resolve`, to hold the answer back.
+   * @param result - the answer or the error
+   */
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void;
   cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void;
   saved(process: Process, state: unknown): void;
   /** Code that is no handler has changed an entity with `state`. */
   strayed(text: string): void;
   task?(event: TaskEvent): void;
+  /** An attempt of a step begins, with this origin. */
+  attempts?(origin: CallOrigin): void;
   /** Whether only the test ends OS processes, so that no step or alarm is to blame. */
   readonly causesAllCrashes?: boolean;
   /** Returns true if the node crashes at this point. The caller must then do nothing more. */
@@ -329,7 +332,7 @@ export class PendingCalls {
   }
 
   resolve(call: PendingCall, value: unknown): void {
-    if (call.settled || this.listener?.withholds?.(call, value)) return;
+    if (call.settled) return;
     this.#remove(call);
     if (this.measure !== undefined) this.#report(call, this.measure, false);
     this.listener?.ended(call, false, value);

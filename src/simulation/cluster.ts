@@ -12,6 +12,7 @@ import { EscapeError } from './escapes.ts';
 import {
   enter,
   leave,
+  moving,
   OwnGlobals,
   onStandstill,
   outside,
@@ -149,7 +150,14 @@ export class SimCluster {
           if (escapes !== 'record') throw new EscapeError(what, where, node, why);
         };
       },
-      moving: replaceFunctions,
+      moving: () => {
+        const restore = replaceFunctions();
+        if (isVirtual) moving.add(network.story.guestOf);
+        return () => {
+          moving.delete(network.story.guestOf);
+          restore();
+        };
+      },
       begin: () => {
         exitCode = OwnGlobals.sharedExitCode;
         enter(simulation);

@@ -55,8 +55,8 @@ export class SocketEnd implements TcpSocket, End {
   #heardMs: number;
   #resend: TimerHandle;
   #prober: Prober | undefined;
-  /** Whether nothing has arrived since the last write. */
-  #awaitsAnswer = false;
+  /** The attempts that have got bytes, and have not written since. */
+  #answered: WeakSet<Asker> | undefined;
   /** What has arrived since `explore` has taken an answer. */
   #withheld: Segment[] | undefined;
 
@@ -106,7 +106,7 @@ export class SocketEnd implements TcpSocket, End {
   write(chunks: readonly Uint8Array[]): string | undefined {
     if (!this.#isOpen || this.#sending !== 'open') return this.#takeError() ?? 'EPIPE';
     this.asker = this.#network.story.asker ?? this.asker;
-    this.#awaitsAnswer = true;
+    if (this.asker !== undefined) this.#answered?.delete(this.asker);
     const { process } = this.#peer.at;
     const isWhole = chunks.length > 1 && this.#network.keepsWritesWhole(this.at.process, process);
     // Both copy the bytes, because the program may use its memory again.
@@ -161,12 +161,15 @@ export class SocketEnd implements TcpSocket, End {
 
   #withholds(segment: Segment): boolean {
     if (this.#withheld !== undefined) return true;
-    if (this.asker === undefined || !this.#awaitsAnswer || !(segment instanceof Uint8Array)) return false;
-    this.#awaitsAnswer = false;
+    if (this.asker === undefined || !(segment instanceof Uint8Array)) return false;
+    // A pool writes for one step in the callback of another. So after that has ended, any step may wait.
+    const waiting = this.asker.step ? [this.asker] : this.#network.story.askersIn(this.at.process.name);
+    const asker = waiting.find((one) => !this.#answered?.has(one));
+    if (asker === undefined) return false;
+    this.#answered = (this.#answered ?? new WeakSet<Asker>()).add(asker);
     const deliver = (): void => {
       const segments = this.#withheld!;
       this.#withheld = undefined;
-      this.#awaitsAnswer = false;
       for (const one of segments) this.arrived(one);
     };
     const lose = (): void => {
@@ -174,8 +177,8 @@ export class SocketEnd implements TcpSocket, End {
       if (this.#isOpen) this.#out.send('rst');
       this.broke('ECONNRESET');
     };
-    const answer = { service: shortName(this.#peer.at.process.name), patienceMs: Infinity, deliver, lose };
-    if (this.#network.story.answers(this.asker, answer)) this.#withheld = [];
+    const answer = { service: shortName(this.#peer.at.process.name), deliver, lose };
+    if (this.#network.story.answers(asker, answer)) this.#withheld = [];
     return this.#withheld !== undefined;
   }
 

@@ -8,7 +8,7 @@
  */
 import { currentOrigin } from '../entity/key/origins.ts';
 import { type Watched as AskingStep, AttemptScope } from '../entity/state/tasks/attempt-scope.ts';
-import { isError, messageOf, nameOf } from '../errors.ts';
+import { CallTimeoutError, isError, messageOf, nameOf, ofCall } from '../errors.ts';
 import {
   At,
   type Caller,
@@ -19,11 +19,10 @@ import {
   Process,
   type ProcessSystem,
 } from '../process/index.ts';
-import type { CallListener, TaskEvent, WritePoint } from '../process/pending-calls.ts';
-import { NOCONNECTION } from '../process/reasons.ts';
+import type { CallListener, CallOrigin, TaskEvent, WritePoint } from '../process/pending-calls.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
-import type { Answer } from './functions/guest.ts';
+import { type Answer, type Guest, guestsOfNodes } from './functions/guest.ts';
 import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
 import type { VirtualClock } from './virtual-clock.ts';
@@ -63,12 +62,13 @@ export class Story implements CallListener {
   readonly #timeline: Timeline;
   readonly #lives = new WeakMap<ProcessSystem, { readonly isAlive: boolean }>();
   readonly #nodes = new Map<string, StoryNode>();
+  /** Of each start of a node. */
+  readonly #clocks = new Map<string, ProcessSystem['clock']>();
   /**
    * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
    */
   readonly #calls = new WeakMap<PendingCall, string>();
-  /** The calls whose answers `explore` has had. */
-  readonly #withheld = new WeakSet<PendingCall>();
+  #askers: readonly Asker[] = [];
   readonly #clock: VirtualClock;
   /** The last call that the test has made, and how many callbacks the clock had run by then. */
   #ofTest: { readonly call: PendingCall; readonly fired: number } | undefined;
@@ -89,8 +89,15 @@ export class Story implements CallListener {
   follow(member: string, system: ProcessSystem, life: { readonly isAlive: boolean }): void {
     this.#lives.set(system, life);
     this.#nodes.set(system.node, { member, system });
+    this.#clocks.set(`${system.node} ${system.creation}`, system.clock);
     system.calls.pending.listener = this;
   }
+
+  /** Also finds a node that has crashed, so that its code gets no timers of its successor. */
+  readonly guestOf = ({ node, creation }: Pid): Guest | undefined => {
+    const clock = this.#clocks.get(`${node} ${creation}`);
+    return clock && guestsOfNodes.get(clock);
+  };
 
   began(call: PendingCall): void {
     const { caller, target, method, args, request } = call;
@@ -107,6 +114,16 @@ export class Story implements CallListener {
     return origin instanceof AttemptScope && origin.step !== undefined ? origin : undefined;
   }
 
+  attempts(origin: CallOrigin): void {
+    if (this.watcher !== undefined && origin instanceof AttemptScope)
+      this.#askers = [...this.#askers.filter(({ step }) => step !== undefined), origin];
+  }
+
+  /** Returns the attempts that last in a node or program. */
+  askersIn(member: string): Asker[] {
+    return this.#askers.filter(({ step }) => step && this.#nodes.get(step.node)!.member === member);
+  }
+
   /** Returns true if `explore` takes the answer. */
   answers({ step }: Asker, answer: Answer): boolean {
     return (
@@ -114,33 +131,33 @@ export class Story implements CallListener {
     );
   }
 
-  withholds(call: PendingCall, value: unknown): boolean {
-    const { origin, method, routed, target, timeoutMs, deadlineMs } = call;
-    if (this.watcher === undefined || !(origin instanceof AttemptScope) || !this.#calls.has(call))
-      return false;
-    if (this.#withheld.has(call) || method === undefined || isStream(value)) return false;
+  /** The call has ended, so its timeout does not cut a late answer short. It is as if the node had paused. */
+  #offer(call: PendingCall, value: unknown): void {
+    const { origin, method, routed, target, timeoutMs, resolve, reject } = call;
+    if (!(origin instanceof AttemptScope) || method === undefined || isStream(value)) return;
     const { node } = call.caller.pid;
     // A key may run on any node. Other actors of this node answer without a connection, and crash with it.
-    if (routed === undefined && nodeOf(target) === node) return false;
-    this.#withheld.add(call);
-    const { calls, clock } = this.#nodes.get(node)!.system;
-    const patienceMs = timeoutMs > 0 ? deadlineMs - clock.nowMs() : Number.POSITIVE_INFINITY;
-    const deliver = (): void => void clock.setImmediate(() => calls.pending.resolve(call, value));
-    const lose = (): void => {
-      if (call.once === undefined) clock.setImmediate(() => calls.fail(call, 'unreachable', NOCONNECTION));
-      else if (patienceMs > REPEATED_MS) deliver();
+    if (routed === undefined && nodeOf(target) === node) return;
+    const { clock } = this.#nodes.get(node)!.system;
+    const deliver = (): void => void clock.setImmediate(() => resolve(value));
+    const fail = (): void => {
+      const error = new CallTimeoutError(`call of ${method} failed: explore has lost its answer`, timeoutMs);
+      clock.setImmediate(() => reject(ofCall(error, true)));
     };
-    const [receiver] = (routed === undefined ? this.#targetText(target) : describeDestination(routed)).split(
-      /[/ ]/,
-    );
-    return this.answers(origin, { service: `${receiver}.${method}()`, patienceMs, deliver, lose });
+    const isRepeated = call.once !== undefined && (timeoutMs < 0 || timeoutMs > REPEATED_MS);
+    const [receiver] = (routed ? describeDestination(routed) : this.#targetText(target)).split(/[/ ]/);
+    const answer = { service: `${receiver}.${method}()`, deliver, lose: isRepeated ? deliver : fail };
+    if (this.answers(origin, answer)) call.resolve = () => {};
   }
 
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void {
     const text = this.#calls.get(call);
     if (text === undefined) return;
     if (hasFailed) this.#record(call.caller.pid, 'call_failed', `${text}: ${errorText(result)}`);
-    else this.#record(call.caller.pid, 'call', `${text}: ${valueText(result)}`);
+    else {
+      this.#record(call.caller.pid, 'call', `${text}: ${valueText(result)}`);
+      if (this.watcher !== undefined) this.#offer(call, result);
+    }
   }
 
   cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void {

@@ -68,8 +68,7 @@ function call(caller: Guest, method: string, args: unknown[], act: () => Promise
       const deliver = (): void => after(caller, () => resolve(value));
       const lose = (): void =>
         fail(Object.assign(new Error(`explore has lost the answer of ${method}()`), { code: 'ECONNRESET' }));
-      const patienceMs = Number.POSITIVE_INFINITY;
-      if (!isTaken({ service: `${method}()`, patienceMs, deliver, lose })) deliver();
+      if (!isTaken({ service: `${method}()`, deliver, lose })) deliver();
     };
     if (caller.isAlive()) after(service, () => within(service, act).then(answer, fail));
   });

@@ -9,9 +9,11 @@
  * them, for example when a program resolves its promise, and its errors must never go to a program.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { currentOrigin } from '../../entity/key/origins.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Env, Random } from '../../platform/index.ts';
 import { runningProcess } from '../../process/index.ts';
+import type { Pid } from '../../term/identifiers.ts';
 import type { Folder, TestFolder } from './disk/index.ts';
 import { OwnGlobals } from './own-globals.ts';
 import type { RealWork } from './time/real-work.ts';
@@ -30,8 +32,6 @@ export interface SharedClock extends Clock {
 /** The answer of a service that has acted, on its way to a step. */
 export interface Answer {
   readonly service: string;
-  /** How much longer the caller waits for it, if that is known. Otherwise Infinity. */
-  readonly patienceMs: number;
   deliver(): void;
   lose(): void;
 }
@@ -133,7 +133,7 @@ export function currentGuest(): Guest | undefined {
   if (guest !== undefined) return guest;
   const ofCallback = currentSimulation()?.guest();
   // The test may have woken an actor of another node than that of the last callback.
-  const last = ofCallback && (guestOfActor() ?? ofCallback);
+  const last = ofCallback ? (guestOfActor() ?? ofCallback) : guestOfOrigin();
   // The code of a program has a context, so this is code of the test.
   return last?.process === undefined ? last : withoutProgram(last);
 }
@@ -143,6 +143,18 @@ export const guestsOfNodes = new WeakMap<Clock, Guest>();
 
 const guestOfActor = (): Guest | undefined =>
   runningProcess && guestsOfNodes.get(runningProcess.system.clock);
+
+/** The simulations whose clocks move, each with a way to find the node of a pid. */
+export const moving = new Set<(pid: Pid) => Guest | undefined>();
+
+/**
+ * After the answer of `fetch`, a handler or step goes on in a turn of the real event loop. A node that runs
+ * without a program has no context that would show it.
+ */
+function guestOfOrigin(): Guest | undefined {
+  const origin = moving.size === 0 ? undefined : currentOrigin();
+  return origin && Array.from(moving, (find) => find(origin.pid)).find((guest) => guest !== undefined);
+}
 
 /** Also finds an actor that the test has woken, and that runs before the test moves time again. */
 export const guestOfCode = (): Guest | undefined =>

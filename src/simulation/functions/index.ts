@@ -25,6 +25,7 @@ export {
   type GuestProcess,
   guestsOfNodes,
   leave,
+  moving,
   outside,
   reportToGuest,
   type Simulation,

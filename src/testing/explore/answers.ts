@@ -34,8 +34,6 @@ export interface StepAnswer {
 }
 
 const LATE_MS = 30_000;
-/** A late answer comes within this share of its caller's own timeout. Otherwise it would be a lost one. */
-const IN_TIME = 0.9;
 /** Lets the step see its aborted signal first. */
 const AFTER_CANCEL_MS = 100;
 /** The further answers of one service in one attempt share a name, so that a loop does not try each. */
@@ -82,7 +80,7 @@ export class Answers {
       if (isRepeated && step.attempt <= step.retry.retries) return hold.answers.push(answer) > 0;
     }
     if (this.all.push(one) - 1 !== point?.answer) return false;
-    const waitsMs = point.waitsMs ?? Math.min(lateMsOf(step), Math.floor(IN_TIME * answer.patienceMs));
+    const waitsMs = point.waitsMs ?? lateMsOf(step);
     this.reached = `${one.name} to the step ${one.step} of ${one.key} ${outcomeOf(point.fault, waitsMs)}`;
     this.#tell(this.reached);
     this.#hold = { of: one, answers: [answer] };

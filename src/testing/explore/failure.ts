@@ -107,7 +107,7 @@ export class Explainer {
     const simpler = async (): Promise<boolean> => {
       for (const variant of shrinkFaults(simplest.plan)) {
         if (left-- <= 0) return false;
-        progress.line(`seed ${seed} fails, also with ${simplest.plan.steps.length} faults`);
+        progress.line(`seed ${seed} fails; faults left: ${simplest.plan.steps.length}`);
         const outcome = await this.#runner.run({ seed, plan: variant });
         if (outcome.failure === undefined) continue;
         simplest = outcome;

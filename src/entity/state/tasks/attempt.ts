@@ -92,6 +92,7 @@ export class Attempt {
     // A query builder runs for each call of its `then`, so only this `await` may get it.
     const call = (): Promise<unknown> => this.#during(async () => await isolated(run, context));
     this.#scope.watch(work);
+    this.#system.calls.pending.listener?.attempts?.(this.#scope);
     (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
       (value) => this.#encode(() => returned(value)),
       (error) => {

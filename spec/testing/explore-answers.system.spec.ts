@@ -1,6 +1,7 @@
 /** Lost and late answers, late random faults, and failed runs. `planted-apps.deep.spec.ts` uses default settings. */
 import assert from 'node:assert/strict';
 import { createServer, get } from 'node:http';
+import { connect, createServer as createTcpServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { actor, entity, ReplyError, type TaskContext } from '../../src/index.ts';
@@ -47,7 +48,7 @@ it.each(Object.entries(SERVICES))(
           step('ask', async () => {
             const startMs = Date.now();
             const answer = await ask(self).catch(() => 'lost');
-            outcomes.push(Date.now() - startMs > 4_000 ? `late ${answer}` : answer);
+            outcomes.push(Date.now() - startMs > 20_000 ? `late ${answer}` : answer);
           }),
         ),
       }),
@@ -183,4 +184,42 @@ it('each seed has its faults and replays without them, also if seeds take differ
   for (const { timeline } of runs.values()) expect(timeline).toMatch(/ crash/);
   vi.stubEnv('BEAMISH_SIM_SEED', '5');
   expect((await randomRuns(app, 1)).get(5)).toEqual(runs.get(5));
+});
+
+it('a step keeps the virtual clock and network after the answer of fetch', async () => {
+  const seen = new Set<string>();
+  const ask = async () => await (await fetch('http://shop.sim/')).text();
+  const both = async () => void seen.add(`${await ask()} ${await ask()} ${new Date().getUTCFullYear()}`);
+  const shop = () => void createServer((_, response) => response.end('yes')).listen(80);
+  const setup = () => ({ programs: { shop }, ...job(({ step }) => step('ask', both)) });
+  await explore(setup, { ...ONE_SEED, crashPoints: false });
+  expect([...seen]).toEqual(['yes yes 2024']);
+});
+
+it('each of two parallel steps that share a connection has its answer tried', async () => {
+  const bank = () =>
+    void createTcpServer((socket) => {
+      const answer = (bytes: Buffer) =>
+        bytes.forEach((byte) => void setTimeout(() => socket.write('.'), byte));
+      socket.on('error', () => {}).on('data', answer);
+    }).listen(7_000);
+  const setup = () => {
+    const waiting: (() => void)[] = [];
+    let socket: ReturnType<typeof connect> | undefined;
+    const ask = (ms: number) =>
+      new Promise<void>((resolve) => {
+        waiting.push(resolve);
+        if (socket?.destroyed !== false) {
+          socket = connect(7_000, 'bank.sim').on('data', () => waiting.shift()?.());
+          socket.on('error', () => waiting.splice(0).forEach((end) => void end()));
+        }
+        socket.write(Uint8Array.of(ms));
+      });
+    const both = ({ step }) => Promise.all([step('quote', () => ask(100)), step('charge', () => ask(200))]);
+    const parts = job(both);
+    return { programs: { bank }, ...parts };
+  };
+  const options = { ...ONE_SEED, withinMs: 120_000 };
+  const { answers } = await explore(setup, options);
+  expect(answers).toEqual(['quote', 'charge'].map((step) => `job.work: ${step}, the answer of bank`));
 });
