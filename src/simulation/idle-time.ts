@@ -13,8 +13,6 @@ import type { Member } from './member.ts';
 import type { SimNetwork } from './network.ts';
 import type { SimProcess } from './process.ts';
 
-/** After a change, the nodes get this long to notice it and to agree again. */
-const SETTLE_MS = 90_000;
 /**
  * The period of a host's tick. A skip is a multiple of it, so that ticks come at the same times as without
  * the skip, and it leaves time for one tick before the next event.
@@ -58,12 +56,12 @@ export class IdleTime {
 
   /** Called before time moves to a periodic timer. The cheap checks come first. */
   trySkip(): void {
-    const { clock, changedMs, timeline } = this.#network;
+    const { clock, changedMs, settleMs, timeline } = this.#network;
     const nowMs = clock.nowMs();
     // The code of the test has run. It may have changed a storage, or made it fail.
     if (this.#waits !== clock.waits) this.postpone();
     this.#waits = clock.waits;
-    if (nowMs < this.#nextMs || nowMs - changedMs < SETTLE_MS) return;
+    if (nowMs < this.#nextMs || nowMs - changedMs < settleMs) return;
     if (this.#look !== undefined && this.#look.untilMs <= nowMs) this.#look = undefined;
     if (this.#look !== undefined && this.#look.open > 0) return;
     const processes = this.#network.machines.flatMap((one) => one.processes.filter(({ isAlive }) => isAlive));

@@ -123,6 +123,9 @@ async function startPrograms(cluster: SimCluster, programs: ExploredPrograms): P
 const isPair = (program: ExploredProgram): program is readonly [ProgramSource, ProgramOptions] =>
   Array.isArray(program);
 
+/** With an arbiter there is nothing to merge, so twice a failover is enough. Most of a run is this time. */
+const SETTLE_MS = 30_000;
+
 const NODE_NAMES = [...'abcdefghijklmnopqrstuvwxyz'];
 
 /** @param withDatabase - false makes `memory()` the default storage */
@@ -157,7 +160,10 @@ export function worldOfEntities<Result>(exploration: EntityExploration<Result>, 
     deployed: deploy === undefined ? [] : names,
     database: hasDatabase ? DATABASE : undefined,
     async start(cluster) {
-      if (hasDatabase) database = new Database(cluster.network);
+      if (hasDatabase) {
+        database = new Database(cluster.network);
+        cluster.network.settleMs = SETTLE_MS;
+      }
       await startPrograms(cluster, programs);
       for (const name of names) await cluster.start(name, { ...optionsOf(name), entities });
       await cluster.run((await cluster.start(CLIENT, optionsOf(CLIENT))).joined({ nodes }));
