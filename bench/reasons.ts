@@ -45,6 +45,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'Two thirds of a call are system calls and waking up, as for a bare socket. The rest is spread over encoding, decoding, the monitor, the timeout and the mailbox.',
   ],
   [
+    /^durable calls, HTTP, .*local/,
+    'The ratio lies near its goal, and differs between runs by more than it misses it. More than half of the CPU time is `node:http`.',
+  ],
+  [
     /^durable calls, .*HTTP/,
     'Bare `node:http` waits for no disk: batched SQL behind it misses this goal too. Against the peers, the CPU time of HTTP, the node and the server adds to each sync.',
   ],

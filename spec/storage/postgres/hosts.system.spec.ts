@@ -1,4 +1,4 @@
-/** The arbiter and the discovery of `postgres()`, with a real server. `spec/entity/placement/arbiter.spec.ts` has the rules of hosts. */
+/** The arbiter and the discovery of `postgres()`, with a real server. `spec/entity/placement/arbiter.system.spec.ts` has the rules of hosts. */
 
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
