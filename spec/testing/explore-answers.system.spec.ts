@@ -223,3 +223,25 @@ it('each of two parallel steps that share a connection has its answer tried', as
   const { answers } = await explore(setup, options);
   expect(answers).toEqual(['quote', 'charge'].map((step) => `job.work: ${step}, the answer of bank`));
 });
+
+it('the answer to a method is not lost, although a step has used its connection', async () => {
+  const ask = async () => await (await fetch('http://shop.sim/')).text();
+  const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+  const Job = entity('job', { state: {} }, (self) => {
+    const work = self.task('work', async ({ step }) => {
+      await step('ask', ask);
+      await step('think', () => pause(2_000));
+    });
+    return { begin: () => work.start(), ask };
+  });
+  const setup = () => ({
+    entities: [Job],
+    programs: { shop: () => void createServer((_, response) => response.end('yes')).listen(80) },
+    async client(node) {
+      await node.client(Job('1'), PATIENT).begin();
+      await pause(1_000);
+      await node.client(Job('1'), PATIENT).ask();
+    },
+  });
+  expect((await explore(setup, ONE_SEED)).answers).toEqual(['job.work: ask, the answer of shop']);
+});

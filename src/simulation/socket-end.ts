@@ -105,7 +105,7 @@ export class SocketEnd implements TcpSocket, End {
 
   write(chunks: readonly Uint8Array[]): string | undefined {
     if (!this.#isOpen || this.#sending !== 'open') return this.#takeError() ?? 'EPIPE';
-    this.asker = this.#network.story.asker ?? this.asker;
+    this.asker = this.#network.story.writerAfter(this.asker);
     if (this.asker !== undefined) this.#answered?.delete(this.asker);
     const { process } = this.#peer.at;
     const isWhole = chunks.length > 1 && this.#network.keepsWritesWhole(this.at.process, process);

@@ -114,6 +114,16 @@ export class Story implements CallListener {
     return origin instanceof AttemptScope && origin.step !== undefined ? origin : undefined;
   }
 
+  /**
+   * Returns for which attempt the running code writes to a socket. A pool may do that in the callback of one
+   * that has ended, and a socket that connects does it later.
+   */
+  writerAfter(last: Asker | undefined): Asker | undefined {
+    const origin = this.watcher && currentOrigin();
+    if (origin === undefined) return last?.step && last;
+    return origin instanceof AttemptScope ? (origin.step || !last?.step ? origin : last) : undefined;
+  }
+
   attempts(origin: CallOrigin): void {
     if (this.watcher !== undefined && origin instanceof AttemptScope)
       this.#askers = [...this.#askers.filter(({ step }) => step !== undefined), origin];

@@ -459,7 +459,7 @@ export class Router implements AddressRouter {
     const lost = [...this.#queues.values()].flatMap(({ waiting }) =>
       waiting.filter(({ call }) => !call),
     ).length;
-    const line = `${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
+    const line = `at least ${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
     if (lost > 0) this.#system.logger.warn('process', line);
   }
 
