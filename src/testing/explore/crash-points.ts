@@ -117,7 +117,7 @@ export class CrashPoints {
         progress.line(`${this.#runs} runs, ${this.#writes.tried.size} crash points, seed ${seed}`);
         const outcome = await this.#run(seed, point);
         if (outcome.failure !== undefined) return outcome;
-        if (outcome.point === undefined) return { ...outcome, failure: { error: NOT_REACHED } };
+        if (outcome.point === undefined) return { ...outcome, failure: { error: notReached(point) } };
       }
     }
     return undefined;
@@ -154,7 +154,7 @@ export class CrashPoints {
   }
 
   get explored(): Explored {
-    return {
+    const explored = {
       runs: this.#runs,
       steps: [...this.#steps],
       crashPoints: [...this.#writes.tried.keys()],
@@ -162,11 +162,15 @@ export class CrashPoints {
       cancellations: [...this.#metByCancel],
       failedRuns: Array.from(this.#failedRuns, ([run, when]) => `${run} (${when})`),
     };
+    // A test may compare the whole result with the fields that 0.1.0 has.
+    for (const name of ['answers', 'cancellations', 'failedRuns'] as const)
+      Object.defineProperty(explored, name, { enumerable: explored[name].length > 0 });
+    return explored;
   }
 }
 
-const NOT_REACHED =
-  'this seed had a write or an answer in one run and not in the next, so something is not simulated or stays from run to run';
+const notReached = (point: Plan['point']): string =>
+  `this seed had ${'write' in point! ? 'a write' : 'an answer'} in one run and not in the next, so something is not simulated or stays from run to run`;
 
 const list = (title: string, all: readonly string[]): string[] => [
   `  ${title}: ${all.length}`,
@@ -174,17 +178,20 @@ const list = (title: string, all: readonly string[]): string[] => [
   ...(all.length > SHOWN ? [`    and ${all.length - SHOWN} more`] : []),
 ];
 
+const listIfAny = (title: string, all: readonly string[]): string[] =>
+  all.length > 0 ? list(title, all) : [];
+
 /** Returns undefined if there is nothing to say. */
 export function describeExplored(explored: Explored): string | undefined {
   const { runs, steps, crashPoints, answers, cancellations, failedRuns } = explored;
-  const failed = failedRuns.length === 0 ? [] : list('runs of tasks that ended as failed', failedRuns);
+  const failed = listIfAny('runs of tasks that ended as failed', failedRuns);
   if (runs === 0) return failed.length === 0 ? undefined : ['with random faults:', ...failed].join('\n');
   return [
     `reached in ${runs} ${runs === 1 ? 'run' : 'runs'}:`,
     ...list('steps', steps),
     ...list('crash points', crashPoints),
-    ...list('answers that further runs have lost and delayed', answers),
-    ...(cancellations.length === 0 ? [] : list('answers that waited for a cancellation', cancellations)),
+    ...listIfAny('answers that further runs have lost and delayed', answers),
+    ...listIfAny('answers that waited for a cancellation', cancellations),
     ...failed,
   ].join('\n');
 }
