@@ -91,7 +91,7 @@ export class SimNetwork {
   #version = 0;
   /** When a node, a link or a DNS record has last changed, or a connection was broken. @internal */
   changedMs = 0;
-  /** After a change, the nodes get this long to notice it and to agree again, before idle time is skipped. */
+  /** After a change, the nodes get this long to agree again, before idle time is skipped. @internal */
   settleMs = 90_000;
   #running: SimProcess | undefined;
 
