@@ -55,6 +55,7 @@ export type { EntityMove } from './entity/operations/host.ts';
 export type { CopyOptions, CopyReport } from './entity/operations/states/copy.ts';
 export { type States, type StoredState, states } from './entity/operations/states/index.ts';
 export type { StateSelf } from './entity/state/state-self.ts';
+export type { ListOptions, Table } from './entity/state/table.ts';
 export type {
   AddedOptions,
   RetryOptions,
@@ -184,6 +185,7 @@ export { DEFAULT_OPTIONS } from './resolve-options.ts';
 export { copies } from './storage/copies.ts';
 export { files } from './storage/files/index.ts';
 export type { Opened, SaveDetails, Storage } from './storage/index.ts';
+export type { TableKey } from './storage/key-order.ts';
 export { local } from './storage/local.ts';
 export { memory } from './storage/memory.ts';
 export { sqlite } from './storage/sqlite/index.ts';

@@ -6,10 +6,12 @@
  *
  * Format 4 is the same with another mark, while a run of a task has a context. 0.1.0 would ignore that field.
  * It does not know the mark, and so refuses the key for its `version`. Journals, files and rows keep their
- * layout, so it still lists and serves the other keys.
+ * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`).
  */
 
 import type { Opened, SaveDetails, Storage } from './index.ts';
+import { ALL, type Bounds, beyond } from './key-order.ts';
+import { ROWS_PER_PAGE, type RowPage, type RowRange, type StoredRow, type TableHead } from './rows.ts';
 import type { StoredTask } from './stored-tasks.ts';
 import { type IndexEntry, type Term, taskTerm } from './term-index.ts';
 
@@ -17,8 +19,9 @@ import { type IndexEntry, type Term, taskTerm } from './term-index.ts';
 export const MARK = 'beamish.envelope';
 export const APPENDED_FORMAT = 3;
 export const CONTEXT_FORMAT = 4;
+export const ROWS_FORMAT = 5;
 /** The newest format that this release reads. */
-export const NEWEST_FORMAT = CONTEXT_FORMAT;
+export const NEWEST_FORMAT = ROWS_FORMAT;
 
 /** The id of a process that has pushed events, and the number of its first event. */
 export type Writer = readonly [id: string, from: number];
@@ -29,6 +32,8 @@ export interface FeedHead {
   readonly first: number;
   /** Of the event before the first one. */
   readonly writer?: Writer;
+  /** For a paged feed, whose events are rows: the number of its first row, and its latest writers. */
+  readonly paged?: { readonly first: number; readonly writers: readonly Writer[] };
 }
 
 /** `feed` is a position in `feeds`. Only the first event of each writer names it. */
@@ -49,13 +54,14 @@ export interface Receipt {
 
 export interface Head {
   /** The first field. `absent`: the key does not exist, but it has receipts. */
-  readonly [MARK]: typeof APPENDED_FORMAT | typeof CONTEXT_FORMAT | 'absent';
+  readonly [MARK]: typeof APPENDED_FORMAT | typeof CONTEXT_FORMAT | typeof ROWS_FORMAT | 'absent';
   /** Earlier releases read the version of the state here. This number makes them refuse the key. */
   readonly version: number;
   readonly stateVersion: number;
   readonly state: unknown;
   readonly feeds: readonly FeedHead[];
   readonly tasks?: readonly StoredTask[];
+  readonly tables?: readonly TableHead[];
   /** When the last receipt expires, or 0. */
   readonly receiptsUntilMs: number;
   /** The time of the write. Storages delete the receipts that have expired by then. */
@@ -67,17 +73,53 @@ export interface Appended extends Head {
   readonly events: readonly StoredEvent[];
   /** Of two with the same id, the later one counts. */
   readonly receipts: readonly Receipt[];
+  /** Missing if there are no tables, or if the storage keeps their rows apart and has not read them. */
+  readonly rows?: readonly StoredRow[];
 }
 
 export function isAppended(value: unknown): value is Appended {
   const mark = (value as Partial<Head> | null | undefined)?.[MARK];
-  return mark === APPENDED_FORMAT || mark === CONTEXT_FORMAT || mark === 'absent';
+  return mark === APPENDED_FORMAT || mark === CONTEXT_FORMAT || mark === ROWS_FORMAT || mark === 'absent';
 }
 
 export const isAbsent = (value: unknown): boolean => isAppended(value) && value[MARK] === 'absent';
 
-export function headOf({ events: _events, receipts: _receipts, ...head }: Appended): Head {
+export function headOf({ events: _events, receipts: _receipts, rows: _rows, ...head }: Appended): Head {
   return head;
+}
+
+/**
+ * Divides a value for a database. A whole value keeps its rows in its head, so that a wrapper of the storage,
+ * which has no sweep, leaves none behind.
+ */
+export function partsOf(
+  value: unknown,
+  appends: boolean | undefined,
+): { readonly head: unknown; readonly tables: readonly TableHead[]; readonly rows: readonly StoredRow[] } {
+  if (!isAppended(value)) return { head: value, tables: [], rows: [] };
+  const { tables = [], rows } = value;
+  if (appends || rows === undefined) return { head: headOf(value), tables, rows: rows ?? [] };
+  return { head: { ...headOf(value), rows }, tables: [], rows: [] };
+}
+
+/** Returns the tables of a value whose rows a database keeps apart. */
+export const tablesApart = (value: unknown): readonly TableHead[] =>
+  (isAppended(value) && value.rows === undefined && value.tables) || [];
+
+/** Adds the rows that are kept apart, for an `open` that wants the whole value. */
+export async function withAllRows(
+  value: unknown,
+  read: (range: RowRange) => Promise<RowPage>,
+): Promise<unknown> {
+  const tables = tablesApart(value);
+  const rows: StoredRow[] = [];
+  for (const { id } of tables)
+    for (let left: Bounds | undefined = ALL; left !== undefined; ) {
+      const page: RowPage = await read({ ...left, table: id, reverse: false, limit: ROWS_PER_PAGE });
+      for (const row of page.rows) rows.push([id, row.key, row.value]);
+      left = page.isLast ? undefined : beyond(left, page.rows.at(-1)!.key, false);
+    }
+  return tables.length === 0 ? value : { ...(value as Appended), rows };
 }
 
 /** The idempotency keys of the calls that wait behind the one that is looked up. */
@@ -97,10 +139,12 @@ export type FindReceipt = (
 export interface OpenedToAppend extends Opened {
   /** If it is given, `state` has no receipts, and saves with this token may append. */
   readonly findReceipt?: FindReceipt | undefined;
+  /** Whether the rows of saves that append are kept apart, for `readRows`. */
+  readonly keepsApart?: boolean | undefined;
 }
 
 export interface AppendDetails extends SaveDetails {
-  /** Whether the value has only the events and receipts that the storage lacks. */
+  /** Whether the value has only the events, receipts and rows that the storage lacks. */
   readonly appends?: boolean;
   /** Only for an entity with the option `index`, in a storage that has an index. */
   readonly entry?: IndexEntry;
@@ -109,6 +153,8 @@ export interface AppendDetails extends SaveDetails {
 export interface AppendingStorage extends Storage {
   open(key: string, toAppend?: boolean): Promise<OpenedToAppend>;
   save(key: string, state: unknown, token: unknown, details: AppendDetails): Promise<void>;
+  /** Only after `keepsApart`. @throws FencedError if the token is invalid @throws DamagedError */
+  readRows?(key: string, token: unknown, range: RowRange): Promise<RowPage>;
 }
 
 /** Returns all terms of a row. Those of tasks need no code of the entity, so each write has them. */

@@ -2,7 +2,15 @@
  * What is stored for a key, in any format: its state with a version, its alarms, and from format 3 its lists.
  * `pack` chooses the oldest format that holds an envelope, and `open` reads all.
  */
-import { APPENDED_FORMAT, type Appended, CONTEXT_FORMAT, isAbsent, isAppended, MARK } from './appended.ts';
+import {
+  APPENDED_FORMAT,
+  type Appended,
+  CONTEXT_FORMAT,
+  isAbsent,
+  isAppended,
+  MARK,
+  ROWS_FORMAT,
+} from './appended.ts';
 import { alarmsIn, firstAlarm, type SavedAlarms } from './stored-alarms.ts';
 import { earliest } from './stored-tasks.ts';
 
@@ -35,9 +43,12 @@ export interface Envelope extends SavedAlarms {
  */
 export type StoredDeaths = readonly (readonly [id: string, marks: readonly string[]])[];
 
-/** The feeds, receipts and tasks of an entity with `state`. */
+/** The feeds, receipts, tasks and tables of an entity with `state`. */
 export interface Lists
-  extends Pick<Appended, 'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs' | 'tasks'> {
+  extends Pick<
+    Appended,
+    'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs' | 'tasks' | 'tables' | 'rows'
+  > {
   /** Whether the key does not exist, and has only receipts. */
   readonly isAbsent?: boolean;
 }
@@ -81,8 +92,10 @@ export const deathsIn = ({
 export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope, 'deleted'> =>
   deleted?.length ? { deleted } : {};
 
-const formatOf = ({ tasks }: Lists) =>
-  tasks?.some(({ context }) => context !== undefined) ? CONTEXT_FORMAT : APPENDED_FORMAT;
+function formatOf({ tasks, tables, feeds }: Lists): Appended[typeof MARK] {
+  if (tables !== undefined || feeds.some(({ paged }) => paged !== undefined)) return ROWS_FORMAT;
+  return tasks?.some(({ context }) => context !== undefined) ? CONTEXT_FORMAT : APPENDED_FORMAT;
+}
 
 /** `null` gets a mark too, because storages may return `null` for a key without a state. */
 export function pack(envelope: Envelope): unknown {
@@ -112,7 +125,7 @@ export function open(stored: unknown): Envelope | undefined {
   if (stored === undefined || stored === null) return undefined;
   if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
   if (!isAppended(stored)) return stored as Envelope;
-  const { state, stateVersion, feeds, events, receipts, receiptsUntilMs, savedMs, tasks } =
+  const { state, stateVersion, feeds, events, receipts, receiptsUntilMs, savedMs, tasks, tables, rows } =
     stored as Appended & SavedAlarms;
   const lists = {
     feeds,
@@ -122,6 +135,8 @@ export function open(stored: unknown): Envelope | undefined {
     savedMs,
     isAbsent: isAbsent(stored),
     ...(tasks && { tasks }),
+    ...(tables && { tables }),
+    ...(rows && { rows }),
   };
   const head = stored as Appended & Envelope;
   return { state, version: stateVersion, ...alarmsIn(head), ...deathsIn(head), ...deletedIn(head), lists };

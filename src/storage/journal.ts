@@ -1,6 +1,6 @@
 /**
  * A value of format 3 as bytes that grow at their end, for `memory()`, `copies()` and `files()`. Each write
- * adds a head, and then its events and receipts. Each of these entries has a kind (1 byte), the length of its
+ * adds a head, and then its events, receipts and rows. Each of these entries has a kind (1 byte), the length of its
  * content (4), a tag (4), a number (8, a float), and the content. Numbers are big-endian.
  *
  * | kind | tag | number | content |
@@ -9,6 +9,7 @@
  * | 3, event | position of its feed | number of the event | the `StoredEvent` |
  * | 4, receipt | hash of its id | when it expires | the `Receipt` |
  * | 5, frame | 0 | 0 | see `files/frames.ts` |
+ * | 6, row; 7, its deletion | length of its address | 0 | its address, `table/key` in ASCII, and for a row its value |
  *
  * The last head counts. When a journal has grown to three times its size, it is written anew without what
  * no longer counts. So the average cost of a write does not depend on the size.
@@ -16,10 +17,12 @@
 import { hash } from 'node:crypto';
 import { type Appended, type Head, headOf, isAbsent, type Receipt, type StoredEvent } from './appended.ts';
 import type { SaveDetails } from './index.ts';
+import { isDeletion, type StoredRow } from './rows.ts';
 import type { StateCodec } from './state-codec.ts';
 
 const [HEAD, ABSENT, EVENT, RECEIPT] = [1, 2, 3, 4];
 export const FRAME = 5;
+const [ROW, DELETION] = [6, 7];
 export const ENTRY_BYTES = 17;
 
 const GROWTH = 3;
@@ -50,12 +53,27 @@ export function contentAt<T>(codec: StateCodec, bytes: Buffer, at: number): T {
   return codec.decode(bytes.subarray(at + ENTRY_BYTES, endOf(bytes, at))) as T;
 }
 
+const addressAt = (bytes: Buffer, at: number): string =>
+  bytes.toString('latin1', at + ENTRY_BYTES, at + ENTRY_BYTES + tagOf(bytes, at));
+
+function entryOfRow(codec: StateCodec, row: StoredRow): Buffer {
+  const address = Buffer.from(`${row[0]}/${row[1]}`, 'latin1');
+  if (isDeletion(row)) return entry(DELETION, address.length, 0, address);
+  return entry(ROW, address.length, 0, Buffer.concat([address, codec.encode(row[2])]));
+}
+
+function rowAt(codec: StateCodec, bytes: Buffer, at: number): StoredRow {
+  const [table, key] = addressAt(bytes, at).split('/');
+  return [table!, key!, codec.decode(bytes.subarray(at + ENTRY_BYTES + tagOf(bytes, at), endOf(bytes, at)))];
+}
+
 /** Returns the entries of one write. */
 export function entriesOf(codec: StateCodec, value: Appended, { shard, alarm }: SaveDetails): Buffer {
   return Buffer.concat([
     entry(isAbsent(value) ? ABSENT : HEAD, shard, alarm ?? Number.NaN, codec.encode(headOf(value))),
     ...value.events.map((event) => entry(EVENT, event[0], event[1], codec.encode(event))),
     ...value.receipts.map((one) => entry(RECEIPT, hashOf(one.id), one.untilMs, codec.encode(one))),
+    ...(value.rows ?? []).map((row) => entryOfRow(codec, row)),
   ]);
 }
 
@@ -79,11 +97,17 @@ function liveIn(
 ): { readonly head: Head; readonly positions: number[] } {
   const positions = [lastHead(bytes)];
   const head = contentAt<Head>(codec, bytes, positions[0]!);
+  const rows = new Map<string, number>();
   for (let at = 0; at < bytes.length; at = endOf(bytes, at)) {
+    if (bytes[at] === ROW) rows.set(addressAt(bytes, at), at);
+    else if (bytes[at] === DELETION) rows.delete(addressAt(bytes, at));
     const number = numberOf(bytes, at);
     const isKept = bytes[at] === EVENT && number >= (head.feeds[tagOf(bytes, at)]?.first ?? Number.NaN);
     if (isKept || (bytes[at] === RECEIPT && number > Math.max(head.savedMs, untilMs))) positions.push(at);
   }
+  const tables = new Set(head.tables?.map(({ id }) => id));
+  for (const [address, at] of rows)
+    if (tables.has(address.slice(0, address.indexOf('/')))) positions.push(at);
   return { head, positions };
 }
 
@@ -91,7 +115,10 @@ export function valueIn(codec: StateCodec, bytes: Buffer, withReceipts: boolean)
   const { head, positions } = liveIn(codec, bytes);
   const all = <T>(kind: number): T[] =>
     positions.filter((at) => bytes[at] === kind).map((at) => contentAt<T>(codec, bytes, at));
-  return { ...head, events: all<StoredEvent>(EVENT), receipts: withReceipts ? all<Receipt>(RECEIPT) : [] };
+  const rows =
+    head.tables && positions.filter((at) => bytes[at] === ROW).map((at) => rowAt(codec, bytes, at));
+  const receipts = withReceipts ? all<Receipt>(RECEIPT) : [];
+  return { ...head, events: all<StoredEvent>(EVENT), receipts, ...(rows && { rows }) };
 }
 
 /**

@@ -83,6 +83,7 @@ export function limited(storage: AppendingStorage, clock: Clock): AppendingStora
     save: (key, state, token, details) =>
       write('save', key, token, () => storage.save(key, state, token, details)),
     remove: (key, token) => write('remove', key, token, () => storage.remove(key, token)),
+    readRows: (key, token, range) => call('a read', key, () => storage.readRows!(key, token, range)),
     due: (shard, until) => call('due', `shard ${shard}`, () => storage.due(shard, until)),
     ...(storage.dueShards && {
       dueShards: (until) => call('dueShards', 'the storage', () => storage.dueShards!(until)),

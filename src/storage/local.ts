@@ -166,6 +166,7 @@ export function local(folder: string): Storage {
     open: async (key, toAppend) => await chosen().backend.open(key, toAppend),
     save: async (key, state, token, details) => await chosen().backend.save(key, state, token, details),
     remove: async (key, token) => await chosen().backend.remove(key, token),
+    readRows: async (key, token, range) => await chosen().backend.readRows!(key, token, range),
     due: async (shard, until) => await chosen().backend.due(shard, until),
     dueShards: async (until) => await chosen().backend.dueShards!(until),
     keys: async (entity) => await chosen().backend.keys(entity),

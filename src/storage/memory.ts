@@ -1,9 +1,10 @@
 import { FencedError } from '../errors.ts';
 import { withAbilities } from './abilities.ts';
 import { AlarmIndex } from './alarm-index.ts';
-import { type AppendingStorage, isAppended } from './appended.ts';
+import { type Appended, type AppendingStorage, isAppended } from './appended.ts';
 import type { SaveDetails, Storage } from './index.ts';
 import { compacted, entriesOf, isOfAbsentKey, Journal } from './journal.ts';
+import { allRowsIn, type MemoryRows, pageIn, rowsAfter } from './memory-rows.ts';
 import { isOf, type Reader } from './reader.ts';
 import { StateCodec } from './state-codec.ts';
 import { BLANK_MS, type Sweeper, sweepInMemory } from './sweeper.ts';
@@ -31,6 +32,7 @@ class Entry implements SaveDetails {
  */
 export function memory(): Storage {
   const entries = new Map<string, Entry>();
+  const tables = new WeakMap<Entry, MemoryRows>();
   const alarms = new AlarmIndex();
   // States are encoded, as in every other storage. So a program cannot change a saved state by mistake, and
   // can save only the values that other storages accept too.
@@ -41,8 +43,13 @@ export function memory(): Storage {
     if (entry === undefined || entry.token !== token) throw new FencedError(key);
     return entry;
   };
-  const decoded = (saved: Entry['saved'], withReceipts: boolean): unknown =>
-    typeof saved === 'string' ? codec.decode(Buffer.from(saved, 'latin1')) : saved?.value(withReceipts);
+  const decoded = (entry: Entry | undefined, isWhole: boolean): unknown => {
+    const { saved } = entry ?? {};
+    if (!(saved instanceof Journal)) return saved && codec.decode(Buffer.from(saved, 'latin1'));
+    const { rows: _, ...value } = saved.value(isWhole);
+    const rows = tables.get(entry!);
+    return isWhole && rows !== undefined ? { ...value, rows: allRowsIn(codec, rows) } : value;
+  };
   const exists = (saved: Entry['saved']): boolean =>
     saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
   const indexed = (entry: Entry): Entry | undefined => (entry.saved === undefined ? undefined : entry);
@@ -51,7 +58,7 @@ export function memory(): Storage {
       [...entries].flatMap(([key, { saved }]) =>
         (withAbsent ? saved !== undefined : exists(saved)) && isOf(entity, key) ? key : [],
       ),
-    read: async (key) => decoded(entries.get(key)?.saved, true),
+    read: async (key) => decoded(entries.get(key), true),
   };
   const storage: AppendingStorage = {
     place: 'memory() of one program',
@@ -61,20 +68,24 @@ export function memory(): Storage {
       tokens += 1;
       entry.token = tokens;
       if (entry.saved === undefined) entry.alarm = undefined;
-      const state = decoded(entry.saved, !toAppend);
+      const state = decoded(entry, !toAppend);
       if (!toAppend) return { state, token: tokens };
       const findReceipt = (id: string) =>
         entry.saved instanceof Journal ? entry.saved.findReceipt(id) : undefined;
-      return { state, token: tokens, findReceipt };
+      return { state, token: tokens, findReceipt, keepsApart: true };
     },
     save: async (key, state, token, { shard, alarm, appends }) => {
       const entry = entryOf(key, token);
       const before = indexed(entry);
+      let rows: MemoryRows | undefined;
       if (isAppended(state)) {
-        const entries = entriesOf(codec, state, { shard, alarm });
+        rows = rowsAfter(codec, appends || state.rows === undefined ? tables.get(entry) : undefined, state);
+        const entries = entriesOf(codec, { ...state, rows: [] } satisfies Appended, { shard, alarm });
         if (appends && entry.saved instanceof Journal) entry.saved.append(entries);
         else entry.saved = new Journal(codec, entries, true);
       } else entry.saved = codec.encode(state).toString('latin1');
+      if (rows === undefined) tables.delete(entry);
+      else tables.set(entry, rows);
       alarms.replace(key, before, { shard, alarm });
       entry.shard = shard;
       entry.alarm = alarm;
@@ -83,6 +94,7 @@ export function memory(): Storage {
       alarms.replace(key, indexed(entryOf(key, token)), undefined);
       entries.delete(key);
     },
+    readRows: async (key, token, range) => pageIn(codec, tables.get(entryOf(key, token))!, range),
     due: async (shard, until) => alarms.due(shard, until),
     dueShards: async (until) => alarms.dueShards(until),
     keys: async (name) => {

@@ -4,6 +4,8 @@
  * **Receipts** go when they have expired on the clock of each host. The head of their key stays as it is, and
  * its token stays valid.
  *
+ * **The rows of dropped tables** go at the next pass.
+ *
  * **A blank row** holds only the token of a key without a value. The host releases it when the key's process
  * has ended. What a crash or an earlier release has left goes after `BLANK_MS`. A token whose row is gone is
  * invalid, so a sweep lets no stale writer in. If the process still runs, its host restores the row.

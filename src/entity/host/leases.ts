@@ -145,16 +145,24 @@ export class Leases {
       ...storage,
       open: async (...args) => {
         const { run } = this.machine;
-        const { state, token, findReceipt: find } = await leased(run, args[0], storage.open(...args));
+        const {
+          state,
+          token,
+          findReceipt: find,
+          keepsApart,
+        } = await leased(run, args[0], storage.open(...args));
         return {
           state,
           token: { run, token },
+          keepsApart,
           findReceipt: find && leasedFind.bind(undefined, run, args[0], find),
         };
       },
       save: async (key, state, token, details) =>
         noted(storage.save(key, state, tokenOf(key, token), details)),
       remove: async (key, token) => noted(storage.remove(key, tokenOf(key, token))),
+      readRows: async (key, token, range) =>
+        await leased(this.machine.run, key, storage.readRows!(key, tokenOf(key, token), range)),
     };
   }
 

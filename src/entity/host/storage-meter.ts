@@ -6,7 +6,7 @@ import { FencedError } from '../../errors.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
 
-/** `read`: the search for an idempotency key, for alarms or for keys. `lease`: a renewal at an arbiter. */
+/** `read`: of rows, idempotency keys, alarms or keys. `lease`: a renewal at an arbiter. */
 export const OPERATIONS = ['open', 'save', 'remove', 'read', 'lease'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
@@ -69,6 +69,7 @@ export class StorageMeter {
       },
       save: (key, state, token, details) => timed('save', key, storage.save(key, state, token, details)),
       remove: (key, token) => timed('remove', key, storage.remove(key, token)),
+      readRows: (key, token, range) => timed('read', key, storage.readRows!(key, token, range)),
       due: (shard, until) => timed('read', undefined, storage.due(shard, until)),
       ...(dueShards && { dueShards: (until) => timed('read', undefined, dueShards.call(storage, until)) }),
       keys: (name) => timed('read', undefined, storage.keys(name)),

@@ -5,11 +5,11 @@
  * A restore or a split can. To notice that, the feed remembers which process has pushed which events, and a
  * position is `number@id`: the same number from another process is another event.
  */
-import { checkInteger, checkOptions, show, wrongOption } from '../../checks.ts';
+import { checkBoolean, checkInteger, checkOptions, show, wrongOption } from '../../checks.ts';
 import { ReplyError } from '../../errors.ts';
 import type { FeedPosition, FeedProgress } from '../../inbox.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { checkEndless, runningProcess } from '../../process/index.ts';
+import { checkEndless, numberOf, runningProcess } from '../../process/index.ts';
 import { Mailbox } from '../../process/mailbox.ts';
 import {
   POSITION,
@@ -36,9 +36,15 @@ export interface FeedState<T> {
 export interface FeedOptions {
   /**
    * How many events are kept. The built-in storage backends append, so an event's cost does not depend on
-   * this. With `onSave`, each save writes all of them. @default 1_000
+   * this. With `onSave`, each save writes all of them. `Infinity` keeps all. @default 1_000
    */
   readonly keep?: number;
+  /**
+   * Whether the events are stored as the rows of a table are, so that a process loads only those that a reader
+   * needs. `state()` then throws. It needs the option `state`. The events that a feed already has are taken
+   * over, and from then on it stays paged, also without this option. @default false
+   */
+  readonly paged?: boolean;
 }
 
 /**
@@ -72,6 +78,12 @@ export interface FeedReader<T> extends AsyncIterableIterator<T>, FeedProgress {
   map<U>(change: (event: T) => U): FeedReader<Awaited<U>>;
 }
 
+/** One result of `feed.read()`. */
+export interface FeedEntry<T> {
+  readonly event: T;
+  readonly position: string;
+}
+
 /** A numbered list of events in the saved state of an entity. Made by `self.feed()`. */
 export interface Feed<T> {
   /**
@@ -80,8 +92,29 @@ export interface Feed<T> {
    * not be changed afterwards.
    */
   push(event: T): void;
-  /** Returns the kept events. The function of `self.onSave()` must include the result. */
+  /**
+   * Returns the kept events. The function of `self.onSave()` must include the result.
+   * @throws Error if the feed is paged
+   */
   state(): FeedState<T>;
+  /**
+   * Resolves with the kept events between two positions, the oldest first. Neither of the two is included. If
+   * there are more than `limit`, it gives the newest, or with `after` the oldest.
+   *
+   * ```js
+   * history: (before) => messages.read({ before, limit: 50 }), // next: before = page[0].position
+   * ```
+   *
+   * An `after` that is undefined or null also asks for the oldest, unless the options have a `before` too.
+   * With `state`, it sees what a read of a table would. With `onSave`, it sees the saved events.
+   *
+   * @throws ReplyError if `before` or `after` is no position
+   */
+  read(options?: {
+    readonly before?: FeedPosition | null | undefined;
+    readonly after?: FeedPosition | null | undefined;
+    readonly limit?: number | undefined;
+  }): Promise<FeedEntry<T>[]>;
   /**
    * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
    * loop resumes after moves, crashes and lost connections: the method is then called again. `self.remove()`
@@ -121,7 +154,9 @@ export function feedOwnerOf(life: Life, { storage }: StateOwner): FeedOwner {
 }
 
 export function keepIn(options: FeedOptions): number {
-  const { keep = 1_000 } = checkOptions('', options, ['keep']);
+  const { keep = 1_000, paged = false } = checkOptions('', options, ['keep', 'paged']);
+  checkBoolean('paged', paged);
+  if (keep === Number.POSITIVE_INFINITY) return Number.MAX_SAFE_INTEGER;
   return checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
 }
 
@@ -130,7 +165,7 @@ const MAX_UNTOLD = 32;
 
 const NEXT_EVENT = {
   what: 'the next event of its own feed',
-  cure: 'Return feed.since() for the caller to loop over, or read the kept events from feed.state().events',
+  cure: 'Return feed.since() for the caller to loop over, or get the kept events from feed.read()',
 };
 
 /** Differs for handlers that run in one microtask, because the scheduler counts each message. */
@@ -140,11 +175,12 @@ export class EventFeed<T> implements Feed<T> {
   readonly owner: FeedOwner;
   readonly events = new Mailbox<T>();
   readonly readers = new Set<Reader<T>>();
+  /** The number of the first one of `events`. */
   first: number;
   /** The number of the last event that readers may get. */
   saved: number;
   /** The number of the last event in the latest result of `state()`. */
-  read: number | undefined;
+  captured: number | undefined;
   keep: number;
   protected readonly writers: (readonly [id: string, from: number])[];
   #hasPushed = false;
@@ -153,6 +189,8 @@ export class EventFeed<T> implements Feed<T> {
 
   constructor(owner: FeedOwner, saved: FeedState<T> | undefined, options: FeedOptions = {}) {
     this.keep = keepIn(options);
+    if (options.paged)
+      throw wrongOption('paged', 'no value, because it is only for an entity with state', 'true');
     const { first, events, writers } = saved ?? { first: 1, events: [], writers: [] };
     if (!Number.isInteger(first) || !Array.isArray(events) || !Array.isArray(writers))
       throw wrongOption('saved', 'what feed.state() has returned, or undefined', show(saved));
@@ -161,11 +199,26 @@ export class EventFeed<T> implements Feed<T> {
     this.writers = [...writers];
     for (const event of events) this.events.push(event);
     this.saved = this.last;
-    this.trim(this.last);
+    this.#trim(this.last);
   }
 
   get last(): number {
     return this.first + this.events.length - 1;
+  }
+
+  /** The number of the first kept event. In a paged feed, that may not be in memory. */
+  get oldest(): number {
+    return this.first;
+  }
+
+  /** The lowest number whose writer is known. */
+  get known(): number {
+    return this.first - 1;
+  }
+
+  /** Reads the kept events with these numbers, which are below `first`. Only a paged feed has any. */
+  async load(_from: number, _to: number): Promise<FeedEntry<T>[]> {
+    return [];
   }
 
   get position(): string {
@@ -204,15 +257,40 @@ export class EventFeed<T> implements Feed<T> {
 
   /** Keeps `keep` events up to this number, and all later ones. */
   protected trim(number: number): void {
+    this.#trim(number);
+  }
+
+  #trim(number: number): void {
     for (; number - this.first >= this.keep; this.first += 1) this.events.shift();
     // A reader may stand at the event before the first one, so its writer stays.
     while (this.writers.length > 1 && this.writers[1]![1] < this.first) this.writers.shift();
   }
 
   state(): FeedState<T> {
-    this.read = this.last;
+    this.captured = this.last;
     const events = Array.from({ length: this.events.length }, (_, at) => this.events.at(at));
     return { first: this.first, events, writers: [...this.writers] };
+  }
+
+  read(options: Parameters<Feed<T>['read']>[0] = {}): Promise<FeedEntry<T>[]> {
+    return this.readUpTo(this.saved, options);
+  }
+
+  protected readUpTo(
+    last: number,
+    options: Parameters<Feed<T>['read']>[0] & object,
+  ): Promise<FeedEntry<T>[]> {
+    const { before, after, limit = Infinity } = checkOptions('', options, ['before', 'after', 'limit']);
+    if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
+    let from = Math.max(this.oldest, last - this.keep + 1, this.shared(...parse('after', after ?? 0)) + 1);
+    let to = Math.min(last, parse('before', before ?? last + 1)[0] - 1);
+    const isForward = (after ?? undefined) !== undefined || ('after' in options && !('before' in options));
+    if (isForward) to = Math.min(to, from + limit - 1);
+    else from = Math.max(from, to - limit + 1);
+    const inMemory: FeedEntry<T>[] = [];
+    for (let number = Math.max(from, this.first); number <= to; number += 1)
+      inMemory.push({ event: this.eventAt(number), position: this.positionOf(number) });
+    return this.load(from, Math.min(to, this.first - 1)).then((older) => older.concat(inMemory));
   }
 
   /** The events up to this number are saved. */
@@ -230,7 +308,11 @@ export class EventFeed<T> implements Feed<T> {
   }
 
   positionOf(number: number): string {
-    return `${number}@${this.writers.findLast(([, from]) => from <= number)?.[0] ?? ''}`;
+    return `${number}@${this.writerOf(number)}`;
+  }
+
+  protected writerOf(number: number): string {
+    return this.writers.findLast(([, from]) => from <= number)?.[0] ?? '';
   }
 
   /**
@@ -240,10 +322,21 @@ export class EventFeed<T> implements Feed<T> {
   shared(number: number, id: string): number {
     const at = this.writers.findIndex(([writer]) => writer === id);
     if (at >= 0) return Math.min(number, (this.writers[at + 1]?.[1] ?? this.last + 1) - 1);
-    const isTrusted = id === '' ? number <= this.last : number < this.first - 1;
-    return isTrusted ? number : this.first - 1;
+    const isTrusted = id === '' ? number <= this.last : number < this.known;
+    return isTrusted ? number : this.oldest - 1;
   }
 }
+
+/** The events from `after` to `last`, of which a reader gives all but the first. */
+interface Page<T> {
+  readonly after: number;
+  readonly last: number;
+  /** By number. Undefined while they are being read. */
+  entries?: Map<number, FeedEntry<T>>;
+  failure?: { readonly error: unknown };
+}
+
+const EVENTS_PER_PAGE = 100;
 
 class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable, Shareable {
   readonly [RESUMES]: string;
@@ -254,16 +347,15 @@ class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable, Share
   readonly #isFromNow: boolean;
   /** The number of the last event that it has given. */
   #number = 0;
+  /** Events of a paged feed that are not in its memory. */
+  #page: Page<T> | undefined;
 
   constructor(feed: EventFeed<T>, after: FeedPosition, isFromNow: boolean) {
     super();
     this[RESUMES] = feed.owner.address;
     this.#feed = feed;
     this.#isFromNow = isFromNow;
-    if (!isPosition(after))
-      throw new ReplyError(
-        `since: expected the position of a reader or the number of an event, got ${show(after)}`,
-      );
+    parse('since', after);
     this.seek(after);
   }
 
@@ -303,11 +395,12 @@ class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable, Share
     // The event of the same number may also be another one.
     const isLost = this.#number < number || (id !== '' && this.#isOther(number, id));
     this.missed = isLost ? 1 : 0;
-    this.position = this.#feed.positionOf(this.#number);
+    const isUnknown = !isLost && number < this.#feed.known && number >= this.#feed.oldest;
+    this.position = isUnknown ? `${number}@${id}` : this.#feed.positionOf(this.#number);
   }
 
   #isOther(number: number, id: string): boolean {
-    return number >= this.#feed.first - 1 && this.#feed.positionOf(number) !== `${number}@${id}`;
+    return number >= this.#feed.known && this.#feed.positionOf(number) !== `${number}@${id}`;
   }
 
   override guard<R>(next: Promise<R>): Promise<R> {
@@ -317,12 +410,62 @@ class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable, Share
   protected take(): IteratorResult<T> | undefined {
     const feed = this.#feed;
     feed.readers.add(this);
-    const next = Math.max(this.#number + 1, feed.first);
-    if (next > feed.saved) return undefined;
-    this.missed += next - this.#number - 1;
+    const next = Math.max(this.#number + 1, feed.oldest);
+    if (next < feed.first) return this.#takeOlder(next);
+    this.#page = undefined;
+    return next > feed.saved ? undefined : this.#give(next, feed.eventAt(next), feed.positionOf(next));
+  }
+
+  #give(number: number, value: T, position: string): IteratorResult<T> {
+    this.missed += number - this.#number - 1;
+    this.#number = number;
+    this.position = position;
+    return { value };
+  }
+
+  #takeOlder(next: number): IteratorResult<T> | undefined {
+    const page = this.#page;
+    if (page === undefined || next <= page.after || next > page.last) return void this.#load(next);
+    if (page.failure !== undefined) {
+      this.close();
+      throw page.failure.error;
+    }
+    if (page.entries === undefined) return undefined;
+    // The feed has forgotten the writers of old events, so only the event itself shows a lost history.
+    const given = page.entries.get(this.#number)?.position ?? this.position;
+    if (
+      given !== this.position &&
+      this.position.startsWith(`${this.#number}@`) &&
+      !this.position.endsWith('@')
+    )
+      this.missed += 1;
+    const entry = page.entries.get(next);
+    if (entry !== undefined) return this.#give(next, entry.event, entry.position);
+    // A commit point that is not durable yet has dropped it.
+    this.missed += next - this.#number;
     this.#number = next;
-    this.position = feed.positionOf(next);
-    return { value: feed.eventAt(next) };
+    this.position = `${next}@`;
+    return this.take();
+  }
+
+  #load(next: number): void {
+    const page: Page<T> = { after: next - 1, last: Math.min(next + EVENTS_PER_PAGE, this.#feed.first) - 1 };
+    this.#page = page;
+    void this.#feed
+      .load(page.after, page.last)
+      .then(
+        (entries) => {
+          page.entries = new Map(entries.map((entry) => [numberOf(entry.position), entry]));
+        },
+        (error: unknown) => {
+          page.failure = { error };
+        },
+      )
+      .then(() => this.wake());
+  }
+
+  override get isStarved(): boolean {
+    return super.isStarved && this.#page === undefined;
   }
 
   protected closed(): void {
@@ -332,3 +475,13 @@ class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable, Share
 
 const isPosition = (value: unknown): value is FeedPosition =>
   (typeof value === 'string' || typeof value === 'number') && POSITION.test(String(value));
+
+/** @throws ReplyError, because it may come from a browser */
+function parse(option: string, position: unknown): [number: number, id: string] {
+  if (!isPosition(position))
+    throw new ReplyError(
+      `${option}: expected the position of a reader or the number of an event, got ${show(position)}`,
+    );
+  const [, digits, id = ''] = POSITION.exec(String(position))!;
+  return [Number(digits), id];
+}

@@ -7,11 +7,11 @@ export class Feeds {
 
   /** Returns the result of `read`, which calls the function of `onSave`. */
   capture<State extends object>(read: () => State): State {
-    for (const feed of this.all) feed.read = undefined;
+    for (const feed of this.all) feed.captured = undefined;
     const state = read();
     this.#contents.set(
       state,
-      this.all.map((feed) => feed.read),
+      this.all.map((feed) => feed.captured),
     );
     return state;
   }

@@ -13,7 +13,7 @@ import {
   runningProcess,
 } from '../../process/index.ts';
 import type { Keeper, Kept } from '../../process/types.ts';
-import { type Envelope, ONLY_IF_STORED } from '../../storage/envelope.ts';
+import { type Envelope, exists, ONLY_IF_STORED } from '../../storage/envelope.ts';
 import type { Storage } from '../../storage/index.ts';
 import { type StateCodec, whyUnsendable } from '../../storage/state-codec.ts';
 import { firstAlarm } from '../../storage/stored-alarms.ts';
@@ -92,9 +92,13 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
       { key: this.life.fullKey, options: this.life.definition.options, report: logError },
       stored,
     );
-    if (this.#saved?.lists?.feeds.length || this.#saved?.lists?.tasks)
+    if (
+      this.#saved?.lists?.feeds.length ||
+      this.#saved?.lists?.tasks ||
+      (exists(this.#saved) && this.#saved.lists?.tables)
+    )
       throw new Error(
-        `${this.life.fullKey} was stored with feeds or tasks by an entity with the option state, and the code here has none: update this node`,
+        `${this.life.fullKey} was stored with feeds, tables or tasks by an entity with the option state, and the code here has none: update this node`,
       );
     if (this.#saved === ONLY_IF_STORED) {
       this.alarms.forgetFailures();

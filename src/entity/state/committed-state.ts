@@ -3,7 +3,7 @@
  * value of the last commit point, and ends them with the process. `index.ts` has the story.
  */
 import { isPlain, show } from '../../checks.ts';
-import { type BeamishError, FencedError, messageOf } from '../../errors.ts';
+import { type BeamishError, FencedError, messageOf, OptionsError } from '../../errors.ts';
 import { backoffMs } from '../../platform/wait.ts';
 import {
   deadError,
@@ -13,8 +13,10 @@ import {
   PendingCall,
   storageFailedReason,
 } from '../../process/index.ts';
-import type { FeedHead, Receipt, StoredEvent } from '../../storage/appended.ts';
+import { type FeedHead, type Receipt, ROWS_FORMAT, type StoredEvent } from '../../storage/appended.ts';
 import { dueMsOf, type Envelope, ONLY_IF_STORED } from '../../storage/envelope.ts';
+import { DamagedError } from '../../storage/reader.ts';
+import type { RowPage, RowRange } from '../../storage/rows.ts';
 import { firstAlarm } from '../../storage/stored-alarms.ts';
 import { earliest } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
@@ -37,8 +39,10 @@ import { Gate } from './gate.ts';
 import { Handlers } from './handlers.ts';
 import { Views } from './latest.ts';
 import { Receipts } from './receipts.ts';
+import { Rows, type RowsOwner } from './rows.ts';
 import type { Shadow } from './shadow.ts';
 import { type ActorParts, StateActor } from './state-actor.ts';
+import { tableIn } from './table.ts';
 import { commandTask } from './tasks/command.ts';
 import { Tasks } from './tasks/index.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
@@ -53,7 +57,9 @@ const LONGEST_PAUSE_MS = 1_000;
 /** The entities that have warned of a large state. */
 const warned = new WeakSet<StateOwner>();
 
-export class CommittedState implements KeyState, ActorParts, TransactionOwner, AlarmRunner, Written {
+export class CommittedState
+  implements KeyState, ActorParts, TransactionOwner, AlarmRunner, Written, RowsOwner
+{
   readonly life: Life;
   readonly owner: StateOwner;
   readonly alarms: KeyAlarms;
@@ -70,6 +76,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   readonly #writer: Writer;
   #feeds: Feeds | undefined;
   #receipts: Receipts | undefined;
+  #rows: Rows | undefined;
   /** From `load` until `begin`. */
   #loaded: Envelope | undefined;
   /** The earliest alarm that the storage may have. */
@@ -112,9 +119,25 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
 
   #makeFeeds(heads?: readonly FeedHead[], events?: readonly StoredEvent[]): Feeds {
     this.#feeds ??= this.transaction.add(
-      new Feeds(feedOwnerOf(this.life, this.owner), this.access, heads, events),
+      new Feeds(feedOwnerOf(this.life, this.owner), this.access, (what) => this.rowsFor(what), heads, events),
     );
     return this.#feeds;
+  }
+
+  /** @param what - needs rows, for the error @throws OptionsError if the entity has the option `merge` */
+  rowsFor(what: string): Rows {
+    if (this.#rows === undefined && this.life.definition.options.merge !== undefined)
+      throw new OptionsError(
+        'merge',
+        `${this.life.definition.name} has the option merge, which cannot unite rows, so it cannot have ${what}. Keep the data in self.state, or remove merge and use postgres() or a quorum, with which no key runs twice`,
+      );
+    return this.#makeRows();
+  }
+
+  #makeRows(lists?: Envelope['lists']): Rows {
+    if (this.#rows === undefined) this.owner.usesFormat(ROWS_FORMAT);
+    this.#rows ??= this.transaction.add(new Rows(this, lists), true);
+    return this.#rows;
   }
 
   #makeTasks(lists?: Envelope['lists']): Tasks {
@@ -145,6 +168,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
     if (receipts.length > 0 || receiptsUntilMs > 0)
       this.#receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
+    if (!isAbsent && stored?.lists?.tables !== undefined) this.#makeRows(stored.lists);
     if (feeds?.length) this.#makeFeeds(feeds, events);
     this.#wakeMs = stored && dueMsOf(stored);
     this.#weighReceipts(stored);
@@ -183,6 +207,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   // ---- Messages ----
 
   takeTurns(): Promise<void> | undefined {
+    if (this.#rows?.isBacklogged) return this.gate.emptied().then(() => this.tasks?.takeTurns());
     return this.tasks?.takeTurns();
   }
 
@@ -238,6 +263,10 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     return this.feeds.named(name, options, this.handlers.running?.kind === 'setup' ? takeOver : undefined);
   }
 
+  table(name: string): unknown {
+    return tableIn(this.rowsFor('tables'), this.access, name);
+  }
+
   task(...definition: Parameters<Tasks['define']>): ReturnType<Tasks['define']> {
     return this.#makeTasks().define(...definition);
   }
@@ -266,6 +295,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
 
   /** The process leaves at its next message. */
   removed(): void {
+    this.#rows?.removed();
     this.life.process.post(WAKE);
   }
 
@@ -293,7 +323,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     warned.add(this.owner);
     this.life.process.system.logger.warn(
       'process',
-      `the state of ${this.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put growing lists into self.feed(), or divide the state among more keys`,
+      `the state of ${this.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys`,
     );
   }
 
@@ -304,9 +334,24 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
   weigh(): void {
     const tasks = this.tasks === undefined ? 0 : TASKS_BYTES + (this.tasks.hasHadTurn ? RUN_BYTES : 0);
     const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks;
-    this.life.weighs(
-      KEY_BYTES + parts + this.transaction.shadow.weight + (this.#feeds?.weight ?? 0) + this.#receiptsWeight,
-    );
+    const lists = (this.#feeds?.weight ?? 0) + (this.#rows?.weight ?? 0) + this.#receiptsWeight;
+    this.life.weighs(KEY_BYTES + parts + this.transaction.shadow.weight + lists);
+  }
+
+  // ---- For `Rows` ----
+
+  get keepsApart(): boolean {
+    return this.#writer.keepsApart;
+  }
+
+  async readRows(range: RowRange): Promise<RowPage> {
+    try {
+      if (this.gate.phase !== 'failed') return await this.#writer.readRows(range);
+    } catch (error) {
+      if (error instanceof DamagedError) throw error;
+      if (this.gate.phase !== 'failed') this.#restart(error);
+    }
+    throw this.lostError();
   }
 
   // ---- For the `Writer` ----
@@ -317,6 +362,7 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     const { untilMs = 0 } = this.#receipts ?? {};
     const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
     const lists = { receipts: this.#receipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
+    const rows = this.#rows?.take(isWhole);
     if (!this.#exists) {
       const absent = { ...lists, feeds: [], events: [], isAbsent: true };
       return receiptsUntilMs === 0 ? undefined : { state: undefined, version, alarms: {}, lists: absent };
@@ -331,12 +377,18 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     };
     const tasks = this.tasks?.stored();
     this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope), this.tasks?.wakeMs);
-    if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined) return envelope;
+    if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined && rows?.tables === undefined)
+      return envelope;
     const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };
-    return { ...envelope, lists: { ...lists, ...feeds, ...(tasks && { tasks }) } };
+    return { ...envelope, lists: { ...lists, ...feeds, ...(tasks && { tasks }), ...rows } };
+  }
+
+  earlierReads(): Promise<unknown> | undefined {
+    return this.#rows?.earlierReads();
   }
 
   written(envelope: Envelope | undefined): void {
+    this.#rows?.written();
     this.#receipts?.written(envelope?.lists?.receipts ?? []);
     this.#wakeMs = envelope && dueMsOf(envelope);
     this.owner.alarms.set(this.life.key, this.#wakeMs);
@@ -348,8 +400,13 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
     this.life.process.shrink();
   }
 
-  /** The process starts anew from the storage, which may or may not have the write. */
   failed(error: unknown): void {
+    if (!(error instanceof FencedError)) this.tasks?.notStored(error);
+    this.#restart(error);
+  }
+
+  /** The process starts anew from the storage, which may or may not have its last write. */
+  #restart(error: unknown): void {
     const { logger } = this.life.process.system;
     const { name } = this.life.definition;
     if (!(error instanceof FencedError))
@@ -360,7 +417,6 @@ export class CommittedState implements KeyState, ActorParts, TransactionOwner, A
       );
     else if (error.file !== undefined)
       logger.oncePerHour('process', `files of ${name}`, error.message, 'warn');
-    if (!(error instanceof FencedError)) this.tasks?.notStored(error);
     this.gate.fail(storageFailedReason(error));
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
   }

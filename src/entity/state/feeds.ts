@@ -1,28 +1,54 @@
 /**
  * The feeds of an entity with `state`. They keep their events beside the state, and a write adds the new
  * ones.
+ *
+ * A *paged* feed has its events as rows (`rows.ts`), and only the latest ones in memory. Each commit point
+ * adds the rows of its events, and deletes those that are no longer kept. Its head has only the latest
+ * writers, and each row has its own.
  */
 import { checkText, isPlain, show, wrongOption } from '../../checks.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
+import { decodeKey, encodePart } from '../../storage/key-order.ts';
 import { isTaskFeed } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
-import { EventFeed, type FeedOptions, type FeedOwner, type FeedState, keepIn } from '../key/feed.ts';
+import {
+  EventFeed,
+  type Feed,
+  type FeedEntry,
+  type FeedOptions,
+  type FeedOwner,
+  type FeedState,
+  keepIn,
+} from '../key/feed.ts';
 import type { Gate } from './gate.ts';
 import type { Views } from './latest.ts';
+import { RESERVED, type Rows } from './rows.ts';
 import { storable } from './shadow.ts';
 import type { Part } from './transaction.ts';
 import { weightOf } from './weight.ts';
 
 /** The heap of a feed without events, in bytes. */
 const FEED_BYTES = 700;
+/** Of a paged feed: how many durable events stay in memory, and how many writers stay in its head. */
+const RECENT_EVENTS = 128;
+const RECENT_WRITERS = 32;
+/** A commit point deletes at most this many more rows than it adds, as after a lower `keep`. */
+const DELETES_PER_COMMIT = 256;
 
 /** See `access/`. */
 export interface FeedAccess {
   readonly owner: { readonly views: Views | undefined };
   /** Runs `change` as a part of the running handler, or else as a handler of its own. */
   change(what: string, change: () => void): void;
-  /** Called when code may see events that are not committed. */
-  reads(): void;
+  /** Returns whether the running code sees events that are not committed. */
+  reads(): boolean;
+  read<T>(what: string, read: (isLive: boolean) => Promise<T>): Promise<T>;
+}
+
+/** The numbers of the events that are rows, as of the last commit point. */
+interface Pages {
+  first: number;
+  last: number;
 }
 
 class AppendedFeed<T> extends EventFeed<T> {
@@ -37,6 +63,10 @@ class AppendedFeed<T> extends EventFeed<T> {
   /** The mean weight of the kept events. One that is dropped counts as an average one. */
   #meanWeight = 0;
   readonly #access: FeedAccess;
+  /** Set if it is paged. */
+  #rows: Rows | undefined;
+  /** Undefined until a commit point has made rows. */
+  #pages: Pages | undefined;
 
   /** It keeps all events until the code says how many it wants. */
   constructor(owner: FeedOwner, access: FeedAccess, name: string, saved: FeedState<T> | undefined) {
@@ -76,26 +106,37 @@ class AppendedFeed<T> extends EventFeed<T> {
     return copyOf(super.eventAt(number));
   }
 
-  /** Returns whether a view reads it, which gets only the durable events. */
-  #reads(): boolean {
-    const isView = this.#access.owner.views?.selecting !== undefined;
-    if (isView) this.#isViewed = true;
-    else this.#access.reads();
-    return isView;
+  /** Returns the last event that the running code sees. A view gets only the durable ones. */
+  #seen(): number {
+    if (this.#access.owner.views?.selecting === undefined)
+      return this.#access.reads() ? this.last : this.committed;
+    this.#isViewed = true;
+    return this.saved;
   }
 
   override get position(): string {
-    return this.#reads() ? this.positionOf(this.saved) : super.position;
+    const last = this.#seen();
+    return last === this.last ? super.position : this.positionOf(last);
   }
 
   override state(): FeedState<T> {
-    const last = this.#reads() ? this.saved : this.last;
+    if (this.#rows !== undefined)
+      throw new Error(
+        `the feed "${this.name}" of ${this.owner.address} is paged, so state() cannot return its events. Use await feed.read({ limit })`,
+      );
+    const last = this.#seen();
     const { first, events, writers } = super.state();
     return copyOf({
       first,
       events: events.slice(0, Math.max(0, last - first + 1)),
       writers: writers.filter(([, from]) => from <= last),
     });
+  }
+
+  override read(options: Parameters<Feed<T>['read']>[0] = {}): Promise<FeedEntry<T>[]> {
+    return this.#access.read(`the feed "${this.name}"`, (isLive) =>
+      this.readUpTo(isLive ? this.last : this.committed, options),
+    );
   }
 
   setKeep(keep: number): void {
@@ -113,9 +154,86 @@ class AppendedFeed<T> extends EventFeed<T> {
     if (isNew && this.#isViewed) this.#access.owner.views!.refresh();
   }
 
+  // ---- Pages ----
+
+  makePaged(rows: Rows): void {
+    this.#rows = rows;
+  }
+
+  resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>): void {
+    this.#rows = rows;
+    this.#pages = { first, last: this.last };
+    this.writers.push(...writers);
+  }
+
+  get #table(): string {
+    return `${RESERVED}feed/${this.name}`;
+  }
+
+  /** Whether it is paged, and has events that are no rows yet. */
+  get lacksRows(): boolean {
+    return this.#rows !== undefined && this.last > (this.#pages?.last ?? 0);
+  }
+
+  /** For a commit point. */
+  writeRows(): void {
+    this.#pages ??= { first: this.first, last: this.first - 1 };
+    const [rows, pages] = [this.#rows!, this.#pages];
+    const end = Math.min(
+      this.last - this.keep + 1,
+      pages.first + this.last - pages.last + DELETES_PER_COMMIT,
+    );
+    for (; pages.last < this.last; pages.last += 1) {
+      const number = pages.last + 1;
+      rows.set(this.#table, encodePart(number)!, [super.eventAt(number), this.writerOf(number)]);
+    }
+    for (; pages.first < end; pages.first += 1) rows.delete(this.#table, encodePart(pages.first)!);
+  }
+
+  override async load(from: number, to: number): Promise<FeedEntry<T>[]> {
+    if (to < from) return [];
+    const listing = {
+      from: encodePart(from)!,
+      to: encodePart(to + 1)!,
+      reverse: false,
+      limit: to - from + 1,
+    };
+    return (await this.#rows!.read(this.#table, listing, false)).map(({ key, value }) => {
+      const [event, writer] = value as [T, string];
+      return { event: copyOf(event), position: `${decodeKey(key)}@${writer}` };
+    });
+  }
+
+  override get oldest(): number {
+    if (this.#pages === undefined) return this.first;
+    return Math.min(this.first, Math.max(this.#pages.first, this.saved - this.keep + 1));
+  }
+
+  override get known(): number {
+    return this.#pages === undefined ? super.known : Math.max(this.oldest - 1, this.writers[0]![1]);
+  }
+
+  protected override trim(number: number): void {
+    if (this.#pages === undefined) super.trim(number);
+    else this.#trimMemory(number);
+  }
+
+  #trimMemory(number: number): void {
+    const { writers } = this;
+    for (; number - this.first >= Math.min(this.keep, RECENT_EVENTS); this.first += 1) this.events.shift();
+    while ((writers[1]?.[1] ?? Infinity) < (writers.length > RECENT_WRITERS ? this.first : this.oldest))
+      writers.shift();
+  }
+
+  // ---- Writes ----
+
   /** Adds the committed events after `after` to `events`. */
   stored(position: number, after: number, events: StoredEvent[]): FeedHead {
     const { name, committed, writers } = this;
+    if (this.#pages !== undefined) {
+      const paged = { first: this.#pages.first, writers: writers.filter(([, from]) => from <= committed) };
+      return { name, first: committed + 1, paged };
+    }
     const first = Math.max(this.first, committed - this.keep + 1);
     const start = Math.max(first, after + 1);
     let next = writers.findLastIndex(([, from]) => from < start) + 1;
@@ -130,6 +248,7 @@ class AppendedFeed<T> extends EventFeed<T> {
   }
 }
 
+const PAGED = 'a paged feed';
 const FEED_STATE = ['first', 'events', 'writers'] as const;
 
 function isFeedState(value: unknown): value is FeedState<unknown> {
@@ -142,17 +261,25 @@ export class Feeds implements Part {
   readonly #access: FeedAccess;
   /** A stored event names its feed by the position here. Feeds that the code no longer uses stay. */
   readonly #all: AppendedFeed<unknown>[];
+  readonly #rowsFor: (what: string) => Rows;
   #hasTakenOver = false;
 
   constructor(
     owner: FeedOwner,
     access: FeedAccess,
+    rowsFor: (what: string) => Rows,
     heads: readonly FeedHead[] = [],
     events: readonly StoredEvent[] = [],
   ) {
     this.#owner = owner;
     this.#access = access;
-    this.#all = heads.map(({ name, first, writer }, position) => {
+    this.#rowsFor = rowsFor;
+    this.#all = heads.map(({ name, first, writer, paged }, position) => {
+      if (paged !== undefined) {
+        const feed = new AppendedFeed(owner, access, name, { first, events: [], writers: [] });
+        feed.resumePaged(rowsFor(PAGED), paged);
+        return feed;
+      }
       const own = events.filter(([feed, number]) => feed === position && number >= first);
       const writers = own.flatMap(([, number, , id]): Writer[] => (id === undefined ? [] : [[id, number]]));
       const saved = {
@@ -176,6 +303,7 @@ export class Feeds implements Part {
     storable(checkText('name', name, 'the name of the feed, as in self.feed("messages")'), 'name');
     if (isTaskFeed(name)) throw wrongOption('name', 'a name that Beamish does not use for tasks', show(name));
     const keep = keepIn(options);
+    const rows = options.paged ? this.#rowsFor(PAGED) : undefined;
     let feed = this.#all.find((one) => one.name === name);
     if (feed === undefined) {
       const saved = takeOver?.();
@@ -185,6 +313,7 @@ export class Feeds implements Part {
       this.#all.push(feed);
     }
     if (!feed.isDeclared || options.keep !== undefined) feed.setKeep(keep);
+    if (rows !== undefined) feed.makePaged(rows);
     return feed as EventFeed<T>;
   }
 
@@ -208,7 +337,7 @@ export class Feeds implements Part {
   }
 
   get hasChanges(): boolean {
-    for (const feed of this.#all) if (feed.last > feed.committed) return true;
+    for (const feed of this.#all) if (feed.last > feed.committed || feed.lacksRows) return true;
     return this.#hasTakenOver;
   }
 
@@ -221,7 +350,9 @@ export class Feeds implements Part {
   }
 
   commit(): boolean {
-    return this.hasChanges;
+    const { hasChanges } = this;
+    for (const feed of this.#all) if (feed.lacksRows) feed.writeRows();
+    return hasChanges;
   }
 
   /** The readers get the events of this commit point when it is durable. */

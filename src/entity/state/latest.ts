@@ -237,8 +237,8 @@ export class Views {
     return hasWritten ? { error: new Misuse(CHANGES_STATE) } : alone;
   }
 
-  refuseInSelect(): void {
-    if (this.selecting !== undefined) throw new Misuse(CHANGES_STATE);
+  refuseInSelect(why = CHANGES_STATE): void {
+    if (this.selecting !== undefined) throw new Misuse(why);
   }
 
   #run(select: Select, snapshot: Snapshot, { tasks }: Viewed): Outcome {

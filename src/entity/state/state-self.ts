@@ -3,13 +3,16 @@ import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkFunction, isPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import type { Process } from '../../process/index.ts';
+import type { TableKey } from '../../storage/key-order.ts';
 import { EntitySelf, type SelfOwner } from '../key/self.ts';
 import type { KeyParts } from './parts.ts';
+import type { Table } from './table.ts';
 import type { Synchronous, Task, TaskContext, TaskOptions } from './tasks/interface.ts';
 
 export interface SelfParts extends KeyParts, SelfOwner {
   readonly views: KeyParts['views'];
   latest(select: (state: never) => unknown): AsyncIterableIterator<unknown>;
+  table(name: string): unknown;
   task(name: string, body: never, options: TaskOptions | undefined): unknown;
 }
 
@@ -106,6 +109,36 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
     if (typeof select !== 'function') throw wrongOption('select', expected, show(select));
     if (types.isAsyncFunction(select)) throw wrongOption('select', expected, 'an async function');
     return this.#entity.latest(select) as AsyncIterableIterator<T>;
+  }
+
+  /**
+   * Returns the table with this name: sorted rows, for data that is too large for `state`.
+   *
+   * ```ts
+   * import { entity, memory, startNode } from 'beamish';
+   *
+   * const Shelf = entity('shelf', { state: {} }, (self) => {
+   *   const stock = self.table<number>('stock');
+   *   return {
+   *     add: async (item: string) => stock.set(item, ((await stock.get(item)) ?? 0) + 1),
+   *     page: (after?: string) => stock.list({ after, limit: 50 }),
+   *   };
+   * });
+   *
+   * const node = await startNode({ entities: [Shelf], storage: memory() });
+   * await node.client(Shelf('a')).add('tea');
+   * console.log(await node.client(Shelf('a')).page()); // [ { key: 'tea', value: 1 } ]
+   * await node.stop();
+   * ```
+   *
+   * With `sqlite()` and `postgres()`, the cost of a call does not depend on the number of rows. `files()`,
+   * `copies()`, custom backends and wrappers keep the rows with the state, so a process loads them all. A key
+   * can have rows in 1,000 tables. Beamish 0.1.0 refuses a key that has rows.
+   *
+   * @throws OptionsError if the entity has the option `merge`
+   */
+  table<Value = unknown, Key extends TableKey = string>(name: string): Table<Value, Key> {
+    return this.#entity.table(name) as Table<Value, Key>;
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Receipt } from '../../storage/appended.ts';
 import type { Gate } from './gate.ts';
 import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shadow.ts';
 
-/** What a key stores beside its state, such as its feeds, its alarms or its tasks. */
+/** What a key stores beside its state, such as its feeds, rows, alarms or tasks. */
 export interface Part {
   /** Whether a handler has asked for a change since the last commit point. */
   readonly hasChanges: boolean;
@@ -66,10 +66,13 @@ export class Transaction {
     this.#owner = owner;
   }
 
-  /** Later parts commit first, so they may use earlier ones there, as tasks use feeds. */
-  add<P extends Part>(part: P): P {
-    // `unshift` would reserve space for 16 more.
-    this.#parts = ([part] as Part[]).concat(this.#parts);
+  /**
+   * Later parts commit first, so they may use earlier ones there, as tasks use feeds.
+   * @param isBase - whether it commits after all others
+   */
+  add<P extends Part>(part: P, isBase = false): P {
+    // `unshift` and `push` would reserve space for 16 more.
+    this.#parts = isBase ? this.#parts.concat(part) : ([part] as Part[]).concat(this.#parts);
     return part;
   }
 
@@ -186,13 +189,13 @@ export class Transaction {
   savepoint(last?: Savepoint): Savepoint {
     const shadow = capture(this.value, last?.shadow ?? this.#shadow, 'self.state');
     const [removal, held, commits] = [this.#removal, this.#gate.held, this.commits];
-    const parts = this.#parts.map((part) => part.savepoint());
+    const parts = new Map(this.#parts.map((part) => [part, part.savepoint()]));
     return {
       shadow,
       undo: () => {
         assert(commits === this.commits, 'a savepoint ends with the next commit point');
         this.value = restore(shadow) as object;
-        for (const undo of parts) undo();
+        for (const part of this.#parts) (parts.get(part) ?? (() => part.undo()))();
         this.#removal = removal;
         this.#gate.undo(held);
       },

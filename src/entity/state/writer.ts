@@ -6,6 +6,7 @@
 import { indexOf } from '../../storage/abilities.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
 import { type Envelope, ONLY_IF_STORED, open, pack, wakeMsOf } from '../../storage/envelope.ts';
+import type { RowPage, RowRange } from '../../storage/rows.ts';
 import { fieldsOf } from '../key/indexed-fields.ts';
 import type { Life, StateOwner } from '../key/life.ts';
 import { type Peeks, peeksOf } from '../key/peeks.ts';
@@ -15,6 +16,8 @@ import type { Gate } from './gate.ts';
 export interface Written {
   /** Returns the last commit point, or undefined if nothing is left to store. */
   take(isWhole: boolean): Envelope | undefined;
+  /** Returns a promise if the write of the last `take` must wait for reads. */
+  earlierReads(): Promise<unknown> | undefined;
   written(envelope: Envelope | undefined): void;
   /** Brings the weight of the key up to date. */
   weigh(): void;
@@ -26,6 +29,8 @@ export interface Written {
 export class Writer {
   /** Undefined if the storage needs whole values. */
   findReceipt: FindReceipt | undefined;
+  /** Whether the storage keeps rows apart from the value. */
+  keepsApart = false;
   /** Whether the storage has a value for the key. */
   isStored = false;
   readonly #life: Life;
@@ -59,6 +64,7 @@ export class Writer {
     const opened = await (toAppend ? this.#storage.open(fullKey, true) : this.#storage.open(fullKey));
     this.#token = opened.token;
     this.findReceipt = toAppend ? opened.findReceipt : undefined;
+    this.keepsApart = toAppend && opened.keepsApart === true;
     const stored = open(opened.state);
     this.isStored = stored !== undefined;
     this.#peeks?.opened(process, stored, this.#life.definition.options.version ?? 1);
@@ -67,7 +73,8 @@ export class Writer {
 
   /** Returns what the storage has, after it has got what it lacks of the states of earlier processes. */
   async load(states: readonly Envelope[], rules: Rules): Promise<Envelope | undefined> {
-    if (states.every((state) => state === ONLY_IF_STORED)) return await this.open(false);
+    const isStored = (state: Envelope): boolean => state.isStored === true && !this.#owner.copiesStates;
+    if (states.every((state) => state === ONLY_IF_STORED || isStored(state))) return await this.open(false);
     const stored = await this.open(true);
     const chosen = survivor(states, rules, { state: stored, isCopy: this.#owner.copiesStates });
     if (chosen !== stored && chosen !== ONLY_IF_STORED) {
@@ -75,6 +82,10 @@ export class Writer {
       this.#landed(chosen);
     }
     return await this.open(false);
+  }
+
+  readRows(range: RowRange): Promise<RowPage> {
+    return this.#storage.readRows!(this.#life.fullKey, this.#token, range);
   }
 
   async remove(): Promise<void> {
@@ -130,7 +141,9 @@ export class Writer {
     let envelope: Envelope | undefined;
     try {
       envelope = this.#source.take(!appends);
-      if (this.#crashesAt('before', envelope)) return;
+      const reads = this.#source.earlierReads();
+      if (reads !== undefined) await reads;
+      if (this.#hasFailed || this.#crashesAt('before', envelope)) return;
       const write = envelope === undefined ? this.remove() : this.#save(envelope, appends);
       if (!gate.hasWritten) {
         this.#source.weigh();

@@ -71,6 +71,7 @@ function storageIn(database: Database): PostgresStorage {
     open: (key: string, toAppend?: boolean) => states().open(key, toAppend),
     save: (key, state, token, details) => states().save(key, state, token, details),
     remove: (key, token) => states().remove(key, token),
+    readRows: (key, token, range) => states().readRows(key, token, range),
     ...searchIn(database),
     discovery: () => hosts.discovery(),
     close: async () => {

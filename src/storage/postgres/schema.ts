@@ -4,6 +4,7 @@ import { version1 } from './version-1.ts';
 import { lateIndexSteps, version2 } from './version-2.ts';
 import { version3 } from './version-3.ts';
 import { expiryIndex, version4 } from './version-4.ts';
+import { version5 } from './version-5.ts';
 
 interface Migration {
   readonly sql: (schema: string) => string;
@@ -16,13 +17,24 @@ const MIGRATIONS: readonly Migration[] = [
   { sql: version2, compatibleWith: 1 },
   { sql: version3, compatibleWith: 1 },
   { sql: version4, compatibleWith: 1 },
+  { sql: version5, compatibleWith: 1 },
 ];
 export const VERSION = MIGRATIONS.length;
 /** The oldest major version of PostgreSQL that can run the schema. */
 export const OLDEST_SERVER = 14;
 
-export const TABLES = ['states', 'absent', 'events', 'receipts', 'hosts', 'shards', 'index_terms'];
-export const FUNCTIONS = ['read_lists', 'open', 'write', 'renew'];
+export const TABLES = [
+  'states',
+  'absent',
+  'events',
+  'receipts',
+  'hosts',
+  'shards',
+  'index_terms',
+  'entity_tables',
+  'entity_rows',
+];
+export const FUNCTIONS = ['read_lists', 'open', 'write', 'renew', 'read_rows'];
 
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */
 const LOCK_MS = 100;

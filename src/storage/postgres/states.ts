@@ -5,14 +5,17 @@ import {
   type AppendDetails,
   type Appended,
   type FindReceipt,
-  headOf,
   isAbsent,
   isAppended,
   type OpenedToAppend,
+  partsOf,
   type Receipt,
+  tablesApart,
   termsOf,
+  withAllRows,
 } from '../appended.ts';
 import { DamagedError, entityOf } from '../reader.ts';
+import { damagedRow, idsOf, isDeletion, missingTable, type RowPage, type RowRange } from '../rows.ts';
 import { StateCodec } from '../state-codec.ts';
 import type { Blank } from '../sweeper.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
@@ -21,6 +24,7 @@ import type { Database } from './database.ts';
 import type { Health } from './health.ts';
 import { Lookups } from './lookups.ts';
 import { type Page, Reads, type Stored } from './reads.ts';
+import { type FoundRows, RowReads } from './row-reads.ts';
 import { binaryArray, idArray } from './statement.ts';
 import { UNUSED_HOURS } from './version-1.ts';
 
@@ -32,6 +36,8 @@ interface Token {
   sent: number;
   /** Whether the key may have events or receipts. */
   hasLists: boolean;
+  /** The ids of the tables that are kept apart. Undefined after a write that may have changed them. */
+  tables: string | undefined;
   /** When it was opened, if nothing was stored. */
   emptySinceMs: number | undefined;
 }
@@ -64,6 +70,9 @@ interface ListChange {
   /** Receipts that have expired by then are deleted. */
   readonly savedMs: number;
   readonly receipts: readonly (readonly [id: string, untilMs: number, bytes: string])[];
+  /** The ids of all tables, if they have changed. */
+  readonly tables?: readonly string[];
+  readonly rows?: readonly (readonly [table: string, key: string, bytes?: string])[];
 }
 
 interface Write extends Request {
@@ -110,6 +119,7 @@ export class States {
   readonly #opens: Batcher<Open, Opened>;
   readonly #writes: Batcher<Write, Refused>;
   readonly #lookups: Lookups;
+  readonly #rowReads: RowReads;
 
   constructor(database: Database, health: Health) {
     const { schema } = database;
@@ -129,6 +139,7 @@ export class States {
       health,
     });
     this.#lookups = new Lookups(database, (bytes) => this.#decode(bytes) as Receipt);
+    this.#rowReads = new RowReads(database);
   }
 
   async open(key: string, toAppend = false): Promise<OpenedToAppend> {
@@ -147,12 +158,34 @@ export class States {
       acknowledged: 0,
       sent: 0,
       hasLists: isAppended(state),
+      tables: idsOf(tablesApart(state)),
       emptySinceMs: opened.head === null ? Date.now() : undefined,
     };
-    if (!toAppend) return { state, token };
+    if (!toAppend)
+      return { state: await withAllRows(state, (range) => this.readRows(key, token, range)), token };
     const findReceipt: FindReceipt = (one, ahead) =>
       token.hasLists ? this.#lookups.find(id, one, ahead) : undefined;
-    return { state, token, findReceipt };
+    return { state, token, findReceipt, keepsApart: true };
+  }
+
+  async readRows(key: string, given: unknown, range: RowRange): Promise<RowPage> {
+    const { id, uuid, acknowledged } = given as Token;
+    const found = await this.#rowReads.read(id, range);
+    if (found.token !== uuid || found.number! < acknowledged) throw this.#fenced(key);
+    return this.#pageIn(key, found);
+  }
+
+  #pageIn(key: string, { row_list: list, is_last: isLast }: FoundRows): RowPage {
+    if (list === null) throw new DamagedError(missingTable(key, this.#place));
+    try {
+      const rowAt = (_: unknown, at: number) => ({
+        key: list[2 * at]!,
+        value: this.#decode(list[2 * at + 1]!),
+      });
+      return { rows: Array.from({ length: list.length / 2 }, rowAt), isLast };
+    } catch (cause) {
+      throw new DamagedError(damagedRow(key, this.#place, cause), { cause });
+    }
   }
 
   /** Returns the stored value, and changes no token. */
@@ -183,17 +216,21 @@ export class States {
     const token = given as Token;
     const { shard, alarm, appends, entry } = details;
     const hasLists = isAppended(state);
-    const head = this.#codec.encode(hasLists ? headOf(state) : state);
+    const parts = partsOf(state, appends);
+    const head = this.#codec.encode(parts.head);
+    const rows = this.#rowsOf(parts, token);
     let lists: string | undefined;
     // After a TRUNCATE of `states`, a key that seems new can have lists.
-    if (hasLists) lists = this.#listsOf(state, !(token.hasLists && appends));
-    else if (token.hasLists) lists = this.#listsOf(NO_LISTS, true);
+    if (hasLists) lists = this.#listsOf(state, !(token.hasLists && appends), rows);
+    else if (token.hasLists) lists = this.#listsOf(NO_LISTS, true, rows);
     const isPresent = !isAbsent(state);
     const copy = isPresent ? copyOf(state, head.length) : undefined;
     token.hasLists ||= hasLists;
+    if (rows.tables !== undefined) token.tables = undefined;
     const [signature, terms] = [entry?.signature, termArray(termsOf(entityOf(key), state, entry))];
     await this.#write(key, token, { isPresent, head, copy, shard, alarm, lists, signature, terms });
     token.hasLists = hasLists;
+    token.tables = idsOf(parts.tables);
   }
 
   remove(key: string, token: unknown): Promise<void> {
@@ -219,7 +256,9 @@ export class States {
 
   /** Resolves when the calls that have begun have ended. */
   async idle(): Promise<void> {
-    await Promise.all([this.#opens.idle(), this.#reads.idle(), this.#writes.idle(), this.#lookups.idle()]);
+    await Promise.all(
+      [this.#opens, this.#reads, this.#writes, this.#lookups, this.#rowReads].map((one) => one.idle()),
+    );
   }
 
   async #write(key: string, token: Token, content: Content): Promise<void> {
@@ -230,12 +269,15 @@ export class States {
     let refused = await this.#writes.add(write);
     if (refused?.refusal === 'missing' && after === 0 && (await this.#openAgain(token)))
       refused = await this.#writes.add({ ...write, uuid: token.uuid });
-    if (refused !== undefined)
-      throw new FencedError(
-        key,
-        `a newer process of ${key} has opened the saved state, or ${this.#place} has lost or deleted it, as in a restore or a failover. This process ends, and its state was not saved`,
-      );
+    if (refused !== undefined) throw this.#fenced(key);
     token.acknowledged = Math.max(token.acknowledged, number);
+  }
+
+  #fenced(key: string): FencedError {
+    return new FencedError(
+      key,
+      `a newer process of ${key} has opened the saved state, or ${this.#place} has lost or deleted it, as in a restore or a failover. This process ends, and its state was not saved`,
+    );
   }
 
   /** A process that has only read for a long time may still make the first write of its key. */
@@ -249,21 +291,37 @@ export class States {
   #listsOf(
     { feeds, events, receipts, savedMs }: Pick<Appended, keyof typeof NO_LISTS>,
     clears: boolean,
+    rows: Pick<ListChange, 'tables' | 'rows'>,
   ): string {
-    const encode = (value: unknown): string => this.#codec.encode(value).toString('base64');
     const latest = new Map(receipts.map((one) => [one.id, one]));
     return JSON.stringify({
       clears,
       firsts: feeds.map(({ first }) => first),
-      events: events.map((event) => [event[0], event[1], encode(event)]),
+      events: events.map((event) => [event[0], event[1], this.#encode(event)]),
       savedMs,
       // JSON has no Infinity.
       receipts: [...latest].map(([id, one]) => [
         idOf(id),
         Math.min(one.untilMs, Number.MAX_SAFE_INTEGER),
-        encode(one),
+        this.#encode(one),
       ]),
+      ...rows,
     } satisfies ListChange);
+  }
+
+  #rowsOf({ tables, rows }: ReturnType<typeof partsOf>, token: Token): Pick<ListChange, 'tables' | 'rows'> {
+    return {
+      ...(idsOf(tables) !== token.tables && { tables: tables.map(({ id }) => id) }),
+      ...(rows.length > 0 && {
+        rows: rows.map((row) =>
+          isDeletion(row) ? [row[0], row[1]] : [row[0], row[1], this.#encode(row[2])],
+        ),
+      }),
+    };
+  }
+
+  #encode(value: unknown): string {
+    return this.#codec.encode(value).toString('base64');
   }
 
   #decode(base64: string): unknown {

@@ -19,20 +19,35 @@ export function sweeperIn(database: Database, states: () => States): Sweeper {
     SELECT count(*) AS count`;
   // The row of a removal must outlast any lag of a standby, so no clock of a host has a say.
   const blanks = `${deleting('absent', `bytes IS NULL AND opened_at < now() - interval '${UNUSED_HOURS} hours'`)},
-    EXISTS (SELECT FROM ${schema}.receipts WHERE ${IS_IN_EXPIRY_INDEX} AND until <= $1) AS has_expired FROM deleted`;
+    EXISTS (SELECT FROM ${schema}.receipts WHERE ${IS_IN_EXPIRY_INDEX} AND until <= $1) AS has_expired,
+    EXISTS (SELECT FROM ${schema}.entity_tables WHERE id IS NULL) AS has_dropped FROM deleted`;
   // The server's clock stands in for those of the hosts that this one is not connected to.
   const untilMs = `(SELECT least($1::double precision,
       CASE WHEN count(*) > $2 THEN extract(epoch FROM now())::double precision * 1000 END)
     FROM ${schema}.hosts WHERE entities <> '[]')`;
   const receipts = `${deleting('receipts', `${IS_IN_EXPIRY_INDEX} AND until <= ${untilMs}`)} FROM deleted`;
+  // A table goes in the statement after its last rows.
+  const dropped = `WITH dropped AS MATERIALIZED (
+      SELECT number FROM ${schema}.entity_tables WHERE id IS NULL LIMIT ${BATCH} FOR UPDATE SKIP LOCKED),
+    deleted AS (DELETE FROM ${schema}.entity_rows WHERE ctid = ANY (ARRAY(
+        SELECT r.ctid FROM dropped d, LATERAL (
+          SELECT ctid FROM ${schema}.entity_rows WHERE number = d.number LIMIT ${BATCH}) r LIMIT ${BATCH}))
+      RETURNING 1),
+    emptied AS (DELETE FROM ${schema}.entity_tables WHERE number = ANY (ARRAY(SELECT number FROM dropped d
+        WHERE (SELECT 1 FROM ${schema}.entity_rows WHERE number = d.number LIMIT 1) IS NULL))
+      RETURNING 1)
+    SELECT (SELECT count(*) FROM deleted) + (SELECT count(*) FROM emptied) AS count`;
 
   return {
     async *sweep(host) {
-      let row: { readonly count: number; readonly has_expired: boolean } | undefined;
+      let row:
+        | { readonly count: number; readonly has_expired: boolean; readonly has_dropped: boolean }
+        | undefined;
       do {
         [row] = await database.byIndex<NonNullable<typeof row>>(blanks, [host.nowMs()]);
         yield;
       } while (row!.count === BATCH);
+      if (row!.has_dropped) while ((await database.byIndex(dropped, []))[0]!.count !== 0) yield;
       if (!row!.has_expired) return;
       const { ms, hosts } = await host.slowestClock();
       do yield;

@@ -194,10 +194,12 @@ $$;
  * Without a head, it removes the key. `lists` is the `ListChange` of `states.ts`.
  *
  * @param more - the SQL for columns that later versions add to `states`
+ * @param moreLists - the SQL for fields that they add to `lists`
  */
 export const write = (
   schema: string,
   more = { parameters: '', arrays: '', columns: '', set: '', values: '' },
+  moreLists = '',
 ): string => `
 CREATE FUNCTION ${schema}.write(
   ids bytea[], tokens uuid[], afters bigint[], numbers bigint[], entities text[], keys text[], presents boolean[],
@@ -270,7 +272,7 @@ BEGIN
       SELECT w.id, decode(r->>0, 'base64'), (r->1)::double precision, decode(r->>2, 'base64')
       FROM jsonb_array_elements(lists->'receipts') r
       ON CONFLICT (id, receipt) DO UPDATE SET until = excluded.until, bytes = excluded.bytes;
-    END IF;
+    END IF;${moreLists}
   END LOOP;
 END
 $$;

@@ -72,14 +72,16 @@ $$;
 CREATE TRIGGER clear_terms AFTER TRUNCATE ON ${schema}.states EXECUTE FUNCTION ${schema}.clear_terms();
 `;
 
-const writeWithTerms = (schema: string): string => `
-DROP FUNCTION ${schema}.write;${write(schema, {
+export const WITH_TERMS = {
   parameters: ',\n  signatures text[] DEFAULT NULL, term_lists text[] DEFAULT NULL',
   arrays: ', signatures, term_lists',
   columns: ', signature, terms',
   set: ",\n      signature = coalesce(u.signature, ''), terms = u.terms::uuid[]",
   values: ",\n          coalesce(w.signature, ''), w.terms::uuid[]",
-})}`;
+};
+
+const writeWithTerms = (schema: string): string => `
+DROP FUNCTION ${schema}.write;${write(schema, WITH_TERMS)}`;
 
 export const version2 = (schema: string): string =>
   [tables, triggers, writeWithTerms].map((part) => part(schema)).join('');

@@ -16,9 +16,10 @@ export const IS_IN_EXPIRY_INDEX = 'until >= 0';
 export const expiryIndex = (schema: string): string =>
   `receipts_expiry ON ${schema}.receipts (until) WHERE ${IS_IN_EXPIRY_INDEX}`;
 
-const replacing = (sql: string): string => sql.replace('CREATE FUNCTION', 'CREATE OR REPLACE FUNCTION');
+export const replacing = (sql: string): string =>
+  sql.replace('CREATE FUNCTION', 'CREATE OR REPLACE FUNCTION');
 
-const LEAVES_A_ROW = `
+export const LEAVES_A_ROW = `
     INSERT INTO absent (id, token, number, opened_at) VALUES (OLD.id, gen_random_uuid(), 0, now())
     ON CONFLICT (id) DO NOTHING;`;
 

@@ -14,9 +14,17 @@ import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
 import { FencedError, messageOf, OptionsError } from '../../errors.ts';
 import { withAbilities } from '../abilities.ts';
-import { type AppendingStorage, headOf, isAppended, termsOf } from '../appended.ts';
+import {
+  type AppendingStorage,
+  isAppended,
+  partsOf,
+  tablesApart,
+  termsOf,
+  withAllRows,
+} from '../appended.ts';
 import type { Storage } from '../index.ts';
-import { entityOf, type Inspection, MissingStorageError } from '../reader.ts';
+import { DamagedError, entityOf, type Inspection, MissingStorageError } from '../reader.ts';
+import { damagedRow, idsOf, missingTable, type RowPage, type RowRange, type TableHead } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
 import { StateCodec } from '../state-codec.ts';
 import type { Sweeper } from '../sweeper.ts';
@@ -33,6 +41,7 @@ import {
 } from './appends.ts';
 import { GroupCommit } from './group-commit.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
+import { type EncodedRow, encodeRows, ROW_TABLES, TableRows } from './rows.ts';
 import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
 import { IS_BLANK, SqliteSweep } from './sweep.ts';
 import { sqliteIndex, TERMS_TABLE, TermRows } from './terms.ts';
@@ -80,6 +89,7 @@ const STATEMENTS = {
   hasRow: 'SELECT 1 FROM entities WHERE key = ?',
   open: `INSERT INTO entities (key, token, alarm) VALUES (?, randomblob(16), ?)
     ON CONFLICT (key) DO UPDATE SET token = excluded.token RETURNING token, state, shard, alarm`,
+  hasToken: 'SELECT 1 FROM entities WHERE key = ? AND token IN (?, ?)',
   date: `UPDATE entities SET alarm = ? WHERE key = ? AND ${IS_BLANK}`,
   release: `DELETE FROM entities WHERE key = ? AND token = ? AND ${IS_BLANK}`,
   restore: 'INSERT OR IGNORE INTO entities (key, token, alarm) VALUES (?, ?, ?)',
@@ -116,6 +126,9 @@ interface Change {
   readonly appends?: boolean | undefined;
   /** With all terms of the row. */
   readonly entry?: IndexEntry | undefined;
+  /** The tables whose rows are kept apart, and the changes of these. */
+  readonly tables?: readonly TableHead[];
+  readonly changedRows?: readonly EncodedRow[];
 }
 
 /** Each save gives the row new random bytes. So the next save notices if a backup has replaced the row. */
@@ -128,6 +141,8 @@ interface Token {
   readonly place: string;
   /** Whether its value has format 3, and so may have events or receipts. */
   hasRows: boolean;
+  /** The ids of the tables that are kept apart. */
+  tables: string;
 }
 
 /**
@@ -166,6 +181,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   let statements: Statements;
   let rows: AppendedRows;
   let termRows: TermRows;
+  let tableRows: TableRows;
   const sharing = new Sharing(file);
   const sweep = new SqliteSweep((work) => run(() => work(database!), never));
   /** Of the connection: whether its commits sync, and whether an `open` has committed. */
@@ -196,6 +212,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       statements = prepareAll(opened, STATEMENTS);
       rows = new AppendedRows(opened, codec);
       termRows = new TermRows(opened);
+      tableRows = new TableRows(opened);
       sweep.connected(opened, isAlone);
     } catch (error) {
       opened.close();
@@ -244,6 +261,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
         // This may have undone the creation of its tables.
         rows = new AppendedRows(opened, codec);
         termRows = new TermRows(opened);
+        tableRows = new TableRows(opened);
         throw error;
       }
       for (const step of steps) step.done();
@@ -282,7 +300,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   const change = async (
     key: string,
     token: Token,
-    { saved, addRows, appends, entry }: Change = {},
+    { saved, addRows, appends, entry, tables = [], changedRows = [] }: Change = {},
   ): Promise<void> => {
     const next = nextToken();
     const changes = await run((prepared) => {
@@ -296,6 +314,12 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       // If somebody has deleted the row of the key by hand, its other rows are still there.
       if (token.hasRows ? !appends : addRows !== undefined) rows.clear(text);
       addRows?.(rows, text);
+      if (idsOf(tables) !== token.tables)
+        tableRows.setTables(
+          text,
+          tables.map(({ id }) => id),
+        );
+      tableRows.write(text, changedRows);
       if (entry) termRows.set(text, entry.signature, entry.terms);
       return 1;
     });
@@ -312,6 +336,30 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       );
     token.bytes = next;
     token.hasRows = addRows !== undefined;
+    token.tables = idsOf(tables);
+  };
+
+  /** It needs no transaction: if the token is still valid afterwards, nobody else has written before. */
+  const readRows = async (key: string, token: Token, range: RowRange): Promise<RowPage> => {
+    const text = toText(key);
+    let found: ReturnType<TableRows['read']>;
+    let isValid: boolean;
+    try {
+      if (database === undefined) connect();
+      found = tableRows.read(text, range);
+      isValid =
+        place === token.place && statements.hasToken.get(text, token.bytes, token.latest) !== undefined;
+    } catch (error) {
+      throw explained(error, file);
+    }
+    if (!isValid) throw new FencedError(key);
+    if (found === undefined) throw new DamagedError(missingTable(key, file));
+    try {
+      const rows = found.map((row) => ({ key: row.key, value: codec.decode(row.value as Uint8Array) }));
+      return { rows, isLast: rows.length < range.limit };
+    } catch (cause) {
+      throw new DamagedError(damagedRow(key, file, cause), { cause });
+    }
   };
 
   /** The returned function throws if the row is damaged. That must not fail the shared transaction. */
@@ -335,6 +383,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     }
     if (!isAppended(head)) return () => head;
     token.hasRows = true;
+    token.tables = idsOf(tablesApart(head));
     const rest = rows.read(key, head, withReceipts);
     return () => ({ ...head, ...rest() });
   };
@@ -348,7 +397,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
           const nowMs = Date.now();
           const row = prepared.open.get(text, nowMs)!;
           if (row.state === null && row.alarm !== nowMs) prepared.date.run(nowMs, text);
-          const token: Token = { bytes: row.token, latest: row.token, place, hasRows: false };
+          const token: Token = { bytes: row.token, latest: row.token, place, hasRows: false, tables: '' };
           return { token, read: readRow(row, text, token, !toAppend) };
         },
         ({ hasRow }) => !hasOpened || hasRow.get(text) !== undefined,
@@ -364,8 +413,11 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
         }
       };
       try {
-        return { token, state: read(), ...(toAppend && { findReceipt }) };
+        const state = read();
+        if (toAppend) return { token, state, findReceipt, keepsApart: true };
+        return { token, state: await withAllRows(state, (range) => readRows(key, token, range)) };
       } catch (cause) {
+        if (cause instanceof FencedError) throw cause;
         throw new Error(
           `the state of ${key} in ${file} cannot be read: ${messageOf(cause)}. Restore a backup, or delete this row`,
           { cause },
@@ -373,12 +425,21 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       }
     },
     save: async (key, state, token, { shard, alarm, appends, entry: given }) => {
-      const saved = [codec.encode(isAppended(state) ? headOf(state) : state), shard, alarm ?? null];
+      const { head, tables, rows: changed } = partsOf(state, appends);
+      const saved = [codec.encode(head), shard, alarm ?? null];
       const addRows = isAppended(state) ? rowsOf(codec, state) : undefined;
       const terms = termsOf(entityOf(key), state, given);
       const entry = given || terms.length > 0 ? { signature: given?.signature ?? '', terms } : undefined;
-      return change(key, token as Token, { saved, addRows, appends, entry });
+      return change(key, token as Token, {
+        saved,
+        addRows,
+        appends,
+        entry,
+        tables,
+        changedRows: encodeRows(codec, changed),
+      });
     },
+    readRows: (key, token, range) => readRows(key, token as Token, range),
     remove: async (key, token) => change(key, token as Token),
     due: async (shard, until) =>
       (await run((prepared) => prepared.due.all(shard, until))).map(({ key }) => fromText(key)),
@@ -474,7 +535,9 @@ function checkTables(
     .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
     .all();
   const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
-  const isOurs = tables.every(({ name }) => ['entities', TERMS_TABLE, ...APPEND_TABLES].includes(name));
+  const isOurs = tables.every(({ name }) =>
+    ['entities', TERMS_TABLE, ...APPEND_TABLES, ...ROW_TABLES].includes(name),
+  );
   if (isOurs && version > FORMAT)
     throw new OptionsError(
       'storage',

@@ -5,6 +5,7 @@
  */
 import { BLANK_MS, type SweepingHost } from '../sweeper.ts';
 import type { Database } from './appends.ts';
+import { sweepRows } from './rows.ts';
 
 export const IS_BLANK = 'state IS NULL AND shard IS NULL';
 
@@ -54,6 +55,7 @@ export class SqliteSweep {
     });
     if (hasExpired) yield* this.#deleteAll(SQL.receipts, (await host.slowestClock()).ms);
     yield* this.#deleteAll(SQL.blanks, nowMs - BLANK_MS);
+    while (await this.#run((database) => sweepRows(database, READ_BATCH))) yield;
     if (Math.abs(nowMs - this.#readMs) < BLANK_MS) return;
     this.#readMs = nowMs;
     yield* this.#readThrough(nowMs);

@@ -26,7 +26,7 @@ const ANSWER_MS = 2;
 /** The default `timeout` of `postgres()`, and the second that its client waits longer than the server. */
 const LIMIT_MS = 4_000;
 /** The requests whose answers take `ANSWER_MS`. */
-const OF_KEYS = ['open', 'receipt', 'save', 'remove'];
+const OF_KEYS = ['open', 'receipt', 'rows', 'save', 'remove'];
 
 /**
  * Carries a request to a server, which calls `work`, and carries the result back.
@@ -48,6 +48,7 @@ export function storageBehind(ask: Ask, states: AppendingStorage): AppendingStor
     },
     save: (...args) => ask('save', () => states.save(...args), args[0]),
     remove: (...args) => ask('remove', () => states.remove(...args), args[0]),
+    readRows: (...args) => ask('rows', () => states.readRows!(...args)),
     due: (...args) => ask('due', () => states.due(...args)),
     dueShards: (until) => ask('dueShards', () => states.dueShards!(until)),
     keys: (name) => ask('keys', () => states.keys(name)),

@@ -101,7 +101,7 @@ export class Scan {
       const { envelope } = peeked ?? {};
       if (envelope?.lists === undefined) return peeked;
       const events = withEvents ? envelope.lists.events : [];
-      return { envelope: { ...envelope, lists: { ...envelope.lists, events, receipts: [] } } };
+      return { envelope: { ...envelope, lists: { ...envelope.lists, events, receipts: [], rows: [] } } };
     } catch (error) {
       return { failure: messageOf(error) };
     }

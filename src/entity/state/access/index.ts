@@ -2,7 +2,7 @@
  * Decides what each use of `self` does, by whose code makes it. Only the origin of the code and the phase of
  * the handlers count: no source text and no timer. Each row has a file with its `Rules`.
  *
- * | whose code | `self.state` | a feed, a task, `save()` | a message, an alarm |
+ * | whose code | `self.state` | a feed, a table, a task, `save()` | a message, an alarm |
  * |---|---|---|---|
  * | `handler-code.ts`: the running handler | live | its change | waits for its commit point |
  * | `other-code.ts`: unknown, while a handler awaits | live, and joins it | joins it | at once, unless joined |
@@ -116,8 +116,23 @@ export class Access implements HandlerWatcher, IndependentParts {
     return this.#rules().state();
   }
 
-  reads(): void {
-    this.#rules().reads?.();
+  /** Returns whether the code sees the changes that are not committed. */
+  reads(): boolean {
+    const rules = this.#rules();
+    rules.reads?.();
+    return !(rules instanceof IndependentCode);
+  }
+
+  /** For a read that may need the storage. */
+  read<T>(what: string, read: (isLive: boolean) => Promise<T>): Promise<T> {
+    this.owner.views?.refuseInSelect(
+      `cannot read ${what}, because it is synchronous. Let the handlers copy what it shows into self.state`,
+    );
+    if (this.refuses(`reads ${what}`, USE_STEP)) return never();
+    const result = read(this.reads());
+    // The end of the process is no fault of code that awaits something else first.
+    result.catch(() => {});
+    return result;
   }
 
   change(what: string, change: () => void): void {

@@ -1,0 +1,105 @@
+/** `self.table()`: checks and copies what users give to the rows of a key (`rows.ts`), and what they get. */
+import { checkBoolean, checkInteger, checkOptions, checkText, show, wrongOption } from '../../checks.ts';
+import {
+  ALL,
+  beyond,
+  decodeKey,
+  encodeKey,
+  justAfter,
+  type KeyPart,
+  narrowed,
+  type TableKey,
+  withPrefix,
+} from '../../storage/key-order.ts';
+import { copyOf } from '../../term/copy.ts';
+import type { Access } from './access/index.ts';
+import type { Listing, Row } from './row-pages.ts';
+import { RESERVED, type Rows } from './rows.ts';
+import { storable } from './shadow.ts';
+
+/** An array may be shorter than the keys. It then comes before all keys that begin with it. */
+type Bound<Key> = Key extends readonly KeyPart[] ? Readonly<Partial<Key>> : Key;
+
+/** The options of `table.list()`. They can be combined, and one that is undefined does not count. */
+export interface ListOptions<Key extends TableKey = string> {
+  /** The start of a string, or the first elements of an array. */
+  readonly prefix?: (Key extends string ? string : Key extends KeyPart ? never : Bound<Key>) | undefined;
+  /** The lowest key, which is included, also with `reverse`. */
+  readonly from?: Bound<Key> | undefined;
+  /** The keys must be lower than this one, also with `reverse`. */
+  readonly to?: Bound<Key> | undefined;
+  /** The key of the last row of the previous page. It need not exist any more. `null` is a key too. */
+  readonly after?: Key | undefined;
+  /** Whether the highest key comes first. @default false */
+  readonly reverse?: boolean | undefined;
+  /** @default all rows */
+  readonly limit?: number | undefined;
+}
+
+/**
+ * Sorted rows that belong to one key of an entity. Made by `self.table()`.
+ *
+ * Its changes are stored in one commit with the state, and are undone if the handler throws. A read sees the
+ * moment of its call: in a handler all earlier changes, and in a step or a generator the last commit point.
+ * If the storage fails during a read, the process restarts, as after a failed write.
+ *
+ * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
+ * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN,
+ * for half of a surrogate pair, and for more than 1 KB.
+ */
+export interface Table<Value = unknown, Key extends TableKey = string> {
+  /** Resolves with a copy of the value, or with undefined if there is no such row. */
+  get(key: Key): Promise<Value | undefined>;
+  /** Stores a copy of the value. @throws EncodeError if it is not plain data */
+  set(key: Key, value: Value): void;
+  /** Deletes the row, if there is one. */
+  delete(key: Key): void;
+  /** Deletes all rows, in constant time. The storage frees their space within minutes. */
+  clear(): void;
+  /** Resolves with copies of the rows, in the order of their keys. @throws OptionsError if an option is wrong */
+  list(options?: ListOptions<Key>): Promise<{ key: Key; value: Value }[]>;
+}
+
+function listingOf(options: ListOptions<TableKey>): Listing {
+  const known = ['prefix', 'from', 'to', 'after', 'reverse', 'limit'];
+  const { prefix, from, to, after, reverse = false, limit = Infinity } = checkOptions('', options, known);
+  checkBoolean('reverse', reverse);
+  if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
+  const bounds = narrowed(prefix === undefined ? ALL : withPrefix(prefix), {
+    ...(from !== undefined && { from: encodeKey('from', from) }),
+    ...(to !== undefined && { to: encodeKey('to', to) }),
+  });
+  return {
+    ...(after === undefined ? bounds : beyond(bounds, encodeKey('after', after), reverse)),
+    reverse,
+    limit,
+  };
+}
+
+export function tableIn(rows: Rows, access: Access, name: string): Table<unknown, TableKey> {
+  storable(checkText('name', name, "the name of the table, as in self.table('scores')"), 'name');
+  if (name.startsWith(RESERVED))
+    throw wrongOption('name', `a name that does not begin with "${RESERVED}"`, show(name));
+  const change = (apply: () => void): void => access.change(`has changed its table "${name}"`, apply);
+  const read = <T>(listing: Listing, result: (found: Row[]) => T): Promise<T> =>
+    access.read(`the table "${name}"`, (isLive) => rows.read(name, listing, isLive).then(result));
+  return {
+    get: (key) => {
+      const from = encodeKey('key', key);
+      return read({ from, to: justAfter(from), reverse: false, limit: 1 }, ([row]) => copyOf(row?.value));
+    },
+    set: (key, value) => {
+      const [encoded, copy] = [encodeKey('key', key), storable(value, 'value')];
+      change(() => rows.set(name, encoded, copy));
+    },
+    delete: (key) => {
+      const encoded = encodeKey('key', key);
+      change(() => rows.delete(name, encoded));
+    },
+    clear: () => change(() => rows.clear(name)),
+    list: (options = {}) =>
+      read(listingOf(options), (found) =>
+        found.map(({ key, value }) => ({ key: decodeKey(key), value: copyOf(value) })),
+      ),
+  };
+}

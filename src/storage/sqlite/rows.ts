@@ -1,0 +1,108 @@
+/**
+ * The rows of format 5 in `sqlite()` (`../rows.ts`). The two tables are created when they are first needed.
+ *
+ * `entity_tables` gives each table of a key a short number. A dropped table has no key there, and the sweep
+ * deletes it. A trigger drops the tables of a key that is deleted, also by hand or by an earlier release.
+ */
+import { isDeletion, type RowRange, type StoredRow } from '../rows.ts';
+import type { StateCodec } from '../state-codec.ts';
+import { type Database, type Prepared, prepareAll } from './appends.ts';
+
+export const ROW_TABLES: readonly unknown[] = ['entity_tables', 'entity_rows'];
+
+const SCHEMA = `
+  CREATE TABLE IF NOT EXISTS entity_tables (number INTEGER PRIMARY KEY, key TEXT, id TEXT, UNIQUE (key, id));
+  CREATE TABLE IF NOT EXISTS entity_rows (number INTEGER, key BLOB, value BLOB, PRIMARY KEY (number, key)) WITHOUT ROWID;
+  CREATE TRIGGER IF NOT EXISTS entities_tables AFTER DELETE ON entities BEGIN
+    UPDATE entity_tables SET key = NULL WHERE key = OLD.key;
+  END;
+`;
+
+const IN_RANGE = 'SELECT key, value FROM entity_rows WHERE number = ? AND key >= ? AND key < ? ORDER BY key';
+
+const STATEMENTS = {
+  number: 'SELECT number FROM entity_tables WHERE key = ? AND id = ?',
+  addTables: 'INSERT OR IGNORE INTO entity_tables (key, id) SELECT ?, value FROM json_each(?)',
+  dropOthers:
+    'UPDATE entity_tables SET key = NULL WHERE key = ? AND id NOT IN (SELECT value FROM json_each(?))',
+  set: 'INSERT INTO entity_rows VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET value = excluded.value',
+  delete: 'DELETE FROM entity_rows WHERE number = ? AND key = ?',
+  forward: `${IN_RANGE} LIMIT ?`,
+  reverse: `${IN_RANGE} DESC LIMIT ?`,
+} as const;
+
+/** A row to write. Without a value, it is deleted. */
+export type EncodedRow = readonly [table: string, key: Buffer, value: Buffer | undefined];
+
+/** Some releases of Node.js bind an empty buffer as NULL. No key is lower than this one. */
+const bytesOf = (key: string): Buffer => Buffer.from(key || '00', 'hex');
+
+export const encodeRows = (codec: StateCodec, rows: readonly StoredRow[]): EncodedRow[] =>
+  rows.map((row) => [row[0], bytesOf(row[1]), isDeletion(row) ? undefined : codec.encode(row[2])]);
+
+/** It lasts as long as one connection, or until a transaction fails. `key` is the text of its column. */
+export class TableRows {
+  readonly #database: Database;
+  #statements: Prepared<typeof STATEMENTS> | undefined;
+
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
+  get #sql(): Prepared<typeof STATEMENTS> {
+    if (this.#statements === undefined) {
+      this.#database.exec(SCHEMA);
+      this.#statements = prepareAll(this.#database, STATEMENTS);
+    }
+    return this.#statements;
+  }
+
+  /** Creates the tables that the key lacks, and drops its others. */
+  setTables(key: string, ids: readonly string[]): void {
+    this.#sql.dropOthers.run(key, JSON.stringify(ids));
+    this.#sql.addTables.run(key, JSON.stringify(ids));
+  }
+
+  write(key: string, rows: readonly EncodedRow[]): void {
+    let [table, number]: [string?, unknown?] = [];
+    for (const [id, rowKey, value] of rows) {
+      // It must not throw, because the transaction is shared. A read of a missing table fails.
+      if (id !== table) [table, number] = [id, this.#sql.number.get(key, id)?.number];
+      if (number === undefined) continue;
+      if (value === undefined) this.#sql.delete.run(number, rowKey);
+      else this.#sql.set.run(number, rowKey, value);
+    }
+  }
+
+  /** Returns undefined if the table is missing. The values are encoded. */
+  read(
+    key: string,
+    { table, from, to, reverse, limit }: RowRange,
+  ): { key: string; value: unknown }[] | undefined {
+    const number = this.#sql.number.get(key, table)?.number;
+    if (number === undefined) return undefined;
+    return this.#sql[reverse ? 'reverse' : 'forward']
+      .all(number, bytesOf(from), bytesOf(to), limit)
+      .map((row) => ({ key: Buffer.from(row.key as Uint8Array).toString('hex'), value: row.value }));
+  }
+}
+
+/** Deletes about so many rows of dropped tables. Returns whether it has found any. */
+export function sweepRows(database: Database, count: number): boolean {
+  if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'entity_rows'").get() === undefined)
+    return false;
+  const { dropped, rows, table } = prepareAll(database, {
+    dropped: 'SELECT number FROM entity_tables WHERE key IS NULL LIMIT ?',
+    rows: `DELETE FROM entity_rows WHERE number = $number
+      AND key IN (SELECT key FROM entity_rows WHERE number = $number LIMIT $left)`,
+    table: 'DELETE FROM entity_tables WHERE number = ?',
+  });
+  let left = count;
+  for (const { number } of dropped.all(count)) {
+    left -= Number(rows.run({ number, left }).changes);
+    if (left === 0) break;
+    table.run(number);
+    if (--left === 0) break;
+  }
+  return left < count;
+}
