@@ -79,13 +79,26 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * The address `Account('ada')` works like a pid: in `client`, `call`, `cast`, `send`, `monitor` and `watch`.
  *
  * When a node joins or stops, processes move with their state. A move ends the process and starts a new one
- * elsewhere: its pid, links, monitors and groups do not move. If the connection is lost during a drain, the
- * calls on it fail, but the states still move if the nodes reconnect within 10 seconds.
+ * elsewhere: its pid, links, monitors and groups do not move. It waits for deferred replies until their
+ * callers give up or the drain ends. If the connection is lost during a drain, the calls on it fail, but the
+ * states still move if the nodes reconnect within 10 seconds.
  *
  * Elixir has `Beamish.Entity`, which finds a host. Without it, a BEAM node calls the entity's name on a host:
  * `GenServer.call({:account, node}, {"ada", {:deposit, 20}})`. If the method throws, the call exits with
  * `{undone, Reason}`. The names `beamish`, `epmd`, `logger`, `pg`, `rex` and `user` are taken on each node,
  * and get a suffix there, as in `user_entity`.
+ *
+ * Deadlock detection counts only the calls of a running handler, and not those of steps, generators, or
+ * timers that an earlier handler has started. If a handler awaits a call that other code has made, such as
+ * the callback of a queue, a deadlock lasts until the timeout.
+ *
+ * If a handler waits for its own feed or `self.latest()`, the read throws a `ReplyError` just before the
+ * caller's timeout, or when the caller cancels. Without a timeout, as in a setup, an alarm or a cast, it
+ * throws after 30 seconds, but never with `onSave`. A loop that a handler starts and does not await gets the
+ * error too if that handler lasts so long, so give it a `catch`: an unhandled rejection can end Node.js.
+ *
+ * Any other handler that still runs is logged 5 seconds after that timeout, or after those 30 seconds. That
+ * includes one that polls `task.status` or `self.state`, which blocks its key until the process ends.
  *
  * @param name - the same on all nodes. Each node that hosts the entity also registers a process of this name
  * @param setup - gets `self` and the key. It returns the methods, as the `setup` of `actor()` does

@@ -234,10 +234,10 @@ export class SimCluster {
 
   /**
    * Starts an ordinary program on a simulated machine, and moves time until its main module has run. Its
-   * clocks, timers, random numbers, files and connections are simulated, within the limits that
-   * `node_modules/beamish/docs/testing/services.md` lists. The host
-   * part of its name is its machine: other programs reach `shop@shop.sim` at `http://shop.sim`. All methods
-   * for faults work for programs too. An error that it does not handle ends it.
+   * clocks, timers, random numbers, files and connections are simulated, within the limits below and in
+   * `node_modules/beamish/docs/testing/services.md`. The host part of its name is its machine: other
+   * programs reach `shop@shop.sim` at `http://shop.sim`. All methods for faults work for programs too. An
+   * error that it does not handle ends it.
    *
    * ```ts
    * import { createServer } from 'node:http';
@@ -250,6 +250,60 @@ export class SimCluster {
    * const answer = await cluster.as('customer', () => fetch('http://shop.sim/').then((found) => found.text()));
    * console.log(answer, cluster.nowMs);
    * ```
+   *
+   * These limits are not in the guide:
+   *
+   * **Clocks and randomness**
+   *
+   * - `vm` contexts have the real clock and `Math.random`. `process.cpuUsage()` and `memoryUsage()` are
+   *   constant.
+   * - RSA keys, Diffie-Hellman, ECDSA and PSS signatures and, from Node.js 24 on, `FormData` boundaries do
+   *   not follow the seed. If a service logs them, `explore` reports that two runs differ.
+   * - Test code right after an `advance()` that it does not await counts as simulated.
+   * - Import `beamish/testing` before you enable fake timers.
+   *
+   * **Network and files**
+   *
+   * - TCP has no Nagle algorithm, listen backlog or `reusePort`. IPv6 exists only on loopback, which has
+   *   latency too.
+   * - `fs.watch` sees only the changes that its own machine makes through `node:fs`.
+   * - A machine loses power only with its last service. Writes are durable after 30 seconds, and the `fsync`
+   *   of a new file also saves its name.
+   * - A node of `cluster.start()` has no folder: its `node:fs` uses the test's.
+   *
+   * **SQLite and native addons**
+   *
+   * - Relative paths of `node:sqlite` and better-sqlite3 begin in the service's folder, also in URIs,
+   *   `ATTACH`, `VACUUM INTO` and `backup()`. SQLite throws an `EscapeError` for a relative path on a node of
+   *   `cluster.start()`, and for a change of a database that the test has opened in its folder.
+   * - Other addons open relative paths in the test's real folder, so give them `path.resolve('data')`. If
+   *   that folder changes during a wait that uses an addon, the wait fails with an `EscapeError`. Folders of
+   *   tools, such as `node_modules`, `.git` and `coverage`, do not count. Changes by other programs do, so
+   *   let logs and parallel tests write elsewhere. The check ends after 20,000 files.
+   * - Native functions and `node:sqlite` statements that the test has kept from before the simulation reach
+   *   its real files unnoticed, as in `const { backup } = require('node:sqlite')`: use a static `import`. So
+   *   does an addon that only reads, or writes from its own thread.
+   * - Time waits 2 real seconds for an idle native addon. A later result fails the test.
+   *
+   * **The process**
+   *
+   * - A service that is a function uses the test's modules, and a clock or timer that these have kept stays
+   *   real. Only its changes to globals before the first `await` are its own, and `process.exitCode` is the
+   *   test's.
+   * - A patch of a rarely patched built-in object, such as `node:readline`, reaches all services and the
+   *   test. So do `data:` modules, and the entries of a `PerformanceObserver`.
+   * - JavaScript cannot skip `catch` and `finally` after `process.exit()`, or promise callbacks that are due.
+   *   They run, but reach no file, socket, timer or output: only variables that the test shares.
+   * - `node:domain` and the event `rejectionHandled` do not work. `import { pid } from 'node:process'` gives
+   *   the test's pid.
+   *
+   * **Modules and toolchains**
+   *
+   * - Imports without a file extension work, also where Node.js refuses them.
+   * - Before Node.js 22.15, the simulator links ES modules itself. Those that `eval` or a shared package
+   *   imports load once.
+   * - Standard decorators need tsx or esbuild. Decorator metadata (NestJS) needs Vite 8, or TypeScript 6 or
+   *   older.
    *
    * @param given - its name. `shop` is short for `shop@shop.sim`, here and in all other methods
    * @param source - the path of its main module, or a function that starts it. All modules, packages too,

@@ -22,6 +22,11 @@ export interface EntityOptions<State = any> {
    * longest ago are evicted, and `onStop` gets `'idle'`. `Infinity` prevents that, and so do an open stream
    * and a waiting `sendAfter()`. Singletons are never evicted. The budget is shared by all nodes of an OS
    * process, and shrinks while the heap is tight. It is fixed at 64 MiB in a simulation, and 171 MiB on Bun.
+   *
+   * While the heap stays over 80 % full, calls to keys without a process are refused. Casts are never
+   * refused, and Bun and Deno refuse nothing. In a burst, a node expects each key to be as large as the
+   * entity's recent ones, so hundreds of much larger states at once can exhaust the heap.
+   *
    * @default 300_000 for an entity with `state`, otherwise Infinity
    */
   readonly idleTimeout?: number;
@@ -90,6 +95,33 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    * The state of a new key: an object of plain data. It also fills in the top-level fields that a stored
    * state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`. The state is a tree, not a
    * proxy. One object in two places is an error, because a restart would make two of it.
+   *
+   * Only handlers may change the state. If other code uses `self` without `self.commit()` or
+   * `AsyncResource.bind()`, the result depends on what that code is:
+   *
+   * - **A step or a generator of this key** sees the committed state. A change is logged, and may fail the
+   *   attempt.
+   * - **Other code, between handlers,** sees the committed state. A change is logged, and committed by
+   *   itself. If a failed handler started that work, as in `Promise.all`, the change is undone, but its
+   *   alarms, removals and saves stay.
+   * - **Other code, while a handler awaits,** sees that handler's changes. Once it has used the state, a
+   *   feed, a task or `save()`, it shares the handler's commit points and rollback. Until then, its messages
+   *   and alarms do not wait for the handler, and stay. If the handler throws, the log names each line that
+   *   has changed or sent something. All code that one handler, or none, has started counts as one.
+   *
+   * The changes of the first two cases fail a simulation. If a handler throws after its own `self.commit()`,
+   * the log says that its earlier changes stay. If the setup reads `self.state`, and for a minute after an
+   * async handler has failed, each call compares the state twice, to find changes through kept references.
+   *
+   * In three cases, Beamish cannot tell whose change it is:
+   *
+   * - A kept reference, such as `const { items } = self.state`, can show changes that are rolled back. A
+   *   change through it may count as that of the running, the next or a failed handler, so read through
+   *   `self.state`. `self.state.items.push(await load())` keeps a reference too.
+   * - A callback of a pool that a running step of the same key has opened counts as that step, until you bind
+   *   it.
+   * - If work of a failed handler reads `self.state` and changes it while a later handler runs, the log says
+   *   so, but the later handler commits the change.
    */
   readonly state: State;
   /**

@@ -138,7 +138,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * `onStop` and earlier timers, stores nothing.
    *
    * Idempotency keys and their replies stay until they expire. A built-in backend then deletes them within
-   * minutes, `files()` with many keys within a day. The backends also retain:
+   * minutes, `files()` with many keys within a day, unless you wrap the backend. The backends also retain:
    *
    * - `files()`: the key's name, for 30 days. That lets the removal reach a backup that you copy over an
    *   older one.
