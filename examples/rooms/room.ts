@@ -2,7 +2,7 @@
 import { entity } from 'beamish';
 
 export const Room = entity('room', { state: {} }, (self, room) => {
-  const messages = self.feed<{ name: string; text: string }>('messages');
+  const messages = self.feed<{ name: string; text: string }>('messages', { paged: true, keep: Infinity });
   const people = self.presence<string>();
   self.onStop((reason) => console.log(`Room ${room} stops here: ${reason}`));
   console.log(`Room ${room} runs here.`);
@@ -10,7 +10,8 @@ export const Room = entity('room', { state: {} }, (self, room) => {
     say: (text: string) => {
       messages.push({ name: String(self.context.user), text });
     },
-    messages: () => messages.since(),
+    history: (before?: string) => messages.read({ before, limit: 30 }),
+    messages: (after?: string) => messages.since(after),
     people: () => people.enter(String(self.context.user)),
   };
 });

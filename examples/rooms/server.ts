@@ -24,8 +24,14 @@ const server = createServer((request, response) => {
   const [type, content] = assets.get(request.url!.split('?')[0]!) ?? [];
   response.writeHead(type ? 200 : 404, { 'content-type': type ?? 'text/plain' }).end(content);
 });
+const position = z.string().optional();
 serve(node, server, {
-  actors: { room: { actor: Room, methods: { say: [z.string().max(1_000)], messages: [], people: [] } } },
+  actors: {
+    room: {
+      actor: Room,
+      methods: { say: [z.string().max(1_000)], history: [position], messages: [position], people: [] },
+    },
+  },
   authorize: (request) => urlOf(request).searchParams.get('name'),
   origins,
   limits: { callsPerSecond: 10 },

@@ -57,8 +57,32 @@ it('rooms/: three people go on talking when the node of their room is killed', {
   for (const i of [0, 1]) await draw(pages[i]!, `rooms/${names[i]!.toLowerCase()}.webp`);
   await say('Cyd', 'I am still here, too.');
   await here('Here: Ada, Ben, Cyd');
-  await pages[2]!.close();
+  await pages.pop()!.close();
   await here('Here: Ada, Ben');
+
+  // Each user has a rate limit of its own.
+  await pages[0]!.evaluate(`(async () => {
+    const { connect } = await import('./browser.js');
+    const { default: servers } = await import('./servers.js');
+    for (let user = 0; user < 10; user++) {
+      const live = connect(servers.map((server) => server + '/live?name=guest' + user));
+      for (let i = 0; i < 7; i++) await live.room('tea').say(String(7 * user + i));
+      live.close();
+    }
+  })()`);
+  for (let i = 0; i < 70; i++) said.push(`guest${Math.floor(i / 7)}\n${i}`);
+  await pages[1]!.goto(
+    `http://localhost:${ports[servers.findIndex((one) => one !== host)]}/?name=Ben&room=tea`,
+  );
+  const shown = () => pages[1]!.getByRole('log').getByRole('listitem').allInnerTexts();
+  const earlier = pages[1]!.getByRole('button', { name: 'Earlier messages' });
+  for (const count of [30, 60]) {
+    await expect.poll(shown, LONG).toEqual(said.slice(-count));
+    await earlier.click();
+  }
+  await expect.poll(shown, LONG).toEqual(said);
+  expect(await earlier.count()).toBe(0);
+  await say('Ben', 'I have read it all.');
 
   await pages[0]!.evaluate(`for (let i = 0; i < 50; i++) {
     document.querySelector('#text').value = 'Flood';

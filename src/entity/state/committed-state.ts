@@ -323,7 +323,7 @@ export class CommittedState
     warned.add(this.owner);
     this.life.process.system.logger.warn(
       'process',
-      `the state of ${this.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys`,
+      `the state of ${this.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys: see node_modules/beamish/docs/concepts/tables.md`,
     );
   }
 
