@@ -10,8 +10,7 @@
  */
 
 import type { Opened, SaveDetails, Storage } from './index.ts';
-import { ALL, type Bounds, beyond } from './key-order.ts';
-import { ROWS_PER_PAGE, type RowPage, type RowRange, type StoredRow, type TableHead } from './rows.ts';
+import { allRowsOf, type RowPage, type RowRange, type StoredRow, type TableHead } from './rows.ts';
 import type { StoredTask } from './stored-tasks.ts';
 import { type IndexEntry, type Term, taskTerm } from './term-index.ts';
 
@@ -114,11 +113,7 @@ export async function withAllRows(
   const tables = tablesApart(value);
   const rows: StoredRow[] = [];
   for (const { id } of tables)
-    for (let left: Bounds | undefined = ALL; left !== undefined; ) {
-      const page: RowPage = await read({ ...left, table: id, reverse: false, limit: ROWS_PER_PAGE });
-      for (const row of page.rows) rows.push([id, row.key, row.value]);
-      left = page.isLast ? undefined : beyond(left, page.rows.at(-1)!.key, false);
-    }
+    for await (const page of allRowsOf(id, read)) for (const row of page) rows.push([id, row.key, row.value]);
   return tables.length === 0 ? value : { ...(value as Appended), rows };
 }
 

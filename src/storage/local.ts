@@ -157,6 +157,8 @@ export function local(folder: string): Storage {
     return {
       keys: async (query) => (await current()?.keys(query)) ?? [],
       read: async (key) => await current()?.read(key),
+      rows: async (key, range) => await current()!.rows!(key, range),
+      snapshot: async (key, work) => await current()!.snapshot!(key, work),
       close: async () => await inner?.close?.(),
     };
   };

@@ -37,6 +37,12 @@ export function pageIn(codec: StateCodec, tables: MemoryRows, range: RowRange): 
   return { rows, isLast: true };
 }
 
+export function countIn(tables: MemoryRows, table: string): number {
+  let count = 0;
+  for (const _ of entriesIn(tables.get(table))) count += 1;
+  return count;
+}
+
 export const allRowsIn = (codec: StateCodec, tables: MemoryRows): StoredRow[] =>
   [...tables].flatMap(([table, map]) =>
     Array.from(entriesIn(map), ({ key, value }): StoredRow => [table, key, decode(codec, value)]),

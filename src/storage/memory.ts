@@ -4,8 +4,9 @@ import { AlarmIndex } from './alarm-index.ts';
 import { type Appended, type AppendingStorage, isAppended } from './appended.ts';
 import type { SaveDetails, Storage } from './index.ts';
 import { compacted, entriesOf, isOfAbsentKey, Journal } from './journal.ts';
-import { allRowsIn, type MemoryRows, pageIn, rowsAfter } from './memory-rows.ts';
-import { isOf, type Reader } from './reader.ts';
+import { allRowsIn, countIn, type MemoryRows, pageIn, rowsAfter } from './memory-rows.ts';
+import { DamagedError, isOf, type Reader } from './reader.ts';
+import { missingTable } from './rows.ts';
 import { StateCodec } from './state-codec.ts';
 import { BLANK_MS, type Sweeper, sweepInMemory } from './sweeper.ts';
 
@@ -43,12 +44,12 @@ export function memory(): Storage {
     if (entry === undefined || entry.token !== token) throw new FencedError(key);
     return entry;
   };
-  const decoded = (entry: Entry | undefined, isWhole: boolean): unknown => {
+  const decoded = (entry: Entry | undefined, withReceipts: boolean, withRows: boolean): unknown => {
     const { saved } = entry ?? {};
     if (!(saved instanceof Journal)) return saved && codec.decode(Buffer.from(saved, 'latin1'));
-    const { rows: _, ...value } = saved.value(isWhole);
+    const { rows: _, ...value } = saved.value(withReceipts);
     const rows = tables.get(entry!);
-    return isWhole && rows !== undefined ? { ...value, rows: allRowsIn(codec, rows) } : value;
+    return withRows && rows !== undefined ? { ...value, rows: allRowsIn(codec, rows) } : value;
   };
   const exists = (saved: Entry['saved']): boolean =>
     saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
@@ -58,7 +59,21 @@ export function memory(): Storage {
       [...entries].flatMap(([key, { saved }]) =>
         (withAbsent ? saved !== undefined : exists(saved)) && isOf(entity, key) ? key : [],
       ),
-    read: async (key) => decoded(entries.get(key), true),
+    read: async (key) => decoded(entries.get(key), true, false),
+    rows: async (key, range) => {
+      const rows = tables.get(entries.get(key)!);
+      if (!rows?.has(range.table)) throw new DamagedError(missingTable(key, storage.place!));
+      return pageIn(codec, rows, range);
+    },
+    snapshot: async (key, work) => {
+      // A write replaces these maps, and changes none.
+      const rows = tables.get(entries.get(key)!)!;
+      return await work({
+        value: decoded(entries.get(key), true, false),
+        rows: async (range) => pageIn(codec, rows, range),
+        count: async (table) => countIn(rows, table),
+      });
+    },
   };
   const storage: AppendingStorage = {
     place: 'memory() of one program',
@@ -68,7 +83,7 @@ export function memory(): Storage {
       tokens += 1;
       entry.token = tokens;
       if (entry.saved === undefined) entry.alarm = undefined;
-      const state = decoded(entry, !toAppend);
+      const state = decoded(entry, !toAppend, !toAppend);
       if (!toAppend) return { state, token: tokens };
       const findReceipt = (id: string) =>
         entry.saved instanceof Journal ? entry.saved.findReceipt(id) : undefined;

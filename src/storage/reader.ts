@@ -5,6 +5,7 @@
 import { recognise } from '../copies.ts';
 import { OptionsError } from '../errors.ts';
 import type { Storage } from './index.ts';
+import type { RowPage, RowRange } from './rows.ts';
 import type { TermIndex } from './term-index.ts';
 
 /** The value of one key cannot be read, though the storage works. */
@@ -30,11 +31,24 @@ export interface KeyFilter {
   unknown(place: string, error: unknown): void;
 }
 
+/** One key at one commit, whatever is written meanwhile. */
+export interface Snapshot {
+  /** As from `Reader.read`. */
+  readonly value: unknown;
+  rows(range: RowRange): Promise<RowPage>;
+  /** @param table - its id */
+  count(table: string): Promise<number>;
+}
+
 export interface Reader {
   /** Returns whole keys in any order, also those of singletons and of values that cannot be read. */
   keys(query: KeyFilter): Promise<readonly string[]>;
-  /** Returns the whole value, as `open` does. */
+  /** Returns the whole value, as `open` does, but without the rows that are kept apart (`rows.ts`). */
   read(key: string): Promise<unknown>;
+  /** Reads rows that are kept apart. @throws DamagedError also if the table has been dropped */
+  rows?(key: string, range: RowRange): Promise<RowPage>;
+  /** Set together with `rows`. A snapshot takes a connection of a database until the work has ended. */
+  snapshot?<T>(key: string, work: (snapshot: Snapshot) => Promise<T>): Promise<T>;
   close?(): Promise<void>;
 }
 

@@ -9,12 +9,15 @@
  * pages. In all other storages, and behind a wrapper, they are the field `rows` of the value.
  */
 import { messageOf } from '../errors.ts';
-import type { Bounds, Ordered } from './key-order.ts';
+import { ALL, type Bounds, beyond, type Ordered } from './key-order.ts';
 
 export interface TableHead {
   readonly name: string;
   readonly id: string;
 }
+
+/** While a copy fills the tables of a key, the key is absent, and their names begin with this. */
+export const STAGED = 'beamish.staged/';
 
 /** Only a write that appends has deletions, which lack the value. */
 export type StoredRow =
@@ -38,6 +41,18 @@ export interface RowPage {
   readonly rows: readonly { readonly key: Ordered; readonly value: unknown }[];
   /** Whether the range has no other rows. If it is false, `rows` is not empty. */
   readonly isLast: boolean;
+}
+
+/** Yields the pages of a whole table. */
+export async function* allRowsOf(
+  table: string,
+  read: (range: RowRange) => Promise<RowPage>,
+): AsyncGenerator<RowPage['rows']> {
+  for (let left: Bounds | undefined = ALL; left !== undefined; ) {
+    const page: RowPage = await read({ ...left, table, reverse: false, limit: ROWS_PER_PAGE });
+    yield page.rows;
+    left = page.isLast ? undefined : beyond(left, page.rows.at(-1)!.key, false);
+  }
 }
 
 /** The ids of some tables, as one string to compare. */

@@ -1,6 +1,7 @@
 /**
  * An immutable map whose keys are sorted strings, as an AVL tree. A change returns a new map that shares
- * nearly all nodes with the old one, so keeping an earlier version costs nothing. `undefined` is the empty map.
+ * nearly all nodes with the old one, so keeping an earlier version costs nothing. `undefined` is the empty
+ * map.
  */
 export type SortedMap<V> = Node<V> | undefined;
 

@@ -40,9 +40,9 @@ export interface FeedOptions {
    */
   readonly keep?: number;
   /**
-   * Whether the events are stored as the rows of a table are, so that a process loads only those that a reader
-   * needs. `state()` then throws. It needs the option `state`. The events that a feed already has are taken
-   * over, and from then on it stays paged, also without this option. @default false
+   * Whether the events are stored as the rows of a table are, so that a process loads only those that a
+   * reader needs. `state()` then throws. It needs the option `state`. The events that a feed already has are
+   * taken over, and from then on it stays paged, also without this option. @default false
    */
   readonly paged?: boolean;
 }

@@ -4,9 +4,9 @@
  *
  * **A call.** `state-actor.ts` runs the method as a *handler* (`handlers.ts`), one at a time. Its end is a
  * *commit point* (`transaction.ts`): the state is compared with its shadow (`shadow.ts`), and the changes of
- * the other *parts* are taken with it: feeds, rows, alarms and tasks. If anything has changed, the commit point
- * gets the next number. The answer (`call.ts`), and the messages of the handler (`gated-self.ts`), wait at
- * the *output gate* (`gate.ts`) until the storage has that number. The next handler starts at once.
+ * the other *parts* are taken with it: feeds, rows, alarms and tasks. If anything has changed, the commit
+ * point gets the next number. The answer (`call.ts`), and the messages of the handler (`gated-self.ts`), wait
+ * at the *output gate* (`gate.ts`) until the storage has that number. The next handler starts at once.
  *
  * **A write.** `writer.ts` writes the last commit point, at the end of the turn or when the previous write
  * has ended. It reads only shadows, which never change, so it needs no turn of the process.

@@ -1,4 +1,6 @@
-/** Merges the changes of a table with pages of its stored rows. It changes nothing. `rows.ts` has the story. */
+/**
+ * Merges the changes of a table with pages of its stored rows. It changes nothing. `rows.ts` has the story.
+ */
 import { type Bounds, beyond, justAfter, narrowed } from '../../storage/key-order.ts';
 import { ROWS_PER_PAGE, type RowPage } from '../../storage/rows.ts';
 import { type Entry, entriesIn, type SortedMap } from '../../storage/sorted-map.ts';

@@ -56,7 +56,9 @@ export interface Table<Value = unknown, Key extends TableKey = string> {
   delete(key: Key): void;
   /** Deletes all rows, in constant time. The storage frees their space within minutes. */
   clear(): void;
-  /** Resolves with copies of the rows, in the order of their keys. @throws OptionsError if an option is wrong */
+  /**
+   * Resolves with copies of the rows, in the order of their keys. @throws OptionsError if an option is wrong
+   */
   list(options?: ListOptions<Key>): Promise<{ key: Key; value: Value }[]>;
 }
 

@@ -4,7 +4,7 @@ import { checkInteger, checkNumber, checkOptions } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import { MAX_GRANT_MS, MIN_GRANT_MS } from '../arbiter.ts';
 import { Connections, ignore } from './connections.ts';
-import { type Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
+import { Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
 import { finishIndexes } from './late-index.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
 import { perProcess } from './per-process.ts';
@@ -20,8 +20,18 @@ export interface OwnConnection {
   close(): Promise<void>;
 }
 
+export type Query = <R = Row>(sql: string, values: readonly unknown[]) => Promise<R[]>;
+
+/** A connection outside the pool, for one transaction at a time. */
+export interface Snapshots {
+  /** All queries of the work see the same commits, or fail. */
+  run<T>(work: (query: Query) => Promise<T>): Promise<T>;
+  close(): Promise<void>;
+}
+
 /** We wait this much longer than the server, so that we usually learn that a statement has not committed. */
 const GRACE_MS = 1_000;
+const NO_TRANSACTION = '25P01';
 const MAX_MS = 3_600_000;
 /** The longest time that a timer takes. */
 const ENDLESS_MS = 2 ** 31 - 1;
@@ -188,6 +198,35 @@ export class Database {
           settings.push(ISOLATION);
           return send();
         });
+      },
+      close: () => own.close(),
+    };
+  }
+
+  snapshots(): Snapshots {
+    const own = this.#singleConnection();
+    const waitMs = Math.round(this.timeoutMs + GRACE_MS);
+    const begin: Statement[] = [
+      ['BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY'],
+      [this.#settings, [Math.round(this.timeoutMs), waitMs]],
+      BY_INDEX,
+      ['SAVEPOINT snapshot'],
+    ];
+    // A lost connection is replaced, and the new one lacks the savepoint.
+    const query = <R>(sql: string, values: readonly unknown[]): Promise<R[]> =>
+      (own.send([['ROLLBACK TO snapshot'], [sql, values]], waitMs) as Promise<R[]>).catch(
+        (error: Failure) => {
+          throw error.code === NO_TRANSACTION ? new Failure(this.place, 'the connection was lost') : error;
+        },
+      );
+    return {
+      run: async (work) => {
+        try {
+          await own.send(begin, waitMs, { repeats: true });
+          return await work(query);
+        } finally {
+          await own.send([['ROLLBACK']], waitMs).catch(() => own.close());
+        }
       },
       close: () => own.close(),
     };

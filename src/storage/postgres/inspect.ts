@@ -1,15 +1,27 @@
 /** Reads states without changing a token or creating the schema, and deletes rows that cannot be read. */
 
-import type { Inspection, KeyFilter } from '../reader.ts';
-import { MissingStorageError } from '../reader.ts';
+import {
+  DamagedError,
+  type Inspection,
+  type KeyFilter,
+  MissingStorageError,
+  type Reader,
+} from '../reader.ts';
+import { missingTable, type RowPage, type RowRange } from '../rows.ts';
 import { fullKeyOf, idOf, type KeyColumns, toText } from './columns.ts';
-import type { Database } from './database.ts';
+import type { Database, Query, Snapshots } from './database.ts';
+import { Reads } from './reads.ts';
+import type { FoundRows } from './row-reads.ts';
 import { hasVersion } from './schema.ts';
 import type { States } from './states.ts';
 import { termIndexIn } from './terms.ts';
 
 /** Keys are listed in pages, so that the time limit of a statement does not limit their number. */
 const PAGE = 5_000;
+/** Rows are counted in pages too. */
+const COUNTED = 20_000;
+
+const bytesOf = (key: string): Buffer => Buffer.from(idOf(key), 'base64');
 
 export function inspectionIn(database: Database, states: () => States): Inspection {
   const { schema } = database;
@@ -44,13 +56,58 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
     return await states().read(key);
   };
 
+  const rows = async (query: Query, key: string, range: RowRange): Promise<RowPage> => {
+    const bounds = [range.from, range.to].map((bound) => Buffer.from(bound, 'hex'));
+    const values = [bytesOf(key), range.table, ...bounds, range.reverse, range.limit];
+    const [found] = await query<FoundRows>(
+      `SELECT * FROM ${schema}.read_rows($1, $2, $3, $4, $5, $6)`,
+      values,
+    );
+    return states().pageIn(key, found!);
+  };
+
+  const count = async (query: Query, key: string, table: string): Promise<number> => {
+    const sql = `SELECT page.* FROM ${schema}.entity_tables t, LATERAL (
+        SELECT count(*) AS count, max(encode(key, 'hex') COLLATE "C") AS last FROM (
+          SELECT key FROM ${schema}.entity_rows WHERE number = t.number AND key > $3 ORDER BY key LIMIT ${COUNTED}) r
+      ) page WHERE id = $1 AND table_id = $2`;
+    for (let [total, after] = [0, '']; ; ) {
+      const values = [bytesOf(key), table, Buffer.from(after, 'hex')];
+      const [page] = await query<{ count: number; last: string }>(sql, values);
+      if (page === undefined) throw new DamagedError(missingTable(key, database.place));
+      [total, after] = [total + page.count, page.last];
+      if (page.count < COUNTED) return total;
+    }
+  };
+
+  const reader = (): Reader => {
+    const free: Snapshots[] = [];
+    return {
+      keys,
+      read,
+      rows: (key, range) => rows((sql, values) => database.query(sql, values), key, range),
+      snapshot: (key, work) => {
+        const connection = free.pop() ?? database.snapshots();
+        const done = connection.run(async (query) =>
+          work({
+            value: await states().read(key, new Reads(database, query)),
+            rows: (range) => rows(query, key, range),
+            count: (table) => count(query, key, table),
+          }),
+        );
+        return done.finally(() => free.push(connection));
+      },
+      close: async () => void (await Promise.all(free.splice(0).map((one) => one.close()))),
+    };
+  };
+
   return {
     index: termIndexIn(database, states),
-    reader: () => ({ keys, read }),
+    reader,
     // Triggers delete the events and receipts.
     discard: async (key) => {
       const sql = `WITH s AS (DELETE FROM ${schema}.states WHERE id = $1) DELETE FROM ${schema}.absent WHERE id = $1`;
-      await database.query(sql, [Buffer.from(idOf(key), 'base64')]);
+      await database.query(sql, [bytesOf(key)]);
     },
   };
 }

@@ -1,6 +1,6 @@
 /** Reads the events and receipts of a key in pages, so that a time limit does not limit their size. */
-import { type Answer, Batcher, type Request } from './batcher.ts';
-import type { Database } from './database.ts';
+import { type Answer, Batcher, type Kind, type Request } from './batcher.ts';
+import type { Database, Query } from './database.ts';
 import { idArray } from './statement.ts';
 import { FIRST_PAGE_BYTES } from './version-1.ts';
 
@@ -31,13 +31,15 @@ const FIRST_PAGES = [FIRST_PAGE_BYTES, 4_000_000, 32_000_000, 256_000_000];
 
 export class Reads {
   readonly #pages: Batcher<Read, Answer & Page>;
+  readonly #read: (read: Read) => Promise<Page | undefined>;
 
-  constructor(database: Database) {
+  /** @param query - if it is given, it runs each read alone */
+  constructor(database: Database, query?: Query) {
     const { schema } = database;
     const rows = ['states', 'absent'].map(
       (table) => `SELECT token, number, bytes FROM ${schema}.${table} WHERE id = k.id`,
     );
-    this.#pages = new Batcher(database, {
+    const kind: Kind<Read, Answer & Page> = {
       sql: `SELECT n, token || '/' || number AS version, lists.*,
           CASE WHEN start IS NULL THEN encode(bytes, 'base64') END AS head
         FROM unnest($1::bytea[], $2::text[], $3::boolean[], $4::integer[])
@@ -50,14 +52,17 @@ export class Reads {
         reads.map(({ withReceipts }) => withReceipts),
         reads.map(({ size }) => size),
       ],
-    });
+    };
+    this.#pages = new Batcher(database, kind);
+    this.#read = async (read) =>
+      query ? (await query<Page>(kind.sql, kind.values([read])))[0] : await this.#pages.add(read);
   }
 
   /** Adds the other pages to the first one. Undefined if the key has changed meanwhile. */
   async complete(id: string, first: Page, withReceipts: boolean): Promise<Stored | undefined> {
     const pages = [first];
     for (let page = first; page.rest !== null; pages.push(page)) {
-      page = (await this.#pages.add({ subject: id, size: PAGE_BYTES, start: page.rest, withReceipts }))!;
+      page = (await this.#read({ subject: id, size: PAGE_BYTES, start: page.rest, withReceipts }))!;
       if (page.version !== first.version) return undefined;
     }
     return {
@@ -70,7 +75,7 @@ export class Reads {
   /** Reads a key that a process may be writing. Undefined if it is too large and changes too often. */
   async whole(id: string): Promise<Stored | undefined> {
     for (const size of FIRST_PAGES) {
-      const first = (await this.#pages.add({ subject: id, size, start: undefined, withReceipts: true }))!;
+      const first = (await this.#read({ subject: id, size, start: undefined, withReceipts: true }))!;
       const stored = await this.complete(id, first, true);
       if (stored !== undefined) return stored;
     }

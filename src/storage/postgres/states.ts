@@ -172,10 +172,10 @@ export class States {
     const { id, uuid, acknowledged } = given as Token;
     const found = await this.#rowReads.read(id, range);
     if (found.token !== uuid || found.number! < acknowledged) throw this.#fenced(key);
-    return this.#pageIn(key, found);
+    return this.pageIn(key, found);
   }
 
-  #pageIn(key: string, { row_list: list, is_last: isLast }: FoundRows): RowPage {
+  pageIn(key: string, { row_list: list, is_last: isLast }: Pick<FoundRows, 'row_list' | 'is_last'>): RowPage {
     if (list === null) throw new DamagedError(missingTable(key, this.#place));
     try {
       const rowAt = (_: unknown, at: number) => ({
@@ -189,8 +189,8 @@ export class States {
   }
 
   /** Returns the stored value, and changes no token. */
-  async read(key: string): Promise<unknown> {
-    const stored = await this.#reads.whole(idOf(key));
+  async read(key: string, reads = this.#reads): Promise<unknown> {
+    const stored = await reads.whole(idOf(key));
     if (stored === undefined)
       throw new Error(`${key} in ${this.#place} is too large to read while it changes. Stop its hosts first`);
     return this.valueIn(key, stored);

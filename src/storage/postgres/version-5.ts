@@ -45,6 +45,19 @@ END;
 const DROPS_TABLES = `
     UPDATE entity_tables SET id = NULL WHERE id = OLD.id;`;
 
+/** TRUNCATE runs no trigger for rows. */
+const truncation = (schema: string): string => `
+CREATE FUNCTION ${schema}.drop_tables() RETURNS trigger LANGUAGE plpgsql SET search_path = ${schema}, pg_temp AS $$
+BEGIN
+  UPDATE entity_tables t SET id = NULL WHERE id IS NOT NULL
+    AND NOT EXISTS (SELECT FROM states WHERE id = t.id) AND NOT EXISTS (SELECT FROM absent WHERE id = t.id AND bytes IS NOT NULL);
+  RETURN NULL;
+END
+$$;
+CREATE TRIGGER drop_tables AFTER TRUNCATE ON ${schema}.states EXECUTE FUNCTION ${schema}.drop_tables();
+CREATE TRIGGER drop_tables AFTER TRUNCATE ON ${schema}.absent EXECUTE FUNCTION ${schema}.drop_tables();
+`;
+
 /** `tables` is there if the tables of the key have changed. A row without bytes is deleted. */
 export const WRITES_ROWS = `
     IF lists ? 'tables' THEN
@@ -74,7 +87,10 @@ const pageLoop = (order: string): string => `
       EXIT WHEN total > ${PAGE_BYTES};
     END LOOP;`;
 
-/** `row_list` has keys and values in turns, or is NULL if the table is missing. It sees the snapshot of its caller. */
+/**
+ * `row_list` has keys and values in turns, or is NULL if the table is missing. It sees the snapshot of its
+ * caller.
+ */
 const readRows = (schema: string): string => `
 CREATE FUNCTION ${schema}.read_rows(
   key_id bytea, wanted text, first bytea, beyond bytea, backwards boolean, max_rows integer,
@@ -101,6 +117,7 @@ export const version5 = (schema: string): string =>
     tables(schema),
     grants(schema),
     readRows(schema),
+    truncation(schema),
     replacing(deleteLists(schema, LEAVES_A_ROW + DROPS_TABLES)),
     replacing(write(schema, WITH_TERMS, WRITES_ROWS)),
   ].join('');

@@ -23,8 +23,8 @@ import {
   withAllRows,
 } from '../appended.ts';
 import type { Storage } from '../index.ts';
-import { DamagedError, entityOf, type Inspection, MissingStorageError } from '../reader.ts';
-import { damagedRow, idsOf, missingTable, type RowPage, type RowRange, type TableHead } from '../rows.ts';
+import { entityOf, type Inspection, MissingStorageError } from '../reader.ts';
+import { idsOf, type RowPage, type RowRange, type TableHead } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
 import { StateCodec } from '../state-codec.ts';
 import type { Sweeper } from '../sweeper.ts';
@@ -41,7 +41,7 @@ import {
 } from './appends.ts';
 import { GroupCommit } from './group-commit.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
-import { type EncodedRow, encodeRows, ROW_TABLES, TableRows } from './rows.ts';
+import { type EncodedRow, encodeRows, pageOf, ROW_TABLES, TableRows } from './rows.ts';
 import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
 import { IS_BLANK, SqliteSweep } from './sweep.ts';
 import { sqliteIndex, TERMS_TABLE, TermRows } from './terms.ts';
@@ -345,7 +345,8 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     let found: ReturnType<TableRows['read']>;
     let isValid: boolean;
     try {
-      if (database === undefined) connect();
+      // A backup may have replaced the file.
+      connect();
       found = tableRows.read(text, range);
       isValid =
         place === token.place && statements.hasToken.get(text, token.bytes, token.latest) !== undefined;
@@ -353,13 +354,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       throw explained(error, file);
     }
     if (!isValid) throw new FencedError(key);
-    if (found === undefined) throw new DamagedError(missingTable(key, file));
-    try {
-      const rows = found.map((row) => ({ key: row.key, value: codec.decode(row.value as Uint8Array) }));
-      return { rows, isLast: rows.length < range.limit };
-    } catch (cause) {
-      throw new DamagedError(damagedRow(key, file, cause), { cause });
-    }
+    return pageOf(codec, found, { key, file, limit: range.limit });
   };
 
   /** The returned function throws if the row is damaged. That must not fail the shared transaction. */
@@ -458,6 +453,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     index: sqliteIndex((work) => run(() => work(termRows)), codec, file),
     reader: () =>
       sqliteReader({
+        file,
         connect: () => connectToRead(DatabaseSync, file),
         explained: (error) => explained(error, file),
       }),

@@ -1,10 +1,13 @@
 /** Reads the database of `sqlite()` on a connection of its own, which cannot write. */
 import { isAppended } from '../appended.ts';
-import type { Reader } from '../reader.ts';
+import { DamagedError, type Reader } from '../reader.ts';
+import { missingTable, type RowPage, type RowRange } from '../rows.ts';
 import { StateCodec } from '../state-codec.ts';
 import { AppendedRows, type Database, IS_NOT_ABSENT } from './appends.ts';
+import { pageOf, TableRows } from './rows.ts';
 
 export interface SqliteFile {
+  readonly file: string;
   /** Opens the database without creating it. Undefined if it has no table of states yet. */
   connect(): Database | undefined;
   explained(error: unknown): unknown;
@@ -22,25 +25,61 @@ export function fromText(text: unknown): string {
   return JSON.parse(`"${text}"`) as string;
 }
 
-export function sqliteReader({ connect, explained }: SqliteFile): Reader {
-  const codec = new StateCodec();
-  let opened: { readonly database: Database; readonly rows: AppendedRows } | undefined;
+interface Opened {
+  readonly database: Database;
+  readonly lists: AppendedRows;
+  readonly tables: TableRows;
+}
 
-  /** One transaction, so that a head and its rows belong to the same save. */
-  const reading = <T>(work: (database: Database, rows: AppendedRows) => T): T | undefined => {
+export function sqliteReader({ file, connect, explained }: SqliteFile): Reader {
+  const codec = new StateCodec();
+  /** The connections that have no transaction. */
+  const free: Opened[] = [];
+
+  const explaining = <T>(work: () => T): T => {
     try {
-      const database = opened?.database ?? connect();
-      if (database === undefined) return undefined;
-      opened ??= { database, rows: new AppendedRows(database, codec) };
-      database.exec('BEGIN');
-      try {
-        return work(database, opened.rows);
-      } finally {
-        if (database.isTransaction !== false) database.exec('ROLLBACK');
-      }
+      return work();
     } catch (error) {
-      throw explained(error);
+      throw error instanceof DamagedError ? error : explained(error);
     }
+  };
+  const begin = (): Opened | undefined => {
+    const database = free.length > 0 ? undefined : connect();
+    const opened = database
+      ? { database, lists: new AppendedRows(database, codec), tables: new TableRows(database) }
+      : free.pop();
+    opened?.database.exec('BEGIN');
+    return opened;
+  };
+  const end = (opened: Opened): void => {
+    free.push(opened);
+    if (opened.database.isTransaction !== false) opened.database.exec('ROLLBACK');
+  };
+  /** One transaction, so that a head and its rows belong to the same save. */
+  const reading = <T>(work: (opened: Opened) => T): T | undefined =>
+    explaining(() => {
+      const opened = begin();
+      try {
+        return opened && work(opened);
+      } finally {
+        if (opened !== undefined) end(opened);
+      }
+    });
+
+  const valueIn = ({ database, lists }: Opened, key: string): unknown => {
+    const text = toText(key);
+    const row = database.prepare(`SELECT state FROM entities WHERE key = ? AND ${IS_SAVED}`).get(text);
+    if (row === undefined) return undefined;
+    if (!(row.state instanceof Uint8Array)) throw new Error(`the state of ${key} is not a BLOB`);
+    const head = codec.decode(row.state);
+    return isAppended(head) ? { ...head, ...lists.read(text, head, true)() } : head;
+  };
+  const pageIn = ({ tables }: Opened, key: string, wanted: RowRange): RowPage => {
+    const range = tables.bounded(toText(key), wanted);
+    return pageOf(codec, tables.read(toText(key), range), { key, file, limit: range.limit });
+  };
+  const missing = (key: string): never => {
+    throw new DamagedError(missingTable(key, file));
   };
 
   return {
@@ -49,19 +88,26 @@ export function sqliteReader({ connect, explained }: SqliteFile): Reader {
       if (entity !== undefined) conditions.push(`(key = ? OR (key >= ? || '/' AND key < ? || '0'))`);
       const values = entity === undefined ? [] : Array(3).fill(toText(entity));
       const sql = `SELECT key FROM entities WHERE ${conditions.join(' AND ')}`;
-      return (reading((database) => database.prepare(sql).all(...values)) ?? []).map(({ key }) =>
+      return (reading(({ database }) => database.prepare(sql).all(...values)) ?? []).map(({ key }) =>
         fromText(key),
       );
     },
-    read: async (key) =>
-      reading((database, rows) => {
-        const text = toText(key);
-        const row = database.prepare(`SELECT state FROM entities WHERE key = ? AND ${IS_SAVED}`).get(text);
-        if (row === undefined) return undefined;
-        if (!(row.state instanceof Uint8Array)) throw new Error(`the state of ${key} is not a BLOB`);
-        const head = codec.decode(row.state);
-        return isAppended(head) ? { ...head, ...rows.read(text, head, true)() } : head;
-      }),
-    close: async () => opened?.database.close(),
+    read: async (key) => reading((opened) => valueIn(opened, key)),
+    rows: async (key, range) => reading((opened) => pageIn(opened, key, range)) ?? missing(key),
+    snapshot: async (key, work) => {
+      const opened = explaining(begin) ?? missing(key);
+      try {
+        return await work({
+          value: explaining(() => valueIn(opened, key)),
+          rows: async (range) => explaining(() => pageIn(opened, key, range)),
+          count: async (table) => explaining(() => opened.tables.count(toText(key), table)) ?? missing(key),
+        });
+      } finally {
+        end(opened);
+      }
+    },
+    close: async () => {
+      for (const { database } of free.splice(0)) database.close();
+    },
   };
 }

@@ -4,7 +4,15 @@
  * `entity_tables` gives each table of a key a short number. A dropped table has no key there, and the sweep
  * deletes it. A trigger drops the tables of a key that is deleted, also by hand or by an earlier release.
  */
-import { isDeletion, type RowRange, type StoredRow } from '../rows.ts';
+import { DamagedError } from '../reader.ts';
+import {
+  damagedRow,
+  isDeletion,
+  missingTable,
+  type RowPage,
+  type RowRange,
+  type StoredRow,
+} from '../rows.ts';
 import type { StateCodec } from '../state-codec.ts';
 import { type Database, type Prepared, prepareAll } from './appends.ts';
 
@@ -18,7 +26,10 @@ const SCHEMA = `
   END;
 `;
 
-const IN_RANGE = 'SELECT key, value FROM entity_rows WHERE number = ? AND key >= ? AND key < ? ORDER BY key';
+/** The pages of tools end with the row that exceeds this. */
+const PAGE_BYTES = 1_000_000;
+
+const IN_RANGE = 'FROM entity_rows WHERE number = ? AND key >= ? AND key < ? ORDER BY key';
 
 const STATEMENTS = {
   number: 'SELECT number FROM entity_tables WHERE key = ? AND id = ?',
@@ -27,8 +38,12 @@ const STATEMENTS = {
     'UPDATE entity_tables SET key = NULL WHERE key = ? AND id NOT IN (SELECT value FROM json_each(?))',
   set: 'INSERT INTO entity_rows VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET value = excluded.value',
   delete: 'DELETE FROM entity_rows WHERE number = ? AND key = ?',
-  forward: `${IN_RANGE} LIMIT ?`,
-  reverse: `${IN_RANGE} DESC LIMIT ?`,
+  forward: `SELECT key, value ${IN_RANGE} LIMIT ?`,
+  reverse: `SELECT key, value ${IN_RANGE} DESC LIMIT ?`,
+  forwardSizes: `SELECT length(value) AS size ${IN_RANGE} LIMIT ?`,
+  reverseSizes: `SELECT length(value) AS size ${IN_RANGE} DESC LIMIT ?`,
+  count: `SELECT (SELECT count(*) FROM entity_rows WHERE number = t.number) AS count
+    FROM entity_tables t WHERE key = ? AND id = ?`,
 } as const;
 
 /** A row to write. Without a value, it is deleted. */
@@ -84,6 +99,39 @@ export class TableRows {
     return this.#sql[reverse ? 'reverse' : 'forward']
       .all(number, bytesOf(from), bytesOf(to), limit)
       .map((row) => ({ key: Buffer.from(row.key as Uint8Array).toString('hex'), value: row.value }));
+  }
+
+  /** Returns the range with a limit that keeps its page small. */
+  bounded(key: string, range: RowRange): RowRange {
+    const { table, from, to, reverse, limit } = range;
+    const number = this.#sql.number.get(key, table)?.number ?? null;
+    const sizes = this.#sql[reverse ? 'reverseSizes' : 'forwardSizes'];
+    let total = 0;
+    for (const [at, { size }] of sizes.all(number, bytesOf(from), bytesOf(to), limit).entries()) {
+      total += Number(size);
+      if (total > PAGE_BYTES) return { ...range, limit: at + 1 };
+    }
+    return range;
+  }
+
+  /** Returns undefined if the table is missing. */
+  count(key: string, table: string): number | undefined {
+    return this.#sql.count.get(key, table)?.count as number | undefined;
+  }
+}
+
+/** @param found - what `read` has returned for this limit @throws DamagedError */
+export function pageOf(
+  codec: StateCodec,
+  found: ReturnType<TableRows['read']>,
+  { key, file, limit }: { readonly key: string; readonly file: string; readonly limit: number },
+): RowPage {
+  if (found === undefined) throw new DamagedError(missingTable(key, file));
+  try {
+    const rows = found.map((row) => ({ key: row.key, value: codec.decode(row.value as Uint8Array) }));
+    return { rows, isLast: rows.length < limit };
+  } catch (cause) {
+    throw new DamagedError(damagedRow(key, file, cause), { cause });
   }
 }
 

@@ -23,7 +23,7 @@ const OWN_FLAGS = {
   all: { type: 'boolean', help: 'remove: delete all keys of an entity' },
   repair: {
     type: 'boolean',
-    help: 'put: replace a value that cannot be read, without its alarms, feeds and tasks',
+    help: 'put: replace a value that cannot be read, without its alarms, feeds, tables and tasks',
   },
   table: {
     type: 'string',
@@ -60,7 +60,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   },
   show: {
     synopsis: 'STORAGE ENTITY/KEY',
-    summary: 'prints the state as JSON, with its version, alarms, feeds and tasks',
+    summary: 'prints the state as JSON, with its version, alarms, feeds, tables and tasks',
     count: [1, 1],
     flags: ['table'],
     run: show,
@@ -74,7 +74,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   },
   remove: {
     synopsis: 'STORAGE ENTITY/KEY',
-    summary: 'deletes the key with its alarms, feeds, tasks and idempotency keys',
+    summary: 'deletes the key with its alarms, feeds, tables, tasks and idempotency keys',
     count: [1, 1],
     flags: ['all'],
     run: remove,
@@ -213,9 +213,18 @@ function documentOf({
   feeds,
   idempotencyKeys,
   tasks,
+  tables,
 }: StoredState): Record<string, unknown> {
   const times = alarms.map((alarm) => ({ ...alarm, at: new Date(alarm.at).toJSON() }));
-  return { state: toJson(state), version, alarms: times, feeds, idempotencyKeys, ...(tasks && { tasks }) };
+  return {
+    state: toJson(state),
+    version,
+    alarms: times,
+    feeds,
+    idempotencyKeys,
+    ...(tasks && { tasks }),
+    ...(tables && { tables }),
+  };
 }
 
 const noState = ({ storage }: Context, key: string): Error =>
@@ -230,7 +239,7 @@ async function show(context: Context): Promise<void> {
   print(input, io, documentOf(found), (document) => JSON.stringify(document, null, 2).split('\n'));
 }
 
-const KEPT_FIELDS = ['alarms', 'feeds', 'idempotencyKeys', 'tasks'];
+const KEPT_FIELDS = ['alarms', 'feeds', 'idempotencyKeys', 'tasks', 'tables'];
 
 async function readDocument(file: string): Promise<Record<string, unknown>> {
   try {

@@ -4,7 +4,9 @@ import { randomUUID } from 'node:crypto';
 import { messageOf, OptionsError } from '../../../errors.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { abilitiesOf, inspectionOf } from '../../../storage/abilities.ts';
+import { type AppendingStorage, isAppended } from '../../../storage/appended.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
+import { turns } from '../../../storage/files/turns.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { limited } from '../../../storage/limited.ts';
 import {
@@ -13,11 +15,13 @@ import {
   type KeyFilter,
   keysWithAlarms,
   type Reader,
+  type Snapshot,
 } from '../../../storage/reader.ts';
 import { isPlaceMark, shardsOf } from '../../../storage/shards.ts';
 import { Claim, type OnWait } from './claim.ts';
+import { isSame, isStaged, type Value } from './rows.ts';
 import { usersOf } from './users.ts';
-import { envelopeOf, isSame, save } from './values.ts';
+import { envelopeOf, save } from './values.ts';
 
 /** What the command line adds to `states()`. */
 export interface Hooks {
@@ -30,7 +34,14 @@ export interface Hooks {
 export interface OpenKey {
   readonly token: unknown;
   readonly envelope: Envelope | undefined;
+  /** Whether the storage has nothing at all for it. */
+  readonly isNew: boolean;
+  /** Whether the storage keeps rows apart. Then a save without rows keeps those of its tables. */
+  readonly keepsApart: boolean;
 }
+
+/** How many keys are worked on in pages at a time. Each takes memory, and a connection of a database. */
+const LARGE_KEYS = 2;
 
 const clock: Clock = {
   wallMs: () => Date.now(),
@@ -46,10 +57,11 @@ const uses = new WeakMap<Storage, number>();
 export class Access {
   readonly place: string;
   readonly #given: Storage;
-  readonly #storage: Storage;
+  readonly #storage: AppendingStorage;
   readonly #inspection: Inspection | undefined;
   readonly #reader: Reader | undefined;
   readonly #hooks: Hooks;
+  readonly #inTurn = turns(LARGE_KEYS);
   #entities: readonly string[] = [];
   #claim: Claim | undefined;
 
@@ -82,6 +94,7 @@ export class Access {
     return [...new Set([...keys, ...waking.filter((key) => isOf(entity, key))])];
   }
 
+  /** The result may lack its rows. */
   async read(key: string): Promise<Envelope | undefined> {
     try {
       return envelopeOf(
@@ -91,6 +104,21 @@ export class Access {
       if (cause instanceof OptionsError) throw cause;
       throw new Error(`cannot read ${key}: ${messageOf(cause)}`, { cause });
     }
+  }
+
+  /** Reads a key again that lacks its rows, so that all reads of the work are of one commit. */
+  snapshot<T>(key: string, work: (envelope: Envelope | undefined, of: Snapshot) => Promise<T>): Promise<T> {
+    if (this.#reader?.snapshot === undefined)
+      throw new Error(
+        `${key} has tables, but ${this.place} has returned none of their rows. Let it keep the whole value`,
+      );
+    return this.#inTurn('open', () => this.#reader!.snapshot!(key, (of) => work(envelopeOf(of.value), of)));
+  }
+
+  /** For a key that is open, and so does not change. */
+  rowsOf(key: string): Value['readRows'] {
+    const reader = this.#reader;
+    return reader?.rows && ((range) => reader.rows!(key, range));
   }
 
   /** A value that cannot be read counts too. */
@@ -130,24 +158,37 @@ export class Access {
 
   /** @param discards - whether a value that cannot be read counts as none. Otherwise it throws */
   async open(key: string, discards: boolean): Promise<OpenKey> {
-    const { state, token } = await this.#storage.open(key).catch(async (error: unknown) => {
+    const { state, ...opened } = await this.#open(key).catch(async (error: unknown) => {
       const discard = this.#inspection?.discard;
       // If a second attempt reads the value, the storage has failed, and the value is sound.
       if (!discards || discard === undefined || (await succeeds(this.#reader!.read(key)))) throw error;
       await discard(key);
-      return await this.#storage.open(key);
+      return await this.#open(key);
     });
     try {
-      return { token, envelope: envelopeOf(state) };
+      const envelope = envelopeOf(state);
+      return { ...opened, envelope: isStaged(envelope) ? undefined : envelope };
     } catch (cause) {
-      if (discards) return { token, envelope: undefined };
+      if (discards) return { ...opened, envelope: undefined };
       throw new Error(`cannot read ${key} in ${this.place}: ${messageOf(cause)}`, { cause });
     }
   }
 
-  async save(key: string, envelope: Envelope, { token }: OpenKey): Promise<void> {
-    await save(this.#storage, key, envelope, token);
-    if (this.readsByOpening && !isSame(envelope, await this.read(key)))
+  /** Loads the receipts, but no rows that are kept apart. */
+  async #open(key: string): Promise<Omit<OpenKey, 'envelope'> & { readonly state: unknown }> {
+    const reader = this.#reader?.rows && this.#reader;
+    const opened = await (reader ? this.#storage.open(key, true) : this.#storage.open(key));
+    const { state, token, findReceipt, keepsApart = false } = opened;
+    const whole = reader && findReceipt && isAppended(state) ? await reader.read(key) : state;
+    return { state: whole, token, isNew: state === undefined, keepsApart };
+  }
+
+  /** @param appends - only with `keepsApart` */
+  async save(key: string, envelope: Envelope, { token }: OpenKey, appends = false): Promise<void> {
+    await save(this.#storage, key, envelope, token, appends);
+    if (!this.readsByOpening) return;
+    const saved = await this.read(key);
+    if (saved === undefined || !(await isSame({ envelope }, { envelope: saved })))
       throw new Error(
         `${this.place} has saved ${key}, but returns another value. Let it keep values that JSON lacks, such as Date and Map`,
       );

@@ -1,8 +1,19 @@
 /** Copies the values of keys. It keeps no record of its own: a second run compares the values. */
+import { setImmediate } from 'node:timers/promises';
 import { messageOf, OptionsError } from '../../../errors.ts';
-import { entityOf } from '../../../storage/reader.ts';
+import type { Envelope } from '../../../storage/envelope.ts';
+import { DamagedError, entityOf } from '../../../storage/reader.ts';
 import { type Access, forEachKey } from './access.ts';
-import { isSame } from './values.ts';
+import {
+  isSame,
+  isStaged,
+  lacksRows,
+  readThrough,
+  SMALL_BYTES,
+  stage,
+  type Value,
+  withRows,
+} from './rows.ts';
 
 /** The options of `states(storage).copy()`. */
 export interface CopyOptions {
@@ -16,7 +27,10 @@ export interface CopyOptions {
    * then `entityKeys()` and its alarms use the old name.
    */
   readonly as?: string | undefined;
-  /** Whether a different state in the target is replaced. @default false */
+  /**
+   * Whether a different state in the target is replaced. A key with many rows loses that state when the copy
+   * of its rows begins. @default false
+   */
   readonly overwrite?: boolean | undefined;
   /** Called after each key. */
   readonly onProgress?: ((progress: { readonly done: number; readonly total: number }) => void) | undefined;
@@ -64,29 +78,77 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   const keys = lists.flat();
   await target.reserve([...new Set(keys.map((key) => entityOf(renamed(key))))]);
 
-  const copyKey = async (key: string): Promise<Outcome> => {
-    const envelope = await source.read(key);
-    if (envelope === undefined) return 'gone';
-    const opened = await target.open(renamed(key), overwrite);
-    if (isSame(envelope, opened.envelope)) return 'unchanged';
-    if (opened.envelope !== undefined && !overwrite) return 'differs';
-    await target.save(renamed(key), envelope, opened);
+  /** Called before each key and each page. */
+  const proceed = async (): Promise<void> => {
+    signal?.throwIfAborted();
+    await source.reserved();
+    await target.reserved();
+  };
+  /** SQLite reads without a pause, in which the lease could be renewed or the signal could come. */
+  const paced = (envelope: Envelope, read: Value['readRows']): Value => ({
+    envelope,
+    readRows:
+      read &&
+      ((range) =>
+        setImmediate()
+          .then(proceed)
+          .then(() => read(range))),
+  });
+
+  const write = async (key: string, value: Value): Promise<Outcome> => {
+    const opened = await target.open(key, overwrite);
+    const old = opened.envelope && paced(opened.envelope, target.rowsOf(key));
+    const differs = (error: unknown): false => {
+      if (overwrite && error instanceof DamagedError) return false;
+      throw error;
+    };
+    if (await isSame(value, old).catch(differs)) return 'unchanged';
+    if (old !== undefined && !overwrite) return 'differs';
+    const whole = await withRows(value, opened.keepsApart ? SMALL_BYTES : Number.POSITIVE_INFINITY);
+    if (whole !== undefined) {
+      // An append puts the rows apart at once, but would keep the events and receipts of an old value.
+      await target.save(
+        key,
+        whole,
+        opened,
+        opened.keepsApart && opened.isNew && whole.lists?.rows !== undefined,
+      );
+      return 'copied';
+    }
+    // The old value must not go for one that is damaged.
+    if (old !== undefined) await readThrough(value);
+    await stage(value, (part, appends) => proceed().then(() => target.save(key, part, opened, appends)));
     return 'copied';
+  };
+
+  const copyKey = async (key: string): Promise<Outcome> => {
+    const writeIfAny = async (envelope: Envelope | undefined, rows?: Value['readRows']): Promise<Outcome> =>
+      envelope === undefined || isStaged(envelope)
+        ? 'gone'
+        : await write(renamed(key), paced(envelope, rows));
+    const head = await source.read(key);
+    if (!lacksRows(head) || isStaged(head)) return await writeIfAny(head);
+    // Few snapshots run at a time, so that of a small key ends before the write.
+    const small = await source.snapshot(
+      key,
+      async (envelope, { rows }) => envelope && (await withRows(paced(envelope, rows), SMALL_BYTES)),
+    );
+    if (small !== undefined) return await writeIfAny(small);
+    return await source.snapshot(key, (envelope, { rows }) => writeIfAny(envelope, rows));
   };
 
   const counts = { copied: 0, unchanged: 0, gone: 0 };
   const conflicts: string[] = [];
   let [done, failuresInARow] = [0, 0];
   await forEachKey(keys, async (key) => {
-    signal?.throwIfAborted();
-    await source.reserved();
-    await target.reserved();
+    await proceed();
     try {
       const outcome = await copyKey(key);
       if (outcome === 'differs') conflicts.push(renamed(key));
       else counts[outcome] += 1;
       failuresInARow = 0;
     } catch (cause) {
+      signal?.throwIfAborted();
       fail(key, cause);
       if (++failuresInARow >= MAX_FAILURES_IN_A_ROW)
         throw new Error(

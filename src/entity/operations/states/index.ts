@@ -24,13 +24,15 @@ import { indexOf } from '../../../storage/abilities.ts';
 import { type Envelope, exists } from '../../../storage/envelope.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { checkStorage } from '../../../storage/index.ts';
-import { entityOf } from '../../../storage/reader.ts';
+import { entityOf, type Snapshot } from '../../../storage/reader.ts';
 import { StateCodec } from '../../../storage/state-codec.ts';
 import { entriesOf } from '../../../storage/stored-alarms.ts';
 import { isTaskFeed } from '../../../storage/stored-tasks.ts';
 import type { TermIndex } from '../../../storage/term-index.ts';
+import { RESERVED } from '../../state/rows.ts';
 import { Access, forEachKey, type Hooks } from './access.ts';
 import { type CopyOptions, type CopyReport, copy } from './copy.ts';
+import { lacksRows } from './rows.ts';
 import { identityOf } from './users.ts';
 
 /** What a storage backend holds for one key. */
@@ -54,6 +56,8 @@ export interface StoredState {
   }[];
   /** The feeds, each with the number of events that it keeps. */
   readonly feeds: readonly { readonly name: string; readonly events: number }[];
+  /** The tables, each with its number of rows. Absent if there are none. */
+  readonly tables?: readonly { readonly name: string; readonly rows: number }[];
   /** How many idempotency keys are stored. */
   readonly idempotencyKeys: number;
 }
@@ -72,7 +76,7 @@ export interface States {
   /** Returns undefined if the key has no state. Rejects if the state cannot be read. */
   show(key: string): Promise<StoredState | undefined>;
   /**
-   * Replaces or creates the state of a key. Its alarms, tasks, feeds and idempotency keys stay.
+   * Replaces or creates the state of a key. Its alarms, tasks, feeds, tables and idempotency keys stay.
    *
    * @param options - `version`: that of the new state. By default it stays, and is 1 for a new key. `repair`:
    *   whether a value that cannot be read is replaced, which loses all of these
@@ -84,16 +88,16 @@ export interface States {
     options?: { readonly version?: number | undefined; readonly repair?: boolean | undefined },
   ): Promise<void>;
   /**
-   * Deletes a key with its alarms, tasks, feeds and idempotency keys, also if it cannot be read. Returns how
-   * many keys it has deleted.
+   * Deletes a key with its alarms, tasks, feeds, tables and idempotency keys, also if it cannot be read.
+   * Returns how many keys it has deleted.
    *
    * @param options - `all`: `key` is the name of an entity, and all its keys are deleted
    */
   remove(key: string, options?: { readonly all?: boolean | undefined }): Promise<number>;
   /**
-   * Copies keys with their versions, alarms, tasks, feeds and idempotency keys. The source stays as it is.
-   * After an interruption, call it again: it skips the keys that the target has. It does not reject because
-   * of single keys, so check `conflicts` and `failed`.
+   * Copies keys with their versions, alarms, tasks, feeds, tables and idempotency keys. The source stays as
+   * it is. After an interruption, call it again: it skips the keys that the target has. It does not reject
+   * because of single keys, so check `conflicts` and `failed`.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */
@@ -161,7 +165,8 @@ export function statesIn(storage: Storage, hooks: Hooks): States {
         if (!(await mayHave(access, key))) return undefined;
         if (access.readsByOpening) await access.reserve([entityOf(key)]);
         const envelope = await access.read(key);
-        return exists(envelope) ? shown(envelope) : undefined;
+        if (!exists(envelope)) return undefined;
+        return await (lacksRows(envelope) ? access.snapshot(key, shown) : shown(envelope));
       });
     },
     put: async (key, state, options = {}) => {
@@ -198,8 +203,14 @@ async function mayHave(access: Access, key: string): Promise<boolean> {
   return key === entity ? keys.length === 0 : keys.includes(key);
 }
 
-function shown(envelope: Envelope): StoredState {
+async function shown(envelope: Envelope | undefined, snapshot?: Snapshot): Promise<StoredState | undefined> {
+  if (!exists(envelope)) return undefined;
   const { state, version, lists: { feeds = [], events = [], receipts = [], tasks = [] } = {} } = envelope;
+  const tables: { name: string; rows: number }[] = [];
+  const count = (id: string): number | Promise<number> =>
+    envelope.lists!.rows?.filter(([table]) => table === id).length ?? snapshot!.count(id);
+  for (const { name, id } of envelope.lists?.tables ?? [])
+    if (!name.startsWith(RESERVED)) tables.push({ name, rows: await count(id) });
   const schedules = new Map(
     envelope.schedules?.map(([name, cron, timeZone]) => [JSON.parse(name), { cron, timeZone }]),
   );
@@ -214,9 +225,11 @@ function shown(envelope: Envelope): StoredState {
         ...(error !== undefined && { error }),
       })),
     }),
-    feeds: feeds.flatMap(({ name }, at) =>
-      isTaskFeed(name) ? [] : { name, events: events.filter(([feed]) => feed === at).length },
-    ),
+    feeds: feeds.flatMap(({ name, first, paged }, at) => {
+      if (isTaskFeed(name)) return [];
+      return { name, events: paged ? first - paged.first : events.filter(([feed]) => feed === at).length };
+    }),
+    ...(tables.length > 0 && { tables }),
     idempotencyKeys: receipts.length,
   };
 }
@@ -233,7 +246,7 @@ async function put(
     if (cause instanceof OptionsError) throw cause;
     const advice = access.readsByOpening
       ? 'If open() of this storage fails for the key, delete it with the tools of its database first'
-      : 'To replace a damaged value, and lose its alarms and feeds, use the option repair';
+      : 'To replace a damaged value, and lose its alarms, feeds and tables, use the option repair';
     throw new Error(`${key} was not changed: ${messageOf(cause)}. ${advice}`, { cause });
   });
   const old = opened.envelope;

@@ -1,6 +1,7 @@
 /** Checks, compares and saves the stored values of keys. */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain, show } from '../../../checks.ts';
+import type { AppendingStorage } from '../../../storage/appended.ts';
 import {
   deathsIn,
   deletedIn,
@@ -10,7 +11,6 @@ import {
   unknownFormatOf,
   wakeMsOf,
 } from '../../../storage/envelope.ts';
-import type { Storage } from '../../../storage/index.ts';
 import { entityOf } from '../../../storage/reader.ts';
 import { shardOf, shardsOf } from '../../../storage/shards.ts';
 import { alarmsIn } from '../../../storage/stored-alarms.ts';
@@ -52,7 +52,8 @@ function contentOf({ lists, ...head }: Envelope): unknown {
     const isStep = isTaskFeed(lists.feeds[feed]!.name);
     return [feed, number, isStep ? contentOfStep(event as StepRecord) : event, ...writer];
   });
-  return toJson([head, { ...lists, receipts, tasks, events }]);
+  const { rows: _, tables, ...rest } = lists;
+  return toJson([head, { ...rest, receipts, tasks, events, tables: tables?.map(({ name }) => name) }]);
 }
 
 const definedIn = (fields: object): object =>
@@ -61,12 +62,23 @@ const definedIn = (fields: object): object =>
 const contentOfStep = (step: StepRecord): object =>
   definedIn({ ...step, end: step.end && definedIn(step.end) });
 
-export const isSame = (one: Envelope, other: Envelope | undefined): boolean =>
-  other !== undefined && isDeepStrictEqual(contentOf(one), contentOf(other));
+/** It leaves out the rows, and the ids of their tables. */
+export const hasSameHead = (one: Envelope, other: Envelope): boolean =>
+  isDeepStrictEqual(contentOf(one), contentOf(other));
 
 /** Saves with the details that a host would give, so that the alarms ring. */
-export function save(storage: Storage, fullKey: string, envelope: Envelope, token: unknown): Promise<void> {
+export function save(
+  storage: AppendingStorage,
+  fullKey: string,
+  envelope: Envelope,
+  token: unknown,
+  appends: boolean,
+): Promise<void> {
   const key = fullKey.slice(entityOf(fullKey).length + 1);
-  const details = { shard: shardOf(key, shardsOf(key === '')), alarm: wakeMsOf(envelope) };
+  const details = {
+    shard: shardOf(key, shardsOf(key === '')),
+    alarm: wakeMsOf(envelope),
+    ...(appends && { appends }),
+  };
   return storage.save(fullKey, pack(envelope), token, details);
 }
