@@ -183,6 +183,13 @@ export class MovedError extends BeamishError {
  * From then on, a queued call is refused at its turn if it has less left than a tenth of its timeout, or than
  * twice the late call's duration (or that of recent calls, if they have been faster for one timeout). It ends
  * after one timeout without a refusal.
+ *
+ * The log warns of refusals, and `beamish_overload_refusals_total` counts them. In a burst of calls to many
+ * stopped or new keys, a node starts as many as it and its storage backend can answer in time and as fit into
+ * its heap, earliest deadline first. It refuses the other calls.
+ *
+ * Load shedding never refuses calls with `timeout: Infinity`, calls to pool workers, or calls from browsers,
+ * Erlang, Elixir and older Beamish nodes.
  */
 export class CallTimeoutError extends BeamishError {
   readonly code = 'CallTimeoutError';

@@ -305,7 +305,11 @@ export class Node {
    * seconds. To set another timeout, use `client()`. If the method yields, read its items with `for await`.
    *
    * If the package `@opentelemetry/api` is installed and a span is active here, the method runs in a child
-   * span, also on another Beamish node. No option is needed.
+   * span, also on another Beamish node. No option is needed. The span has the attributes `rpc.system.name`,
+   * `rpc.method` (such as `take`), `error.type`, and the older `rpc.system` and `rpc.service`. With
+   * `OTEL_SEMCONV_STABILITY_OPT_IN=rpc/dup`, `rpc.method` is `stock/take`, as in the conventions after 1.37.
+   * The value `rpc` also omits the older attributes. The span of a task's step has `beamish.node`,
+   * `beamish.entity`, `beamish.key`, `beamish.task`, `beamish.step` and `beamish.attempt`.
    *
    * @throws ExitError if the process does not exist (`noproc`), cannot be reached (`noconnection`), or ends
    *   before it replies. If the node cannot be reached, the `cause` is the error that `connect()` gives
@@ -684,7 +688,12 @@ export class Node {
     this.#runtime.logger.setDebug(area, on);
   }
 
-  /** The state of this node as plain data: connections, names, counters. */
+  /**
+   * The state of this node as plain data: connections, names, counters.
+   *
+   * Each counted event is also published through `node:diagnostics_channel`, on a channel such as
+   * `beamish:connection.failed`.
+   */
   inspect(): NodeSnapshot {
     const { hidden, epmd } = this.#runtime.options;
     return {

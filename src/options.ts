@@ -41,7 +41,13 @@ export interface EpmdOptions {
    *   mapper already.
    * - `off`: do not register. Other nodes must then learn the port in another way: from
    *   `connect(name, { port })`, `hosts([{ name, port }])`, their own option `nodePort`, `db.discovery()` or
-   *   `gossip({ secret, seal })`. This node still asks the port mappers of other machines. @default "auto"
+   *   `gossip({ secret, seal })`. This node still asks the port mappers of other machines.
+   *
+   * The port mapper's own OS process is `beamish-epmd.js`, and outlives your app. If Erlang nodes share the
+   * machine and the port mapper cannot move, run `epmd -daemon` first. systemd stops the children of a
+   * service too, so there run `epmd` as a separate service, such as the one in Debian's `erlang-base`.
+   *
+   * @default "auto"
    */
   readonly mode?: 'auto' | 'external' | 'embedded' | 'off';
   /** The port of the port mapper. @default `ERL_EPMD_PORT`, else 4369 */
@@ -73,7 +79,42 @@ export interface StopOptions {
    * - Handlers that run, and calls and messages that have arrived, are finished. A function that runs as a
    *   process counts as finished while it waits in `receive()`.
    *
-   * The node stops as soon as all work is done. @default 0
+   * The node stops as soon as all work is done.
+   *
+   * This caller retries on another node:
+   *
+   * ```ts
+   * import { setTimeout } from 'node:timers/promises';
+   * import { actor, atom, ExitError, startNode } from 'beamish';
+   *
+   * const Resizer = actor('resizer', () => ({
+   *   resize: (file: string) => setTimeout(500, `${file} resized`),
+   * }));
+   * const [shop, first, second] = [await startNode(), await startNode(), await startNode()];
+   * const primary = shop.client(first.spawn(Resizer));
+   * const fallback = shop.client(second.spawn(Resizer));
+   *
+   * const resize = (file: string) =>
+   *   primary.resize(file).catch((error) => {
+   *     if (error instanceof ExitError && error.reason === atom('draining')) return fallback.resize(file);
+   *     throw error;
+   *   });
+   *
+   * await shop.connect(first.name);
+   * const running = resize('a.png');
+   * await setTimeout(100);
+   * const stopped = first.stop({ drain: 10_000 });
+   * console.log(await resize('b.png')); // on the second node
+   * console.log(await running); // on the first
+   * await Promise.all([stopped, second.stop(), shop.stop()]);
+   * ```
+   *
+   * ```text
+   * b.png resized
+   * a.png resized
+   * ```
+   *
+   * @default 0
    */
   readonly drain?: number;
 }
@@ -93,7 +134,26 @@ export interface AdminOptions {
   readonly host?: string;
   /**
    * Further health checks for `/ready`, by name: `{ database: () => pool.query('select 1') }`, or
-   * `{ peers: () => node.nodes().length > 0 }`. @default none
+   * `{ peers: () => node.nodes().length > 0 }`.
+   *
+   * ```ts
+   * import { startNode } from 'beamish';
+   *
+   * let isLoaded = false;
+   * const node = await startNode({ admin: { checks: { catalogue: () => isLoaded } } });
+   * const ready = new URL('/ready', node.adminUrl);
+   * console.log((await (await fetch(ready)).text()).trim());
+   * isLoaded = true;
+   * console.log((await (await fetch(ready)).text()).trim());
+   * await node.stop();
+   * ```
+   *
+   * ```text
+   * catalogue: false
+   * ready
+   * ```
+   *
+   * @default none
    */
   readonly checks?: Readonly<Record<string, ReadyCheck>>;
   /**
@@ -137,7 +197,17 @@ export interface NodeOptions {
    * project a cookie of its own. So several projects on one machine stay apart.
    *
    * To rotate the cookie, give a list of up to four. The node accepts each of them. When it connects, it
-   * tries them in this order. See also `node.setCookie()`. @default `BEAMISH_COOKIE`, else the cookie of the
+   * tries them in this order. See also `node.setCookie()`.
+   *
+   * Erlang and Elixir nodes take no list. If a rolling deploy changes their cookie, `global` disconnects the
+   * cluster again and again, so change it with `set_cookie` on all nodes at once. A Beamish node that
+   * restarts with `[old, new]` meanwhile makes them log a harmless rejection of `beamish_probe_…`.
+   *
+   * That is a hidden node, which Erlang nodes sometimes see for a moment while a Beamish node checks their
+   * cookie. If they refuse it, as with `:net_kernel.allow`, one join in 256 can make `:global` disconnect the
+   * cluster.
+   *
+   * @default `BEAMISH_COOKIE`, else the cookie of the
    * project, else the file `~/.erlang.cookie`
    */
   readonly cookie?: string | readonly string[];
@@ -171,7 +241,29 @@ export interface NodeOptions {
    * - An object: TLS with certificates, compatible with Erlang's `-proto_dist inet_tls`.
    * - `'cookie'`: TLS 1.3 with a key computed from the cookie, without certificates. Only for Beamish nodes
    *   on Node.js, not on Bun or Deno. Use a long random cookie, because an attacker who relays a connection
-   *   can guess a short one. Each cookie costs 0.1 s and 32 MiB at the start. @default none
+   *   can guess a short one. Each cookie costs 0.1 s and 32 MiB at the start.
+   *
+   * ```ts
+   * import { randomBytes } from 'node:crypto';
+   * import { startNode } from 'beamish';
+   *
+   * const cookie = randomBytes(24).toString('hex'); // in production: BEAMISH_COOKIE
+   * const options = { cookie, tls: 'cookie', authentication: 'bound' } as const;
+   *
+   * const shop = await startNode(options);
+   * const office = await startNode(options);
+   * await office.connect(shop.name);
+   * console.log(office.nodes().length);
+   *
+   * await office.stop();
+   * await shop.stop();
+   * ```
+   *
+   * ```text
+   * 1
+   * ```
+   *
+   * @default none
    */
   readonly tls?: TlsOptions | 'cookie';
   /**
@@ -187,7 +279,19 @@ export interface NodeOptions {
   /**
    * How this node finds other nodes: a strategy such as `gossip()`, or several strategies by name. In place
    * of a strategy, you can give `{ strategy, connect, disconnect, listNodes }`. Then your functions connect
-   * and disconnect the nodes that this strategy finds, and list the connected nodes. @default none
+   * and disconnect the nodes that this strategy finds, and list the connected nodes.
+   *
+   * Given only an address, discovery asks the port mapper there, and skips hidden nodes, except Erlang's. A
+   * node that returns is reconnected within about 5 seconds. One that refuses the handshake is retried with a
+   * backoff of up to a minute.
+   *
+   * A starting node waits up to 30 seconds for the first answer of each strategy. After a failure that may
+   * pass (a timeout, a refused connection, `SERVFAIL`, HTTP 429 or 5xx), it asks again within 2 seconds, or
+   * after `Retry-After`. After a lasting one (`NXDOMAIN`, HTTP 401 or 403, a refused certificate or
+   * password), it logs the error and goes on. On Linux, a node without a `name` also waits up to 40 seconds
+   * for the address of its network interface.
+   *
+   * @default none
    */
   readonly discovery?: Strategy | Readonly<Record<string, Strategy | Topology>>;
   /**
@@ -230,7 +334,12 @@ export interface NodeOptions {
   readonly preventOverlappingPartitions?: boolean;
   /**
    * Failure detection: milliseconds until a node that sends nothing counts as lost, plus or minus a quarter.
-   * All nodes of a cluster need the same value. @default 60_000
+   * All Beamish nodes of a cluster need the same value.
+   *
+   * The `net_ticktime` of an Erlang or Elixir node may differ: each sets how soon its own node detects a
+   * silent peer.
+   *
+   * @default 60_000
    */
   readonly netTickTime?: number;
   /**
@@ -255,6 +364,11 @@ export interface NodeOptions {
    * The serialization format of messages to other Beamish nodes. With `"msgpack"`, `undefined`, `Map`, `Date`
    * and bytes arrive unchanged; `"etf"` is the format of Erlang and Elixir nodes. Two nodes use `"etf"` if
    * one of them has this value. With `"etf"` and `binaries: 'bytes'`, entities do not work across nodes.
+   *
+   * An error keeps its message, stack, `cause` and own properties such as `code`. The error classes of
+   * JavaScript and Beamish are preserved, and other errors arrive as the nearest of these. Getters and
+   * iterators in a message may run twice, so avoid side effects in them.
+   *
    * @default "msgpack"
    */
   readonly payload?: 'msgpack' | 'etf';
@@ -281,8 +395,8 @@ export interface NodeOptions {
    * Starts an HTTP server with these endpoints:
    *
    * - `/live`: 200 while the event loop runs
-   * - `/ready`: 200 if discovery has found a node or 2 seconds have passed, the node is not stopping, and all
-   *   `checks` pass. Otherwise 503 with the reasons.
+   * - `/ready`: 200 if the node can take work and all `checks` pass, otherwise 503 with the reasons. See
+   *   `node_modules/beamish/docs/operations/monitoring.md`.
    * - `/metrics`: for Prometheus, in the OpenMetrics format
    * - `/`: the dashboard, which shows the whole cluster live. With `write: true` it can also change the
    *   cluster. It needs the token in `node.adminUrl`; the other endpoints need none.
@@ -300,6 +414,22 @@ export interface NodeOptions {
    *
    * If your app listens for SIGTERM or SIGINT, Beamish stops the nodes but does not exit. If it listens for
    * SIGHUP, Beamish does nothing at this signal. Not available in simulations and in worker threads.
+   *
+   * To finish other work first, such as HTTP requests, omit this option and choose the order yourself:
+   *
+   * ```ts
+   * import { createServer } from 'node:http';
+   * import { startNode } from 'beamish';
+   *
+   * const node = await startNode();
+   * const server = createServer((_request, response) => response.end('hello')).listen();
+   * process.once('SIGTERM', async () => {
+   *   await new Promise((resolve) => server.close(resolve));
+   *   await node.stop({ drain: 20_000 });
+   * });
+   * process.kill(process.pid, 'SIGTERM'); // as a container platform does
+   * ```
+   *
    * @default false
    */
   readonly stopOnSignals?: boolean | StopOptions;

@@ -103,14 +103,14 @@ export interface StatechartOptions {
  * - In a final state the process goes on. It answers with the last snapshot, and ignores events.
  * - The options `upgrade` and `merge` of the entity get `{ snapshot, delays }`, with the persisted snapshot
  *   of XState. If the machine no longer has the saved state, calls to that key fail until `upgrade` replaces
- *   it.
+ *   it. A delay that both states share keeps running; other delays count from the upgrade.
  *
  * When a deploy changes an `after` of an active state, also in a child machine, a waiting key behaves as
  * follows:
  *
  * - Another number or name: the delay counts from when the state was entered, and fires at once if overdue.
  * - Another value for the same name in `setup({ delays })`, or a function in place of another delay: the key
- *   keeps its deadline.
+ *   keeps its deadline. To change a named delay for waiting keys, rename it.
  * - Added to a state that has an `after`: it counts from when the state was entered.
  * - Added to a state that had none, or added as a function: it counts from when the key is loaded. A function
  *   gets the context, but not the event that entered the state. If it throws, calls to the key fail.

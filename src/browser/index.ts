@@ -65,7 +65,8 @@ export type Live<Actors> = {
    * - Open feeds, views and presences drop their unread items, and begin again at their start, in the same
    *   loop.
    * - A generator does too, once the former connection confirms that it still ran: its method runs again, as
-   *   the new user. It fails if that takes over 5 seconds, or with `retry`, true or false.
+   *   the new user, and its former run goes on until its next `yield`. It fails if the confirmation takes
+   *   over 5 seconds, or with `retry`, true or false.
    * - A loop that still waits for its stream to open goes on if that is a feed, view or presence. It fails
    *   if it is a generator, or with `retry: false`.
    * - A stream that the server has ended never begins again. It fails if it has unread items.
@@ -158,6 +159,8 @@ const isName = (key: string | symbol): key is string =>
  * An actor without keys takes none: `live.counter().add(1)`. With `as const` on `actors`, the types have only
  * the listed methods. After a hot reload, older clients of the same address close their idle connections,
  * and reconnect when called.
+ *
+ * On a slow link, a reply can overtake an event that its method has pushed.
  *
  * @param url - a path or an address. Of several, it tries one after the other. A function is called
  *   before each attempt

@@ -70,7 +70,8 @@ export interface TlsOptions extends TlsSideOptions {
    */
   readonly requireCertificate?: boolean;
   /**
-   * Whether the certificate of a server must be for the host in its node name. @default the client's `verify`
+   * Whether the certificate of a server must be for the host in its node name. Erlang expects even an IP
+   * address among the certificate's DNS names. @default the client's `verify`
    */
   readonly checkHost?: boolean;
   /**

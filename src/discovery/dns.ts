@@ -46,6 +46,18 @@ export interface DnsOptions {
  * a starting node goes on. After a timeout or `SERVFAIL`, it asks again within 2 seconds, and takes no keys
  * for up to 30 seconds.
  *
+ * It replaces these strategies of libcluster, and dns_cluster. In all of them, `polling_interval` is
+ * `interval` here, and `resolver` is the node's `env.resolver`.
+ *
+ * - `DNSPoll`: `query` stays, and `node_basename` is `basename`.
+ * - `Kubernetes.DNS`: `service` is `query`, and `application_name` is `basename`.
+ * - `Kubernetes.DNSSRV`: set `records: 'services'` and `query: 'SERVICE.NAMESPACE.svc.cluster.local'`.
+ *   `application_name` is `basename`.
+ * - `Rancher`: `query` is the service's name, and `node_basename` is `basename`.
+ * - `DNSCluster`: use one `dns()` for each query, where `{basename, query}` gives these two options.
+ *   `interval` stays, `resource_types: [:srv]` is `records: 'services'`, and `connect_timeout` is the node's
+ *   `limits.setupMs`.
+ *
  * @throws OptionsError if an option has a wrong value
  */
 export function dns(options: DnsOptions): Strategy {

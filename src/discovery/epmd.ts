@@ -19,6 +19,8 @@ export interface EpmdStrategyOptions {
  *
  * A request that fails is counted (`epmd.failed`) and repeated after the interval.
  *
+ * It replaces libcluster's strategy `LocalEpmd`.
+ *
  * @throws OptionsError if an option has a wrong value
  */
 export function epmd(options: EpmdStrategyOptions = {}): Strategy {

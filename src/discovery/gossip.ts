@@ -60,6 +60,9 @@ import type { FirstLookup, Strategy, StrategyContext, StrategyHandle, Whereabout
  * const node = await startNode({ discovery: gossip({ secret: process.env.GOSSIP_SECRET }) });
  * ```
  *
+ * The options are those of libcluster, in camelCase. If a node does not receive its own heartbeats, its log
+ * names the multicast group and the interface that fail.
+ *
  * @throws OptionsError if an option has a wrong value
  */
 export function gossip(options: GossipOptions = {}): Strategy {

@@ -30,6 +30,9 @@ export interface HostAt {
  * const node = await startNode({ discovery });
  * ```
  *
+ * It replaces two strategies of libcluster: for `Epmd`, pass the names, and for `ErlangHosts`, the hosts of
+ * `.hosts.erlang`. Their `timeout` is `interval` here.
+ *
  * @param nodes - names, names with their ports, or hosts. Write a host without a dot as `{ host: 'db1' }`
  * @throws OptionsError if a name, a port or an option has a wrong value
  */

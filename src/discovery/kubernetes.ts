@@ -89,6 +89,17 @@ const OPTIONS = [
  * first lookup fails in a way that may pass, as with 429 or 503, the node asks again sooner, and takes no
  * keys for up to 30 seconds.
  *
+ * The options are those of libcluster, in camelCase and without `kubernetes_`, with these exceptions:
+ *
+ * | libcluster | Beamish |
+ * |---|---|
+ * | `node_basename` | `basename` |
+ * | `ip_lookup_mode` | `lookup` |
+ * | `use_cached_resources` | `cached` |
+ * | `master` | `server` |
+ * | `cluster_name` | `clusterDomain`, with `.local` |
+ * | `polling_interval` | `interval` |
+ *
  * @throws OptionsError if an option has a wrong value. Outside of a pod, `startNode()` throws it unless
  *   `server` is set
  */

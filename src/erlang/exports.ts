@@ -31,6 +31,18 @@ export type ExportedModules = Readonly<
  * - `tools: true` exports the same functions, and those that the monitoring tools observer, observer_cli,
  *   etop, recon, LiveDashboard, Voyager and `dbg:n/1` call. These functions are read-only, but they show the
  *   state of every process to every node that knows the cookie.
+ *
+ * | Tool | Usage |
+ * |---|---|
+ * | Observer | `:observer.start()`, then the Nodes menu |
+ * | LiveDashboard | select the node at the top right |
+ * | Voyager | enter the node name and cookie |
+ * | observer_cli | `:observer_cli.start(node)` shows Beamish's own screen, longest mailboxes first |
+ * | etop | `:etop.start(node: node, tracing: :off)`; not on OTP 27, which ignores `tracing` |
+ * | dbg | `:dbg.tracer()`, `:dbg.n(node)`, then `:dbg.p(:stock, :m)` traces `stock`'s messages and replies |
+ * | recon | `:rpc.call(node, :recon, :proc_count, [:message_queue_len, 5])` |
+ *
+ * In these tools, process memory is an estimate, and reductions are always 0.
  */
 export type ExportOptions = Readonly<Record<string, ExportedModules[string] | JsonFunctions | true>>;
 

@@ -3,11 +3,18 @@ import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
 /**
  * The limits of a node. The end of each name says what is counted, such as bytes or messages. Whatever a peer
  * sends, the node keeps running. At most, it closes the connection with this peer.
+ *
+ * The counter `connection.unreadable` counts the messages that cannot be decoded, and each kind is logged
+ * once an hour.
+ *
+ * Built-in processes such as `rex` drop messages that they cannot handle, and a caller exits with
+ * `{badarg, Why}`. The counter `process.bad_message` counts these, and each kind of process logs one a
+ * minute. Exit signals, `sys:terminate` and `supervisor:terminate_child` still terminate these processes.
  */
 export interface Limits {
   /**
    * Longest message on a connection. A longer one is not sent, and a longer one from another node is dropped.
-   * If it is a call, the call fails. @default 134_217_728 (128 MiB)
+   * If it is a call, the call fails. To raise the limit, set it on both nodes. @default 134_217_728 (128 MiB)
    */
   readonly frameBytes: number;
   /**

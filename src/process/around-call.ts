@@ -35,6 +35,27 @@ export interface IncomingCall {
  * A queue loses such stores, so bind its whole job: `queue.add(AsyncResource.bind(() => next()))`. Without
  * that, the method still gets its caller's context, or the call fails if that cannot be known. Up to
  * Node.js 22, async middleware makes each `await` of the program slower, as `withContext()` does.
+ *
+ * ```ts
+ * import { actor, ReplyError, startNode, withContext } from 'beamish';
+ *
+ * const Safe = actor('safe', (self) => ({ open: () => `opened by ${self.context.user}` }));
+ * const node = await startNode({
+ *   aroundCall: ({ method, context }, next) => {
+ *     if (context.user === undefined) throw new ReplyError(`${method} needs a user`);
+ *     return next();
+ *   },
+ * });
+ * const safe = node.client(Safe, node.spawn(Safe));
+ * console.log(await safe.open().catch((error) => error.message));
+ * console.log(await withContext({ user: 'Ada' }, () => safe.open()));
+ * await node.stop();
+ * ```
+ *
+ * ```text
+ * open needs a user
+ * opened by Ada
+ * ```
  */
 export type AroundCall = (call: IncomingCall, next: () => unknown) => unknown;
 

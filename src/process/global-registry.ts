@@ -198,6 +198,12 @@ export type ResolverFunction = (
  *
  * These are the functions `random_exit_name/3`, `random_notify_name/3` and `notify_all_name/3` of Erlang's
  * module `global`.
+ *
+ * If a connection breaks while a conflict is resolved, a notified process can keep the name, and the conflict
+ * is resolved again at the next connection. So let a loser end.
+ *
+ * After a partition, two Erlang nodes of OTP 25 occasionally miss each other's names, with or without Beamish
+ * in the cluster.
  */
 export type Resolve = 'random_exit' | 'random_notify' | 'notify_all' | ResolverFunction;
 

@@ -304,6 +304,8 @@ export class SimCluster {
    *   imports load once.
    * - Standard decorators need tsx or esbuild. Decorator metadata (NestJS) needs Vite 8, or TypeScript 6 or
    *   older.
+   * - socket.io's PostgreSQL adapter passes only with `keepAlive` and an error listener on its connections.
+   *   It needs both outside the simulator too.
    *
    * @param given - its name. `shop` is short for `shop@shop.sim`, here and in all other methods
    * @param source - the path of its main module, or a function that starts it. All modules, packages too,
@@ -662,7 +664,7 @@ export class SimCluster {
 
   /**
    * Moves virtual time until a predicate holds. The predicate is checked after every step of the simulation,
-   * except while a node is starting or stopping.
+   * except while a node is starting or stopping. If it fails, the error shows what each node did last.
    *
    * @throws ConvergenceError if the predicate does not hold within `withinMs` virtual milliseconds
    */

@@ -26,6 +26,19 @@ interface Printable {
 /**
  * Prints a value in Erlang syntax, for logs and error messages: `ok`, `<<"text">>`, `#{key => 1}`,
  * `#Pid<node.id.serial>`. Values that are not terms are printed as `#JS<...>`. Never throws.
+ *
+ * ```ts
+ * import { atom, atoms, decodeTerm, encodeTerm, inspectTerm, tuple } from 'beamish';
+ *
+ * const reply = tuple(atom('ok'), atoms({ name: 'Ada', age: 36 }));
+ * console.log(inspectTerm(reply));
+ * console.log(decodeTerm(encodeTerm({ list: [1, null] })));
+ * ```
+ *
+ * ```text
+ * {ok,#{name => <<"Ada">>,age => 36}}
+ * { list: [ 1, null ] }
+ * ```
  */
 export function inspectTerm(value: unknown): string {
   return printAt(value, 0, printingOf(MAX_PRINT_CHARACTERS));

@@ -94,7 +94,9 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /**
    * The state of a new key: an object of plain data. It also fills in the top-level fields that a stored
    * state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`. The state is a tree, not a
-   * proxy. One object in two places is an error, because a restart would make two of it.
+   * proxy. One object in two places is an error, because a restart would make two of it. A restart loads what
+   * was committed, so a deleted field stays deleted. The log warns of a getter, and of an object that two
+   * keys share and change.
    *
    * Only handlers may change the state. If other code uses `self` without `self.commit()` or
    * `AsyncResource.bind()`, the result depends on what that code is:

@@ -11,6 +11,9 @@ defmodule Beamish.Entity do
 
   `GenServer.whereis/1` returns a local process that ends after one call or five idle seconds. Do not keep or monitor it.
 
+  A frozen host gets messages for 3 more seconds, so plain calls can time out even for other hosts' keys. A drain waits for a frozen
+  Elixir node. After a partition, an Erlang node's connection recovers only with TCP or after `net_ticktime`.
+
   ## Errors
 
   A `ReplyError` is returned as `{:error, data_or_message}`. Otherwise the caller exits, as with any GenServer:
