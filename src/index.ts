@@ -46,6 +46,8 @@ export type {
   KeyQuery,
   Singleton,
   StateOptions,
+  StateQuery,
+  StateRow,
 } from './entity/key/definition.ts';
 export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/key/feed.ts';
 export type { Presence } from './entity/key/presence.ts';

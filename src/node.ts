@@ -7,7 +7,7 @@ import { show, wrongOption } from './checks.ts';
 import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
 import { shared } from './copies.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
-import type { AnyEntity, KeyQuery } from './entity/key/definition.ts';
+import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './entity/key/definition.ts';
 import type { EntitiesSnapshot, EntityPlace } from './entity/operations/entity-view.ts';
 import type { NodeView } from './erlang/beamish.ts';
 import { VERSION } from './erlang/tools/applications.ts';
@@ -750,12 +750,12 @@ export class Node {
    * They come from the `storage` that this node uses for the entity, otherwise from that of the argument. So
    * this works on every node that can reach the storage.
    *
-   * For `where`, `sqlite()` and `postgres()` have an index. The first query adds the states that it lacks,
-   * such as those from before the option `index`. With other storage backends, a query reads states until its
-   * page is full. A custom backend is read by the nodes that host the entity, so one of them must be
-   * connected. In a network partition, such a read can end the key's process on the other side, as a call
-   * would. A key that cannot start, because its value is damaged or its `upgrade` fails, is left out and
-   * logged.
+   * `sqlite()` and `postgres()` read only the keys of the page. A query with `where` waits until the states
+   * from before the option `index` are indexed, and the log says so. With other storage backends, a query
+   * reads states until its page is full. A custom backend is read by the nodes that host the entity, so one
+   * of them must be connected. In a network partition, such a read can end the key's process on the other
+   * side, as a call would. A key that cannot start, because its value is damaged or its `upgrade` fails, is
+   * left out and logged.
    *
    * @throws OptionsError if the entity has no `storage` or is a singleton, or an option is wrong
    * @example
@@ -774,6 +774,37 @@ export class Node {
    */
   entityKeys<E extends AnyEntity>(entity: E, options?: KeyQuery<NoInfer<E>>): Promise<readonly string[]> {
     return this.#runtime.entities.search.entityKeys(entity, options as never);
+  }
+
+  /**
+   * Returns the stored states of an entity, filtered and sorted, in pages. The rows and their order are the
+   * same with each storage backend. It starts no key, and reads the storage as `entityKeys()` does. In a
+   * rolling deploy, a state of a newer `version` is returned as it is.
+   *
+   * @throws OptionsError if the entity lacks the index for the query, which the error shows, or an option is
+   *   wrong, such as a cursor of another query
+   * @example
+   * ```ts
+   * import { entity, memory, startNode } from 'beamish';
+   *
+   * const state = { status: 'new', createdAt: 0 };
+   * const Order = entity('order', { state, index: [['status', 'createdAt']] }, (self) => ({
+   *   open: (createdAt: number) => void Object.assign(self.state, { status: 'open', createdAt }),
+   * }));
+   * const node = await startNode({ entities: [Order], storage: memory() });
+   * for (const n of [1, 2, 3]) await node.client(Order(`o${n}`)).open(n);
+   * const newest = { where: { status: 'open' }, orderBy: 'createdAt', reverse: true, limit: 2 } as const;
+   * const page = await node.entityStates(Order, newest);
+   * const next = await node.entityStates(Order, { ...newest, after: page.at(-1)?.cursor });
+   * console.log(next.map(({ key }) => key)); // [ 'o1' ]
+   * await node.stop();
+   * ```
+   */
+  entityStates<E extends AnyEntity, Field extends OrderByOf<E> = never>(
+    entity: E,
+    options?: StateQuery<NoInfer<E>, Field>,
+  ): Promise<readonly StateRow<E>[]> {
+    return this.#runtime.entities.search.entityStates(entity, options as never) as never;
   }
 
   // ---- stop

@@ -31,7 +31,7 @@ import {
   definitionOf,
   type Entity,
   type EntityOptions,
-  type IndexField,
+  type OrderedField,
   type Singleton,
   type StateOptions,
 } from './key/definition.ts';
@@ -108,12 +108,12 @@ export function entity<
   const Name extends string,
   State extends object,
   Made,
-  Field extends IndexField<State> = never,
+  Field extends OrderedField<State> = never,
 >(
   name: Name,
   options: OptionsFirst & StateOptions<State, Field>,
   setup: (self: StateSelf<State>, key: string) => Made,
-): Entity<Name, HandlersOf<Made>, Pick<State, Field>>;
+): Entity<Name, HandlersOf<Made>, Pick<State, Field>, State>;
 /**
  * Defines an entity without `state`. It keeps its state in any form, and converts it with `self.onSave()`:
  *
@@ -159,12 +159,12 @@ export function entity<
   const Name extends string,
   State extends object,
   Made,
-  Field extends IndexField<State> = never,
+  Field extends OrderedField<State> = never,
 >(
   name: Name,
   options: OptionsFirst & StateOptions<State, Field>,
   setup: (self: StateSelf<State>, key: string) => Made,
-): Entity<Name, HandlersOf<Made>, Pick<State, Field>>;
+): Entity<Name, HandlersOf<Made>, Pick<State, Field>, State>;
 export function entity(name: string, second: unknown, third?: unknown): never {
   return addressing(define(name, ...inOrder('entity', second, third), false)) as never;
 }
@@ -348,7 +348,7 @@ function define(
     name,
     isSingleton,
     program,
-    options: { ...options, state: copyOf(state), idleTimeout: idle, ...(index && { index: [...index] }) },
+    options: { ...options, state: copyOf(state), idleTimeout: idle, ...(index && { index: copyOf(index) }) },
     usesJson,
     getter: anyGetterIn(capture(state, undefined, 'state')),
   };

@@ -91,8 +91,11 @@ export const isCopies = (storage: Storage): boolean => abilitiesOf(storage).onNo
 
 export const inspectionOf = (storage: Storage): Inspection | undefined => abilitiesOf(storage).inspection;
 
-export const indexOf = (storage: Storage | undefined): TermIndex | undefined =>
-  abilitiesOf(storage).inspection?.index;
+/** The index in a storage of 0.1.0 does not count: it would store a signature without its places. */
+export function indexOf(storage: Storage | undefined): TermIndex | undefined {
+  const index = abilitiesOf(storage).inspection?.index;
+  return index?.range === undefined ? undefined : index;
+}
 
 /** A storage that has nothing but a reader. */
 export function onlyReadable(place: string, whyReadOnly: string, reader: () => Reader): Storage {

@@ -3,8 +3,12 @@
  *
  * A *term* is a hash of one fact about a key, such as "order: status is 'waiting'". Each row has its terms,
  * and a *signature* that says for which fields it has them. A write without a signature leaves it empty.
+ *
+ * A row also has a *place* in each order that it can be listed in: bytes that no other row has, and that the
+ * storage only compares. Releases up to 0.1.0 write none, and their signatures claim none.
  */
 import { hash } from 'node:crypto';
+import type { Bounds, Ordered } from './key-order.ts';
 import type { RunStatus } from './stored-tasks.ts';
 
 /** 32 hexadecimal digits. */
@@ -13,7 +17,11 @@ export type Term = string;
 export interface IndexEntry {
   readonly signature: string;
   readonly terms: readonly Term[];
+  readonly places?: readonly Ordered[] | undefined;
 }
+
+/** A signature has this character if its row has places. */
+export const ORDER_MARK = ':';
 
 /** The signature of a row that has no state, so that no query needs to read it. */
 export const NO_STATE = '-';
@@ -35,13 +43,43 @@ export interface TermQuery {
   readonly limit: number;
 }
 
-export interface Candidate {
+export interface Listed {
   /** Without the name of the entity. */
   readonly key: string;
-  /** Undefined if its signature is not trusted, so that only its value can tell. */
-  readonly matches: boolean | undefined;
   readonly read: ReadHead;
 }
+
+export interface Candidate extends Listed {
+  /** Undefined if its signature is not trusted, so that only its value can tell. */
+  readonly matches: boolean | undefined;
+}
+
+export interface RangeQuery extends Bounds {
+  readonly entity: string;
+  readonly reverse: boolean;
+  readonly limit: number;
+  readonly trusted: readonly string[];
+  readonly maxUntrusted: number;
+}
+
+/** Of one moment. */
+export interface Range {
+  /** The first `limit` places within the bounds, in order. */
+  readonly placed: readonly (Listed & { readonly place: Ordered })[];
+  /** The rows that may belong anywhere. From `maxUntrusted` on, some may be missing. */
+  readonly untrusted: readonly Listed[];
+}
+
+export interface KeyPage {
+  readonly after: string | undefined;
+  readonly limit: number;
+  readonly reverse: boolean;
+  /** By code point or by UTF-16 unit, and backwards with `reverse`. */
+  compare(one: string, other: string): number;
+}
+
+/** Returns the new entry of a row, without the terms of its tasks. Undefined skips the row. */
+export type EntryOf = (key: string, head: unknown, old: IndexEntry) => IndexEntry | undefined;
 
 export interface TermCount {
   readonly term: Term;
@@ -54,13 +92,11 @@ export interface TermIndex {
   signatures(entity: string): Promise<string[]>;
   /**
    * Gives the rows with this signature new entries, a few at a time. It changes no token, and skips rows that
-   * are written meanwhile or cannot be read, and those for which `entryOf` returns undefined.
+   * are written meanwhile or cannot be read.
+   *
+   * @param rest - is called between two batches
    */
-  rebuild(
-    entity: string,
-    signature: string,
-    entryOf: (key: string, head: unknown) => IndexEntry | undefined,
-  ): Promise<void>;
+  rebuild(entity: string, signature: string, entryOf: EntryOf, rest?: () => Promise<void>): Promise<void>;
   /**
    * Empties the signatures of the entity's rows, a few at a time, so that queries trust none of them. Their
    * tokens and terms stay. It skips no row, and returns how many it has changed.
@@ -71,6 +107,12 @@ export interface TermIndex {
    * match count too, so that the work of one call has a bound.
    */
   find(query: TermQuery): Promise<Candidate[]>;
+  range(query: RangeQuery): Promise<Range>;
+  /**
+   * Returns the keys of a page, in any order and perhaps among others, for any entity. Undefined if the
+   * storage cannot find them yet without reading all keys.
+   */
+  keys(entity: string, page: KeyPage): Promise<Listed[] | undefined>;
   /** A term that a row has twice counts twice. */
   count(terms: readonly Term[]): Promise<TermCount[]>;
 }

@@ -63,7 +63,7 @@ const BYPASSING = {
 };
 
 const WITHOUT_OUTPUT = {
-  'it only reads': `pid key node signal callSignal context whereis drained entityKeys
+  'it only reads': `pid key node signal callSignal context whereis drained entityKeys entityStates
     global.whereis global.registered global.members global.whenRegistered
     groups.name groups.members groups.localMembers groups.which groups.whichLocal`,
   'it decides what this process receives':

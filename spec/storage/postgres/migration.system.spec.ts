@@ -2,7 +2,7 @@
 
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
-import { schemaScript } from '../../../src/storage/postgres/schema.ts';
+import { lacksLateIndex, schemaScript } from '../../../src/storage/postgres/schema.ts';
 import { version1 } from '../../../src/storage/postgres/version-1.ts';
 import { needs } from '../../support/needs.ts';
 import { fill, holding, newSchema, storageAt, useServer } from './server.ts';
@@ -62,11 +62,16 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     await admin.on('notice', ({ message }) => notices.push(message!)).query(schemaScript(schema, schema));
     const storage = storageAt(running.server.urlOf('postgres', schema), { schema });
     await fill(storage, ['room/1']);
-    let warning: string | undefined;
-    await expect.poll(() => (warning ??= abilitiesOf(storage).takeWarning!())).toContain('must be owner');
-    const steps = warning!.split('one by one: ')[1]!;
-    expect(notices).toEqual([expect.stringContaining(steps)]);
-    for (const step of steps.split('; ')) await query(step);
+    expect(notices).toHaveLength(2);
+    for (const notice of notices) {
+      let warning: string | undefined;
+      const next = () => (warning ??= abilitiesOf(storage).takeWarning!());
+      await expect.poll(next, { timeout: 30_000 }).toContain('must be owner');
+      const steps = warning!.split('one by one: ')[1]!;
+      expect(notice).toContain(steps);
+      for (const step of steps.split('; ')) await query(step);
+    }
+    expect(await query(`SELECT ${lacksLateIndex(schema)} AS lacks`)).toEqual([{ lacks: false }]);
     expect(await indexesOf(schema)).toEqual(DONE);
   });
 

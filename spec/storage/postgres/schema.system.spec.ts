@@ -88,11 +88,11 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const schema = newSchema();
     const open = () => storageAt(running.server.url, { schema }).open('room/1');
     await open();
-    await query(`UPDATE ${schema}.beamish_version SET version = 7`);
+    await query(`UPDATE ${schema}.beamish_version SET version = 9`);
     await open();
-    await query(`UPDATE ${schema}.beamish_version SET compatible_with = 6`);
+    await query(`UPDATE ${schema}.beamish_version SET compatible_with = 8`);
     await expect(open()).rejects.toThrow(
-      'it has version 7, and this release of Beamish knows version 4. Update',
+      'it has version 9, and this release of Beamish knows version 6. Update',
     );
   });
 
@@ -133,12 +133,43 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await expectGoldenRooms(storageAt(running.server.url, { schema: 'golden3' }));
   });
 
-  it('opens the golden dump of version 4, and changes nothing in it', async () => {
+  it('opens the golden dump of version 4', async () => {
     psql(readFileSync(new URL('../../golden/postgres-4.sql', import.meta.url), 'utf8'));
-    const version = () => query('SELECT xmin, * FROM golden4.beamish_version');
-    const before = await version();
     await expectGoldenRooms(storageAt(running.server.url, { schema: 'golden4' }));
-    expect(await version()).toEqual(before);
+  });
+
+  const Board = entity('board', { state: { game: '', best: 0 }, index: [['game', 'best']] }, (self) => {
+    const scores = self.table<number>('scores');
+    return { scores: () => scores.list() };
+  });
+  const SCORES = [
+    { key: 'ada', value: 7 },
+    { key: 'ben', value: 3 },
+  ];
+
+  it('opens the golden dump of version 5, with its rows', async () => {
+    psql(readFileSync(new URL('../../golden/postgres-5.sql', import.meta.url), 'utf8'));
+    const storage = storageAt(running.server.url, { schema: 'golden5' });
+    await expectGoldenRooms(storage);
+    const node = await startNode({ entities: [Board], storage, epmd: { mode: 'off' } });
+    onTestFinished(() => node.stop());
+    expect(await node.client(Board('a')).scores()).toEqual(SCORES);
+  });
+
+  it('opens the golden dump of version 6, trusts its places, and changes nothing in it', async () => {
+    psql(readFileSync(new URL('../../golden/postgres-6.sql', import.meta.url), 'utf8'));
+    const storage = storageAt(running.server.url, { schema: 'golden6' });
+    const rows = () =>
+      query('SELECT xmin FROM golden6.beamish_version UNION ALL SELECT xmin FROM golden6.states');
+    const before = await rows();
+    const node = await startNode({ storage, epmd: { mode: 'off' } });
+    onTestFinished(() => node.stop());
+    expect(await node.entityStates(Board, { where: { game: 'go' }, orderBy: 'best' })).toMatchObject([
+      { key: 'b', state: { best: 2 } },
+      { key: 'a', state: { best: 7 } },
+    ]);
+    expect(await rows()).toEqual(before);
+    await expectGoldenRooms(storage);
   });
 
   it.each([

@@ -58,7 +58,7 @@ export interface EntityLinks extends HandoffLinks {
   readonly budget: KeyBudget;
   readonly deathWatch: DeathWatch;
   readonly router: { redeliver(to: EntityAddress, messages: readonly unknown[]): void };
-  readonly search: Pick<KeyHost, 'entityKeys'>;
+  readonly search: KeyHost['search'];
   readonly uses: Pick<StorageUses, 'starts'>;
 }
 
@@ -236,8 +236,9 @@ export class HostedEntity implements KeyHost {
 
   readonly logError = (text: string): void => this.#links.system.logger.error('process', text);
 
-  readonly entityKeys: KeyHost['entityKeys'] = (entity, query) =>
-    this.#links.search.entityKeys(entity, query);
+  get search(): KeyHost['search'] {
+    return this.#links.search;
+  }
 
   shardOf(key: string): number {
     return this.keys.shardOf(key);

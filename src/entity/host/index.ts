@@ -362,6 +362,7 @@ export class Entities {
       const nowMs = clock.nowMs();
       for (const hosted of core.hosted.values()) hosted.tick(nowMs);
       core.budget.tick(nowMs);
+      this.search.indexer.tick(nowMs);
       this.#uses.tick(nowMs);
       core.moves.tick(nowMs);
       this.#deadlocks.search();
@@ -425,7 +426,7 @@ export class Entities {
     this.#uses.end();
     this.#core.budget.pause();
     this.#links.deathWatch.stop();
-    await this.#storages.endSweeps();
+    await Promise.all([this.#storages.endSweeps(), this.search.indexer.close()]);
     const close = async ({ name, storage }: HostedEntity): Promise<void> => {
       try {
         await storage?.close?.();

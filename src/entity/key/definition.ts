@@ -1,6 +1,8 @@
 /** What `entity()` and `singleton()` take and return. `../entity.ts` has these functions. */
+
 import type { Actor, AnyActor, EntityAddress, MailboxOptions } from '../../process/index.ts';
 import type { Storage } from '../../storage/index.ts';
+import type { TableKey } from '../../storage/key-order.ts';
 
 /** Options of `entity()` and `singleton()`. */
 // biome-ignore lint/suspicious/noExplicitAny: the state of any entity
@@ -127,12 +129,18 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    */
   readonly state: State;
   /**
-   * The top-level fields of `state` by which `entityKeys()` can find keys, at most 32. They hold strings,
-   * numbers, bigints, booleans, dates or null. Give an optional field the default `null`. You can add a field
-   * at any time. Not for singletons. The index follows a change of `version` or of the source of `upgrade`.
-   * After a change of a function that `upgrade` calls, run `beamish states reindex`.
+   * The top-level fields of `state` by which `entityKeys()` and `entityStates()` can find and sort keys, at
+   * most 32. They hold strings, numbers, bigints, booleans, dates or null. Give an optional field the default
+   * `null`. Not for singletons.
+   *
+   * An array of fields is a composite index: `[['status', 'createdAt']]` serves `where` with its first
+   * fields, and `orderBy` with the next one. Its last field may also hold an array.
+   *
+   * You can add an index at any time: hosts index the older keys in the background. The index follows a
+   * change of `version` or of the source of `upgrade`. After a change of a function that `upgrade` calls, run
+   * `beamish states reindex`.
    */
-  readonly index?: readonly Field[];
+  readonly index?: readonly ((Field & IndexField<State>) | readonly Field[])[];
   /**
    * For how many milliseconds each key remembers the `idempotencyKey` of a call, even after `self.remove()`.
    * A key from `retry` is stored only if the call changed something, and is kept for the call's timeout plus
@@ -154,7 +162,9 @@ export interface Definition {
   readonly isSingleton: boolean;
   readonly program: ((self: never, ...rest: readonly unknown[]) => unknown) | AnyActor;
   readonly options: EntityOptions &
-    Partial<Pick<StateOptions<object>, 'state' | 'idempotencyTtl'>> & { readonly index?: readonly string[] };
+    Partial<Pick<StateOptions<object>, 'state' | 'idempotencyTtl'>> & {
+      readonly index?: readonly (string | readonly string[])[];
+    };
   readonly usesJson: boolean;
   /** The name of a getter that the option `state` had, for a warning. */
   readonly getter?: string | undefined;
@@ -163,6 +173,7 @@ export interface Definition {
 export const DEFINITION: unique symbol = Symbol.for('beamish.entity') as never;
 
 declare const INDEXED: unique symbol;
+declare const STATE: unique symbol;
 
 /** One text for both kinds, so that a `Singleton` stays assignable to an `Entity`. */
 type CallIt = "Call it to get an address: Room('42') for an entity, Queue() for a singleton";
@@ -171,7 +182,7 @@ type CallIt = "Call it to get an address: Room('42') for an entity, Queue() for 
  * An entity. Call it with a key to get the address of that key's process: `Room('42')`. `Indexed` has the
  * fields of its option `index`.
  */
-export interface Entity<Name extends string, Handlers, Indexed = unknown> {
+export interface Entity<Name extends string, Handlers, Indexed = unknown, State = unknown> {
   (key: string): EntityAddress<Actor<Name, readonly [], Handlers>>;
   /**
    * Returns the same entity with other options, for tests:
@@ -180,10 +191,12 @@ export interface Entity<Name extends string, Handlers, Indexed = unknown> {
    */
   with(
     options: EntityOptions & Pick<StateOptions<object>, 'idempotencyTtl'>,
-  ): Entity<Name, Handlers, Indexed>;
+  ): Entity<Name, Handlers, Indexed, State>;
   readonly [DEFINITION]: Definition;
   /** Never set. Holds the types of the indexed fields, for `where`. */
   readonly [INDEXED]?: Indexed;
+  /** Never set. Holds the type of the state, for `entityStates()`. */
+  readonly [STATE]?: State;
   /** Never set. The compiler shows this text if the entity stands where an address must. */
   readonly __address?: CallIt;
 }
@@ -223,18 +236,84 @@ export interface KeyQuery<E extends AnyEntity = AnyEntity> {
   readonly after?: string | undefined;
 }
 
+/**
+ * The options of `entityStates()`. `E` is the type of the entity, and `Field` that of `orderBy`, as in
+ * `StateQuery<typeof Order, 'createdAt'>`.
+ */
+export interface StateQuery<E extends AnyEntity = AnyEntity, Field extends OrderByOf<E> = OrderByOf<E>> {
+  /** The values that a state must all have, as in `KeyQuery`. */
+  readonly where?: WhereOf<E> | undefined;
+  /**
+   * The field to sort by. It needs an index that has the fields of `where`, and then this one. The order is:
+   * null, booleans, numbers, bigints, dates, strings by code point, and arrays of these. Any other value,
+   * NaN, and a value of over 1 KB is logged and sorted as null. Equal values are sorted by key, by code
+   * point, and so are all rows without this option.
+   */
+  readonly orderBy?: Field | undefined;
+  /** The lowest value of the field of `orderBy`. It is included, also with `reverse`. */
+  readonly from?: BoundOf<E, NoInfer<Field>> | undefined;
+  /** The values of the field of `orderBy` are below this one, also with `reverse`. */
+  readonly to?: BoundOf<E, NoInfer<Field>> | undefined;
+  /** Whether the highest row comes first. @default false */
+  readonly reverse?: boolean | undefined;
+  /**
+   * How many rows are returned at most. A shorter page is the last one. Pages are not a snapshot: a key whose
+   * sorted value changes meanwhile can appear in two of them, or in none. @default Infinity
+   */
+  readonly limit?: number | undefined;
+  /**
+   * The `cursor` of the last row of the previous page, from a query with the same `where` and `orderBy`. That
+   * row need not exist any more. With the opposite `reverse`, you get the rows before it.
+   */
+  readonly after?: string | undefined;
+}
+
+/** A row of `entityStates()`. `E` is the type of the entity. */
+export interface StateRow<E extends AnyEntity = AnyEntity> {
+  /** Without the name of the entity. */
+  readonly key: string;
+  /** A copy of the stored state, after `upgrade` and with the defaults of the option `state`. */
+  readonly state: E extends { readonly [STATE]?: infer State } ? State : unknown;
+  /**
+   * For the option `after`. It is safe in a URL, and checked when it comes back. It is not encrypted: it
+   * contains the key and the sorted value.
+   */
+  readonly cursor: string;
+}
+
+/** The fields by which the states of an entity can be sorted. */
+export type OrderByOf<E> = typeof INDEXED extends keyof E
+  ? keyof NonNullable<E[typeof INDEXED]> & string
+  : string;
+
+type BoundOf<E, Field> = typeof INDEXED extends keyof E
+  ? Bound<NonNullable<E[typeof INDEXED]>[Field & keyof NonNullable<E[typeof INDEXED]>]>
+  : TableKey;
+
+/** The first elements of an array are a bound too. */
+type Bound<Value> = unknown extends Value
+  ? TableKey
+  : Value extends readonly (infer Element)[]
+    ? readonly Element[]
+    : Value extends undefined
+      ? null
+      : Extract<Value, Comparable>;
+
 type Comparable = string | number | bigint | boolean | Date | null;
 
 /** The fields of a state that can be indexed. */
-export type IndexField<State> = keyof State &
+export type IndexField<State, Value = Comparable> = keyof State &
   string &
   {
     [Field in keyof State]-?: [
-      Extract<State[Field], Comparable> | (unknown extends State[Field] ? 1 : never),
+      Extract<State[Field], Value> | (unknown extends State[Field] ? 1 : never),
     ] extends [never]
       ? never
       : Field;
   }[keyof State];
+
+/** The fields that a composite index can have. */
+export type OrderedField<State> = IndexField<State, TableKey>;
 
 type WhereOf<E> = typeof INDEXED extends keyof E
   ? [keyof NonNullable<E[typeof INDEXED]>] extends [never]

@@ -6,20 +6,34 @@
  * upgraded the state if any has, and a tag for each field. If the field came from the option `state`, a tag
  * of that value follows. So a change of the entity costs only the rows whose terms it may change.
  *
+ * An *order* is a list of fields. It sorts the keys that agree in the others by the last one, and then by
+ * key. The index `['a', 'b']` gives the orders `a` and `a, b`. A place is a hash of the order and of the
+ * other values, then the last value, then the key. The signature has a tag such as `:41d7…` for each order.
+ *
  * The tag of `upgrade` is a hash of its source, which misses the functions that it calls. For those, the user
  * calls `states().reindex()`.
  */
 import { isPlain, show } from '../../checks.ts';
+import type { Logger } from '../../platform/logger.ts';
 import { type Envelope, exists } from '../../storage/envelope.ts';
+import { encodeKey, type Ordered } from '../../storage/key-order.ts';
 import { fullKey } from '../../storage/shards.ts';
-import { type IndexEntry, NO_STATE, type Term, termOf } from '../../storage/term-index.ts';
+import {
+  type IndexEntry,
+  NO_STATE,
+  ORDER_MARK,
+  type Term,
+  taskTerm,
+  termOf,
+} from '../../storage/term-index.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Definition } from './definition.ts';
-import { upgraded } from './upgrade.ts';
+import { upgraded, withDefaults } from './upgrade.ts';
 
 export type Where = Readonly<Record<string, unknown>>;
 
 export const COMPARABLE = 'a string, number, bigint, boolean, Date or null';
+const ORDERED = `${COMPARABLE}, or an array of these: at most 1 KB, without NaN or half of a surrogate pair`;
 
 /** Two values are equal if their texts are. Undefined for a value that cannot be compared. */
 export function textOf(value: unknown): string | undefined {
@@ -30,7 +44,38 @@ export function textOf(value: unknown): string | undefined {
   return isComparable && !Number.isNaN(value) ? `${type} ${value}` : undefined;
 }
 
+/** Undefined for a value that has no place in the order. */
+export function encodeValue(value: unknown): Ordered | undefined {
+  try {
+    return encodeKey('', value ?? null);
+  } catch {
+    return undefined;
+  }
+}
+
+export const sortedAs = (value: unknown): Ordered => encodeValue(value) ?? encodeKey('', null);
+
+/** UTF-8, which sorts by code point. Half of a surrogate pair keeps its number. */
+export function bytesOfKey(key: string): Ordered {
+  if (key.isWellFormed()) return Buffer.from(key).toString('hex');
+  const ofHalf = (unit: number): Ordered =>
+    Buffer.from([0xed, 0x80 | ((unit >> 6) & 0x3f), 0x80 | (unit & 0x3f)]).toString('hex');
+  return Array.from(key, (one) => (one.isWellFormed() ? bytesOfKey(one) : ofHalf(one.charCodeAt(0)))).join(
+    '',
+  );
+}
+
+export type Order = readonly string[];
+
+/** It must fit into an index of PostgreSQL. */
+const MAX_SIGNATURE = 2_000;
+
 const tagOf = (text: string): string => termOf(text).slice(0, 12);
+
+function checkState(state: unknown): unknown {
+  if (isPlain(state)) return state;
+  throw new Error(`its state is ${show(state)}, and the option state needs an object`);
+}
 
 const all = new WeakMap<Definition, Fields>();
 
@@ -40,11 +85,18 @@ export function fieldsOf(definition: Definition): Fields {
 }
 
 export class Fields {
+  readonly orders: readonly Order[];
   readonly #definition: Definition;
   readonly #defaults: Where;
   readonly #version: number;
   readonly #upgradeTag: string;
   readonly #tags = new Map<string, { readonly stored: string; readonly byDefault: string }>();
+  readonly #orderTags = new Map<Order, string>();
+  /**
+   * The fields of composite indexes. Others may be meant only for `where`, which takes values of any length.
+   */
+  readonly #ordered: readonly string[];
+  readonly #taskTerms: readonly Term[];
 
   constructor(definition: Definition) {
     const { state, index = [], version = 1, upgrade } = definition.options;
@@ -52,10 +104,18 @@ export class Fields {
     this.#defaults = state as Where;
     this.#version = version;
     this.#upgradeTag = tagOf(`${version} ${upgrade}`);
-    for (const field of [...index].sort()) {
-      const stored = tagOf(field);
-      this.#tags.set(field, { stored, byDefault: `${stored}=${tagOf(`${textOf(this.#defaults[field])}`)}` });
+    for (const field of index.flat().sort()) {
+      const [stored, value] = [tagOf(field), this.#defaults[field]];
+      this.#tags.set(field, { stored, byDefault: `${stored}=${tagOf(textOf(value) ?? sortedAs(value))}` });
     }
+    const orders = index.flatMap((one) => [one].flat().map((_, at, fields) => fields.slice(0, at + 1)));
+    for (const text of new Set(orders.map((order) => JSON.stringify(order)).sort()))
+      this.#orderTags.set(JSON.parse(text), ORDER_MARK + tagOf(text));
+    this.orders = [...this.#orderTags.keys()];
+    this.#ordered = index.filter((one) => typeof one !== 'string').flat();
+    this.#taskTerms = (['running', 'waiting', 'stuck', 'failed'] as const).map((status) =>
+      taskTerm(definition.name, status),
+    );
   }
 
   /** A state of a newer version, as in a rolling deploy, counts as it is. @throws Error if `upgrade` fails */
@@ -65,13 +125,37 @@ export class Fields {
       envelope.version >= this.#version
         ? envelope
         : upgraded({ ...envelope, state: copyOf(envelope.state) }, options, fullKey(name, key))!;
-    if (!isPlain(state)) throw new Error(`its state is ${show(state)}, and the option state needs an object`);
+    checkState(state);
     const deleted = envelope.deleted?.map((field) => [field, undefined]);
-    return (deleted ? { ...Object.fromEntries(deleted), ...state } : state) as Where;
+    return (deleted ? { ...Object.fromEntries(deleted), ...(state as Where) } : state) as Where;
+  }
+
+  #valueIn(state: Where, field: string): unknown {
+    return (Object.hasOwn(state, field) ? state : this.#defaults)[field];
   }
 
   #textIn(state: Where, field: string): string | undefined {
-    return textOf((Object.hasOwn(state, field) ? state : this.#defaults)[field]);
+    return textOf(this.#valueIn(state, field));
+  }
+
+  /** Returns a copy of the whole state. @throws Error if `upgrade` fails */
+  loaded(key: string, envelope: Envelope): unknown {
+    const { name, options } = this.#definition;
+    const copy = { ...envelope, state: copyOf(envelope.state) };
+    const { state } = copy.version >= this.#version ? copy : upgraded(copy, options, fullKey(name, key))!;
+    if (options.state === undefined) return state;
+    return withDefaults(state === undefined ? state : checkState(state), options, envelope.deleted);
+  }
+
+  /** Logs the values that are sorted as null, though they are not. */
+  checkOrdered(logger: Logger, key: string, state: unknown, fields = this.#ordered): void {
+    const { name } = this.#definition;
+    for (const field of fields) {
+      const value = (state as Where | undefined)?.[field];
+      if (encodeValue(value) !== undefined) continue;
+      const line = `${fullKey(name, key)} has ${show(value)} in its ordered field ${field}, so queries sort it as null. Store ${ORDERED}`;
+      logger.oncePerHour('process', `order of ${name}.${field}`, line, 'warn');
+    }
   }
 
   #versionTag(version: number): string {
@@ -99,15 +183,54 @@ export class Fields {
       const text = this.#textIn(state, field);
       if (text !== undefined) terms.push(termOf(this.#definition.name, field, text));
     }
-    return { signature, terms };
+    const [places, end] = [[] as Ordered[], bytesOfKey(key)];
+    const valueIn = (field: string): unknown => this.#valueIn(state, field);
+    for (const [order, tag] of this.#orderTags) {
+      signature += ` ${tag}`;
+      places.push(this.startOf(order, valueIn) + sortedAs(valueIn(order.at(-1)!)) + end);
+    }
+    return { signature, terms, places };
   }
 
-  /** Whether rows with this signature have the terms that this code would give them for these fields. */
-  trusts(signature: string, where: Where): boolean {
+  /** The start of the places in this order of the keys that have these values in its leading fields. */
+  startOf(order: Order, valueIn: (field: string) => unknown): Ordered {
+    const leading = order.slice(0, -1).map((field) => textOf(valueIn(field)) ?? '');
+    return termOf(this.#definition.name, this.#orderTags.get(order)!, ...leading).slice(0, 24);
+  }
+
+  /**
+   * Adds what the old entry of the same value has for other fields and orders. So in a rolling deploy, hosts
+   * with different indexes do not undo each other's work. The next write of the key drops these.
+   */
+  merged(own: IndexEntry, old: IndexEntry): IndexEntry {
+    const [[version, ...tags], [oldVersion, ...oldTags]] = [
+      own.signature.split(' '),
+      old.signature.split(' '),
+    ];
+    const more = oldTags.filter((tag) => !tags.includes(tag));
+    const signature = [own.signature, ...more].join(' ');
+    const hasOtherDefault = more.some((tag) => own.signature.includes(` ${tag.split('=')[0]}`));
+    if (version !== oldVersion || more.length === 0 || hasOtherDefault || signature.length > MAX_SIGNATURE)
+      return own;
+    const terms = old.terms.filter((term) => !this.#taskTerms.includes(term));
+    const places = old.signature.includes(ORDER_MARK) ? old.places! : [];
+    return {
+      signature,
+      terms: [...new Set([...own.terms, ...terms])],
+      places: [...new Set([...own.places!, ...places])],
+    };
+  }
+
+  /** Whether rows with this signature have the terms and places that this code would give them. */
+  trusts(signature: string, fields: readonly string[], orders: readonly Order[]): boolean {
     if (signature === NO_STATE) return true;
     const [version, ...tags] = signature.split(' ');
     const has = (field: string): boolean =>
       Object.values(this.#tags.get(field)!).some((tag) => tags.includes(tag));
-    return version === this.#versionTag(Number.parseInt(version!, 10)) && Object.keys(where).every(has);
+    return (
+      version === this.#versionTag(Number.parseInt(version!, 10)) &&
+      [...fields, ...orders.flat()].every(has) &&
+      orders.every((order) => tags.includes(this.#orderTags.get(order)!))
+    );
   }
 }

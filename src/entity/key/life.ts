@@ -3,7 +3,7 @@ import type { Follower, Process } from '../../process/index.ts';
 import type { AppendingStorage } from '../../storage/appended.ts';
 import type { AlarmStarts } from './alarm-starts.ts';
 import type { DeathWatch } from './deaths/watch.ts';
-import type { AnyEntity, Definition, KeyQuery } from './definition.ts';
+import type { AnyEntity, Definition, KeyQuery, StateQuery, StateRow } from './definition.ts';
 import type { Leave } from './key-machine.ts';
 import type { Pacer } from './pacer.ts';
 
@@ -38,7 +38,10 @@ export interface StateOwner {
   /** Learns of the first write of each process, which is a part of its start. */
   readonly starts: { writes(entity: string, write: Promise<void>, weight: number): void };
   readonly deathWatch: DeathWatch;
-  entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
+  readonly search: {
+    entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
+    entityStates(entity: AnyEntity, query: StateQuery | undefined): Promise<readonly StateRow[]>;
+  };
 }
 
 export interface Wanted {

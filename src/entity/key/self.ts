@@ -4,7 +4,7 @@ import { checkMs, checkOptions, show, wrongOption } from '../../checks.ts';
 import type { Process } from '../../process/index.ts';
 import type { AlarmTime } from './alarms.ts';
 import { checkSchedule, type Schedule } from './cron.ts';
-import type { AnyEntity, KeyQuery } from './definition.ts';
+import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './definition.ts';
 import type { Feed, FeedOptions, FeedState } from './feed.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Life, StateOwner } from './life.ts';
@@ -120,7 +120,15 @@ export class EntitySelf<State = unknown> extends ActorSelf {
 
   /** Returns the keys of an entity that have a saved state, as `node.entityKeys()` does. */
   entityKeys<E extends AnyEntity>(entity: E, options?: KeyQuery<NoInfer<E>>): Promise<readonly string[]> {
-    return this.#entity.owner.entityKeys(entity, options as never);
+    return this.#entity.owner.search.entityKeys(entity, options as never);
+  }
+
+  /** Returns stored states of an entity, as `node.entityStates()` does. A change shows when it is durable. */
+  entityStates<E extends AnyEntity, Field extends OrderByOf<E> = never>(
+    entity: E,
+    options?: StateQuery<NoInfer<E>, Field>,
+  ): Promise<readonly StateRow<E>[]> {
+    return this.#entity.owner.search.entityStates(entity, options as never) as never;
   }
 
   /**

@@ -100,6 +100,8 @@ export class Writer {
     const { index, storage, version = 1 } = definition.options;
     // An older state comes from another host. Its `upgrade` may fail, which must not lose it.
     const isIndexed = index !== undefined && envelope.version === version && indexOf(storage) !== undefined;
+    if (index !== undefined)
+      fieldsOf(definition).checkOrdered(this.#life.process.system.logger, key, envelope.state);
     const details = {
       shard: this.#owner.shardOf(key),
       alarm: wakeMsOf(envelope),

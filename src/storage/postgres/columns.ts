@@ -32,9 +32,11 @@ export function columnsOf(fullKey: string): KeyColumns {
 export const fullKeyOf = ({ entity, key }: KeyColumns): string =>
   fromText(key === null ? entity : `${entity}/${key}`);
 
-/** The text of a `uuid[]`. Undefined without terms. */
-export const termArray = (terms: readonly string[]): string | undefined =>
-  terms.length === 0 ? undefined : `{${terms.join()}}`;
+/** The text of a `uuid[]`, and with places a space and the text of a `bytea[]`. Undefined without both. */
+export function entryText(terms: readonly string[], places: readonly string[] = []): string | undefined {
+  if (places.length > 0) return `{${terms.join()}} {${places.map((place) => `\\\\x${place}`).join()}}`;
+  return terms.length === 0 ? undefined : `{${terms.join()}}`;
+}
 
 /** A larger state gets no copy. `jsonb` has limits, and the server needs much memory to parse it. */
 const MAX_COPIED_BYTES = 8_000_000;

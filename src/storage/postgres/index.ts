@@ -6,7 +6,8 @@
  * `states.ts` turns each `open` and `save` into a request, and `batcher.ts` sends the requests of many keys
  * as one call of a function of `version-1.ts`. `database.ts` gives each statement its time limit. `hosts.ts`
  * renews the lease of a node on a connection of its own, and `health.ts` knows whether the pool works too.
- * `terms.ts` queries the index of `version-2.ts`, and `sweep.ts` deletes what has expired.
+ * `terms.ts` queries the index of `version-2.ts`, `order.ts` those of `version-6.ts`, and `sweep.ts` deletes
+ * what has expired.
  *
  * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
  */

@@ -5,6 +5,7 @@ import { lateIndexSteps, version2 } from './version-2.ts';
 import { version3 } from './version-3.ts';
 import { expiryIndex, version4 } from './version-4.ts';
 import { version5 } from './version-5.ts';
+import { keyIndex, version6 } from './version-6.ts';
 
 interface Migration {
   readonly sql: (schema: string) => string;
@@ -18,6 +19,7 @@ const MIGRATIONS: readonly Migration[] = [
   { sql: version3, compatibleWith: 1 },
   { sql: version4, compatibleWith: 1 },
   { sql: version5, compatibleWith: 1 },
+  { sql: version6, compatibleWith: 1 },
 ];
 export const VERSION = MIGRATIONS.length;
 /** The oldest major version of PostgreSQL that can run the schema. */
@@ -31,6 +33,7 @@ export const TABLES = [
   'hosts',
   'shards',
   'index_terms',
+  'index_places',
   'entity_tables',
   'entity_rows',
 ];
@@ -59,6 +62,10 @@ const indexNamed = (name: string, index: string): string =>
   `SELECT FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
     WHERE nspname = ${literal(name)} AND relname = '${index}'`;
 
+/** An SQL condition. */
+export const isValidIndex = (name: string, index: string): string =>
+  `EXISTS (${indexNamed(name, index)} AND indisvalid)`;
+
 /** An index that a migration leaves to `late-index.ts` if its table has rows. */
 export interface LateIndex {
   readonly table: string;
@@ -72,7 +79,15 @@ export interface LateIndex {
 
 export function lateIndexes(name: string): readonly LateIndex[] {
   const schema = quoted(name);
-  const isValid = (index: string): string => `EXISTS (${indexNamed(name, index)} AND indisvalid)`;
+  const isValid = (index: string): string => isValidIndex(name, index);
+  const added = (index: string, definition: string) => ({
+    built: isValid(index),
+    lacks: `(NOT ${isValid(index)})`,
+    steps: [
+      `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.${index}`,
+      `CREATE INDEX CONCURRENTLY ${definition}`,
+    ],
+  });
   return [
     {
       table: 'states',
@@ -84,13 +99,9 @@ export function lateIndexes(name: string): readonly LateIndex[] {
     {
       table: 'receipts',
       serves: 'searches for expired idempotency keys',
-      built: isValid('receipts_expiry'),
-      lacks: `(NOT ${isValid('receipts_expiry')})`,
-      steps: [
-        `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.receipts_expiry`,
-        `CREATE INDEX CONCURRENTLY ${expiryIndex(schema)}`,
-      ],
+      ...added('receipts_expiry', expiryIndex(schema)),
     },
+    { table: 'states', serves: 'pages of keys', ...added('states_order', keyIndex(schema)) },
   ];
 }
 

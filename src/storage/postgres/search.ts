@@ -4,7 +4,7 @@ import type { Storage } from '../index.ts';
 import { shardsOf } from '../shards.ts';
 import { fromText, fullKeyOf, type KeyColumns, toText } from './columns.ts';
 import type { Database } from './database.ts';
-import { withSignatures } from './terms.ts';
+import { withSignatures } from './order.ts';
 
 /** Keys are listed in pages, so that the time limit of a statement does not limit their number. */
 const PAGE = 5_000;

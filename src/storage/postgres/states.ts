@@ -19,7 +19,7 @@ import { damagedRow, idsOf, isDeletion, missingTable, type RowPage, type RowRang
 import { StateCodec } from '../state-codec.ts';
 import type { Blank } from '../sweeper.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
-import { columnsOf, copyOf, idOf, type KeyColumns, termArray } from './columns.ts';
+import { columnsOf, copyOf, entryText, idOf, type KeyColumns } from './columns.ts';
 import type { Database } from './database.ts';
 import type { Health } from './health.ts';
 import { Lookups } from './lookups.ts';
@@ -227,7 +227,10 @@ export class States {
     const copy = isPresent ? copyOf(state, head.length) : undefined;
     token.hasLists ||= hasLists;
     if (rows.tables !== undefined) token.tables = undefined;
-    const [signature, terms] = [entry?.signature, termArray(termsOf(entityOf(key), state, entry))];
+    const [signature, terms] = [
+      entry?.signature,
+      entryText(termsOf(entityOf(key), state, entry), entry?.places),
+    ];
     await this.#write(key, token, { isPresent, head, copy, shard, alarm, lists, signature, terms });
     token.hasLists = hasLists;
     token.tables = idsOf(parts.tables);

@@ -8,26 +8,21 @@ import { fullKey } from '../shards.ts';
 import type { Term, TermCount, TermIndex } from '../term-index.ts';
 import { hasFields } from '../term-index.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
-import { fromText, idOf, termArray, toText } from './columns.ts';
+import { entryText, fromText, idOf, toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { Failure, NOT_PERMITTED, READ_ONLY } from './failure.ts';
+import { type KeyRow, orderIn, withSignatures } from './order.ts';
 import { binaryArray } from './statement.ts';
 import type { States } from './states.ts';
 import { PREFIX_LENGTH } from './version-2.ts';
+import { placesIn, termsIn } from './version-6.ts';
 
 /** How many rows get new terms in one statement. */
 const PAGE = 256;
+/** A rebuild takes the ids in so many slices, in random order, so that several hosts share the work. */
+const SLICES = 64;
 /** To choose the rarest term, so many rows of each are counted. */
 const SAMPLE = 1_000;
-
-/**
- * The table `signatures` has those of the entity `$1`, and a NULL. It takes one look into the index for each.
- */
-export const withSignatures = (schema: string): string => `WITH RECURSIVE signatures (signature) AS (
-  SELECT min(signature) FROM ${schema}.states WHERE entity = $1
-  UNION ALL
-  SELECT (SELECT min(signature) FROM ${schema}.states WHERE entity = $1 AND signature > s.signature)
-  FROM signatures s WHERE signature IS NOT NULL)`;
 
 /**
  * The values are the entity, the terms, the trusted signatures, the key and the id of `after`, and the limit.
@@ -53,13 +48,19 @@ function findSql(schema: string, needs: 'all' | 'any', terms: number): string {
     ORDER BY c.prefix, c.id`;
 }
 
-interface Listed {
-  /** Null for a singleton. */
-  readonly key: string | null;
-  readonly size: number;
+interface RebuiltRow extends KeyRow {
+  readonly id64: string;
+  readonly token: string;
+  readonly number: number;
+  readonly terms: readonly string[] | null;
+  readonly places: readonly string[];
 }
 
-const keyOf = ({ key }: Listed): string => fromText(key ?? '');
+/** An id has 32 bytes. */
+const startOf = (slice: number): Buffer =>
+  slice === SLICES ? Buffer.alloc(33, 0xff) : Buffer.of((slice * 256) / SLICES);
+
+const keyOf = ({ key }: KeyRow): string => fromText(key ?? '');
 const bytesOf = (id: string): Buffer => Buffer.from(id, 'base64');
 
 export function termIndexIn(database: Database, states: () => States): TermIndex {
@@ -74,43 +75,59 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
       ),
     ],
   });
-  const read = async (entity: string, row: Listed): Promise<unknown> => {
+  const read = async (entity: string, row: KeyRow): Promise<unknown> => {
     const key = fullKey(entity, keyOf(row));
     const { head } = (await heads.add({ subject: idOf(key), size: row.size }))!;
     return states().valueIn(key, { head, event_list: null, receipt_list: null });
   };
 
-  const page = `SELECT key, length(bytes) AS size, encode(id, 'base64') AS id64, token, number
-    FROM ${schema}.states WHERE entity = $1 AND signature = $2 AND id > $3 ORDER BY id LIMIT ${PAGE}`;
+  const page = `SELECT key, length(bytes) AS size, encode(id, 'base64') AS id64, token, number, to_json(terms) AS terms,
+      to_json(ARRAY(SELECT encode(p, 'hex') FROM unnest(places) p)) AS places
+    FROM ${schema}.states WHERE entity = $1 AND signature = $2 AND id > $3 AND id < $4 ORDER BY id LIMIT ${PAGE}`;
   // A row with the same token and number still has the value that was read.
-  const update = `UPDATE ${schema}.states s SET signature = u.signature, terms = u.terms::uuid[]
-    FROM unnest($1::bytea[], $2::uuid[], $3::bigint[], $4::text[], $5::text[]) u (id, token, number, signature, terms)
+  const update = `UPDATE ${schema}.states s
+    SET signature = u.signature, terms = ${termsIn('u.entry')}, places = ${placesIn('u.entry')}
+    FROM unnest($1::bytea[], $2::uuid[], $3::bigint[], $4::text[], $5::text[]) u (id, token, number, signature, entry)
     WHERE s.ctid = (SELECT ctid FROM ${schema}.states WHERE id = u.id AND token = u.token AND number = u.number
-      FOR NO KEY UPDATE SKIP LOCKED)`;
+      AND signature = $6 FOR NO KEY UPDATE SKIP LOCKED)`;
 
-  const rebuild: TermIndex['rebuild'] = async (entity, signature, entryOf) => {
-    type Row = Listed & { readonly id64: string; readonly token: string; readonly number: number };
-    const changeOf = async (row: Row) => {
+  const rebuild: TermIndex['rebuild'] = async (entity, signature, entryOf, rest) => {
+    const changeOf = async (row: RebuiltRow) => {
       try {
         const head = await read(entity, row);
-        const entry = entryOf(keyOf(row), head);
-        return entry ? [{ ...row, ...entry, terms: termsOf(entity, head, entry) }] : [];
+        const terms = (row.terms ?? []).map((term) => term.replaceAll('-', ''));
+        const entry = entryOf(keyOf(row), head, { signature, terms, places: row.places });
+        if (entry === undefined) return [];
+        return [
+          { ...row, signature: entry.signature, text: entryText(termsOf(entity, head, entry), entry.places) },
+        ];
       } catch (error) {
         if (error instanceof DamagedError) return [];
         throw error;
       }
     };
-    for (let after = ''; ; ) {
-      const rows = await database.byIndex<Row>(page, [toText(entity), signature, bytesOf(after)]);
+    /** Returns the last id of a full page. */
+    const step = async (after: Buffer, before: Buffer): Promise<Buffer | undefined> => {
+      const rows = await database.byIndex<RebuiltRow>(page, [toText(entity), signature, after, before]);
       const changes = (await Promise.all(rows.map(changeOf))).flat();
-      const ids = changes.map(({ id64 }) => bytesOf(id64));
-      const others = (['token', 'number', 'signature'] as const).map((name) =>
+      const ids = binaryArray(
+        'bytea',
+        changes.map(({ id64 }) => bytesOf(id64)),
+      );
+      const others = (['token', 'number', 'signature', 'text'] as const).map((name) =>
         changes.map((one) => one[name]),
       );
-      const terms = changes.map((one) => termArray(one.terms));
-      if (changes.length > 0) await database.byIndex(update, [binaryArray('bytea', ids), ...others, terms]);
-      if (rows.length < PAGE) return;
-      after = rows.at(-1)!.id64;
+      if (changes.length > 0) await database.byIndex(update, [ids, ...others, signature]);
+      if (rows.length < PAGE) return undefined;
+      await rest?.();
+      return bytesOf(rows.at(-1)!.id64);
+    };
+    const first = await step(startOf(0), startOf(SLICES));
+    if (first === undefined) return;
+    for (const slices = [...Array(SLICES).keys()]; slices.length > 0; ) {
+      const slice = slices.splice(Math.floor(Math.random() * slices.length), 1)[0]!;
+      let after: Buffer | undefined = [first, startOf(slice)].sort(Buffer.compare)[1];
+      while (after !== undefined) after = await step(after, startOf(slice + 1));
     }
   };
 
@@ -141,7 +158,10 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
     return count;
   };
 
+  const listed = (entity: string, row: KeyRow) => ({ key: keyOf(row), read: () => read(entity, row) });
+
   return {
+    ...orderIn(database, listed),
     signatures,
     invalidate,
     rebuild: (...args) =>
@@ -153,10 +173,9 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
       const id = bytesOf(after === undefined ? '' : idOf(fullKey(entity, after)));
       const values = [toText(entity), terms, trusted, toText(after ?? ''), id, limit];
       const sql = findSql(schema, needs, terms.length);
-      return (await database.byIndex<Listed & { matches: boolean | null }>(sql, values)).map((row) => ({
-        key: keyOf(row),
+      return (await database.byIndex<KeyRow & { matches: boolean | null }>(sql, values)).map((row) => ({
+        ...listed(entity, row),
         matches: row.matches ?? undefined,
-        read: () => read(entity, row),
       }));
     },
     count: (terms: readonly Term[]) =>

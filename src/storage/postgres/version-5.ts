@@ -28,14 +28,14 @@ CREATE TABLE ${schema}.entity_rows (
 `;
 
 /** The role of a running node removes keys, which now touches the new tables. */
-function grants(schema: string): string {
+export function grantsOn(schema: string, names: readonly string[]): string {
   const inText = schema.replaceAll("'", "''");
   return `
 DECLARE
   g record;
 BEGIN
   FOR g IN SELECT * FROM pg_class, aclexplode(relacl) WHERE oid = '${inText}.events'::regclass LOOP
-    EXECUTE 'GRANT ' || g.privilege_type || ' ON ${inText}.entity_tables, ${inText}.entity_rows TO '
+    EXECUTE 'GRANT ' || g.privilege_type || ' ON ${names.map((name) => `${inText}.${name}`).join(', ')} TO '
       || CASE g.grantee WHEN 0 THEN 'PUBLIC' ELSE g.grantee::regrole::text END;
   END LOOP;
 END;
@@ -115,7 +115,7 @@ $$;
 export const version5 = (schema: string): string =>
   [
     tables(schema),
-    grants(schema),
+    grantsOn(schema, ['entity_tables', 'entity_rows']),
     readRows(schema),
     truncation(schema),
     replacing(deleteLists(schema, LEAVES_A_ROW + DROPS_TABLES)),

@@ -44,7 +44,7 @@ import { fromText, sqliteReader, toText } from './reader.ts';
 import { type EncodedRow, encodeRows, pageOf, ROW_TABLES, TableRows } from './rows.ts';
 import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
 import { IS_BLANK, SqliteSweep } from './sweep.ts';
-import { sqliteIndex, TERMS_TABLE, TermRows } from './terms.ts';
+import { INDEX_TABLES, sqliteIndex, TermRows } from './terms.ts';
 
 /**
  * How long to wait while another program has locked the database. A lock lasts only for one write, unless
@@ -320,7 +320,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
           tables.map(({ id }) => id),
         );
       tableRows.write(text, changedRows);
-      if (entry) termRows.set(text, entry.signature, entry.terms);
+      if (entry) termRows.set(text, entry);
       return 1;
     });
     if (changes === undefined)
@@ -424,7 +424,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       const saved = [codec.encode(head), shard, alarm ?? null];
       const addRows = isAppended(state) ? rowsOf(codec, state) : undefined;
       const terms = termsOf(entityOf(key), state, given);
-      const entry = given || terms.length > 0 ? { signature: given?.signature ?? '', terms } : undefined;
+      const entry = given || terms.length > 0 ? { signature: '', ...given, terms } : undefined;
       return change(key, token as Token, {
         saved,
         addRows,
@@ -532,7 +532,7 @@ function checkTables(
     .all();
   const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
   const isOurs = tables.every(({ name }) =>
-    ['entities', TERMS_TABLE, ...APPEND_TABLES, ...ROW_TABLES].includes(name),
+    ['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES].includes(name),
   );
   if (isOurs && version > FORMAT)
     throw new OptionsError(

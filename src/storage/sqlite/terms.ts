@@ -4,7 +4,7 @@
  *
  * The row of a key has its signature and its terms, and triggers copy the terms to `entity_terms`. A save
  * that knows its terms raises `indexed_saves`. After any other save, also one of an earlier release, a
- * trigger empties the signature and the terms.
+ * trigger empties the signature and the terms. Places are copied to `entity_places` in the same way.
  */
 
 import { messageOf } from '../../errors.ts';
@@ -12,12 +12,15 @@ import { termsOf } from '../appended.ts';
 import { DamagedError } from '../reader.ts';
 import { fullKey } from '../shards.ts';
 import type { StateCodec } from '../state-codec.ts';
-import type { Term, TermCount, TermIndex } from '../term-index.ts';
-import { hasFields } from '../term-index.ts';
+import type { IndexEntry, Listed, Term, TermCount, TermIndex } from '../term-index.ts';
+import { hasFields, ORDER_MARK } from '../term-index.ts';
 import { type Database, type Prepared, prepareAll } from './appends.ts';
+import { KEY_STATEMENTS, pageOfKeys } from './key-pages.ts';
 import { fromText, toText } from './reader.ts';
 
-export const TERMS_TABLE = 'entity_terms';
+const TERMS_TABLE = 'entity_terms';
+const PLACES_TABLE = 'entity_places';
+export const INDEX_TABLES = [TERMS_TABLE, PLACES_TABLE];
 
 const DELETE_OLD =
   'DELETE FROM entity_terms WHERE term IN (SELECT value FROM json_each(OLD.terms)) AND key = OLD.key';
@@ -41,6 +44,27 @@ const SCHEMA = `
   END;
 `;
 
+const DELETE_PLACES = 'DELETE FROM entity_places WHERE place IN (SELECT value FROM json_each(OLD.places))';
+
+/** Databases of 0.1.0 lack this part. */
+const PLACES_SCHEMA = `
+  ALTER TABLE entities ADD places TEXT;
+  CREATE TABLE entity_places (place TEXT PRIMARY KEY, key TEXT) WITHOUT ROWID;
+  CREATE TRIGGER entities_unplaced AFTER UPDATE OF signature ON entities
+  WHEN NEW.places IS NOT NULL AND instr(NEW.signature, '${ORDER_MARK}') = 0 BEGIN
+    UPDATE entities SET places = NULL WHERE key = NEW.key;
+  END;
+  CREATE TRIGGER entities_places AFTER UPDATE OF places ON entities WHEN NEW.places IS NOT OLD.places BEGIN
+    ${DELETE_PLACES} AND place NOT IN (SELECT value FROM json_each(NEW.places));
+    INSERT OR IGNORE INTO entity_places SELECT value, NEW.key FROM json_each(NEW.places);
+  END;
+  CREATE TRIGGER entities_displaced AFTER DELETE ON entities WHEN OLD.places IS NOT NULL BEGIN
+    ${DELETE_PLACES};
+  END;
+`;
+
+const IN_RANGE = 'SELECT place, key FROM entity_places WHERE place >= ? AND place < ? ORDER BY place';
+
 /** Only queries of fields need it. */
 const SIGNATURES = 'CREATE INDEX IF NOT EXISTS entities_signatures ON entities (signature, key)';
 
@@ -56,10 +80,12 @@ export const TERM_STATEMENTS = {
   save: `UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ?, indexed_saves = indexed_saves + 1
     WHERE key = ? AND token IN (?, ?)`,
   // Not a part of `save`, because SQLite writes the index of a column that is set, also to the same value.
-  setTerms: `UPDATE entities SET signature = $signature, terms = $terms
-    WHERE key = $key AND (signature <> $signature OR terms IS NOT $terms)`,
+  setTerms: `UPDATE entities SET signature = $signature, terms = $terms, places = $places
+    WHERE key = $key AND (signature <> $signature OR terms IS NOT $terms OR places IS NOT $places)`,
   invalidate: `UPDATE entities SET signature = '' WHERE key = ?`,
-  head: 'SELECT state, shard FROM entities WHERE key = ?',
+  whole: 'SELECT state, shard, terms, places FROM entities WHERE key = ?',
+  forwards: `${IN_RANGE} LIMIT ?`,
+  backwards: `${IN_RANGE} DESC LIMIT ?`,
   nextSignature: 'SELECT min(signature) AS signature FROM entities WHERE signature > ?',
   keys: `SELECT key ${OF_SIGNATURE} ORDER BY key LIMIT $limit`,
   keysOfTerm: 'SELECT key FROM entity_terms WHERE term = ? AND key > ? ORDER BY key LIMIT ?',
@@ -70,29 +96,44 @@ export const TERM_STATEMENTS = {
 
 type Statements = Prepared<typeof TERM_STATEMENTS>;
 
+const toColumn = (list: readonly string[] = []): string | null =>
+  list.length === 0 ? null : JSON.stringify(list);
+const fromColumn = (column: unknown): string[] => JSON.parse(String(column ?? '[]'));
+
 /** It lasts as long as one connection, or until a transaction fails. Its methods need a transaction. */
 export class TermRows {
   readonly #database: Database;
   #sql: Statements | undefined;
+  #keySql: Prepared<typeof KEY_STATEMENTS> | undefined;
 
   constructor(database: Database) {
     this.#database = database;
   }
 
+  #has(table: string): boolean {
+    return this.#database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(table) !== undefined;
+  }
+
   get exists(): boolean {
-    const sql = 'SELECT 1 FROM sqlite_master WHERE name = ?';
-    return this.#sql !== undefined || this.#database.prepare(sql).get(TERMS_TABLE) !== undefined;
+    return this.#sql !== undefined || this.#has(TERMS_TABLE);
   }
 
   get sql(): Statements {
-    if (!this.exists) this.#database.exec(SCHEMA);
-    this.#sql ??= prepareAll(this.#database, TERM_STATEMENTS);
+    if (this.#sql !== undefined) return this.#sql;
+    if (!this.#has(TERMS_TABLE)) this.#database.exec(SCHEMA);
+    if (!this.#has(PLACES_TABLE)) this.#database.exec(PLACES_SCHEMA);
+    this.#sql = prepareAll(this.#database, TERM_STATEMENTS);
     return this.#sql;
   }
 
+  get keySql(): Prepared<typeof KEY_STATEMENTS> {
+    this.#keySql ??= prepareAll(this.#database, KEY_STATEMENTS);
+    return this.#keySql;
+  }
+
   /** `key` is the text of its column. */
-  set(key: string, signature: string, terms: readonly Term[]): void {
-    this.sql.setTerms.run({ key, signature, terms: terms.length === 0 ? null : JSON.stringify(terms) });
+  set(key: string, { signature, terms, places }: IndexEntry): void {
+    this.sql.setTerms.run({ key, signature, terms: toColumn(terms), places: toColumn(places) });
   }
 
   /** Returns the texts of keys. `after` is one too. */
@@ -139,15 +180,20 @@ export function sqliteIndex(
     }
   };
   const keyOf = (entity: string, text: string): string => fromText(text).slice(entity.length + 1);
+  const listed = (entity: string, text: string): Listed => ({
+    key: keyOf(entity, text),
+    read: async () => decode(text, await run((later) => later.keySql.head.get(text))),
+  });
 
   return {
     signatures: (entity) => run((rows) => rows.signatures(entity)),
-    rebuild: async (entity, signature, entryOf) => {
+    rebuild: async (entity, signature, entryOf, rest) => {
       let failure: unknown;
-      const changeOf = (text: string, row: Record<string, unknown> | undefined) => {
+      const changeOf = (text: string, row: Record<string, unknown>) => {
         try {
+          const old = { signature, terms: fromColumn(row.terms), places: fromColumn(row.places) };
           const head = decode(text, row);
-          const entry = entryOf(keyOf(entity, text), head);
+          const entry = entryOf(keyOf(entity, text), head, old);
           return entry && { ...entry, terms: termsOf(entity, head, entry) };
         } catch (error) {
           if (!(error instanceof DamagedError)) failure = error;
@@ -159,12 +205,13 @@ export function sqliteIndex(
         after = await run((rows) => {
           const texts = rows.keys(entity, signature, from, PAGE);
           for (const text of texts) {
-            const change = changeOf(text, rows.sql.head.get(text));
-            if (change !== undefined) rows.set(text, change.signature, change.terms);
+            const change = changeOf(text, rows.sql.whole.get(text)!);
+            if (change !== undefined) rows.set(text, change);
           }
           return texts[PAGE - 1];
         });
         if (failure !== undefined) throw failure;
+        if (after !== undefined) await rest?.();
       }
     },
     invalidate: async (entity) => {
@@ -203,14 +250,22 @@ export function sqliteIndex(
             const row = sql.entry.get(text);
             const has = (term: Term): boolean => String(row?.terms).includes(term);
             const matches = needs === 'all' ? terms.every(has) : terms.some(has);
-            const read = async () => decode(text, await run((later) => later.sql.head.get(text)));
-            return {
-              key: keyOf(entity, text),
-              matches: isTrusted(row?.signature) ? matches : undefined,
-              read,
-            };
+            return { ...listed(entity, text), matches: isTrusted(row?.signature) ? matches : undefined };
           });
       }),
+    range: ({ entity, from, to, reverse, limit, trusted, maxUntrusted }) =>
+      run((rows) => ({
+        placed: rows.sql[reverse ? 'backwards' : 'forwards']
+          .all(from, to, limit)
+          .map(({ key, place }) => ({ ...listed(entity, key as string), place: place as string })),
+        untrusted: rows
+          .signatures(entity)
+          .filter((one) => !trusted.includes(one))
+          .flatMap((one) => rows.keys(entity, one, toText(`${entity}/`), maxUntrusted))
+          .map((text) => listed(entity, text)),
+      })),
+    keys: (entity, page) =>
+      run((rows) => pageOfKeys(rows.keySql, entity, page).map((text) => listed(entity, text))),
     count: (terms) =>
       run((rows) =>
         rows.exists ? terms.flatMap((term) => rows.sql.count.all(term) as unknown as TermCount[]) : [],

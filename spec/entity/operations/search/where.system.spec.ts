@@ -1,12 +1,14 @@
-/** `entityKeys()` with the storage backends on a disk. */
+/** `entityKeys()` and `entityStates()` with the storage backends on a disk. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { files, type Storage, sqlite, states } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';
 import type { Database } from '../../../../src/storage/sqlite/appends.ts';
 import { needsSqlite } from '../../../support/needs.ts';
+import { indexedCases, putAll } from './indexed-cases.ts';
+import { Item, itemWith, openAt, orderedCases, setItems } from './ordered-cases.ts';
 import { log, Order, orderWith, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'beamish-where-'));
@@ -23,6 +25,7 @@ async function expectDamageStaysAlone(storage: Storage, damage: () => void): Pro
 
 describe('a search in files()', () => {
   whereCases(() => files(newPath()));
+  orderedCases(() => files(newPath()));
 
   it('leaves out a damaged key, and logs it', async () => {
     const folder = newPath();
@@ -32,6 +35,8 @@ describe('a search in files()', () => {
 
 describe('a search in sqlite()', needsSqlite, () => {
   whereCases(() => sqlite(newPath()));
+  orderedCases(() => sqlite(newPath()));
+  indexedCases(() => sqlite(newPath()));
 
   function connect(file: string): Database {
     const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as {
@@ -56,6 +61,25 @@ describe('a search in sqlite()', needsSqlite, () => {
     expect(await searchOf(node).taskCounts('order')).toEqual({ running: 0, waiting: 0, stuck: 0 });
     const names = connect(file).prepare("SELECT name FROM sqlite_master WHERE name NOT LIKE 'sqlite%'").all();
     expect(names.map(({ name }) => name)).toEqual(['entities', 'entities_alarms']);
+  });
+
+  it('changes only the places whose values change, and leaves none behind', async () => {
+    const file = newPath();
+    const storage = sqlite(file);
+    const node = await startWith(storage, itemWith([['status', 'at']]));
+    await setItems(node, openAt({ a: 1, b: 1, c: 1 }));
+    const database = connect(file);
+    const count = (table: string) => database.prepare(`SELECT count(*) AS n FROM ${table}`).get()!.n;
+    database.exec(`CREATE TABLE added (n);
+      CREATE TRIGGER adds AFTER INSERT ON entity_places BEGIN INSERT INTO added VALUES (1); END`);
+    await setItems(node, { a: { owner: 1 } });
+    expect(count('added')).toBe(0);
+    await setItems(node, { a: { at: 2 } });
+    expect([count('added'), count('entity_places')]).toEqual([1, 6]);
+    await node.call(Item('a'), 'remove');
+    vi.spyOn(indexOf(storage)!, 'rebuild').mockResolvedValue();
+    await putAll(storage, { b: {} });
+    expect(count('entity_places')).toBe(2);
   });
 
   it('uses terms that are written with the state, and notices what other programs write', async () => {

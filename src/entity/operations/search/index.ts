@@ -3,30 +3,31 @@
  *
  * **With an index** (`src/storage/term-index.ts`), each write stores the terms of its key with the state.
  * Rows that lack the terms for a query have a signature that `src/entity/key/indexed-fields.ts` does not
- * trust: they were written before the field was indexed, by older code, or by `states()`. A query first gives
- * these rows new terms. The storage then returns those that are still left among the candidates, and their
- * states decide. So a result never depends on how far the index is.
+ * trust: they were written before the field was indexed, by older code, or by `states()`. A query first waits
+ * until these rows have new terms (`indexer.ts`). The storage then returns those that are still left among
+ * the candidates, and their states decide. So a result never depends on how far the index is.
  *
- * **Without one**, it lists the keys, and reads them in order until the page is full (`scan.ts`).
+ * **Without one**, it lists the keys, and reads them in order until the page is full (`lister.ts`).
  *
- * A key whose value is damaged, or whose `upgrade` fails, is logged and left out. An error of the storage
- * fails the query.
+ * `ordered.ts` does the same for `entityStates()`, with places instead of terms.
  */
 
 import { show, wrongOption } from '../../../checks.ts';
-import { messageOf, OptionsError } from '../../../errors.ts';
+import { OptionsError } from '../../../errors.ts';
 import { indexOf } from '../../../storage/abilities.ts';
 import { type Envelope, exists, open } from '../../../storage/envelope.ts';
-import { DamagedError } from '../../../storage/reader.ts';
-import { fullKey } from '../../../storage/shards.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
 import { type TermIndex, type TermQuery, taskTerm } from '../../../storage/term-index.ts';
-import { type AnyEntity, type Definition, definitionOf } from '../../key/definition.ts';
-import { checkQuery, type Page, type Query } from '../../key/index-checks.ts';
-import { fieldsOf, type Where } from '../../key/indexed-fields.ts';
+import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
+import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
+import { fieldsOf } from '../../key/indexed-fields.ts';
 import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
+import { Indexer } from './indexer.ts';
+import { byUnit, Lister, PARALLEL, type Proposed } from './lister.ts';
+import { OrderedSearch } from './ordered.ts';
 import { Scan } from './scan.ts';
+import { type Picker, picked } from './skips.ts';
 
 export interface KeyWithTasks {
   readonly key: string;
@@ -49,11 +50,6 @@ interface Counting {
   running?: Promise<readonly Tally[]> | undefined;
 }
 
-/** Returns undefined if the key does not match. */
-type Picker<T> = (key: string, envelope: Envelope) => T | undefined;
-
-/** How many keys are read at a time. */
-const PARALLEL = 32;
 const MAX_CANDIDATES = 2_000;
 /** A count that takes longer is kept, for `KEPT_TIMES` its duration. */
 const SLOW_MS = 50;
@@ -61,32 +57,48 @@ const KEPT_TIMES = 100;
 
 export class Search {
   readonly scan: Scan;
+  readonly indexer: Indexer;
   readonly #host: Host;
+  readonly #lister: Lister;
   readonly #countings = new Map<string, Counting>();
-  /** By entity and signature, so that queries that come at the same time share the work. */
-  readonly #rebuilds = new Map<string, Promise<void>>();
 
   constructor(host: Host, view: EntityView) {
     this.#host = host;
     this.scan = new Scan(host, view);
+    this.indexer = new Indexer(host);
+    this.#lister = new Lister(host, this.scan);
   }
 
   /** `node.entityKeys()`. */
   async entityKeys(entity: AnyEntity, query: Query = {}): Promise<readonly string[]> {
+    const definition = this.#withStorage('entityKeys', entity);
+    checkQuery(definition, query);
+    const isPlain = Object.values(query).every((value) => value === undefined);
+    return await (isPlain ? this.#lister.all(definition) : this.#keys(definition, query));
+  }
+
+  /** `node.entityStates()`. */
+  async entityStates(entity: AnyEntity, query: OrderedQuery = {}): Promise<readonly StateRow[]> {
+    const search = new OrderedSearch(
+      this.#withStorage('entityStates', entity),
+      query,
+      this.#host.system.logger,
+    );
+    return await search.run(this.indexer, this.#lister);
+  }
+
+  #withStorage(method: string, entity: AnyEntity): Definition {
     const given = definitionOf(entity);
     if (given === undefined) throw wrongOption('entity', 'the result of entity()', show(entity));
     const { name, isSingleton, options } = given;
-    const refuse = (why: string): OptionsError => new OptionsError('entity', `entityKeys: ${name} ${why}`);
+    const refuse = (why: string): OptionsError => new OptionsError('entity', `${method}: ${name} ${why}`);
     if (isSingleton) throw refuse('is a singleton, so it has no keys');
     // This node may run the entity with other options: `Room.with({ storage })`.
     const hosted = this.#host.hosted.get(name)?.definition;
     const storage = hosted?.options.storage ?? options.storage ?? this.#host.storage;
     if (storage === undefined)
       throw refuse('has no storage, so nothing lists its keys. Give it the option storage');
-    const definition = hosted?.options.storage ? hosted : { ...given, options: { ...options, storage } };
-    checkQuery(definition, query);
-    const isPlain = Object.values(query).every((value) => value === undefined);
-    return await (isPlain ? this.#list(definition) : this.#keys(definition, query));
+    return hosted?.options.storage ? hosted : { ...given, options: { ...options, storage } };
   }
 
   /** This and the next methods take the name of an entity that this node hosts. */
@@ -105,8 +117,7 @@ export class Search {
     const pick: Picker<KeyWithTasks> = (key, { lists: { tasks = [] } = {} }) =>
       tasks.some(({ status }) => status !== 'done' && statuses.includes(status)) ? { key, tasks } : undefined;
     const index = indexOf(definition.options.storage);
-    if (index === undefined)
-      return await this.#scan(definition, await this.#sorted(definition, page), page, pick);
+    if (index === undefined) return await this.#scan(entity, this.#pages(definition, page), page, pick);
     const terms = statuses.map((status) => taskTerm(entity, status));
     return await this.#find(index, { entity, needs: 'any', terms }, page, pick);
   }
@@ -150,47 +161,28 @@ export class Search {
     return hosted.definition;
   }
 
-  async #list({ name, isSingleton, options }: Definition): Promise<readonly string[]> {
-    return isSingleton ? [''] : await (this.#host.hosted.get(name)?.storage ?? options.storage!).keys(name);
-  }
-
-  async #sorted(definition: Definition, { after }: Page): Promise<string[]> {
-    return (await this.#list(definition)).filter((key) => after === undefined || key > after).sort();
+  #pages(definition: Definition, { after, limit = MAX_CANDIDATES }: Page): AsyncIterable<Proposed[]> {
+    return this.#lister.pages(definition, MAX_CANDIDATES, { after, limit, reverse: false, compare: byUnit });
   }
 
   async #keys(definition: Definition, { where = {}, ...page }: Query): Promise<string[]> {
-    if (Object.keys(where).length === 0) return (await this.#sorted(definition, page)).slice(0, page.limit);
+    const { name, options } = definition;
+    if (Object.keys(where).length === 0) {
+      const keys: string[] = [];
+      for await (const some of this.#pages(definition, page)) {
+        for (const { key } of some) keys.push(key);
+        if (keys.length >= (page.limit ?? Number.POSITIVE_INFINITY)) break;
+      }
+      return keys.slice(0, page.limit);
+    }
     const fields = fieldsOf(definition);
     const wanted = { ...where };
     const pick: Picker<string> = (key, envelope) => (fields.matches(key, envelope, wanted) ? key : undefined);
-    const index = indexOf(definition.options.storage);
-    if (index === undefined)
-      return await this.#scan(definition, await this.#sorted(definition, page), page, pick);
-    const trusted = await this.#catchUp(index, definition, wanted);
-    const query = { entity: definition.name, needs: 'all', terms: fields.termsOf(wanted), trusted } as const;
+    const index = indexOf(options.storage);
+    if (index === undefined) return await this.#scan(name, this.#pages(definition, page), page, pick);
+    const trusted = await this.indexer.catchUp(definition, Object.keys(wanted), []);
+    const query = { entity: name, needs: 'all', terms: fields.termsOf(wanted), trusted } as const;
     return await this.#find(index, query, page, pick, (key) => key);
-  }
-
-  /** Gives new terms to the rows that need them. Returns the signatures that can be trusted then. */
-  async #catchUp(index: TermIndex, definition: Definition, where: Where): Promise<string[]> {
-    const { name } = definition;
-    const fields = fieldsOf(definition);
-    const isTrusted = (signature: string): boolean => fields.trusts(signature, where);
-    const signatures = await index.signatures(name);
-    if (signatures.every(isTrusted)) return signatures;
-    const entryOf = (key: string, head: unknown) => {
-      if (this.#host.system.stopping) throw new Error(`the node stops, so the search in ${name} has ended`);
-      return this.#orSkip(name, key, () => fields.entryOf(key, open(head)));
-    };
-    for (const signature of signatures.filter((one) => !isTrusted(one))) {
-      const id = `${name}/${signature}`;
-      if (!this.#rebuilds.has(id)) {
-        const rebuild = index.rebuild(name, signature, entryOf).finally(() => this.#rebuilds.delete(id));
-        this.#rebuilds.set(id, rebuild);
-      }
-      await this.#rebuilds.get(id);
-    }
-    return (await index.signatures(name)).filter(isTrusted);
   }
 
   /** @param ofMatch - returns the result for a key that the index has found, if that needs no read */
@@ -208,7 +200,7 @@ export class Search {
         const results = candidates.slice(at, at + PARALLEL).map(({ key, matches, read }) => {
           if (matches === false) return undefined;
           if (matches && ofMatch !== undefined) return ofMatch(key);
-          return this.#pick(query.entity, key, read().then(open), pick);
+          return picked(this.#host.system.logger, query.entity, key, read().then(open), pick);
         });
         for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
       }
@@ -218,51 +210,20 @@ export class Search {
   }
 
   async #scan<T>(
-    definition: Definition,
-    keys: readonly string[],
+    entity: string,
+    pages: AsyncIterable<Proposed[]>,
     { limit = Number.POSITIVE_INFINITY }: Page,
     pick: Picker<T>,
   ): Promise<T[]> {
-    const { system } = this.#host;
     const found: T[] = [];
-    for (let at = 0; at < keys.length && found.length < limit; at += PARALLEL) {
-      // `memory()` answers at once, so the event loop would stand still.
-      if (at > 0) await new Promise<void>((resolve) => system.clock.setImmediate(resolve));
-      if (at > 0 && system.stopping)
-        throw new Error(`the node stops, so the search in ${definition.name} has ended`);
-      const results = keys
-        .slice(at, at + PARALLEL)
-        .map((key) => this.#pick(definition.name, key, this.scan.read(definition, key, false), pick));
+    for await (const keys of pages) {
+      const results = keys.map(({ key, read }) =>
+        picked(this.#host.system.logger, entity, key, read(), pick),
+      );
       for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
+      if (found.length >= limit) break;
     }
     return found.slice(0, limit);
-  }
-
-  async #pick<T>(
-    entity: string,
-    key: string,
-    read: Promise<Envelope | undefined>,
-    pick: Picker<T>,
-  ): Promise<T | undefined> {
-    const envelope = await read.catch((error: unknown) => {
-      if (!(error instanceof DamagedError)) throw error;
-      return this.#skip(entity, key, error);
-    });
-    return exists(envelope) ? this.#orSkip(entity, key, () => pick(key, envelope)) : undefined;
-  }
-
-  #orSkip<T>(entity: string, key: string, work: () => T): T | undefined {
-    try {
-      return work();
-    } catch (error) {
-      return this.#skip(entity, key, error);
-    }
-  }
-
-  #skip(entity: string, key: string, error: unknown): undefined {
-    const line = `a search leaves out ${fullKey(entity, key)}, which cannot start: ${messageOf(error)}`;
-    this.#host.system.logger.oncePerMinute('process', `searches in ${entity}`, line);
-    return undefined;
   }
 
   async #tally(entity: string): Promise<readonly Tally[]> {
@@ -273,9 +234,9 @@ export class Search {
       const terms = COUNTED.map((status) => taskTerm(entity, status));
       return (await index.count(terms)).map((row) => ({ ...row, status: COUNTED[terms.indexOf(row.term)]! }));
     }
-    const keys = (await this.#list(definition)).filter((key) => hosted.owns(key));
+    const keys = (await this.#lister.all(definition)).filter((key) => hosted.owns(key));
     const pick: Picker<Tally[]> = (key, { lists }) =>
       lists?.tasks?.map(({ status }) => ({ status, shard: hosted.shardOf(key), count: 1 }));
-    return (await this.#scan(definition, keys, {}, pick)).flat();
+    return (await this.#scan(entity, this.#lister.inPages(definition, keys), {}, pick)).flat();
   }
 }

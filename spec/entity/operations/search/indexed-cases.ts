@@ -1,0 +1,171 @@
+/** What `sqlite()` and `postgres()` must do beyond `ordered-cases.ts`: read little, and keep their index. */
+import fc from 'fast-check';
+import { expect, it, vi } from 'vitest';
+import { byCodePoint } from '../../../../src/entity/operations/search/lister.ts';
+import type { Storage } from '../../../../src/index.ts';
+import { indexOf } from '../../../../src/storage/abilities.ts';
+import { runs } from '../../../support/seeds.ts';
+import { Item, itemWith, keysOf, OPEN, openAt, setItems, textOf } from './ordered-cases.ts';
+import { log, startWith } from './where-cases.ts';
+
+/** Writes as code without an index does. */
+export async function putAll(storage: Storage, all: Record<string, unknown>, name = 'item'): Promise<void> {
+  const put = async (key: string, state: unknown) =>
+    storage.save(key, state, (await storage.open(key)).token, { shard: 0, alarm: undefined });
+  await Promise.all(Object.entries(all).map(([key, state]) => put(`${name}/${key}`, state)));
+}
+
+export const manyItems = (count: number) =>
+  Object.fromEntries(
+    Array.from({ length: count }, (_, at) => [`k${at}`, { status: 'open', at, owner: at % 100 }]),
+  );
+
+export function indexedCases(make: () => Storage): void {
+  it('pages through many odd keys in the order of JavaScript, and through their states by code point', async () => {
+    const key = fc.tuple(fc.constantFrom('', '', '["a","', '😀', 'k'.repeat(300)), textOf(['\ud83d'], 3));
+    const keys = fc.uniqueArray(
+      key.map((parts) => parts.join('')),
+      { minLength: 500, maxLength: 500 },
+    );
+    const property = fc.asyncProperty(keys, fc.boolean(), async (given, hasHalves) => {
+      const all = given.filter((one) => hasHalves || one.isWellFormed());
+      const storage = make();
+      await putAll(storage, Object.fromEntries(all.map((one) => [one, {}])));
+      for (const name of ['ite', 'item0', 'item!']) await putAll(storage, { other: {} }, name);
+      await storage.open('item/only read');
+      const node = await startWith(storage);
+      const listsAll = vi.spyOn(storage, 'keys');
+      const found: string[] = [];
+      while (found.length % 37 === 0 && found.length <= all.length) {
+        const page = await node.entityKeys(Item, { limit: 37, after: found.at(-1) });
+        if (page.length === 0) break;
+        found.push(...page);
+      }
+      expect(found).toEqual(all.toSorted());
+      const rows = [];
+      for (let at = 0; at < all.length; at += 90)
+        rows.push(
+          ...(await node.entityStates(Item, { reverse: true, limit: 90, after: rows.at(-1)?.cursor })),
+        );
+      expect(rows.map((row) => row.key)).toEqual(all.toSorted(byCodePoint).reverse());
+      expect(listsAll).not.toHaveBeenCalled();
+      await node.stop();
+    });
+    await fc.assert(property, { numRuns: runs(20, 3), endOnFailure: true });
+  });
+
+  it('indexes older keys without a query, and then a page reads only its own states', async () => {
+    const storage = make();
+    const index = indexOf(storage)!;
+    await putAll(storage, manyItems(700));
+    const node = await startWith(storage, Item);
+    await expect.poll(() => index.signatures('item'), { timeout: 30_000 }).not.toContain('');
+    expect(log).toContain('older keys of item are being indexed in the background');
+    const range = vi.spyOn(index, 'range');
+    const proposed = async () => {
+      const ranges = await Promise.all(range.mock.results.splice(0).map(({ value }) => value));
+      return ranges.map(({ placed, untrusted }) => placed.length + untrusted.length);
+    };
+    expect(await keysOf(node.entityStates(Item, { ...OPEN, reverse: true, limit: 2 }))).toEqual([
+      'k699',
+      'k698',
+    ]);
+    expect(await proposed()).toEqual([2]);
+    const Apart = itemWith(['status', 'owner']);
+    const asker = await startWith(storage);
+    const rare = await asker.entityStates(Apart, { where: { status: 'open', owner: 99 }, limit: 6 });
+    expect(rare.map(({ state }) => state.at)).toEqual([199, 299, 399, 499, 599, 699]);
+    expect(await proposed()).toEqual([6, 6]);
+    expect(await node.entityStates(Item, OPEN)).toHaveLength(700);
+  });
+
+  it('makes a query wait for older keys, and says so', async () => {
+    const storage = make();
+    await putAll(storage, manyItems(300));
+    log.length = 0;
+    const node = await startWith(storage);
+    expect(await keysOf(node.entityStates(Item, { ...OPEN, from: 298 }))).toEqual(['k298', 'k299']);
+    expect(log).toEqual(['a query of item waits until its older keys are indexed']);
+  });
+
+  it('lets code with different indexes share the rows, so that neither indexes them again', async () => {
+    const storage = make();
+    await putAll(storage, manyItems(3));
+    const node = await startWith(storage);
+    const both = async () => [
+      await keysOf(node.entityStates(itemWith([['status', 'at']]), OPEN)),
+      await keysOf(node.entityStates(itemWith(['owner']), { orderBy: 'owner', reverse: true })),
+      await node.entityKeys(itemWith([['status', 'at']]), { where: { status: 'open', at: 1 } }),
+    ];
+    const right = [['k0', 'k1', 'k2'], ['k2', 'k1', 'k0'], ['k1']];
+    expect(await both()).toEqual(right);
+    const rebuild = vi.spyOn(indexOf(storage)!, 'rebuild');
+    expect(await both()).toEqual(right);
+    expect(rebuild).not.toHaveBeenCalled();
+  });
+
+  it('follows a new default of a field, and keeps no term of the old one', async () => {
+    const storage = make();
+    await putAll(storage, { a: { at: 1 } });
+    const node = await startWith(storage);
+    const find = (status: string, wanted: string) =>
+      node.entityKeys(itemWith(['status'], { state: { status } }), { where: { status: wanted } });
+    expect([await find('new', 'new'), await find('draft', 'new'), await find('new', 'draft')]).toEqual([
+      ['a'],
+      [],
+      [],
+    ]);
+  });
+
+  it('puts a key where its returned state belongs, if it changes after the index was read', async () => {
+    const storage = make();
+    const node = await startWith(storage, Item);
+    await setItems(node, openAt({ a: 1, b: 2, c: 3, d: 4, e: 5, f: 6 }));
+    const index = indexOf(storage)!;
+    const { range } = index;
+    vi.spyOn(index, 'range').mockImplementationOnce(async (query) => {
+      const found = await range(query);
+      await setItems(node, { a: { at: 9 }, b: { status: 'done' }, c: { at: 0 } });
+      return found;
+    });
+    expect(await keysOf(node.entityStates(Item, { ...OPEN, limit: 3 }))).toEqual(['c', 'd', 'e']);
+  });
+
+  it.each([3, 1_100])('gives the same rows if %i of them cannot be indexed', async (count) => {
+    const storage = make();
+    const node = await startWith(storage, Item);
+    await setItems(node, openAt({ indexed: 0.5, rewritten: -1 }));
+    vi.spyOn(indexOf(storage)!, 'rebuild').mockResolvedValue();
+    await putAll(storage, { ...manyItems(count), rewritten: { status: 'open', at: 1.5 } });
+    const page = await node.entityStates(Item, { ...OPEN, limit: 3 });
+    expect(page.map(({ key }) => key)).toEqual(['k0', 'indexed', 'k1']);
+    const next = node.entityStates(Item, { ...OPEN, limit: 2, after: page.at(-1)!.cursor });
+    expect(await keysOf(next)).toEqual(['rewritten', 'k2']);
+    const last = node.entityStates(Item, { ...OPEN, limit: 1, reverse: true });
+    expect(await keysOf(last)).toEqual([`k${count - 1}`]);
+    expect(await node.entityStates(Item, OPEN)).toHaveLength(count + 2);
+  });
+
+  it('ends the indexing when its host stops, and uses the storage no more', async () => {
+    const storage = make();
+    await putAll(storage, manyItems(1_000));
+    const index = indexOf(storage)!;
+    const { rebuild } = index;
+    const events: string[] = [];
+    const stopped = new Promise((resolve) => {
+      vi.spyOn(index, 'rebuild').mockImplementation((...args) => {
+        resolve(node.stop());
+        return rebuild(...args).finally(() => events.push('ended'));
+      });
+    });
+    const { close } = storage;
+    storage.close = () => {
+      events.push('closed');
+      return close!();
+    };
+    const node = await startWith(storage, Item);
+    await stopped;
+    expect(events).toEqual(['ended', 'closed']);
+    expect(await index.signatures('item')).toContain('');
+  });
+}

@@ -1,0 +1,79 @@
+/**
+ * Lists the keys of an entity in order. With `sqlite()` and `postgres()`, it reads only what is asked for.
+ */
+import { indexOf } from '../../../storage/abilities.ts';
+import { type Envelope, open } from '../../../storage/envelope.ts';
+import type { KeyPage, Listed } from '../../../storage/term-index.ts';
+import type { Definition } from '../../key/definition.ts';
+import type { Host } from '../host.ts';
+import type { Scan } from './scan.ts';
+
+export interface Proposed {
+  readonly key: string;
+  read(): Promise<Envelope | undefined>;
+}
+
+export const proposed = ({ key, read }: Listed): Proposed => ({ key, read: () => read().then(open) });
+
+/** The order of `entityKeys()`. */
+export const byUnit = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);
+
+export function byCodePoint(one: string, other: string): number {
+  let at = 0;
+  while (at < one.length && one.codePointAt(at) === other.codePointAt(at)) at += 1;
+  return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1);
+}
+
+/** How many keys a scan reads at a time. */
+export const PARALLEL = 32;
+
+export class Lister {
+  readonly #host: Host;
+  readonly #scan: Scan;
+
+  constructor(host: Host, scan: Scan) {
+    this.#host = host;
+    this.#scan = scan;
+  }
+
+  /** In any order. */
+  async all({ name, isSingleton, options }: Definition): Promise<readonly string[]> {
+    return isSingleton ? [''] : await (this.#host.hosted.get(name)?.storage ?? options.storage!).keys(name);
+  }
+
+  /** Gives pages that are not empty, until the keys end. `limit` is how many the caller probably needs. */
+  async *pages(definition: Definition, maxSize: number, first: KeyPage): AsyncGenerator<Proposed[]> {
+    const { compare } = first;
+    const index = definition.isSingleton ? undefined : indexOf(definition.options.storage);
+    let { after } = first;
+    const isAhead = (key: string): boolean => after === undefined || compare(key, after) > 0;
+    for (let limit = Math.min(first.limit, maxSize); ; limit = Math.min(4 * limit, maxSize)) {
+      const listed = await index?.keys(definition.name, { ...first, after, limit });
+      if (listed === undefined) break;
+      const ahead = listed
+        .filter(({ key }) => isAhead(key))
+        .sort((one, other) => compare(one.key, other.key));
+      if (ahead.length > 0) yield ahead.slice(0, limit).map(proposed);
+      if (ahead.length < limit) return;
+      after = ahead[limit - 1]!.key;
+      await this.#pause(definition);
+    }
+    yield* this.inPages(definition, (await this.all(definition)).filter(isAhead).sort(compare));
+  }
+
+  async *inPages(definition: Definition, keys: readonly string[]): AsyncGenerator<Proposed[]> {
+    for (let at = 0; at < keys.length; at += PARALLEL) {
+      if (at > 0) await this.#pause(definition);
+      yield keys
+        .slice(at, at + PARALLEL)
+        .map((key) => ({ key, read: () => this.#scan.read(definition, key, false) }));
+    }
+  }
+
+  /** `memory()` answers at once, so the event loop would stand still. */
+  async #pause({ name }: Definition): Promise<void> {
+    const { system } = this.#host;
+    await new Promise<void>((resolve) => system.clock.setImmediate(resolve));
+    if (system.stopping) throw new Error(`the node stops, so the search in ${name} has ended`);
+  }
+}

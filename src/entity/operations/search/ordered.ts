@@ -1,0 +1,164 @@
+/**
+ * One call of `entityStates()`.
+ *
+ * A source only proposes keys, in batches, and says how far it has come. The state that is then read decides
+ * whether a key is a row, and where. So all sources give the same rows, and a key that changes meanwhile
+ * stands where its returned state belongs. Only the best rows so far are kept.
+ *
+ * The index proposes the keys of a range, and all keys whose places cannot be trusted. If these are too many,
+ * as on a read-only replica, or if there is no index, the source is the list of all keys.
+ */
+import type { Logger } from '../../../platform/logger.ts';
+import { indexOf } from '../../../storage/abilities.ts';
+import type { Envelope } from '../../../storage/envelope.ts';
+import {
+  ALL,
+  type Bounds,
+  beyond,
+  encodeKey,
+  narrowed,
+  type Ordered,
+  startingWith,
+} from '../../../storage/key-order.ts';
+import type { Range } from '../../../storage/term-index.ts';
+import type { Definition, StateRow } from '../../key/definition.ts';
+import { checkOrderedQuery, type OrderedQuery } from '../../key/index-checks.ts';
+import { bytesOfKey, fieldsOf, type Order, sortedAs, textOf, type Where } from '../../key/indexed-fields.ts';
+import { Cursors, type Position } from './cursor.ts';
+import type { Indexer } from './indexer.ts';
+import { byCodePoint, type Lister, type Proposed, proposed } from './lister.ts';
+import { picked } from './skips.ts';
+
+interface Row extends Position {
+  readonly state: unknown;
+  /** The value, and then the key. */
+  readonly at: Ordered;
+}
+
+interface Batch {
+  readonly keys: readonly Proposed[];
+  /** All rows up to this position have been proposed. Undefined if the source has another order. */
+  readonly reached: Ordered | undefined;
+}
+
+/** How many keys are read at a time. */
+const BATCH = 256;
+const MAX_UNTRUSTED = 1_000;
+/** Hosts with older code may write many rows while the index catches up. Each round is shorter. */
+const ROUNDS = 3;
+
+export class OrderedSearch {
+  readonly #definition: Definition;
+  readonly #logger: Logger;
+  readonly #orders: readonly Order[];
+  readonly #where: Where;
+  readonly #orderBy: string | undefined;
+  readonly #reverse: boolean;
+  readonly #limit: number;
+  readonly #cursors: Cursors;
+  readonly #after: Position | undefined;
+  readonly #bounds: Bounds;
+
+  /** @throws OptionsError */
+  constructor(definition: Definition, query: OrderedQuery, logger: Logger) {
+    this.#orders = checkOrderedQuery(definition, query);
+    const { where = {}, orderBy, from, to, after, reverse = false, limit = Number.POSITIVE_INFINITY } = query;
+    this.#definition = definition;
+    this.#logger = logger;
+    this.#where = { ...where };
+    this.#orderBy = orderBy;
+    this.#reverse = reverse;
+    this.#limit = limit;
+    this.#cursors = new Cursors(definition.name, query);
+    this.#after = after === undefined ? undefined : this.#cursors.positionOf(after);
+    const isFixed = orderBy !== undefined && Object.hasOwn(where, orderBy);
+    const bounds = narrowed(isFixed ? startingWith(sortedAs(where[orderBy])) : ALL, {
+      ...(from !== undefined && { from: encodeKey('from', from) }),
+      ...(to !== undefined && { to: encodeKey('to', to) }),
+    });
+    this.#bounds = this.#after
+      ? beyond(bounds, this.#after.value + bytesOfKey(this.#after.key), reverse)
+      : bounds;
+  }
+
+  async run(indexer: Indexer, lister: Lister): Promise<StateRow[]> {
+    const { name, options } = this.#definition;
+    const hasIndex = this.#orders.length > 0 && indexOf(options.storage) !== undefined;
+    let rows = new Map<string, Row>();
+    const best = (): Row[] =>
+      [...rows.values()].sort((one, other) => this.#compare(one.at, other.at)).slice(0, this.#limit);
+    for await (const { keys, reached } of hasIndex ? this.#byIndex(indexer, lister) : this.#byKey(lister)) {
+      const reads = keys.map(({ key, read }) => picked(this.#logger, name, key, read(), this.#rowOf));
+      for (const row of await Promise.all(reads)) if (row !== undefined) rows.set(row.key, row);
+      if (rows.size < (reached === undefined ? 2 : 1) * this.#limit) continue;
+      const kept = best();
+      rows = new Map(kept.map((row) => [row.key, row]));
+      if (reached !== undefined && this.#compare(kept.at(-1)!.at, reached) <= 0) break;
+    }
+    return best().map((row) => ({ key: row.key, state: row.state, cursor: this.#cursors.of(row) }));
+  }
+
+  #compare(one: Ordered, other: Ordered): number {
+    return one === other ? 0 : one < other === this.#reverse ? 1 : -1;
+  }
+
+  readonly #rowOf = (key: string, envelope: Envelope): Row | undefined => {
+    const [fields, orderBy] = [fieldsOf(this.#definition), this.#orderBy];
+    const state = fields.loaded(key, envelope) as Where;
+    const valueIn = (field: string): unknown => (Object.hasOwn(state, field) ? state[field] : undefined);
+    if (Object.entries(this.#where).some(([field, value]) => textOf(valueIn(field)) !== textOf(value)))
+      return undefined;
+    if (orderBy !== undefined) fields.checkOrdered(this.#logger, key, state, [orderBy]);
+    const value = orderBy === undefined ? '' : sortedAs(valueIn(orderBy));
+    const at = value + bytesOfKey(key);
+    return at >= this.#bounds.from && at < this.#bounds.to ? { key, state, value, at } : undefined;
+  };
+
+  async *#byKey(lister: Lister): AsyncGenerator<Batch> {
+    const [isInOrder, reverse] = [this.#orderBy === undefined, this.#reverse];
+    const pages = lister.pages(this.#definition, BATCH, {
+      after: isInOrder ? this.#after?.key : undefined,
+      limit: isInOrder ? this.#limit : BATCH,
+      reverse,
+      compare: reverse ? (one, other) => byCodePoint(other, one) : byCodePoint,
+    });
+    for await (const keys of pages)
+      yield { keys, reached: isInOrder ? bytesOfKey(keys.at(-1)!.key) : undefined };
+  }
+
+  async *#byIndex(indexer: Indexer, lister: Lister): AsyncGenerator<Batch> {
+    const definition = this.#definition;
+    const index = indexOf(definition.options.storage)!;
+    const reverse = this.#reverse;
+    // Without `orderBy`, `where` also has the last field, so only the key is left of a place.
+    const starts = this.#orders.map(
+      (order) =>
+        fieldsOf(definition).startOf(order, (field) => this.#where[field]) +
+        (this.#orderBy === undefined ? sortedAs(this.#where[order.at(-1)!]) : ''),
+    );
+    let [bounds, limit] = [this.#bounds, Math.min(this.#limit, BATCH)];
+    for (let round = 0; round < ROUNDS; round += 1) {
+      const trusted = await indexer.catchUp(definition, [], this.#orders);
+      const rangeAt = async (start: Ordered): Promise<Range & Pick<Batch, 'reached'>> => {
+        const [from, to] = [start + bounds.from, start + bounds.to];
+        const query = { entity: definition.name, from, to, reverse, limit, trusted };
+        const range = await index.range({ ...query, maxUntrusted: MAX_UNTRUSTED });
+        return { ...range, reached: range.placed[limit - 1]?.place.slice(start.length) };
+      };
+      for (; ; limit = Math.min(4 * limit, BATCH)) {
+        // Each range has all rows, so the one that gets furthest is enough.
+        const ranges = await Promise.all(starts.map(rangeAt));
+        const { placed, untrusted, reached } =
+          ranges.find((range) => range.reached === undefined) ??
+          ranges.sort((one, other) => this.#compare(other.reached!, one.reached!))[0]!;
+        if (untrusted.length >= MAX_UNTRUSTED) break;
+        for (let at = 0; at < untrusted.length; at += BATCH)
+          yield { keys: untrusted.slice(at, at + BATCH).map(proposed), reached: undefined };
+        yield { keys: placed.map(proposed), reached };
+        if (reached === undefined) return;
+        bounds = beyond(bounds, reached, reverse);
+      }
+    }
+    yield* this.#byKey(lister);
+  }
+}
