@@ -5,7 +5,15 @@
  * A restore or a split can. To notice that, the feed remembers which process has pushed which events, and a
  * position is `number@id`: the same number from another process is another event.
  */
-import { checkBoolean, checkInteger, checkOptions, show, wrongOption } from '../../checks.ts';
+import {
+  checkBoolean,
+  checkInteger,
+  checkKeys,
+  checkOptions,
+  checkPlain,
+  show,
+  wrongOption,
+} from '../../checks.ts';
 import { ReplyError } from '../../errors.ts';
 import type { FeedPosition, FeedProgress } from '../../inbox.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -106,7 +114,8 @@ export interface Feed<T> {
    * ```
    *
    * An `after` that is undefined or null also asks for the oldest, unless the options have a `before` too.
-   * With `state`, it sees what a read of a table would. With `onSave`, it sees the saved events.
+   * So does one that the feed does not know, as after a restore. With `state`, it sees what a read of a
+   * table would. With `onSave`, it sees the saved events.
    *
    * @throws ReplyError if `before` or `after` is no position
    */
@@ -280,7 +289,9 @@ export class EventFeed<T> implements Feed<T> {
     last: number,
     options: Parameters<Feed<T>['read']>[0] & object,
   ): Promise<FeedEntry<T>[]> {
-    const { before, after, limit = Infinity } = checkOptions('', options, ['before', 'after', 'limit']);
+    // A position may be null, as in `since`.
+    const { before, after, ...others } = checkPlain('', options);
+    const { limit = Infinity } = checkKeys('', others, ['before', 'after', 'limit']);
     if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
     let from = Math.max(this.oldest, last - this.keep + 1, this.shared(...parse('after', after ?? 0)) + 1);
     let to = Math.min(last, parse('before', before ?? last + 1)[0] - 1);
@@ -430,22 +441,18 @@ class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable, Share
       this.close();
       throw page.failure.error;
     }
-    if (page.entries === undefined) return undefined;
+    const entry = page.entries?.get(next);
+    // If a commit point has dropped it, the reader skips it only when that is durable.
+    if (entry === undefined) return undefined;
     // The feed has forgotten the writers of old events, so only the event itself shows a lost history.
-    const given = page.entries.get(this.#number)?.position ?? this.position;
+    const given = page.entries!.get(this.#number)?.position ?? this.position;
     if (
       given !== this.position &&
       this.position.startsWith(`${this.#number}@`) &&
       !this.position.endsWith('@')
     )
       this.missed += 1;
-    const entry = page.entries.get(next);
-    if (entry !== undefined) return this.#give(next, entry.event, entry.position);
-    // A commit point that is not durable yet has dropped it.
-    this.missed += next - this.#number;
-    this.#number = next;
-    this.position = `${next}@`;
-    return this.take();
+    return this.#give(next, entry.event, entry.position);
   }
 
   #load(next: number): void {

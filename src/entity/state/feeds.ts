@@ -47,6 +47,8 @@ export interface FeedAccess {
 
 /** The numbers of the events that are rows, as of the last commit point. */
 interface Pages {
+  /** What `first` was when this process began to use the rows. */
+  readonly start: number;
   first: number;
   last: number;
 }
@@ -162,7 +164,7 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>): void {
     this.#rows = rows;
-    this.#pages = { first, last: this.last };
+    this.#pages = { start: first, first, last: this.last };
     this.writers.push(...writers);
   }
 
@@ -177,7 +179,7 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   /** For a commit point. */
   writeRows(): void {
-    this.#pages ??= { first: this.first, last: this.first - 1 };
+    this.#pages ??= { start: this.first, first: this.first, last: this.first - 1 };
     const [rows, pages] = [this.#rows!, this.#pages];
     const end = Math.min(
       this.last - this.keep + 1,
@@ -204,13 +206,14 @@ class AppendedFeed<T> extends EventFeed<T> {
     });
   }
 
+  /** A write may still fail, so the rows that it deletes count until it has ended. */
   override get oldest(): number {
     if (this.#pages === undefined) return this.first;
-    return Math.min(this.first, Math.max(this.#pages.first, this.saved - this.keep + 1));
+    return Math.min(this.first, Math.max(this.#pages.start, this.saved - this.keep + 1));
   }
 
   override get known(): number {
-    return this.#pages === undefined ? super.known : Math.max(this.oldest - 1, this.writers[0]![1]);
+    return this.#pages === undefined ? super.known : Math.max(this.oldest - 1, this.writers[0]?.[1] ?? 0);
   }
 
   protected override trim(number: number): void {

@@ -1,5 +1,13 @@
 /** `self.table()`: checks and copies what users give to the rows of a key (`rows.ts`), and what they get. */
-import { checkBoolean, checkInteger, checkOptions, checkText, show, wrongOption } from '../../checks.ts';
+import {
+  checkBoolean,
+  checkInteger,
+  checkKeys,
+  checkPlain,
+  checkText,
+  show,
+  wrongOption,
+} from '../../checks.ts';
 import {
   ALL,
   beyond,
@@ -64,7 +72,9 @@ export interface Table<Value = unknown, Key extends TableKey = string> {
 
 function listingOf(options: ListOptions<TableKey>): Listing {
   const known = ['prefix', 'from', 'to', 'after', 'reverse', 'limit'];
-  const { prefix, from, to, after, reverse = false, limit = Infinity } = checkOptions('', options, known);
+  // These three may be null, which is a key.
+  const { from, to, after, ...others } = checkPlain('', options);
+  const { prefix, reverse = false, limit = Infinity } = checkKeys('', others, known);
   checkBoolean('reverse', reverse);
   if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
   const bounds = narrowed(prefix === undefined ? ALL : withPrefix(prefix), {
