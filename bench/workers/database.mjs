@@ -53,6 +53,17 @@ export async function startDatabase(bin, folder, ...settings) {
   };
 }
 
+/**
+ * Returns the CPU time of this process and of the database, if there is one. The bytes are all that the process
+ * has given to `write`, or those in the log of the database.
+ */
+export async function used(database) {
+  const server = await database?.used();
+  const { user, system } = process.cpuUsage();
+  const bytes = server?.bytes ?? Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))[1]);
+  return { us: user + system + (server?.us ?? 0), bytes };
+}
+
 /** With the children that have ended. */
 function cpuUs(pid) {
   try {

@@ -1,10 +1,10 @@
 /** What reads and feed events cost in an entity with `state`. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { entity, files, memory, sqlite, startNode } from '../../dist/index.js';
 import { postgres } from '../../dist/postgres/index.js';
-import { startDatabase } from './database.mjs';
+import { startDatabase, used } from './database.mjs';
 import { serve } from './serve.mjs';
 
 serve({ reads, feed });
@@ -54,14 +54,6 @@ async function reads() {
       if (turn >= 0) rates[name] += (1_000 * count) / (performance.now() - startMs) / 20;
     }
   return rates;
-}
-
-/** The bytes are all that the process has given to `write`, or those in the log of the database. */
-async function used(database) {
-  const server = await database?.used();
-  const { user, system } = process.cpuUsage();
-  const bytes = server?.bytes ?? Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))[1]);
-  return { us: user + system + (server?.us ?? 0), bytes };
 }
 
 /**
