@@ -26,6 +26,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   frozenEntitiesWait: 30,
   restartsKeepStates: 8,
   onlyDurableStatesShow: 80,
+  tablesAreSortedMaps: 40,
   arbitratedReadsAreFresh: 40,
   denseMembership: 10,
   denseNames: 10,

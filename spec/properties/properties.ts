@@ -35,6 +35,7 @@ import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { densePlan, type Planner } from './dense.ts';
 import { locksAreFreed } from './locks.ts';
 import { onlyDurableStatesShow } from './states.ts';
+import { tablesAreSortedMaps } from './tables.ts';
 import { CallWorkload } from './workloads/calls.ts';
 import { MessageWorkload } from './workloads/messages.ts';
 import { MonitorWorkload } from './workloads/monitors.ts';
@@ -502,6 +503,7 @@ export const PROPERTIES = {
   restartsKeepStates,
   crashedEntitiesKeepTheirSaves,
   onlyDurableStatesShow,
+  tablesAreSortedMaps,
   arbitratedReadsAreFresh,
   // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.
   denseMembership: (seed) => membershipConverges(seed, densePlan),

@@ -50,6 +50,9 @@ export async function onlyDurableStatesShow(seed: number, planner = randomPlan):
   storage.hook = (when) => {
     if (!isOver && disk.chance(failureRate)) throw new Error(`the disk has failed ${when} the write`);
   };
+  storage.readHook = () => {
+    if (!isOver && disk.chance(failureRate)) throw new Error('the disk has failed in a read');
+  };
   const traffic = async (node: Node, self: Self): Promise<void> => {
     const own = random.fork(idOf(node));
     while (!isOver) {

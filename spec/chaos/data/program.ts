@@ -19,6 +19,7 @@ import {
 } from 'beamish';
 import { Pool } from 'pg';
 import { postgres } from '../../../examples/postgres/storage.ts';
+import { rowsOf } from '../rows.ts';
 import { DISKS, isRefused, RANG, STALL_MS, STALLED, type StorageName } from './plan.ts';
 
 export interface Request {
@@ -76,7 +77,7 @@ const savedNumbers = (storageName: StorageName, options: EntityOptions) =>
   );
 type Numbers = ReturnType<typeof savedNumbers>;
 
-/** Does the same with `state`. Its feed gets each number too, so the two show whether each write was atomic. */
+/** Does the same with `state`. Its feed and its rows get each number too, to show whether each write was atomic. */
 const committedNumbers = (storageName: StorageName, options: EntityOptions) =>
   entity(storageName, { ...options, state: { all: [] as number[] } }, (self, key) => {
     const feed = self.feed<number>('numbers', { keep: KEEP });
@@ -86,9 +87,11 @@ const committedNumbers = (storageName: StorageName, options: EntityOptions) =>
       console.error(`${storageName}/${key} has the events ${events}, and the numbers ${last}`);
       process.exit(1);
     }
+    const rows = options.merge === undefined ? rowsOf(self, () => self.state.all) : undefined;
     const add = (number: number): number[] => {
       feed.push(number);
       self.state.all.push(number);
+      rows?.added(number);
       return self.state.all;
     };
     self.onAlarm((name, { attempt }) => {
@@ -97,7 +100,12 @@ const committedNumbers = (storageName: StorageName, options: EntityOptions) =>
       console.log(`${RANG}${storageName}/${key}`);
     });
     return {
-      read: () => self.state.all,
+      read: async () => {
+        const problem = await rows?.problem();
+        if (problem === undefined) return self.state.all;
+        console.error(`${storageName}/${key}: ${problem}`);
+        process.exit(1);
+      },
       remind: (number: number) => {
         void self.alarm({ in: 1_000 * (number % LATEST_ALARM_S) }, String(number));
         return add(number);

@@ -8,12 +8,14 @@ import { postgres } from 'beamish/postgres';
 import { Pool } from 'pg';
 import { postgres as withoutArbiter } from '../../../examples/postgres/storage.ts';
 import { isRefused } from '../data/plan.ts';
+import { rowsOf } from '../rows.ts';
 import { type FromNode, now, type Request, type Result, type Settings, type ToNode } from './protocol.ts';
 
 const IDLE_MS = 10_000;
 const DRAIN_MS = 30_000;
 const WEEK_MS = 7 * 24 * 3_600_000;
 const KEEP = 5;
+const READS_PER_CHECK = 4;
 const TICK_MS = 100;
 const STALL_MS = 1_000;
 const POOL_SIZE = 10;
@@ -49,9 +51,12 @@ const Numbers = entity('numbers', { state, idleTimeout: IDLE_MS }, (self, key) =
   const [events, last] = [feed.state().events.join(), self.state.numbers.slice(-KEEP).join()];
   if (events !== last)
     tell({ type: 'problem', key, text: `the feed ends with ${events}, the list with ${last}` });
+  const rows = rowsOf(self, () => self.state.numbers);
+  let reads = 0;
   const push = (number: number): void => {
     feed.push(number);
     self.state.numbers.push(number);
+    rows.added(number);
   };
   self.onAlarm((name) => {
     reportStart(key, id);
@@ -62,8 +67,11 @@ const Numbers = entity('numbers', { state, idleTimeout: IDLE_MS }, (self, key) =
     void self.alarm({ in: WEEK_MS }, 'next week');
   });
   return {
-    read: () => {
+    read: async () => {
       reportStart(key, id);
+      // A read of rows checks the token, so it would hide a stale read from memory.
+      const text = reads++ % READS_PER_CHECK === 0 ? await rows.problem() : undefined;
+      if (text !== undefined) tell({ type: 'problem', key, text });
       return { numbers: self.state.numbers, owner: host };
     },
     add: (number: number, alarmMs: number | null) => {

@@ -30,6 +30,8 @@ export class LedgerStorage {
   problem: string | undefined;
   cluster: SimCluster | undefined;
   hook: WriteHook = () => {};
+  /** Called before a slow read of rows. If it throws, the read is rejected. */
+  readHook = (): void => {};
   readonly #latencyMs: () => number;
   readonly #entries = new Map<string, readonly string[]>();
   readonly #durable = new Set<string>();
@@ -47,6 +49,11 @@ export class LedgerStorage {
     const slow: AppendingStorage = {
       ...real,
       open: (...args) => this.#slowly(() => real.open(...args)),
+      readRows: (...args) =>
+        this.#slowly(() => {
+          this.readHook();
+          return real.readRows!(...args);
+        }),
       save: (...args) => {
         const writer = this.#running;
         return this.#slowly(() => write(writer, ...args));

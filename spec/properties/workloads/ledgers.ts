@@ -4,6 +4,8 @@
  * A ledger is a list of entries that only grows. All that leaves it is a *view*, which names the state that
  * its handler saw. Whoever gets a view asks the storage whether that state is durable. The storage checks that
  * no write loses an entry, so a durable state is never lost later.
+ *
+ * A table has the same entries, so views are also made from its rows. The feed of one key is paged.
  */
 import {
   actor,
@@ -22,7 +24,7 @@ import { type LedgerStorage, UNDONE, viewOf } from './ledger-storage.ts';
 /** They add one entry, and answer with the state after it. */
 const WRITES = ['add', 'addSlowly', 'addDeferred', 'addAndCall'] as const;
 /** They answer with the state that they have found. Most of them make a change that is undone. */
-const READS = ['read', 'readDeferred', 'refuse', 'refuseSlowly', 'crash', 'crashSlowly'] as const;
+const READS = ['read', 'readRows', 'readDeferred', 'refuse', 'refuseSlowly', 'crash', 'crashSlowly'] as const;
 /** With `retry`, these never fail as "may have run". */
 export const REPEATABLE = [...WRITES, ...READS] as const;
 export const METHODS = [...REPEATABLE, 'saveAndCrash', 'quit'] as const;
@@ -31,6 +33,7 @@ export type Method = (typeof METHODS)[number];
 /** Longer than all faults of a test together. */
 export const TIMEOUT_MS = 600_000;
 const VIEW = /\w+:\d+:[0-9a-f]{8}/;
+const PAGED_KEY = 'two';
 const NEWS = topic<string>('news');
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -47,14 +50,25 @@ interface Call extends RecordedCall<{ readonly method: Method; readonly id: stri
 
 const isWrite = ({ input }: Pick<Call, 'input'>): boolean => WRITES.some((one) => one === input.method);
 
-function makeLedger({ storage }: LedgerStorage) {
+function makeLedger(ledgers: LedgerStorage) {
+  const { storage } = ledgers;
   return entity('ledger', { state: { entries: [] as string[] }, storage }, (self, key: string) => {
-    const feed = self.feed<string>('views', { keep: 100_000 });
+    const feed = self.feed<string>('views', { keep: 100_000, paged: key === PAGED_KEY });
+    const table = self.table<string, number>('entries');
     const view = (): string => viewOf(key, self.state.entries);
+    const viewOfRows = async (): Promise<string> => {
+      const wanted = view();
+      const found = viewOf(
+        key,
+        (await table.list()).map(({ value }) => value),
+      );
+      if (found !== wanted) ledgers.problem ??= `the rows show ${found}, and the state ${wanted}`;
+      return found;
+    };
     const waiting: Deferred<string>[] = [];
     /** Adds an entry, and shows the result through each exit that waits for the commit point. */
     const add = (id: string, witness: Pid): string => {
-      self.state.entries.push(id);
+      table.set(self.state.entries.push(id), id);
       const shown = view();
       feed.push(shown);
       self.send(witness, shown);
@@ -76,7 +90,7 @@ function makeLedger({ storage }: LedgerStorage) {
     };
     self.onMessage((message) => {
       if (message === 'answer') return waiting.shift()?.reply(view());
-      self.state.entries.push(UNDONE);
+      table.set(self.state.entries.push(UNDONE), UNDONE);
       waiting[0]?.reply(view());
       throw new Error('this answer is undone');
     });
@@ -99,6 +113,7 @@ function makeLedger({ storage }: LedgerStorage) {
         return add(id, witness);
       },
       read: view,
+      readRows: viewOfRows,
       readDeferred() {
         const answer = self.deferReply<string>();
         waiting.push(answer);
@@ -124,7 +139,7 @@ function makeLedger({ storage }: LedgerStorage) {
       events: () => feed.since(),
       async *views() {
         for (let count = 0; count < 8; count += 1) {
-          yield view();
+          yield count % 4 === 3 ? await viewOfRows() : view();
           await sleep(5);
         }
         return view();

@@ -1,0 +1,84 @@
+import { copies, files, memory, type Node, type Storage, startNode } from '../../src/index.ts';
+import { Database } from '../../src/testing/explore/database.ts';
+import { converged, type SeededRandom, type SimCluster } from '../../src/testing/index.ts';
+import { pick } from '../storage/keys.ts';
+import { jsonStorage } from '../storage/storage-backends.ts';
+import { randomOf, simulate, TICK_MS } from './common.ts';
+import { TableWorkload, withDelays } from './workloads/tables.ts';
+
+const NAMES = ['a@a.sim', 'b@b.sim'];
+const KINDS = ['json', 'memory', 'files', 'database', 'copies', 'memory', 'wrapper'] as const;
+const ROUNDS = 25;
+
+/**
+ * Each read of a table or a paged feed gives what a sorted map would, while writes and other reads are in
+ * flight, and across throws, crashes, moves and splits. `spec/entity/state/tables-backends.system.spec.ts`
+ * does the same with `sqlite()` and `postgres()`.
+ */
+export async function tablesAreSortedMaps(seed: number): Promise<void> {
+  using cluster = simulate(seed, { record: false, loseUnsynced: true });
+  const random = randomOf(seed, 'tables');
+  const kind = KINDS[seed % KINDS.length]!;
+  const slowestMs = pick(random, [3, 30]);
+  const workload = new TableWorkload(random.fork('workload'), slowestMs);
+  const slow = (storage: Storage): Storage => withDelays(storage, random, slowestMs);
+  if (kind === 'files') return await inFiles(cluster, workload, random, slow);
+  const shared = slow(kind === 'json' ? jsonStorage() : kind === 'wrapper' ? { ...memory() } : memory());
+  const database = new Database(cluster.network);
+  const storageOf = (name: string): Storage => {
+    if (kind === 'database') return slow(database.storageOf(name));
+    return kind === 'copies' ? copies(2) : shared;
+  };
+  const start = (name: string) =>
+    cluster.start(name, {
+      entities: [workload.Tables],
+      storage: storageOf(name),
+      netTickTime: TICK_MS,
+      log: 'silent',
+    });
+  const settle = () => cluster.until(converged, { withinMs: 120_000 });
+  for (const name of NAMES) await start(name);
+  await settle();
+
+  for (let round = 0; round < ROUNDS; round += 1) {
+    const [name, other] = random.chance(0.5) ? NAMES : NAMES.toReversed();
+    const calls = workload.burst(cluster.node(name!));
+    await cluster.advance(random.between(0, 4 * slowestMs));
+    const fault = random.chance(0.25) ? pick(random, ['crash', 'move', 'split']) : undefined;
+    if (fault === 'crash') cluster.crash(other!);
+    else if (fault === 'move') await cluster.stop(other!);
+    else if (fault === 'split') {
+      cluster.partition([name!], [other!]);
+      await cluster.advance(4 * TICK_MS);
+      // Without an arbiter the key now runs on both sides, and each process replaces the other.
+      for (const side of [...NAMES, ...NAMES]) await cluster.run(workload.burst(cluster.node(side)));
+      cluster.heal();
+    }
+    await cluster.run(calls);
+    if (fault === 'crash' || fault === 'move') await start(other!);
+    if (fault !== undefined) await settle();
+  }
+  await cluster.advance(15_000);
+  await cluster.run(workload.check(cluster.node(NAMES[0]!), kind !== 'copies'));
+}
+
+/** Only a program has a simulated disk. Each crash is a loss of power. */
+async function inFiles(
+  cluster: SimCluster,
+  workload: TableWorkload,
+  random: SeededRandom,
+  slow: (storage: Storage) => Storage,
+): Promise<void> {
+  const start = (): Promise<Node> =>
+    startNode({ entities: [workload.Tables], storage: slow(files('data')), log: 'silent' });
+  for (let round = 0; round < ROUNDS; round += 5) {
+    await cluster.as('app', async () => {
+      const node = await start();
+      for (let left = 4; left > 0; left -= 1) await workload.burst(node);
+      void workload.burst(node);
+    });
+    await cluster.advance(random.between(0, 60));
+    cluster.crash('app');
+  }
+  await cluster.as('app', async () => await workload.check(await start(), true));
+}
