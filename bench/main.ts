@@ -58,6 +58,7 @@ import { millionRows } from './rows/million.ts';
 import { newKeyRows } from './rows/new-keys.ts';
 import { peerRows } from './rows/peers.ts';
 import { poolRows } from './rows/pool.ts';
+import { queryRows } from './rows/queries.ts';
 import { remoteRows } from './rows/remote.ts';
 import { roomRows } from './rows/rooms.ts';
 import { rpcRows } from './rows/rpc.ts';
@@ -105,6 +106,7 @@ const ROWS: readonly Row[] = [
   ...manyKeysRows,
   ...entityLoadRows,
   ...newKeyRows,
+  ...queryRows,
   ...coordinatorRows,
   ...stateRows,
   ...durableRows(options.peers),
