@@ -31,7 +31,8 @@ async function run(fleet: Fleet, kind: Kind): Promise<Measured> {
   const folder = mkdtempSync(join(tmpdir(), 'beamish-queries-'));
   // The server runs as another user.
   chmodSync(folder, 0o755);
-  const worker = fleet.worker('queries', ['--max-old-space-size=128']);
+  // With its default young generation, Node.js 24 would collect the whole of such a small heap all the time.
+  const worker = fleet.worker('queries', ['--max-old-space-size=128', '--max-semi-space-size=16']);
   try {
     return await worker.ask<Measured>('pages', { kind, folder, counts: [FEW, MANY], bin: postgresFolder() });
   } finally {

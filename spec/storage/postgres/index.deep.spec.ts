@@ -2,11 +2,13 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { pack } from '../../../src/storage/envelope.ts';
 import { Database } from '../../../src/storage/postgres/database.ts';
-import { Job, Order, searchOf, startWith } from '../../entity/operations/search/where-cases.ts';
+import { Job, orderWith, searchOf, startWith } from '../../entity/operations/search/where-cases.ts';
 import { needs } from '../../support/needs.ts';
 import { DETAILS, newSchema, storageAt, useServer } from './server.ts';
 
 const ROWS = 100_000;
+const Order = orderWith({ index: [['status', 'customer'], 'customer'] });
+const SHIPPED = { where: { status: 'shipped' }, orderBy: 'customer', limit: 50 } as const;
 
 describe('the index of postgres() with 100,000 rows', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer({ settings: { autovacuum: 'off' } });
@@ -52,6 +54,11 @@ describe('the index of postgres() with 100,000 rows', needs('PostgreSQL', 'PgBou
       [100, () => node.entityKeys(Order, { where: { status: 'shipped' }, after: '7', limit: 100 })],
       [20, () => node.entityKeys(Order, { where: { status: 'shipped', customer: 7 } })],
       [0, () => node.entityKeys(Order, { where: { status: 'none' } })],
+      [100, () => node.entityKeys(Order, { limit: 100 })],
+      [100, () => node.entityKeys(Order, { after: '7', limit: 100 })],
+      [50, () => node.entityStates(Order, { reverse: true, limit: 50 })],
+      [50, () => node.entityStates(Order, { ...SHIPPED, reverse: true })],
+      [50, () => node.entityStates(Order, { ...SHIPPED, from: 2_500 })],
       [1, () => searchOf(node).tasks('job', { statuses: ['waiting', 'stuck'] })],
     ] as const;
     for (const statement of ['SELECT', 'VACUUM', 'ANALYZE']) {

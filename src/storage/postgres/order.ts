@@ -36,11 +36,13 @@ const rangeSql = (schema: string, order: string): string => `${withSignatures(sc
   SELECT NULL, r.* FROM (SELECT * FROM signatures WHERE signature <> ALL ($5::text[])) s, LATERAL (
     SELECT ${KEY_ROW} FROM ${schema}.states WHERE entity = $1 AND signature = s.signature ORDER BY id LIMIT $6) r`;
 
-/** The values are the entity, the limit, and perhaps the last key. */
+/** The values are the entity, the limit, and perhaps the last key. "0" comes directly after "/". */
 function keysSql(schema: string, reverse: boolean, hasAfter: boolean): string {
-  const [stem, last] = [stemOfKey('key'), stemOfKey('$3::text COLLATE "C"')];
-  const rows = `SELECT ${KEY_ROW} FROM ${schema}.states WHERE entity = $1 AND ${stem}`;
-  const page = `${rows} ${hasAfter ? `${reverse ? '<' : '>'} ${last}` : 'IS NOT NULL'}
+  const [stem, last] = [stemOfKey('entity', 'key'), stemOfKey('$1::text', '$3::text COLLATE "C"')];
+  const rows = `SELECT ${KEY_ROW} FROM ${schema}.states WHERE ${stem}`;
+  const low = hasAfter && !reverse ? `> ${last}` : ">= $1::text || '/'";
+  const high = hasAfter && reverse ? last : "$1::text || '0'";
+  const page = `${rows} ${low} AND ${stem} < ${high}
     ORDER BY ${stem} ${reverse ? 'DESC' : ''} FETCH FIRST $2 ROWS WITH TIES`;
   return hasAfter ? `${rows} = ${last} UNION ALL (${page})` : page;
 }

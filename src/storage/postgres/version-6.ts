@@ -19,15 +19,17 @@ export const stemOfPlace = (place: string): string => `substr(${place}, 1, ${STE
 /**
  * It ends at the first character that the column (`toText`), UTF-16 and code points do not sort alike. U+0001
  * stands for the low ones, and U+E000 for the high ones.
+ *
+ * It includes the entity. With that as a column of its own, a plan without statistics could take this index
+ * for `states_entity`, or the reverse, and then sort all keys.
  */
-export function stemOfKey(key: string): string {
+export function stemOfKey(entity: string, key: string): string {
   const low = String.raw`regexp_replace(left(${key}, 256), E'(\\u0001|\\ufffd0{4}).*', chr(1))`;
-  return String.raw`left(regexp_replace(${low}, E'[\\ue000-\\U0010ffff].*', chr(57344)), 200)`;
+  return String.raw`(${entity} || '/' || left(regexp_replace(${low}, E'[\\ue000-\\U0010ffff].*', chr(57344)), 200))`;
 }
 
-/** The condition is always true, as in `states_entity`. */
 export const keyIndex = (schema: string): string =>
-  `states_order ON ${schema}.states (entity, ${stemOfKey('key')}) WHERE entity >= ''`;
+  `states_order ON ${schema}.states (${stemOfKey('entity', 'key')})`;
 
 const tables = (schema: string): string => `
 ALTER TABLE ${schema}.states ADD places bytea[];

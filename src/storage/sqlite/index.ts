@@ -65,12 +65,14 @@ const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
 
 /**
  * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.
+ * Without `temp_store`, the triggers of the index write a temporary file, which doubles their cost.
  */
 const SCHEMA = `
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = FULL;
   PRAGMA fullfsync = ON;
   PRAGMA secure_delete = ON;
+  PRAGMA temp_store = MEMORY;
   CREATE TABLE IF NOT EXISTS entities (key TEXT PRIMARY KEY, token BLOB, state BLOB, shard INTEGER, alarm REAL);
   CREATE INDEX IF NOT EXISTS entities_alarms ON entities (shard, alarm) WHERE alarm IS NOT NULL;
 `;
