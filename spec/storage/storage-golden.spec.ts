@@ -10,6 +10,7 @@ import { StateCodec } from '../../src/storage/state-codec.ts';
 import { contextJob } from '../entity/state/tasks/context-job.ts';
 import { goldenJob } from '../entity/state/tasks/golden-job.ts';
 import { Nodes } from '../support/nodes.ts';
+import { expectGoldenShelf } from './golden-shelf.ts';
 import { expectGoldenRooms } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers } from './storage-backends.ts';
 
@@ -55,8 +56,8 @@ it('copies() answers each message of format 1 as the first release did', () => {
   expect(receiver.answer('drop', decode(dropped.args) as unknown[])).toBeUndefined();
 });
 
-it('copies() takes the messages of format 3, and opens their keys whole', async () => {
-  const { messages } = JSON.parse(readFileSync(golden('copies-format-3.json'), 'utf8')) as {
+it.each([3, 5])('copies() takes the messages of format %i, and opens their keys whole', async (format) => {
+  const { messages } = JSON.parse(readFileSync(golden(`copies-format-${format}.json`), 'utf8')) as {
     readonly messages: readonly { readonly method: 'open' | 'put' | 'append'; readonly args: string }[];
   };
   expect(messages.map(({ method }) => method)).toContain('append');
@@ -65,7 +66,7 @@ it('copies() takes the messages of format 3, and opens their keys whole', async 
     const answer = keepers[0]!.answer(method, new StateCodec().decode(Buffer.from(args, 'hex')) as unknown[]);
     if (method !== 'open') expect(answer).toBe('stored');
   }
-  await expectGoldenRooms(copiesInTurn(keepers)());
+  await (format === 3 ? expectGoldenRooms : expectGoldenShelf)(copiesInTurn(keepers)());
 });
 
 function folderOf(contents: Record<string, string | null>): string {
@@ -117,4 +118,8 @@ it('a run of format 4 goes on with its context, and with the code of its error',
   const node = await nodes.start({ entities: [Job], storage });
   await node.call(Job('ada'), 'go');
   await expect.poll(() => node.call(Job('ada'), 'outcome')).toBe('Declined DECLINED 3 ada');
+});
+
+it('files() opens a folder of format 5 whole', async () => {
+  await expectGoldenShelf(files(folderOf(readGolden('files-5.json').files)));
 });
