@@ -124,6 +124,7 @@ const OUTSIDE_FILES = [
   'storage/files/state-file.ts',
   'storage/files/sweep.ts',
   'storage/local.ts',
+  'storage/sqlite/file.ts',
   'storage/sqlite/group-commit.ts',
   'storage/sqlite/index.ts',
   'storage/sqlite/sharing.ts',

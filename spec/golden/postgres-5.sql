@@ -67,6 +67,17 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION golden5.drop_tables() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO 'golden5', 'pg_temp'
+    AS $$
+BEGIN
+  UPDATE entity_tables t SET id = NULL WHERE id IS NOT NULL
+    AND NOT EXISTS (SELECT FROM states WHERE id = t.id) AND NOT EXISTS (SELECT FROM absent WHERE id = t.id AND bytes IS NOT NULL);
+  RETURN NULL;
+END
+$$;
+
 CREATE FUNCTION golden5.open(ids bytea[], with_receipts boolean[]) RETURNS TABLE(n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text)
     LANGUAGE plpgsql
     SET search_path TO 'golden5', 'pg_temp'
@@ -580,6 +591,10 @@ CREATE TRIGGER delete_lists AFTER DELETE ON golden5.absent FOR EACH ROW WHEN ((o
 CREATE TRIGGER delete_lists AFTER DELETE ON golden5.states FOR EACH ROW EXECUTE FUNCTION golden5.delete_lists();
 
 CREATE TRIGGER delete_terms AFTER DELETE ON golden5.states FOR EACH ROW WHEN ((old.terms IS NOT NULL)) EXECUTE FUNCTION golden5.copy_terms();
+
+CREATE TRIGGER drop_tables AFTER TRUNCATE ON golden5.absent FOR EACH STATEMENT EXECUTE FUNCTION golden5.drop_tables();
+
+CREATE TRIGGER drop_tables AFTER TRUNCATE ON golden5.states FOR EACH STATEMENT EXECUTE FUNCTION golden5.drop_tables();
 
 CREATE TRIGGER refuse_update AFTER UPDATE ON golden5.states FOR EACH ROW WHEN (((old.number = new.number) AND (old.bytes = new.bytes) AND ((old.entity IS DISTINCT FROM new.entity) OR (old.key IS DISTINCT FROM new.key) OR (old.state IS DISTINCT FROM new.state)))) EXECUTE FUNCTION golden5.refuse_update();
 

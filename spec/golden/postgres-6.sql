@@ -92,6 +92,17 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION golden6.drop_tables() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO 'golden6', 'pg_temp'
+    AS $$
+BEGIN
+  UPDATE entity_tables t SET id = NULL WHERE id IS NOT NULL
+    AND NOT EXISTS (SELECT FROM states WHERE id = t.id) AND NOT EXISTS (SELECT FROM absent WHERE id = t.id AND bytes IS NOT NULL);
+  RETURN NULL;
+END
+$$;
+
 CREATE FUNCTION golden6.open(ids bytea[], with_receipts boolean[]) RETURNS TABLE(n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text)
     LANGUAGE plpgsql
     SET search_path TO 'golden6', 'pg_temp'
@@ -639,6 +650,10 @@ CREATE TRIGGER delete_lists AFTER DELETE ON golden6.states FOR EACH ROW EXECUTE 
 CREATE TRIGGER delete_places AFTER DELETE ON golden6.states FOR EACH ROW WHEN ((old.places IS NOT NULL)) EXECUTE FUNCTION golden6.copy_places();
 
 CREATE TRIGGER delete_terms AFTER DELETE ON golden6.states FOR EACH ROW WHEN ((old.terms IS NOT NULL)) EXECUTE FUNCTION golden6.copy_terms();
+
+CREATE TRIGGER drop_tables AFTER TRUNCATE ON golden6.absent FOR EACH STATEMENT EXECUTE FUNCTION golden6.drop_tables();
+
+CREATE TRIGGER drop_tables AFTER TRUNCATE ON golden6.states FOR EACH STATEMENT EXECUTE FUNCTION golden6.drop_tables();
 
 CREATE TRIGGER refuse_update AFTER UPDATE ON golden6.states FOR EACH ROW WHEN (((old.number = new.number) AND (old.bytes = new.bytes) AND ((old.entity IS DISTINCT FROM new.entity) OR (old.key IS DISTINCT FROM new.key) OR (old.state IS DISTINCT FROM new.state)))) EXECUTE FUNCTION golden6.refuse_update();
 

@@ -9,10 +9,9 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
-import { FencedError, messageOf, OptionsError } from '../../errors.ts';
+import { FencedError, messageOf } from '../../errors.ts';
 import { withAbilities } from '../abilities.ts';
 import {
   type AppendingStorage,
@@ -23,14 +22,13 @@ import {
   withAllRows,
 } from '../appended.ts';
 import type { Storage } from '../index.ts';
-import { entityOf, type Inspection, MissingStorageError } from '../reader.ts';
+import { entityOf, type Inspection } from '../reader.ts';
 import { idsOf, type RowPage, type RowRange, type TableHead } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
 import { StateCodec } from '../state-codec.ts';
 import type { Sweeper } from '../sweeper.ts';
 import type { IndexEntry } from '../term-index.ts';
 import {
-  APPEND_TABLES,
   AppendedRows,
   type Database,
   IS_NOT_ABSENT,
@@ -39,12 +37,13 @@ import {
   type RowChange,
   rowsOf,
 } from './appends.ts';
+import { checkTables, connectToRead, explained, isLocked, load, placeOf, prepareTables } from './file.ts';
 import { GroupCommit } from './group-commit.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
-import { type EncodedRow, encodeRows, pageOf, ROW_TABLES, TableRows } from './rows.ts';
-import { findSqlite, Sharing, type Sqlite, versionOf } from './sharing.ts';
+import { type EncodedRow, encodeRows, pageOf, TableRows } from './rows.ts';
+import { Sharing, versionOf } from './sharing.ts';
 import { IS_BLANK, SqliteSweep } from './sweep.ts';
-import { INDEX_TABLES, sqliteIndex, TermRows } from './terms.ts';
+import { sqliteIndex, TermRows } from './terms.ts';
 
 /**
  * How long to wait while another program has locked the database. A lock lasts only for one write, unless
@@ -53,38 +52,6 @@ import { INDEX_TABLES, sqliteIndex, TermRows } from './terms.ts';
  */
 const BUSY_MS = 4_000;
 const RETRY_MS = 20;
-/** A reader waits only while another connection recovers or closes the database. The program waits too. */
-const READ_BUSY_MS = 1_000;
-
-/**
- * The number of the format, in `user_version`. Databases of the first release have 0 there, and the same
- * format. If the database also has tables of the user, `user_version` belongs to the user.
- */
-const FORMAT = 1;
-const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
-
-/**
- * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.
- * Without `temp_store`, the triggers of the index write a temporary file, which doubles their cost.
- */
-const SCHEMA = `
-  PRAGMA journal_mode = WAL;
-  PRAGMA synchronous = FULL;
-  PRAGMA fullfsync = ON;
-  PRAGMA secure_delete = ON;
-  PRAGMA temp_store = MEMORY;
-  CREATE TABLE IF NOT EXISTS entities (key TEXT PRIMARY KEY, token BLOB, state BLOB, shard INTEGER, alarm REAL);
-  CREATE INDEX IF NOT EXISTS entities_alarms ON entities (shard, alarm) WHERE alarm IS NOT NULL;
-`;
-
-/** What to do about an error of SQLite, by a part of its text. */
-const ADVICE: readonly (readonly [RegExp, string])[] = [
-  [/is locked/, 'Another program has locked it: end its transaction, or that program'],
-  [/readonly/, 'Allow this program to write the file and its folder'],
-  [/unable to open/, 'Its folder must exist, and this program must be allowed to write there'],
-  [/malformed|not a database/, 'Stop the programs that use it, and restore a backup'],
-  [/is full/, 'Free some space on the disk'],
-];
 
 const STATEMENTS = {
   dataVersion: 'PRAGMA data_version',
@@ -485,21 +452,6 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   return withAbilities(storage, { realName: 'sqlite()', takeWarning, appends: true, inspection, sweeper });
 }
 
-/** A read-only connection would leave the files `-wal` and `-shm` behind, so this one only refuses writes. */
-function connectToRead(DatabaseSync: Sqlite['DatabaseSync'], file: string): Database | undefined {
-  if (placeOf(file) === '')
-    throw new MissingStorageError(`there is no file ${resolve(file)}. Give the file of sqlite()`);
-  const database = new DatabaseSync(file);
-  let hasStates = false;
-  try {
-    database.exec(`PRAGMA query_only = ON; PRAGMA busy_timeout = ${READ_BUSY_MS}`);
-    hasStates = checkTables(database, file).hasStates;
-    return hasStates ? database : undefined;
-  } finally {
-    if (!hasStates) database.close();
-  }
-}
-
 const TOKEN_BYTES = 16;
 let unused = Buffer.alloc(0);
 
@@ -509,67 +461,4 @@ function nextToken(): Buffer {
   const token = unused.subarray(0, TOKEN_BYTES);
   unused = unused.subarray(TOKEN_BYTES);
   return token;
-}
-
-/** Tells whether a file was replaced. Empty if it does not exist. */
-function placeOf(file: string): string {
-  const found = statSync(file, { throwIfNoEntry: false });
-  return found === undefined ? '' : `${found.dev} ${found.ino}`;
-}
-
-/** Creates what is missing. */
-function prepareTables(database: Database, file: string): void {
-  const { needsFormat } = checkTables(database, file);
-  database.exec(SCHEMA);
-  if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
-}
-
-/** @throws OptionsError if the database has another format, or belongs to another program */
-function checkTables(
-  database: Database,
-  file: string,
-): { readonly hasStates: boolean; readonly hasRows: boolean; readonly needsFormat: boolean } {
-  const tables = database
-    .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
-    .all();
-  const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
-  const isOurs = tables.every(({ name }) =>
-    ['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES].includes(name),
-  );
-  if (isOurs && version > FORMAT)
-    throw new OptionsError(
-      'storage',
-      `${file} has format ${version}, and this release of Beamish knows formats up to ${FORMAT}: update Beamish on this node`,
-    );
-  const columns = database.prepare('PRAGMA table_info(entities)').all();
-  if (columns.length > 0 && !COLUMNS.every((column) => columns.some(({ name }) => name === column)))
-    throw new OptionsError(
-      'storage',
-      `${file} has a table "entities" of another program: give sqlite() another file`,
-    );
-  const hasRows = tables.some(({ name }) => APPEND_TABLES.includes(name));
-  return { hasStates: columns.length > 0, hasRows, needsFormat: isOurs && version === 0 };
-}
-
-/** `SQLITE_BUSY` or `SQLITE_LOCKED`. Node.js does not document `errcode`, so other runtimes may lack it. */
-function isLocked(error: unknown): boolean {
-  const { errcode } = error as { readonly errcode?: number };
-  return errcode === undefined ? /is locked/.test(messageOf(error)) : [5, 6].includes(errcode & 0xff);
-}
-
-function explained(error: unknown, file: string): unknown {
-  if (error instanceof OptionsError) return error;
-  const text = messageOf(error);
-  const [, advice] = ADVICE.find(([part]) => part.test(text)) ?? [];
-  const more = advice === undefined ? '' : `. ${advice}`;
-  return new Error(`sqlite() cannot use ${file}: ${text}${more}`, { cause: error });
-}
-
-function load(): Sqlite {
-  const found = findSqlite();
-  if (found !== undefined) return found;
-  throw new OptionsError(
-    'storage',
-    `sqlite() needs Node.js 22.13 or later, and this is ${globalThis.process.version}. Update Node.js, or use local()`,
-  );
 }

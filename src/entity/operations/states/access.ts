@@ -1,6 +1,6 @@
 /** One operation's use of one storage: it reads, keeps hosts away before it changes, and cleans up. */
 
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { messageOf, OptionsError } from '../../../errors.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { abilitiesOf, inspectionOf } from '../../../storage/abilities.ts';
@@ -50,6 +50,10 @@ const clock: Clock = {
   clearTimeout: (handle) => clearTimeout(handle as NodeJS.Timeout),
   setImmediate: (run) => void setImmediate(run),
 };
+
+export const nextTurn = (): Promise<void> => new Promise((resolve) => clock.setImmediate(resolve));
+
+export const newTableId = (): string => randomBytes(8).toString('hex');
 
 /** How many operations use each storage. The last one closes it. */
 const uses = new WeakMap<Storage, number>();

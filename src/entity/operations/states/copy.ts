@@ -1,9 +1,8 @@
 /** Copies the values of keys. It keeps no record of its own: a second run compares the values. */
-import { setImmediate } from 'node:timers/promises';
 import { messageOf, OptionsError } from '../../../errors.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import { DamagedError, entityOf } from '../../../storage/reader.ts';
-import { type Access, forEachKey } from './access.ts';
+import { type Access, forEachKey, newTableId, nextTurn } from './access.ts';
 import {
   isSame,
   isStaged,
@@ -90,7 +89,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     readRows:
       read &&
       ((range) =>
-        setImmediate()
+        nextTurn()
           .then(proceed)
           .then(() => read(range))),
   });
@@ -117,7 +116,9 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     }
     // The old value must not go for one that is damaged.
     if (old !== undefined) await readThrough(value);
-    await stage(value, (part, appends) => proceed().then(() => target.save(key, part, opened, appends)));
+    await stage(value, newTableId, (part, appends) =>
+      proceed().then(() => target.save(key, part, opened, appends)),
+    );
     return 'copied';
   };
 

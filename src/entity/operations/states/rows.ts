@@ -5,7 +5,6 @@
  * are *staged*: their rows go into new tables of an absent key, and the last write gives these to the real
  * head. So an interruption leaves a key without a state, which the next copy or the next host clears away.
  */
-import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { Envelope, Lists } from '../../../storage/envelope.ts';
 import { allRowsOf, type RowPage, type RowRange, STAGED, type TableHead } from '../../../storage/rows.ts';
@@ -83,19 +82,23 @@ export async function isSame(one: Value, other: Value | undefined): Promise<bool
   if (other === undefined || !hasSameHead(one.envelope, other.envelope)) return false;
   if (one.envelope.lists?.tables === undefined) return true;
   const others = rowsOf(other);
-  for await (const row of rowsOf(one))
-    if (!isDeepStrictEqual(toJson(row), toJson((await others.next()).value))) return false;
+  for await (const [table, key, value] of rowsOf(one)) {
+    const row: Row | undefined = (await others.next()).value;
+    if (row?.[0] !== table || row[1] !== key || !isDeepStrictEqual(toJson(value), toJson(row[2])))
+      return false;
+  }
   return (await others.next()).done === true;
 }
 
 /** @param save - writes to a storage that keeps rows apart */
 export async function stage(
   value: Value,
+  newId: () => string,
   save: (envelope: Envelope, appends: boolean) => Promise<void>,
 ): Promise<void> {
   const { rows: _, ...lists } = value.envelope.lists!;
   // An earlier copy may have left other rows under the ids of the source.
-  const tables = lists.tables!.map(({ name }) => ({ name, id: randomBytes(8).toString('hex') }));
+  const tables = lists.tables!.map(({ name }) => ({ name, id: newId() }));
   const staged = tables.map(({ name, id }) => ({ name: STAGED + name, id }));
   const absent = (rows?: readonly Row[]): Envelope => ({
     state: undefined,

@@ -1,0 +1,120 @@
+/** The database file of `sqlite()`: its format, how it is opened, and what its errors mean. */
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { messageOf, OptionsError } from '../../errors.ts';
+import { MissingStorageError } from '../reader.ts';
+import { APPEND_TABLES, type Database } from './appends.ts';
+import { ROW_TABLES } from './rows.ts';
+import { findSqlite, type Sqlite } from './sharing.ts';
+import { INDEX_TABLES } from './terms.ts';
+
+/** A reader waits only while another connection recovers or closes the database. The program waits too. */
+const READ_BUSY_MS = 1_000;
+
+/**
+ * The number of the format, in `user_version`. Databases of the first release have 0 there, and the same
+ * format. If the database also has tables of the user, `user_version` belongs to the user.
+ */
+const FORMAT = 1;
+const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
+
+/**
+ * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.
+ * Without `temp_store`, the triggers of the index write a temporary file, which doubles their cost.
+ */
+const SCHEMA = `
+  PRAGMA journal_mode = WAL;
+  PRAGMA synchronous = FULL;
+  PRAGMA fullfsync = ON;
+  PRAGMA secure_delete = ON;
+  PRAGMA temp_store = MEMORY;
+  CREATE TABLE IF NOT EXISTS entities (key TEXT PRIMARY KEY, token BLOB, state BLOB, shard INTEGER, alarm REAL);
+  CREATE INDEX IF NOT EXISTS entities_alarms ON entities (shard, alarm) WHERE alarm IS NOT NULL;
+`;
+
+/** What to do about an error of SQLite, by a part of its text. */
+const ADVICE: readonly (readonly [RegExp, string])[] = [
+  [/is locked/, 'Another program has locked it: end its transaction, or that program'],
+  [/readonly/, 'Allow this program to write the file and its folder'],
+  [/unable to open/, 'Its folder must exist, and this program must be allowed to write there'],
+  [/malformed|not a database/, 'Stop the programs that use it, and restore a backup'],
+  [/is full/, 'Free some space on the disk'],
+];
+
+/** A read-only connection would leave the files `-wal` and `-shm` behind, so this one only refuses writes. */
+export function connectToRead(DatabaseSync: Sqlite['DatabaseSync'], file: string): Database | undefined {
+  if (placeOf(file) === '')
+    throw new MissingStorageError(`there is no file ${resolve(file)}. Give the file of sqlite()`);
+  const database = new DatabaseSync(file);
+  let hasStates = false;
+  try {
+    database.exec(`PRAGMA query_only = ON; PRAGMA busy_timeout = ${READ_BUSY_MS}`);
+    hasStates = checkTables(database, file).hasStates;
+    return hasStates ? database : undefined;
+  } finally {
+    if (!hasStates) database.close();
+  }
+}
+
+/** Tells whether a file was replaced. Empty if it does not exist. */
+export function placeOf(file: string): string {
+  const found = statSync(file, { throwIfNoEntry: false });
+  return found === undefined ? '' : `${found.dev} ${found.ino}`;
+}
+
+/** Creates what is missing. */
+export function prepareTables(database: Database, file: string): void {
+  const { needsFormat } = checkTables(database, file);
+  database.exec(SCHEMA);
+  if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
+}
+
+/** @throws OptionsError if the database has another format, or belongs to another program */
+export function checkTables(
+  database: Database,
+  file: string,
+): { readonly hasStates: boolean; readonly hasRows: boolean; readonly needsFormat: boolean } {
+  const tables = database
+    .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
+    .all();
+  const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
+  const isOurs = tables.every(({ name }) =>
+    ['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES].includes(name),
+  );
+  if (isOurs && version > FORMAT)
+    throw new OptionsError(
+      'storage',
+      `${file} has format ${version}, and this release of Beamish knows formats up to ${FORMAT}: update Beamish on this node`,
+    );
+  const columns = database.prepare('PRAGMA table_info(entities)').all();
+  if (columns.length > 0 && !COLUMNS.every((column) => columns.some(({ name }) => name === column)))
+    throw new OptionsError(
+      'storage',
+      `${file} has a table "entities" of another program: give sqlite() another file`,
+    );
+  const hasRows = tables.some(({ name }) => APPEND_TABLES.includes(name));
+  return { hasStates: columns.length > 0, hasRows, needsFormat: isOurs && version === 0 };
+}
+
+/** `SQLITE_BUSY` or `SQLITE_LOCKED`. Node.js does not document `errcode`, so other runtimes may lack it. */
+export function isLocked(error: unknown): boolean {
+  const { errcode } = error as { readonly errcode?: number };
+  return errcode === undefined ? /is locked/.test(messageOf(error)) : [5, 6].includes(errcode & 0xff);
+}
+
+export function explained(error: unknown, file: string): unknown {
+  if (error instanceof OptionsError) return error;
+  const text = messageOf(error);
+  const [, advice] = ADVICE.find(([part]) => part.test(text)) ?? [];
+  const more = advice === undefined ? '' : `. ${advice}`;
+  return new Error(`sqlite() cannot use ${file}: ${text}${more}`, { cause: error });
+}
+
+export function load(): Sqlite {
+  const found = findSqlite();
+  if (found !== undefined) return found;
+  throw new OptionsError(
+    'storage',
+    `sqlite() needs Node.js 22.13 or later, and this is ${globalThis.process.version}. Update Node.js, or use local()`,
+  );
+}
