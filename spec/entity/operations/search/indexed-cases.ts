@@ -6,7 +6,7 @@ import type { Storage } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';
 import { runs } from '../../../support/seeds.ts';
 import { Item, itemWith, keysOf, OPEN, openAt, setItems, textOf } from './ordered-cases.ts';
-import { log, startWith } from './where-cases.ts';
+import { log, searchOf, startWith } from './where-cases.ts';
 
 /** Writes as code without an index does. */
 export async function putAll(storage: Storage, all: Record<string, unknown>, name = 'item'): Promise<void> {
@@ -136,6 +136,7 @@ export function indexedCases(make: () => Storage): void {
     const node = await startWith(storage, Item);
     await setItems(node, openAt({ indexed: 0.5, rewritten: -1 }));
     vi.spyOn(indexOf(storage)!, 'rebuild').mockResolvedValue();
+    log.length = 0;
     await putAll(storage, { ...manyItems(count), rewritten: { status: 'open', at: 1.5 } });
     const page = await node.entityStates(Item, { ...OPEN, limit: 3 });
     expect(page.map(({ key }) => key)).toEqual(['k0', 'indexed', 'k1']);
@@ -144,6 +145,19 @@ export function indexedCases(make: () => Storage): void {
     const last = node.entityStates(Item, { ...OPEN, limit: 1, reverse: true });
     expect(await keysOf(last)).toEqual([`k${count - 1}`]);
     expect(await node.entityStates(Item, OPEN)).toHaveLength(count + 2);
+    expect(log.at(-1)?.includes('a query of item reads all its keys') ?? false).toBe(count > 1_000);
+  });
+
+  it('logs a failure of the indexing, and tries again later', async () => {
+    const storage = make();
+    const index = indexOf(storage)!;
+    await putAll(storage, manyItems(3));
+    vi.spyOn(index, 'rebuild').mockRejectedValueOnce(new Error('the disk is full'));
+    log.length = 0;
+    const node = await startWith(storage, Item);
+    await expect.poll(() => log.join(), { timeout: 30_000 }).toMatch(/index of item.*the disk is full/);
+    searchOf(node).indexer.tick(Number.MAX_SAFE_INTEGER);
+    await expect.poll(() => index.signatures('item'), { timeout: 30_000 }).not.toContain('');
   });
 
   it('ends the indexing when its host stops, and uses the storage no more', async () => {

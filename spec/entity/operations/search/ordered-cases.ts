@@ -20,6 +20,7 @@ export const itemWith = (index: Index | undefined, more: object = {}, name = 'it
     (self) => ({
       set: (fields: Partial<ItemState>) => void Object.assign(self.state, fields),
       remove: () => void self.remove(),
+      note: (text: string) => self.table('notes').set(text, null),
       first: () => self.entityStates(Item, { orderBy: 'at', limit: 1 }) as Promise<unknown>,
     }),
   );
@@ -212,6 +213,7 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     await setItems(node, openAt({ a: 1, b: 2, c: 3, d: 4 }));
     const [a, b] = await node.entityStates(Item, { ...OPEN, limit: 2 });
     await node.call(Item('b'), 'remove');
+    await node.call(Item('c'), 'note', 'a key with a table is a row like any other');
     await setItems(node, { a: { at: 0 }, d: { status: 'done' } });
     for (const { cursor } of [a!, b!])
       expect(await keysOf(node.entityStates(Item, { ...OPEN, after: cursor }))).toEqual(['c']);

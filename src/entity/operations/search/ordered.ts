@@ -159,6 +159,8 @@ export class OrderedSearch {
         bounds = beyond(bounds, reached, reverse);
       }
     }
+    const line = `a query of ${definition.name} reads all its keys, because ${MAX_UNTRUSTED} or more stay unindexed. Let this node write to the storage, finish the deploy, or repair the keys that cannot start`;
+    this.#logger.oncePerHour('process', line, line, 'warn');
     yield* this.#byKey(lister);
   }
 }
