@@ -51,7 +51,9 @@ export function indexedCases(make: () => Storage): void {
       expect(listsAll).not.toHaveBeenCalled();
       await node.stop();
     });
-    await fc.assert(property, { numRuns: runs(20, 3), endOnFailure: true });
+    // In UTF-16, these two lie before and after all keys that begin with the whole pair.
+    const halves = ['\ud83da', '\ud83d\ue000', ...Array.from({ length: 70 }, (_, at) => `😀${at}`)];
+    await fc.assert(property, { numRuns: runs(20, 3), examples: [[halves, true]], endOnFailure: true });
   });
 
   it('indexes older keys without a query, and then a page reads only its own states', async () => {
@@ -123,12 +125,16 @@ export function indexedCases(make: () => Storage): void {
     await setItems(node, openAt({ a: 1, b: 2, c: 3, d: 4, e: 5, f: 6 }));
     const index = indexOf(storage)!;
     const { range } = index;
-    vi.spyOn(index, 'range').mockImplementationOnce(async (query) => {
-      const found = await range(query);
-      await setItems(node, { a: { at: 9 }, b: { status: 'done' }, c: { at: 0 } });
-      return found;
-    });
-    expect(await keysOf(node.entityStates(Item, { ...OPEN, limit: 3 }))).toEqual(['c', 'd', 'e']);
+    const pageDuring = (changes: Parameters<typeof setItems>[1]) => {
+      vi.spyOn(index, 'range').mockImplementationOnce(async (query) => {
+        const found = await range(query);
+        await setItems(node, changes);
+        return found;
+      });
+      return keysOf(node.entityStates(Item, { ...OPEN, limit: 3 }));
+    };
+    expect(await pageDuring({ a: { at: 9 } })).toEqual(['b', 'c', 'd']);
+    expect(await pageDuring({ b: { status: 'done' }, d: { at: 0 } })).toEqual(['d', 'c', 'e']);
   });
 
   it.each([3, 1_100])('gives the same rows if %i of them cannot be indexed', async (count) => {
