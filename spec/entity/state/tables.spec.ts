@@ -178,6 +178,23 @@ describe('a change of a table', () => {
     expect(lab.disk.writes.slice(1)).toMatchObject([{ state: { count: 1 }, rows: { length: 2 } }]);
   });
 
+  it('stays if an earlier write had the same value, and one between them another', async () => {
+    using lab = await start();
+    lab.disk.hold('save');
+    for (const value of ['same', 'other']) {
+      void lab.call((self) => t(self).set(1, value));
+      await lab.cluster.advance(50);
+    }
+    void lab.call((self) => {
+      t(self).set(1, 'same');
+      return sleep(200);
+    });
+    await lab.cluster.advance(50);
+    lab.disk.release('save');
+    await lab.cluster.advance(500);
+    expect(await lab.run((self) => t(self).get(1))).toBe('same');
+  });
+
   it('is undone by a throw, back to the last save()', async () => {
     using lab = await start();
     await lab.run(async (self) => {

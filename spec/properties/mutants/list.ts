@@ -531,6 +531,14 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: 40,
   },
   {
+    bug: 'a write has the rows of the running handler',
+    file: 'entity/state/rows.ts',
+    find: 'const all = [...entriesIn(this.#committed)];',
+    replace: 'const all = [...entriesIn(this.#live)];',
+    caughtBy: 'onlyDurableStatesShow',
+    seeds: 40,
+  },
+  {
     bug: 'the shards of a silent host are free after 5 s of its lease of 10 s',
     file: 'entity/placement/members.ts',
     find: 'nowMs - arrivedMs > LOST_MS',
