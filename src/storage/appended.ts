@@ -31,7 +31,10 @@ export interface FeedHead {
   readonly first: number;
   /** Of the event before the first one. */
   readonly writer?: Writer;
-  /** For a paged feed, whose events are rows: the number of its first row, and its latest writers. */
+  /**
+   * For a paged feed, whose events before `first` are rows: the number of the first one, and its latest
+   * writers.
+   */
   readonly paged?: { readonly first: number; readonly writers: readonly Writer[] };
 }
 

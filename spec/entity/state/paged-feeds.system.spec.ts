@@ -146,6 +146,32 @@ describe('a paged feed', () => {
     expect(await lab.disk.replace()).toMatchObject({ events: [], rows: { length: 301 } });
   });
 
+  it('takes over a long feed in small writes, also across restarts', async () => {
+    using lab = await startFeed({ keep: Infinity });
+    await lab.push(1, 5_000);
+    await lab.deploy(ALL);
+    lab.disk.writes.length = 0;
+    for (const number of [5_001, 5_002]) {
+      await lab.push(number);
+      await lab.restart();
+    }
+    expect(lab.disk.writes.at(-1).feeds[0].first).toBeLessThan(5_000);
+    expect(await lab.read()).toEqual(range(1, 5_002));
+    await lab.cluster.advance(1_000);
+    expect(Math.max(...lab.disk.writes.map(({ rows }) => rows.length))).toBeLessThan(600);
+    expect([await lab.read(), await lab.rowCount()]).toEqual([range(1, 5_002), 5_002]);
+  });
+
+  it('fails its readers if the storage lacks an event', async () => {
+    using lab = await startFeed();
+    await lab.push(1, 300);
+    await lab.restart();
+    const value = (await lab.disk.replace()) as Any;
+    await lab.disk.restore({ ...value, rows: value.rows.toSpliced(5, 1) });
+    expect(await lab.entries()).toMatch(/lacks some of its events/);
+    await expect(lab.take(lab.since(), 300)).rejects.toThrow(/lacks some of its events/);
+  });
+
   it('takes over the events that an entity with onSave has stored', async () => {
     for (const writers of [[['old', 1]], []]) {
       using lab = await startFeed();

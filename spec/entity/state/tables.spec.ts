@@ -301,6 +301,23 @@ describe('a read of a table', () => {
     expect(await lab.cluster.run(answer)).toEqual([1, 2]);
   });
 
+  it('of a generator holds back only writes to its range, which is logged', async () => {
+    using lab = await start();
+    await lab.run((self) => self.table('t').set('a', 1));
+    lab.disk.hold('readRows');
+    const stream = lab.call(async function* (self) {
+      yield await self.table('t').list({ to: 'm' });
+    });
+    const first = stream[Symbol.asyncIterator]().next();
+    await lab.cluster.advance(100);
+    await lab.run((self) => self.table('t').set('x', 1));
+    const inRange = lab.call((self) => self.table('t').set('b', 1));
+    await lab.cluster.advance(2_000);
+    lab.disk.release('readRows');
+    expect((await lab.cluster.run(Promise.all([first, inRange])))[0].value).toEqual([{ key: 'a', value: 1 }]);
+    expect(lab.log).toEqual([expect.stringMatching(/have waited a second for a read of its table "t"/)]);
+  });
+
   it('sees the last commit point in a step and in a generator', async () => {
     let task: Any;
     const seen: unknown[] = [];

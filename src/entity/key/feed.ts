@@ -88,7 +88,9 @@ export interface FeedReader<T> extends AsyncIterableIterator<T>, FeedProgress {
 
 /** One result of `feed.read()`. */
 export interface FeedEntry<T> {
+  /** A copy of what was pushed. */
   readonly event: T;
+  /** For `before`, `after` and `since()`. */
   readonly position: string;
 }
 

@@ -3,12 +3,20 @@
  * ones.
  *
  * A *paged* feed has its events as rows (`rows.ts`), and only the latest ones in memory. Each commit point
- * adds the rows of its events, and deletes those that are no longer kept. Its head has only the latest
- * writers, and each row has its own.
+ * adds the rows of its events, and deletes those that are no longer kept. A feed that becomes paged, or gets
+ * a lower `keep`, catches up in further commit points. Its head has only the latest writers, and each row has
+ * its own. Its numbers have this order, once it has caught up:
+ *
+ * ```text
+ * oldest        <=  first       <=  saved + 1  <=  committed + 1  <=  last + 1
+ * the first         the first       the first      the first          the next
+ * that is kept      in memory       not durable    not committed      to be pushed
+ * ```
  */
 import { checkText, isPlain, show, wrongOption } from '../../checks.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
 import { decodeKey, encodePart } from '../../storage/key-order.ts';
+import { DamagedError } from '../../storage/reader.ts';
 import { isTaskFeed } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
 import {
@@ -20,8 +28,9 @@ import {
   type FeedState,
   keepIn,
 } from '../key/feed.ts';
+import { Due } from '../key/own-messages.ts';
+import type { AccessOwner } from './access/rules.ts';
 import type { Gate } from './gate.ts';
-import type { Views } from './latest.ts';
 import { RESERVED, type Rows } from './rows.ts';
 import { storable } from './shadow.ts';
 import type { Part } from './transaction.ts';
@@ -32,12 +41,12 @@ const FEED_BYTES = 700;
 /** Of a paged feed: how many durable events stay in memory, and how many writers stay in its head. */
 const RECENT_EVENTS = 128;
 const RECENT_WRITERS = 32;
-/** A commit point deletes at most this many more rows than it adds, as after a lower `keep`. */
-const DELETES_PER_COMMIT = 256;
+/** A commit point that catches up adds or deletes so many rows beside those of its own events. */
+const ROWS_PER_COMMIT = 500;
 
 /** See `access/`. */
 export interface FeedAccess {
-  readonly owner: { readonly views: Views | undefined };
+  readonly owner: Pick<AccessOwner, 'views' | 'life' | 'handlers' | 'transaction'>;
   /** Runs `change` as a part of the running handler, or else as a handler of its own. */
   change(what: string, change: () => void): void;
   /** Returns whether the running code sees events that are not committed. */
@@ -164,31 +173,30 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>): void {
     this.#rows = rows;
-    this.#pages = { start: first, first, last: this.last };
-    this.writers.push(...writers);
+    this.#pages = { start: first, first, last: this.first - 1 };
+    this.writers.splice(0, Infinity, ...writers);
   }
 
   get #table(): string {
     return `${RESERVED}feed/${this.name}`;
   }
 
-  /** Whether it is paged, and has events that are no rows yet. */
-  get lacksRows(): boolean {
-    return this.#rows !== undefined && this.last > (this.#pages?.last ?? 0);
+  /** Whether it is paged, and its rows are not just its kept events. */
+  get isBehind(): boolean {
+    const { first = Infinity, last = 0 } = this.#pages ?? {};
+    return this.#rows !== undefined && (last < this.last || first <= this.last - this.keep);
   }
 
   /** For a commit point. */
   writeRows(): void {
     this.#pages ??= { start: this.first, first: this.first, last: this.first - 1 };
     const [rows, pages] = [this.#rows!, this.#pages];
-    const end = Math.min(
-      this.last - this.keep + 1,
-      pages.first + this.last - pages.last + DELETES_PER_COMMIT,
-    );
-    for (; pages.last < this.last; pages.last += 1) {
+    const count = this.last - this.committed + ROWS_PER_COMMIT;
+    for (const end = Math.min(this.last, pages.last + count); pages.last < end; pages.last += 1) {
       const number = pages.last + 1;
       rows.set(this.#table, encodePart(number)!, [super.eventAt(number), this.writerOf(number)]);
     }
+    const end = Math.min(this.last - this.keep + 1, pages.first + count, pages.last + 1);
     for (; pages.first < end; pages.first += 1) rows.delete(this.#table, encodePart(pages.first)!);
   }
 
@@ -200,7 +208,13 @@ class AppendedFeed<T> extends EventFeed<T> {
       reverse: false,
       limit: to - from + 1,
     };
-    return (await this.#rows!.read(this.#table, listing, false)).map(({ key, value }) => {
+    const count = to - Math.max(from, this.#pages!.first) + 1;
+    const rows = await this.#rows!.read(this.#table, listing, false);
+    if (rows.length < count && !this.#access.owner.transaction.isRemoved)
+      throw new DamagedError(
+        `the feed "${this.name}" of ${this.owner.address} lacks some of its events ${from} to ${to} in the storage. Restore a backup`,
+      );
+    return rows.map(({ key, value }) => {
       const [event, writer] = value as [T, string];
       return { event: copyOf(event), position: `${decodeKey(key)}@${writer}` };
     });
@@ -223,7 +237,8 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   #trimMemory(number: number): void {
     const { writers } = this;
-    for (; number - this.first >= Math.min(this.keep, RECENT_EVENTS); this.first += 1) this.events.shift();
+    const end = Math.min(number - Math.min(this.keep, RECENT_EVENTS), this.#pages!.last);
+    for (; this.first <= end; this.first += 1) this.events.shift();
     while ((writers[1]?.[1] ?? Infinity) < (writers.length > RECENT_WRITERS ? this.first : this.oldest))
       writers.shift();
   }
@@ -233,11 +248,8 @@ class AppendedFeed<T> extends EventFeed<T> {
   /** Adds the committed events after `after` to `events`. */
   stored(position: number, after: number, events: StoredEvent[]): FeedHead {
     const { name, committed, writers } = this;
-    if (this.#pages !== undefined) {
-      const paged = { first: this.#pages.first, writers: writers.filter(([, from]) => from <= committed) };
-      return { name, first: committed + 1, paged };
-    }
-    const first = Math.max(this.first, committed - this.keep + 1);
+    const pages = this.#pages;
+    const first = pages === undefined ? Math.max(this.first, committed - this.keep + 1) : pages.last + 1;
     const start = Math.max(first, after + 1);
     let next = writers.findLastIndex(([, from]) => from < start) + 1;
     for (let number = start; number <= committed; number += 1) {
@@ -245,6 +257,12 @@ class AppendedFeed<T> extends EventFeed<T> {
       const isFirst = writers[next]?.[1] === number;
       events.push(isFirst ? [position, number, event, writers[next++]![0]] : [position, number, event]);
     }
+    if (pages !== undefined)
+      return {
+        name,
+        first,
+        paged: { first: pages.first, writers: writers.filter(([, from]) => from <= committed) },
+      };
     const later = writers.findIndex(([, from]) => from >= first);
     const writer = writers[(later < 0 ? writers.length : later) - 1];
     return { name, first, ...(writer && { writer }) };
@@ -266,6 +284,9 @@ export class Feeds implements Part {
   readonly #all: AppendedFeed<unknown>[];
   readonly #rowsFor: (what: string) => Rows;
   #hasTakenOver = false;
+  /** Whether this commit point has changed something. */
+  #hasCommitted = false;
+  #isCatchingUp = false;
 
   constructor(
     owner: FeedOwner,
@@ -278,11 +299,6 @@ export class Feeds implements Part {
     this.#access = access;
     this.#rowsFor = rowsFor;
     this.#all = heads.map(({ name, first, writer, paged }, position) => {
-      if (paged !== undefined) {
-        const feed = new AppendedFeed(owner, access, name, { first, events: [], writers: [] });
-        feed.resumePaged(rowsFor(PAGED), paged);
-        return feed;
-      }
       const own = events.filter(([feed, number]) => feed === position && number >= first);
       const writers = own.flatMap(([, number, , id]): Writer[] => (id === undefined ? [] : [[id, number]]));
       const saved = {
@@ -290,7 +306,9 @@ export class Feeds implements Part {
         events: own.map((event) => event[2]),
         writers: writer ? [writer, ...writers] : writers,
       };
-      return new AppendedFeed(owner, access, name, saved);
+      const feed = new AppendedFeed(owner, access, name, saved);
+      if (paged !== undefined) feed.resumePaged(rowsFor(PAGED), paged);
+      return feed;
     });
   }
 
@@ -340,7 +358,7 @@ export class Feeds implements Part {
   }
 
   get hasChanges(): boolean {
-    for (const feed of this.#all) if (feed.last > feed.committed || feed.lacksRows) return true;
+    for (const feed of this.#all) if (feed.last > feed.committed || feed.isBehind) return true;
     return this.#hasTakenOver;
   }
 
@@ -353,21 +371,33 @@ export class Feeds implements Part {
   }
 
   commit(): boolean {
-    const { hasChanges } = this;
-    for (const feed of this.#all) if (feed.lacksRows) feed.writeRows();
-    return hasChanges;
+    this.#hasCommitted = this.hasChanges;
+    for (const feed of this.#all) if (feed.isBehind) feed.writeRows();
+    return this.#hasCommitted;
   }
 
   /** The readers get the events of this commit point when it is durable. */
   committed(gate: Gate): void {
-    if (!this.hasChanges) return;
-    this.#hasTakenOver = false;
+    if (!this.#hasCommitted) return;
+    this.#hasTakenOver = this.#hasCommitted = false;
     for (const feed of this.#all) feed.committed = feed.last;
     const numbers = this.#all.map(({ last }) => last);
     const send = (): void => {
       for (const [at, number] of numbers.entries()) this.#all[at]!.release(number);
     };
     gate.pass({ send });
+    if (this.hasChanges) this.#catchUp(gate);
+  }
+
+  /** Asks for another commit point when this one is durable. */
+  #catchUp(gate: Gate): void {
+    const { life, handlers } = this.#access.owner;
+    const commit = (): unknown => {
+      this.#isCatchingUp = false;
+      return handlers.run(() => {});
+    };
+    if (!this.#isCatchingUp) gate.pass({ send: () => life.process.post(new Due(commit)) });
+    this.#isCatchingUp = true;
   }
 
   undo(): void {

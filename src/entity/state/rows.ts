@@ -7,22 +7,22 @@
  * reference, and so does a read, which sees the moment of its call however long it takes.
  *
  * **A read** merges the changes of that moment with pages of the storage (`row-pages.ts`). An earlier write
- * may land meanwhile: the read still has all its changes, so the result is the same. A later change must not
- * land, so its write waits for the read. That is rare, because a handler awaits its reads.
+ * may land meanwhile: the read still has all its changes, so the result is the same. A later change of a
+ * row that it has yet to read must not land, so that write waits. This is rare, because a handler awaits its
+ * reads.
  *
  * **A write** has all committed changes. When it has ended, those that nobody has replaced are forgotten. If
  * the storage does not keep rows apart, they go to a map of all rows, which the process has loaded.
  */
 import { OptionsError } from '../../errors.ts';
 import type { Lists } from '../../storage/envelope.ts';
-import type { Ordered } from '../../storage/key-order.ts';
+import type { Bounds, Ordered } from '../../storage/key-order.ts';
 import type { RowPage, RowRange, StoredRow } from '../../storage/rows.ts';
 import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../storage/sorted-map.ts';
 import type { Life } from '../key/life.ts';
 import { type Change, DELETED, type Listing, merged, pageOf, type Row, rowsIn } from './row-pages.ts';
-import { capture } from './shadow.ts';
 import type { Part } from './transaction.ts';
-import { weightOf } from './weight.ts';
+import { bytesOf, weightOf } from './weight.ts';
 
 /** The names of Beamish's own tables begin with it. */
 export const RESERVED = 'beamish.';
@@ -33,6 +33,7 @@ const LARGE_BYTES = 1_000_000;
 const BACKLOG_BYTES = 1_000_000;
 /** The heap of a row in memory, beside its key and its value. */
 const ROW_BYTES = 100;
+const LONG_WAIT_MS = 1_000;
 /** Reads that need no round trip let the event loop run after so many. */
 const READS_PER_TURN = 256;
 
@@ -51,6 +52,13 @@ interface Table {
 
 type Tables = SortedMap<Table>;
 
+/** A read of the storage, and the keys that it has yet to read. */
+interface Read {
+  readonly name: string;
+  readonly table: Table;
+  left: Bounds;
+}
+
 export interface RowsOwner {
   readonly life: Life;
   /** Whether the storage keeps rows apart from the value. */
@@ -66,7 +74,7 @@ export class Rows implements Part {
   #committed: Tables;
   #versions = 0;
   /** The reads of the storage that have not ended. */
-  readonly #reads = new Map<Promise<unknown>, { readonly name: string; readonly table: Table }>();
+  readonly #reads = new Map<Promise<unknown>, Read>();
   #readCount = 0;
   /** About the bytes of the changes since the last commit point, and of those from the last `take` to it. */
   readonly #bytes = { live: 0, committed: 0 };
@@ -90,7 +98,11 @@ export class Rows implements Part {
         version: 0,
       } as const;
       // A wrapper of the storage may have put the rows into the value. Then the next write moves them.
-      this.#live = withValue(this.#live, name, owner.keepsApart ? table : this.#afterWrite(table, table));
+      this.#live = withValue(
+        this.#live,
+        name,
+        owner.keepsApart ? table : { ...applied(table, table.changes), changes: undefined },
+      );
     }
     this.#committed = this.#live;
   }
@@ -100,7 +112,7 @@ export class Rows implements Part {
   /** The value must be storable, and must never change. @throws OptionsError if there are too many tables */
   set(name: string, key: Ordered, value: unknown): void {
     this.#change(name, valueAt(this.#live, name) ?? this.#newTable(name), key, { value });
-    this.#bytes.live += capture([value], undefined, 'value').bytes;
+    this.#bytes.live += bytesOf(value);
   }
 
   delete(name: string, key: Ordered): void {
@@ -136,14 +148,16 @@ export class Rows implements Part {
     const table = valueAt(isLive ? this.#live : this.#committed, name);
     if (table === undefined) return Promise.resolve([]);
     const { id, stored, changes } = table;
+    const open: Read = { name, table, left: listing };
     const read = rowsIn(changes, listing, async (range) => {
+      open.left = range;
       this.#readCount += range.limit;
       if (this.#readCount > READS_PER_TURN) await this.#pause();
       return stored === APART ? await this.#owner.readRows({ ...range, table: id }) : pageOf(stored, range);
     });
     if (stored !== APART) return read;
     const end = (): boolean => this.#reads.delete(read);
-    this.#reads.set(read, { name, table });
+    this.#reads.set(read, open);
     read.then(end, end);
     return read;
   }
@@ -230,11 +244,24 @@ export class Rows implements Part {
 
   /** Returns a promise if reads that must not see the last `take` have not ended. */
   earlierReads(): Promise<unknown> | undefined {
-    const earlier = [...this.#reads].filter(([, { name, table }]) => {
-      const taken = valueAt(this.#taken, name);
-      return taken?.id !== table.id || taken.version > table.version;
-    });
-    return earlier.length === 0 ? undefined : Promise.allSettled(earlier.map(([read]) => read));
+    const earlier = [...this.#reads].filter(([, read]) => this.#wouldChange(read));
+    if (earlier.length === 0) return undefined;
+    const { fullKey, definition, process } = this.#owner.life;
+    const { clock, logger } = process.system;
+    const line = `the writes of ${fullKey} have waited a second for a read of its table "${earlier[0]![1].name}", which must not see them. In steps and generators, read in pages with list({ after, limit })`;
+    const warn = (): void => logger.oncePerHour('process', `reads of ${definition.name}`, line, 'warn');
+    const timer = clock.setTimeout(warn, LONG_WAIT_MS);
+    return Promise.allSettled(earlier.map(([read]) => read)).then(() => clock.clearTimeout(timer));
+  }
+
+  #wouldChange({ name, table, left: { from, to } }: Read): boolean {
+    const taken = valueAt(this.#taken, name);
+    if (taken?.id !== table.id) return true;
+    if (taken.version <= table.version) return false;
+    // The read does not take a row from the storage for which it has a change.
+    for (const { key } of entriesIn(taken.changes, { from, to }))
+      if (valueAt(table.changes, key) === undefined) return true;
+    return false;
   }
 
   /** The storage has the last `take`. */
@@ -254,19 +281,29 @@ export class Rows implements Part {
     return result;
   }
 
-  #afterWrite(table: Table, taken: Table): Table {
-    let { stored, weight, changes } = table;
-    if (this.#owner.keepsApart) stored = APART;
-    if (changes === taken.changes) changes = undefined;
-    if (stored !== APART || changes !== undefined)
-      for (const { key, value: change } of entriesIn(taken.changes)) {
-        if (valueAt(changes, key) === change) changes = without(changes, key);
-        if (stored === APART) continue;
-        const [before] = entriesIn(stored, { from: key });
-        if (before?.key === key) weight -= weightOfRow(key, before.value);
-        if (change.value !== DELETED) weight += weightOfRow(key, change.value);
-        stored = change.value === DELETED ? without(stored, key) : withValue(stored, key, change.value);
-      }
-    return { ...table, stored, weight, changes };
+  #afterWrite(table: Table, { changes: written }: Table): Table {
+    const changes = table.changes === written ? undefined : withoutWritten(table.changes, written);
+    return this.#owner.keepsApart
+      ? { ...table, stored: APART, changes }
+      : { ...applied(table, written), changes };
   }
+}
+
+function withoutWritten(changes: SortedMap<Change>, written: SortedMap<Change>): SortedMap<Change> {
+  let left = changes;
+  for (const { key, value } of entriesIn(written))
+    if (valueAt(left, key) === value) left = without(left, key);
+  return left;
+}
+
+/** For a table whose rows are in memory. */
+function applied(table: Table, changes: SortedMap<Change>): Table {
+  let [stored, { weight }] = [table.stored as SortedMap<unknown>, table];
+  for (const { key, value: change } of entriesIn(changes)) {
+    const [before] = entriesIn(stored, { from: key });
+    if (before?.key === key) weight -= weightOfRow(key, before.value);
+    if (change.value !== DELETED) weight += weightOfRow(key, change.value);
+    stored = change.value === DELETED ? without(stored, key) : withValue(stored, key, change.value);
+  }
+  return { ...table, stored, weight };
 }

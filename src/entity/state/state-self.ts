@@ -133,7 +133,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    *
    * With `sqlite()` and `postgres()`, the cost of a call does not depend on the number of rows. `files()`,
    * `copies()`, custom backends and wrappers keep the rows with the state, so a process loads them all. A key
-   * can have rows in 1,000 tables. Beamish 0.1.0 refuses a key that has rows.
+   * can have 1,000 tables, and Beamish 0.1.0 refuses a key that has one. A table counts from its first `set`
+   * until `clear()`.
    *
    * @throws OptionsError if the entity has the option `merge`
    */

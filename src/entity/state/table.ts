@@ -49,7 +49,8 @@ export interface ListOptions<Key extends TableKey = string> {
  *
  * Its changes are stored in one commit with the state, and are undone if the handler throws. A read sees the
  * moment of its call: in a handler all earlier changes, and in a step or a generator the last commit point.
- * If the storage fails during a read, the process restarts, as after a failed write.
+ * Meanwhile, later writes to the rows that it has yet to read wait, so steps and generators should read in
+ * pages. If the storage fails during a read, the process restarts, as after a failed write.
  *
  * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
  * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN,

@@ -22,3 +22,16 @@ export function weightOf(value: unknown): number {
   else bytes += 100 + ((value as Partial<ArrayBuffer>).byteLength ?? 0);
   return bytes;
 }
+
+/** About the length of the encoding of a value that can be stored. */
+export function bytesOf(value: unknown): number {
+  if (typeof value === 'string') return 2 + value.length;
+  if (typeof value !== 'object' || value === null) return 4;
+  let bytes = 2;
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
+    for (const one of value) bytes += bytesOf(one);
+  else if (isPlain(value))
+    for (const key in value) bytes += bytesOf(key) + bytesOf(value[key as keyof object]);
+  else bytes += (value as Partial<ArrayBuffer>).byteLength ?? 10;
+  return bytes;
+}

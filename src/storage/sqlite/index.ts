@@ -109,7 +109,7 @@ interface Token {
   /** The file in which the key was opened. If another file has replaced it, the token is invalid. */
   readonly place: string;
   /** Whether its value has format 3, and so may have events or receipts. */
-  hasRows: boolean;
+  hasLists: boolean;
   /** The ids of the tables that are kept apart. */
   tables: string;
 }
@@ -277,11 +277,15 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       const [{ remove }, { save }] = [prepared, entry ? termRows.sql : prepared];
       const text = toText(key);
       const row = [text, token.bytes, token.latest];
+      // It must not throw, because the transaction is shared.
+      const lacksTable =
+        idsOf(tables) === token.tables && !tableRows.has(text, new Set(changedRows.map(([id]) => id)));
+      if (lacksTable) return statements.hasToken.get(...row) === undefined ? 0 : 'damaged';
       token.latest = next;
       const { changes } = saved === undefined ? remove.run(...row) : save.run(...saved, next, ...row);
       if (Number(changes) === 0) return 0;
       // If somebody has deleted the row of the key by hand, its other rows are still there.
-      if (token.hasRows ? !appends : addRows !== undefined) rows.clear(text);
+      if (token.hasLists ? !appends : addRows !== undefined) rows.clear(text);
       addRows?.(rows, text);
       if (idsOf(tables) !== token.tables)
         tableRows.setTables(
@@ -298,13 +302,14 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
         `another file has replaced ${file} while ${key} was running, so this change was not saved. The next call loads what the file contains now`,
         file,
       );
+    if (changes === 'damaged') throw new DamagedError(missingTable(key, file));
     if (changes === 0)
       throw new FencedError(
         key,
         `a newer process of ${key} has opened the saved state, or a backup has replaced it in ${file}. This older process ends, and its state was not saved`,
       );
     token.bytes = next;
-    token.hasRows = addRows !== undefined;
+    token.hasLists = addRows !== undefined;
     token.tables = idsOf(tables);
   };
 
@@ -346,7 +351,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       };
     }
     if (!isAppended(head)) return () => head;
-    token.hasRows = true;
+    token.hasLists = true;
     token.tables = idsOf(tablesApart(head));
     const rest = rows.read(key, head, withReceipts);
     return () => ({ ...head, ...rest() });
@@ -361,14 +366,14 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
           const nowMs = Date.now();
           const row = prepared.open.get(text, nowMs)!;
           if (row.state === null && row.alarm !== nowMs) prepared.date.run(nowMs, text);
-          const token: Token = { bytes: row.token, latest: row.token, place, hasRows: false, tables: '' };
+          const token: Token = { bytes: row.token, latest: row.token, place, hasLists: false, tables: '' };
           return { token, read: readRow(row, text, token, !toAppend) };
         },
         ({ hasRow }) => !hasOpened || hasRow.get(text) !== undefined,
       );
       hasOpened = true;
       const findReceipt = (id: string) => {
-        if (!token.hasRows) return undefined;
+        if (!token.hasLists) return undefined;
         try {
           if (database === undefined) connect();
           return rows.findReceipt(text, id);

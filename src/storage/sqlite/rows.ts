@@ -78,12 +78,15 @@ export class TableRows {
     this.#sql.addTables.run(key, JSON.stringify(ids));
   }
 
+  /** Whether the key has all these tables. */
+  has(key: string, ids: Iterable<string>): boolean {
+    return [...ids].every((id) => this.#sql.number.get(key, id) !== undefined);
+  }
+
   write(key: string, rows: readonly EncodedRow[]): void {
     let [table, number]: [string?, unknown?] = [];
     for (const [id, rowKey, value] of rows) {
-      // It must not throw, because the transaction is shared. A read of a missing table fails.
-      if (id !== table) [table, number] = [id, this.#sql.number.get(key, id)?.number];
-      if (number === undefined) continue;
+      if (id !== table) [table, number] = [id, this.#sql.number.get(key, id)!.number];
       if (value === undefined) this.#sql.delete.run(number, rowKey);
       else this.#sql.set.run(number, rowKey, value);
     }
