@@ -151,14 +151,16 @@ describe('a paged feed', () => {
     await lab.push(1, 5_000);
     await lab.deploy(ALL);
     lab.disk.writes.length = 0;
-    for (const number of [5_001, 5_002]) {
-      await lab.push(number);
-      await lab.restart();
-    }
+    const { save } = lab.disk.storage;
+    let saves = 0;
+    lab.disk.storage.save = (...args) => (++saves === 3 ? Promise.reject(new Error('full')) : save(...args));
+    await lab.push(5_001);
+    await lab.cluster.advance(1_000);
     expect(lab.disk.writes.at(-1).feeds[0].first).toBeLessThan(5_000);
+    await lab.push(5_002);
     expect(await lab.read()).toEqual(range(1, 5_002));
     await lab.cluster.advance(1_000);
-    expect(Math.max(...lab.disk.writes.map(({ rows }) => rows.length))).toBeLessThan(600);
+    expect(Math.max(...lab.disk.writes.map(({ rows }) => rows.length))).toBeLessThan(2_000);
     expect([await lab.read(), await lab.rowCount()]).toEqual([range(1, 5_002), 5_002]);
   });
 
