@@ -87,21 +87,27 @@ const sizeOf = (value: unknown, encoded: Ordered): number =>
 export const fits = (value: unknown, encoded: Ordered): boolean => sizeOf(value, encoded) <= MAX_KEY_BYTES;
 
 /** @param option - names the key in the error @throws OptionsError */
-export function encodeKey(option: string, key: unknown): Ordered {
+export function encodeKey(option: string, key: unknown, table?: string): Ordered {
+  const where = table === undefined ? '' : ` for the table "${table}"`;
   const isArray = Array.isArray(key);
   const encoded: Ordered[] = [];
   let bytes = 0;
   for (const part of isArray ? key : [key]) {
     const one = encodePart(part);
     if (one === undefined) {
-      const got = typeof part === 'string' ? `${show(part)}, which has half of a surrogate pair` : show(part);
-      throw wrongOption(option, EXPECTED, isArray ? `an array with ${got}` : got);
+      const flaw = typeof part === 'string' ? ', which has half of a surrogate pair' : '';
+      const got = part instanceof Date ? 'an invalid Date' : show(part) + flaw;
+      throw wrongOption(option, EXPECTED, (isArray ? `an array with ${got}` : got) + where);
     }
     encoded.push(one);
     bytes += sizeOf(part, one) + (isArray && typeof part === 'string' ? 2 : 0);
   }
   if (bytes > MAX_KEY_BYTES)
-    throw wrongOption(option, `at most ${MAX_KEY_BYTES} bytes`, `${bytes}. Use a hash or an id as the key`);
+    throw wrongOption(
+      option,
+      `at most ${MAX_KEY_BYTES} bytes`,
+      `${bytes}${where}. Use a hash or an id as the key`,
+    );
   return isArray ? [`0${ARRAY}`, ...encoded, END].join('') : encoded[0]!;
 }
 

@@ -139,7 +139,7 @@ it('a table refuses what is no key, no option or no plain data, and changes noth
       (key): [Any, string] => [(self: Self) => t(self).set(key as never, 1), KEY],
     ),
     [(self) => t(self).get('\ud800'), 'half of a surrogate pair'],
-    [(self) => t(self).delete('é'.repeat(513)), 'at most 1024 bytes, got 1026. Use a hash'],
+    [(self) => t(self).delete('é'.repeat(513)), 'at most 1024 bytes, got 1026 for the table "t". Use a hash'],
     [(self) => t(self).set(['a'.repeat(600), 'b'.repeat(600)], 1), 'at most 1024 bytes'],
     [(self) => t(self).set(2n ** 300_000n, 1), 'at most 1024 bytes'],
     [(self) => t(self).set('a', { run: () => {} }), 'value.run'],
@@ -403,6 +403,27 @@ describe('an error says what to do', () => {
       const view = lab.call((self) => self.latest((() => read(self)) as Any));
       await expect(lab.take(view, 1)).rejects.toThrow(/cannot read the .*copy what it shows into self.state/);
     }
+  });
+
+  it.each(['until', 'update'] as const)('if the function of %s() reads rows', async (kind) => {
+    let task: Any;
+    using lab = await start((self) => {
+      task = self.task('t', (context: Any) =>
+        context[kind]('paid', () => self.table('t').get('a') !== undefined),
+      );
+    });
+    await lab.run(() => task.start());
+    await lab.cluster.advance(100);
+    expect(await lab.run(() => [task.status, task.error])).toEqual([
+      'stuck',
+      expect.stringMatching(/cannot read the table "t"/),
+    ]);
+  });
+
+  it('in the log, if a first page in reverse is empty because its cursor is null', async () => {
+    using lab = await start();
+    await lab.run((self) => self.table<number, Any>('t').list({ reverse: true, after: null }));
+    expect(lab.log).toEqual([expect.stringMatching(/in reverse after null.*cursor \?\? undefined/)]);
   });
 
   it('if an entity with merge asks for rows', async () => {

@@ -152,7 +152,11 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   setKeep(keep: number): void {
     if (this.isDeclared && keep !== this.keep)
-      throw wrongOption('keep', `${this.keep}, as in the first call for the feed "${this.name}"`, keep);
+      throw wrongOption(
+        'keep',
+        `${this.keep === Number.MAX_SAFE_INTEGER ? Infinity : this.keep}, as in the first call for the feed "${this.name}"`,
+        keep,
+      );
     this.isDeclared = true;
     this.keep = keep;
     this.trim(this.saved);

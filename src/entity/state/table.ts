@@ -16,10 +16,12 @@ import {
   justAfter,
   type KeyPart,
   narrowed,
+  type Ordered,
   type TableKey,
   withPrefix,
 } from '../../storage/key-order.ts';
 import { copyOf } from '../../term/copy.ts';
+import { here, warn } from '../key/warnings.ts';
 import type { Access } from './access/index.ts';
 import type { Listing, Row } from './row-pages.ts';
 import { RESERVED, type Rows } from './rows.ts';
@@ -96,23 +98,34 @@ export function tableIn(rows: Rows, access: Access, name: string): Table<unknown
   const change = (apply: () => void): void => access.change(`has changed its table "${name}"`, apply);
   const read = <T>(listing: Listing, result: (found: Row[]) => T): Promise<T> =>
     access.read(`the table "${name}"`, (isLive) => rows.read(name, listing, isLive).then(result));
+  const keyOf = (key: unknown): Ordered => encodeKey('key', key, name);
   return {
     get: (key) => {
-      const from = encodeKey('key', key);
+      const from = keyOf(key);
       return read({ from, to: justAfter(from), reverse: false, limit: 1 }, ([row]) => copyOf(row?.value));
     },
     set: (key, value) => {
-      const [encoded, copy] = [encodeKey('key', key), storable(value, 'value')];
+      const [encoded, copy] = [keyOf(key), storable(value, 'value')];
       change(() => rows.set(name, encoded, copy));
     },
     delete: (key) => {
-      const encoded = encodeKey('key', key);
+      const encoded = keyOf(key);
       change(() => rows.delete(name, encoded));
     },
     clear: () => change(() => rows.clear(name)),
-    list: (options = {}) =>
-      read(listingOf(options), (found) =>
+    list: (options = {}) => {
+      const listing = listingOf(options);
+      if (options.reverse && options.after === null) {
+        const what = `has listed its table "${name}" in reverse after null, which is the lowest key, so it has got no rows`;
+        warn(access.owner.life, {
+          what,
+          site: here(),
+          cure: 'For the first page, write after: cursor ?? undefined',
+        });
+      }
+      return read(listing, (found) =>
         found.map(({ key, value }) => ({ key: decodeKey(key), value: copyOf(value) })),
-      ),
+      );
+    },
   };
 }

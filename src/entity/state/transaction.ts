@@ -48,6 +48,8 @@ export class Transaction {
   existence: 'new' | 'exists' | 'removed' = 'new';
   /** Counts the commit points, also those that have changed nothing. */
   commits = 0;
+  /** Whether the parts commit. The conditions of tasks run then. */
+  isCommitting = false;
   /** Counts the calls of `keep`. */
   keeps = 0;
   readonly #gate: Gate;
@@ -147,7 +149,9 @@ export class Transaction {
     }
     this.#shadow = shadow;
     this.#mustWrite = false;
+    this.isCommitting = true;
     for (const part of this.#parts) if (part.commit()) hasChanged = true;
+    this.isCommitting = false;
     if (this.#settleExistence(hasChanged) || receipt !== undefined) this.#owner.write(receipt);
     for (const part of this.#parts) part.committed?.(this.#gate);
     if (shadow !== before) this.#owner.stateCommitted(shadow, before);

@@ -128,6 +128,12 @@ export class Access implements HandlerWatcher, IndependentParts {
     this.owner.views?.refuseInSelect(
       `cannot read ${what}, because it is synchronous. Let the handlers copy what it shows into self.state`,
     );
+    const { handlers, transaction } = this.owner;
+    // The promise would count as a result, and as true.
+    if (transaction.isCommitting || (handlers.running?.kind === 'turn' && handlers.origin!.isCurrent))
+      throw new Error(
+        `it cannot read ${what}, because it is synchronous. Read in a step, or let the handlers copy what it needs into self.state`,
+      );
     if (this.refuses(`reads ${what}`, USE_STEP)) return never();
     const result = read(this.reads());
     // The end of the process is no fault of code that awaits something else first.
