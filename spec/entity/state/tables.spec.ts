@@ -180,6 +180,7 @@ describe('a change of a table', () => {
 
   it('stays if an earlier write had the same value, and one between them another', async () => {
     using lab = await start();
+    await lab.run(fill([1]));
     lab.disk.hold('save');
     for (const value of ['same', 'other']) {
       void lab.call((self) => t(self).set(1, value));
