@@ -36,13 +36,22 @@ export async function tablesAreSortedMaps(seed: number): Promise<void> {
       netTickTime: TICK_MS,
       log: 'silent',
     });
+  /** It begins in a timer of the node, so that the timers of local handlers belong to that node too. */
+  const burstOn = (name: string, node = cluster.node(name)): Promise<unknown> =>
+    new Promise((resolve) =>
+      node.spawn(async (self) => {
+        self.sendAfter(0, 'begin');
+        await self.receive();
+        resolve(workload.burst(node));
+      }),
+    );
   const settle = () => cluster.until(converged, { withinMs: 120_000 });
   for (const name of NAMES) await start(name);
   await settle();
 
   for (let round = 0; round < ROUNDS; round += 1) {
     const [name, other] = random.chance(0.5) ? NAMES : NAMES.toReversed();
-    const calls = workload.burst(cluster.node(name!));
+    const calls = burstOn(name!);
     await cluster.advance(random.between(0, 4 * slowestMs));
     const fault = random.chance(0.25) ? pick(random, ['crash', 'move', 'split']) : undefined;
     if (fault === 'crash') cluster.crash(other!);
@@ -51,7 +60,7 @@ export async function tablesAreSortedMaps(seed: number): Promise<void> {
       cluster.partition([name!], [other!]);
       await cluster.advance(4 * TICK_MS);
       // Without an arbiter the key now runs on both sides, and each process replaces the other.
-      for (const side of [...NAMES, ...NAMES]) await cluster.run(workload.burst(cluster.node(side)));
+      for (const side of [...NAMES, ...NAMES]) await cluster.run(burstOn(side));
       cluster.heal();
     }
     await cluster.run(calls);
