@@ -42,7 +42,7 @@ async function run(fleet: Fleet, kind: Kind): Promise<Measured> {
 }
 
 export const queryRows: readonly Row[] = KINDS.flatMap((kind): Row[] => {
-  const shared = { needs: ['beamish', kind], once: true, limitMs: 1_800_000 } as const;
+  const shared = { needs: ['beamish', kind], once: true, limitMs: 3_600_000 } as const;
   const pages = (['keys', 'states'] as const).flatMap((what) => {
     const nameOf = (count: number): string =>
       `a page of 50 ${what} among ${count.toLocaleString('en')}, ${kind}()`;
