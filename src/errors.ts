@@ -36,6 +36,8 @@ export type ErrorCode =
   | 'NotSpawnableError'
   | 'ReplyError'
   | 'TaskCancelledError'
+  | 'StepFailedError'
+  | 'RetryAfterError'
   | 'moved';
 
 /** The base class of all errors that Beamish throws. Compare `code`, or use `instanceof`. */
@@ -282,6 +284,39 @@ export class TaskCancelledError extends BeamishError {
   readonly code = 'TaskCancelledError';
 }
 
+/** A step with `onExhausted: 'throw'` has no retries left. Its last attempt may have had its effect. */
+export class StepFailedError extends BeamishError {
+  readonly code = 'StepFailedError';
+  /** The name of the step, with its number if it is repeated: `charge#2`. */
+  readonly step: string;
+  /** How many attempts have failed. */
+  readonly attempts: number;
+
+  constructor(message: string, step: string, attempts: number) {
+    super(message);
+    this.step = step;
+    this.attempts = attempts;
+  }
+}
+
+/**
+ * A step throws it to choose the delay before its next attempt, as a `Retry-After` header asks. The attempt
+ * counts as failed, and `maxBackoff` does not limit the delay.
+ */
+export class RetryAfterError extends BeamishError {
+  readonly code = 'RetryAfterError';
+  /** The delay in milliseconds. A negative one counts as 0. If it is no finite number, the backoff applies. */
+  readonly ms: number;
+
+  constructor(message: string, ms: number, options?: { readonly cause?: unknown }) {
+    super(message, options);
+    this.ms = ms;
+  }
+}
+
+/** These never travel between nodes. */
+const LOCAL_CLASSES = { MovedError, TaskCancelledError, StepFailedError, RetryAfterError };
+
 export const ERROR_CLASSES = {
   OptionsError,
   EncodeError,
@@ -295,10 +330,10 @@ export const ERROR_CLASSES = {
   ExitError,
   NotSpawnableError,
   ReplyError,
-} as const satisfies Record<Exclude<ErrorCode, 'moved' | 'TaskCancelledError'>, unknown>;
+} as const satisfies Record<Exclude<ErrorCode, 'moved' | keyof typeof LOCAL_CLASSES>, unknown>;
 
 recognise(BeamishError, 'BeamishError');
-for (const [name, type] of Object.entries({ ...ERROR_CLASSES, MovedError, TaskCancelledError })) {
+for (const [name, type] of Object.entries({ ...ERROR_CLASSES, ...LOCAL_CLASSES })) {
   recognise(type, name);
   // We set the name explicitly, because bundlers rename classes.
   Object.defineProperty(type.prototype, 'name', { value: name, writable: true, configurable: true });

@@ -91,6 +91,8 @@ export {
   NotSpawnableError,
   OptionsError,
   ReplyError,
+  RetryAfterError,
+  StepFailedError,
   TaskCancelledError,
 } from './errors.ts';
 export type { FeedPosition, FeedProgress } from './inbox.ts';
@@ -164,6 +166,7 @@ export type {
   SpawnOnFromSelfOptions,
   SpawnOnOptions,
   SpawnOptions,
+  TaskRun,
 } from './process/index.ts';
 export {
   at,

@@ -306,10 +306,12 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #runCall(caller: Asker, method: string, args: readonly unknown[]): unknown {
-    const handlers = this.#handlers;
     // If a getter throws, the process ends, and the call must fail.
     if (caller instanceof PendingCall) this.#process.current = caller;
-    const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
+    const handlers = this.#handlers;
+    const handler = Object.hasOwn(handlers, method)
+      ? handlers[method]
+      : (inheritedMethod(handlers, method) ?? this.builtIn(method));
     if (typeof handler !== 'function') {
       this.#refuseUnbegun(caller, tuple(UNDEF, atom(method)));
       return undefined;
@@ -328,6 +330,11 @@ export class ActorBehaviour implements Behaviour {
       );
     }
     this.#finish(caller, result);
+    return undefined;
+  }
+
+  /** Returns a method that callers can use although the setup has not returned it. */
+  protected builtIn(_method: string): Method | undefined {
     return undefined;
   }
 

@@ -6,7 +6,15 @@ import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
 import { describeTarget } from './late-calls.ts';
-import { IDEMPOTENCY_BEGUN, IDEMPOTENCY_CONFLICT, IDEMPOTENCY_UNSUPPORTED, ONCE } from './once.ts';
+import {
+  DURABLE,
+  IDEMPOTENCY_BEGUN,
+  IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_FORGOTTEN,
+  IDEMPOTENCY_UNSUPPORTED,
+  ONCE,
+  QUEUES_BEHIND_ANCESTOR,
+} from './once.ts';
 import { OVERLOADED } from './overload.ts';
 import type { CallFailure, PendingCall } from './pending-calls.ts';
 import {
@@ -66,7 +74,8 @@ function failureOf(
   }
   if (how === 'unreachable')
     return unreachableError(`${what} failed: there is no connection to the node of ${target}`, target, cause);
-  const refusal = call.once && whyNotOnce(target, reason);
+  const refusal =
+    call.once && ((call.once.durable && whyNotDurable(target, reason)) || whyNotOnce(target, reason));
   // The caller's mistake must not look like a failure that may pass. A call without a method is passed on.
   if (call.method !== undefined && (reason === IDEMPOTENCY_CONFLICT || reason === IDEMPOTENCY_UNSUPPORTED))
     return new OptionsError(
@@ -87,7 +96,17 @@ export const isMissingMethod = (reason: unknown): boolean =>
   reason instanceof Tuple && reason.elements[0] === UNDEF && !Array.isArray(reason.elements[1]);
 
 const lacksOnce = (reason: unknown): boolean =>
-  isMissingMethod(reason) && (reason as Tuple).elements[1] === ONCE;
+  isMissingMethod(reason) && [ONCE, DURABLE].includes((reason as Tuple).elements[1] as never);
+
+function whyNotDurable(target: string, reason: unknown): string | undefined {
+  if (reason === IDEMPOTENCY_FORGOTTEN)
+    return `${target} may have committed it, and forgotten that after its idempotencyTtl. Look at its state: a retry runs the method again`;
+  if (reason === QUEUES_BEHIND_ANCESTOR)
+    return `its run in ${target} would wait for a run that waits for this call. Use another key or another task`;
+  if (reason === IDEMPOTENCY_UNSUPPORTED)
+    return `${target} has no option state, which the outbox and call() need. Give the entity a state`;
+  return lacksOnce(reason) ? `the node of ${target} runs an older release of Beamish. Update it` : undefined;
+}
 
 function whyNotOnce(target: string, reason: unknown): string | undefined {
   if (reason === IDEMPOTENCY_BEGUN)

@@ -25,7 +25,14 @@ import { Pid, Ref } from '../term/identifiers.ts';
 import { ImproperList } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { callError, drainingText, noTargetText } from './call-errors.ts';
-import { type AnyDestination, At, describeDestination, isRouted, type RoutedAddress } from './destination.ts';
+import {
+  type AnyDestination,
+  At,
+  addressOf,
+  describeDestination,
+  isRouted,
+  type RoutedAddress,
+} from './destination.ts';
 import { isOfProgram } from './drain.ts';
 import { describeTarget, LateCalls } from './late-calls.ts';
 import { Once } from './once.ts';
@@ -41,9 +48,10 @@ import {
   PendingCalls,
   requestTerm,
 } from './pending-calls.ts';
-import { Process, runningProcess } from './process.ts';
+import { BUSY, Process, runningProcess } from './process.ts';
 import { CALLING_SELF, copiedReason, DRAINING, isNotRun, MAILBOX_FULL, NOPROC, SHUTDOWN } from './reasons.ts';
 import type { RefSource } from './refs.ts';
+import { awaitRun, ticketIn } from './runs.ts';
 import { isHandle, readerOf } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
 
@@ -285,10 +293,37 @@ export class Calls {
     else this.#system.answers.answer(call, value);
   }
 
-  /** Gives the caller its answer. For the handle of a stream, that is a reader. */
+  /** Gives the caller its answer. For the handle of a stream, that is a reader, and for that of a run, its result. */
   resolve(call: PendingCall, value: unknown): void {
-    if (!isHandle(value) || call.options?.relays === true) this.pending.resolve(call, value);
-    else if (!call.settled) this.#read(call, value);
+    if (!isHandle(value)) this.pending.resolve(call, value);
+    else if (call.settled) return;
+    else if (ticketIn(value) !== undefined && call.options?.passesRuns !== true) this.#awaitRun(call, value);
+    else if (call.options?.relays === true) this.pending.resolve(call, value);
+    else this.#read(call, value);
+  }
+
+  #awaitRun(call: PendingCall, handle: Tuple): void {
+    const { pending } = this;
+    const { caller, origin, options, method, unlisten } = call;
+    // A handler that waits without a limit would block its mailbox for as long as the run takes.
+    const isInHandler =
+      this.#system.router?.isOfHandler(origin) ?? (caller instanceof Process && caller.state === BUSY);
+    pending.detach(call, options?.timeout !== undefined || isInHandler);
+    call.target = addressOf(handle.elements[2] as string);
+    [call.awaitsRun, call.mayHaveRun, call.once] = [true, true, undefined];
+    try {
+      const stop = awaitRun(this.#system, handle, {
+        method,
+        resolve: (result) => pending.resolve(call, result),
+        reject: (error) => pending.reject(call, error),
+      });
+      call.unlisten = () => {
+        unlisten?.();
+        stop();
+      };
+    } catch (error) {
+      pending.reject(call, error);
+    }
   }
 
   #read(call: PendingCall, handle: Tuple): void {

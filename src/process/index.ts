@@ -35,7 +35,8 @@
  * A cast, which has no answer, goes from `ProcessSystem.tell` to `Calls.sendCast`. Any other message goes to
  * `Messages.send`.
  *
- * If the answer is a stream, `streams/` goes on from there. `cancel.ts` tells how a caller cancels a call.
+ * If the answer is a stream, `streams/` goes on from there, and if it is the run of a task, `runs.ts`.
+ * `cancel.ts` tells how a caller cancels a call.
  *
  * # The path of an end
  *
@@ -71,17 +72,21 @@ export {
   isDestination,
   Mfa,
   mfa,
+  refuseDefinition,
 } from './destination.ts';
 export { isBusy, isOfProgram } from './drain.ts';
 export { deadError, stoppedError } from './exits.ts';
 export { workOf } from './late-calls.ts';
 export { Mailbox } from './mailbox.ts';
 export {
+  type Durable,
   IDEMPOTENCY_BEGUN,
   IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_FORGOTTEN,
   IDEMPOTENCY_UNSUPPORTED,
   LONGEST_REPEAT_MS,
   Once,
+  QUEUES_BEHIND_ANCESTOR,
 } from './once.ts';
 export {
   type CallOptions,
@@ -129,6 +134,7 @@ export {
   isUnsendable,
   isUnsendableReason,
   KILLED,
+  methodError,
   NOCONNECTION,
   NOPROC,
   NORMAL,
@@ -145,6 +151,16 @@ export {
   unreachableError,
   unsendableReason,
 } from './reasons.ts';
+export {
+  AWAIT_RUN,
+  awaitRun,
+  FORGOTTEN,
+  OWN_METHOD,
+  PASSES_RUNS,
+  RUN_POSITION,
+  STUCK,
+  ticketIn,
+} from './runs.ts';
 export { Self } from './self.ts';
 export type {
   AddressRouter,
@@ -185,4 +201,5 @@ export type {
   MethodResult,
   MethodsOf,
   Reply,
+  TaskRun,
 } from './types.ts';

@@ -3,17 +3,31 @@
  * answers a repetition from its receipt (`entity/state/`).
  *
  * Between nodes, the request is `{'$beamish:once', Id, KeepMs, IsExplicit, Request}`. A release that does not
- * know this form finds no such method, and so refuses the call.
+ * know this form finds no such method, and so refuses the call. The same holds for a send of an outbox and a
+ * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`.
  */
 import { hash } from 'node:crypto';
 import { atom } from '../term/atom.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 
 export const ONCE = atom('$beamish:once');
+export const DURABLE = atom('$beamish:durable');
 /** The call has committed, but no answer was stored. */
 export const IDEMPOTENCY_BEGUN = atom('idempotency_begun');
 export const IDEMPOTENCY_CONFLICT = atom('idempotency_conflict');
 export const IDEMPOTENCY_UNSUPPORTED = atom('idempotency_unsupported');
+/** The call is so old that its receipt would have expired. */
+export const IDEMPOTENCY_FORGOTTEN = atom('idempotency_forgotten');
+/** The run of a `call()` would wait for a run that waits for it. */
+export const QUEUES_BEHIND_ANCESTOR = atom('queues_behind_ancestor');
+
+/** What a call says whose sender repeats it from a storage. */
+export interface Durable {
+  /** Since when an earlier attempt may have committed, in milliseconds since 1970. */
+  readonly sinceMs: number;
+  /** For a `call()`: the step that waits. Without it, nobody wants the answer. */
+  readonly parent?: object;
+}
 
 /** How long a call without a timeout is repeated. */
 export const LONGEST_REPEAT_MS = 86_400_000;
@@ -36,6 +50,7 @@ export class Once {
   isUnseen = false;
   /** How often the storage has failed for it. */
   failures = 0;
+  durable: Durable | undefined;
 
   constructor(id: string, keepMs: number, isExplicit: boolean, nowMs: number) {
     this.id = id;
@@ -46,26 +61,29 @@ export class Once {
 
   /** @param origin - keeps the keys of the program, of `retry` and of each browser user apart */
   static of(origin: string, key: string, isExplicit: boolean, timeoutMs: number, nowMs: number): Once {
-    const id = `${origin}:${key}`;
     const repeatMs = timeoutMs === Number.POSITIVE_INFINITY ? LONGEST_REPEAT_MS : Math.ceil(timeoutMs);
-    return new Once(
-      id.length > LONGEST_ID ? hash('sha256', id, 'base64') : id,
-      repeatMs + LATE_MS,
-      isExplicit,
-      nowMs,
-    );
+    return new Once(Once.idOf(origin, key), repeatMs + LATE_MS, isExplicit, nowMs);
+  }
+
+  static idOf(origin: string, key: string): string {
+    const id = `${origin}:${key}`;
+    return id.length > LONGEST_ID ? hash('sha256', id, 'base64') : id;
   }
 
   /** Returns the key of a request, if it has one, and the request without it. */
   static unwrap(request: unknown, nowMs: number): readonly [Once | undefined, unknown] {
-    if (!(request instanceof Tuple) || request.elements[0] !== ONCE) return [undefined, request];
-    const [, id, keepMs, isExplicit, inner] = request.elements;
-    const isRight = typeof id === 'string' && Number.isFinite(keepMs) && typeof isExplicit === 'boolean';
-    return isRight ? [new Once(id, keepMs as number, isExplicit, nowMs), inner] : [undefined, request];
+    const [form, id, keepMs, detail, inner] = request instanceof Tuple ? request.elements : [];
+    const isDurable = form === DURABLE && Number.isFinite((detail as Partial<Durable> | undefined)?.sinceMs);
+    const isOnce = isDurable || (form === ONCE && typeof detail === 'boolean');
+    if (!isOnce || typeof id !== 'string' || !Number.isFinite(keepMs)) return [undefined, request];
+    const once = new Once(id, keepMs as number, detail !== false, nowMs);
+    if (isDurable) once.durable = detail as Durable;
+    return [once, inner];
   }
 
   wrap(request: unknown): Tuple {
     this.isUnseen = false;
-    return tuple(ONCE, this.id, this.keepMs, this.isExplicit, request);
+    const { id, keepMs, durable, isExplicit } = this;
+    return tuple(durable === undefined ? ONCE : DURABLE, id, keepMs, durable ?? isExplicit, request);
   }
 }

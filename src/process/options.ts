@@ -27,6 +27,9 @@ export interface CallOptions {
    *
    * A call of a method that still waits in the mailbox at its timeout is dropped. For work that must happen,
    * use a longer timeout or `cast()`.
+   *
+   * If the method returns `task.run()`, the default covers only the start of the run, unless the caller is a
+   * handler. A given timeout covers the whole wait. It never cancels the run.
    * @default 5000
    */
   readonly timeout?: number;
@@ -70,6 +73,8 @@ export interface PlainCallOptions extends ClientOptions {
   readonly cancels?: boolean;
   /** Whether the caller gets the handle of a stream, to pass it on, and not a reader. @default false */
   readonly relays?: boolean;
+  /** Whether it also gets the handle of a run (`runs.ts`), and not its result. @default false */
+  readonly passesRuns?: boolean;
 }
 
 export const RELAYS: PlainCallOptions = { relays: true };

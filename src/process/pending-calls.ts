@@ -78,6 +78,8 @@ export class PendingCall {
   /** Set when a handler takes the call, and while it is sent to another node that has not refused it. */
   mayHaveRun = false;
   once: Once | undefined = undefined;
+  /** Whether its method has returned a run, for whose end it waits. */
+  awaitsRun = false;
   /** If this call passes on another one: the deadline of that one. */
   relayed: Deadline | undefined = undefined;
   /** Whether we monitor the target. Only used for targets on other nodes. */
@@ -325,6 +327,15 @@ export class PendingCalls {
   forgetNumber(call: PendingCall): void {
     this.#byNumber.delete(call.number);
     call.number = 0;
+  }
+
+  /** The call has its answer, but goes on waiting, and is no longer at its target. */
+  detach(call: PendingCall, keepsTimeout: boolean): void {
+    if (call.number !== 0) this.#settled(call);
+    this.forgetNumber(call);
+    if (keepsTimeout || call.timeoutMs < 0) return;
+    this.#stopTimeout(call);
+    [call.deadlineMs, call.timeoutMs] = [call.deadlineMs - call.timeoutMs, -1];
   }
 
   byNumber(number: number): PendingCall | undefined {

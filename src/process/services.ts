@@ -52,6 +52,8 @@ export interface SignalSink {
   isBeam?(node: string): boolean;
   /** Whether a connected node understands the reason `{not_run, Reason}`. */
   knowsOverload?(node: string): boolean;
+  /** Whether a connected node understands the handle of a run. */
+  knowsRuns?(node: string): boolean;
   sendAlias(from: Pid, alias: Ref, message: unknown): boolean;
   link(from: Pid, to: Pid): void;
   unlink(id: bigint, from: Pid, to: Pid): void;
@@ -109,6 +111,8 @@ export interface AddressRouter {
   wantsCopies(to: RoutedAddress): boolean;
   /** Tells whose code is running. The search for deadlocks needs that, and so do steps. */
   origin(): CallOrigin | undefined;
+  /** Whether the origin is that of a handler that still runs. Undefined if it is of no entity. */
+  isOfHandler(origin: CallOrigin | undefined): boolean | undefined;
   /** Sends a call to the process, on any node. The call may wait until its node is known. */
   dispatch(call: PendingCall, to: RoutedAddress): void;
   /** Sends a `Cast`, or a message that is no call. */

@@ -8,6 +8,7 @@ import type { Pid } from '../term/identifiers.ts';
 import type { Behaviour, Process } from './process.ts';
 
 declare const answers: unique symbol;
+declare const result: unique symbol;
 
 /** Keeps the state of an actor when its process ends, for the next process with the same key. @internal */
 export interface Keeper {
@@ -96,7 +97,15 @@ export type MethodResult<T, M> = unknown extends T
     : never;
 
 /** What the caller gets when a handler returns `Result`. */
-type Answer<Result> = Awaited<Result> extends Deferred<infer T> ? T : Awaited<Result>;
+type Answer<Result> = Awaited<Result> extends Deferred<infer T> ? T : OfRun<Awaited<Result>>;
+
+type OfRun<Result> = 0 extends 1 & Result ? Result : Result extends TaskRun<infer T> ? T : Result;
+
+/** What `task.run()` returns. It is no promise: return it from the method, and the caller gets the result. */
+export interface TaskRun<Result> {
+  /** Never set. Holds the type of the result. */
+  readonly [result]: Result;
+}
 
 /**
  * What a call returns: a promise. If the reply is a stream, `for await` can read the promise itself. Streams

@@ -6,11 +6,13 @@
  *
  * Format 4 is the same with another mark, while a run of a task has a context. 0.1.0 would ignore that field.
  * It does not know the mark, and so refuses the key for its `version`. Journals, files and rows keep their
- * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`).
+ * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`), and format 6
+ * what tasks need to compose (`stored-sends.ts`).
  */
 
 import type { Opened, SaveDetails, Storage } from './index.ts';
 import { allRowsOf, type RowPage, type RowRange, type StoredRow, type TableHead } from './rows.ts';
+import type { KeptEntry } from './stored-sends.ts';
 import type { StoredTask } from './stored-tasks.ts';
 import { type IndexEntry, type Term, taskTerm } from './term-index.ts';
 
@@ -19,8 +21,13 @@ export const MARK = 'beamish.envelope';
 export const APPENDED_FORMAT = 3;
 export const CONTEXT_FORMAT = 4;
 export const ROWS_FORMAT = 5;
+export const COMPOSED_FORMAT = 6;
 /** The newest format that this release reads. */
-export const NEWEST_FORMAT = ROWS_FORMAT;
+export const NEWEST_FORMAT = COMPOSED_FORMAT;
+
+/** The marks of a key that does not exist. With the second, it has an outbox, which 0.1.0 must not lose. */
+export const ABSENT_MARKS = ['absent', 'absent 6'] as const;
+const MARKS = [APPENDED_FORMAT, CONTEXT_FORMAT, ROWS_FORMAT, COMPOSED_FORMAT, ...ABSENT_MARKS] as const;
 
 /** The id of a process that has pushed events, and the number of its first event. */
 export type Writer = readonly [id: string, from: number];
@@ -55,8 +62,8 @@ export interface Receipt {
 }
 
 export interface Head {
-  /** The first field. `absent`: the key does not exist, but it has receipts. */
-  readonly [MARK]: typeof APPENDED_FORMAT | typeof CONTEXT_FORMAT | typeof ROWS_FORMAT | 'absent';
+  /** The first field. An absent key has receipts or an outbox. */
+  readonly [MARK]: (typeof MARKS)[number];
   /** Earlier releases read the version of the state here. This number makes them refuse the key. */
   readonly version: number;
   readonly stateVersion: number;
@@ -64,6 +71,7 @@ export interface Head {
   readonly feeds: readonly FeedHead[];
   readonly tasks?: readonly StoredTask[];
   readonly tables?: readonly TableHead[];
+  readonly kept?: readonly KeptEntry[];
   /** When the last receipt expires, or 0. */
   readonly receiptsUntilMs: number;
   /** The time of the write. Storages delete the receipts that have expired by then. */
@@ -81,10 +89,10 @@ export interface Appended extends Head {
 
 export function isAppended(value: unknown): value is Appended {
   const mark = (value as Partial<Head> | null | undefined)?.[MARK];
-  return mark === APPENDED_FORMAT || mark === CONTEXT_FORMAT || mark === ROWS_FORMAT || mark === 'absent';
+  return mark !== undefined && MARKS.includes(mark);
 }
 
-export const isAbsent = (value: unknown): boolean => isAppended(value) && value[MARK] === 'absent';
+export const isAbsent = (value: unknown): boolean => isAppended(value) && typeof value[MARK] === 'string';
 
 export function headOf({ events: _events, receipts: _receipts, rows: _rows, ...head }: Appended): Head {
   return head;
@@ -158,7 +166,7 @@ export interface AppendingStorage extends Storage {
 /** Returns all terms of a row. Those of tasks need no code of the entity, so each write has them. */
 export function termsOf(entity: string, stored: unknown, entry: IndexEntry | undefined): readonly Term[] {
   const terms = entry?.terms ?? [];
-  if (!isAppended(stored) || stored.tasks === undefined) return terms;
+  if (!isAppended(stored) || stored.tasks === undefined || isAbsent(stored)) return terms;
   const ofTasks = stored.tasks.flatMap(({ status }) => (status === 'done' ? [] : taskTerm(entity, status)));
   return [...terms, ...ofTasks];
 }

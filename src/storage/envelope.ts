@@ -3,8 +3,10 @@
  * `pack` chooses the oldest format that holds an envelope, and `open` reads all.
  */
 import {
+  ABSENT_MARKS,
   APPENDED_FORMAT,
   type Appended,
+  COMPOSED_FORMAT,
   CONTEXT_FORMAT,
   isAbsent,
   isAppended,
@@ -47,9 +49,9 @@ export type StoredDeaths = readonly (readonly [id: string, marks: readonly strin
 export interface Lists
   extends Pick<
     Appended,
-    'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs' | 'tasks' | 'tables' | 'rows'
+    'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs' | 'tasks' | 'tables' | 'rows' | 'kept'
   > {
-  /** Whether the key does not exist, and has only receipts. */
+  /** Whether the key does not exist, and has only receipts or an outbox. */
   readonly isAbsent?: boolean;
 }
 
@@ -65,7 +67,7 @@ export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, versio
  */
 export function dueMsOf(envelope: Envelope): number | undefined {
   const { isAbsent, receiptsUntilMs, tasks } = envelope.lists ?? {};
-  if (isAbsent) return receiptsUntilMs;
+  if (isAbsent && tasks === undefined) return receiptsUntilMs;
   return earliest(firstAlarm(envelope), ...(tasks?.map(({ wakeMs }) => wakeMs) ?? []));
 }
 
@@ -92,7 +94,10 @@ export const deathsIn = ({
 export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope, 'deleted'> =>
   deleted?.length ? { deleted } : {};
 
-function formatOf({ tasks, tables, feeds }: Lists): Appended[typeof MARK] {
+function formatOf({ tasks, tables, feeds, isAbsent }: Lists): Appended[typeof MARK] {
+  const isComposed = tasks?.some(({ format }) => format !== undefined) === true;
+  if (isAbsent) return ABSENT_MARKS[isComposed ? 1 : 0];
+  if (isComposed) return COMPOSED_FORMAT;
   if (tables !== undefined || feeds.some(({ paged }) => paged !== undefined)) return ROWS_FORMAT;
   return tasks?.some(({ context }) => context !== undefined) ? CONTEXT_FORMAT : APPENDED_FORMAT;
 }
@@ -106,9 +111,9 @@ export function pack(envelope: Envelope): unknown {
     ...deletedIn(envelope),
   };
   if (lists !== undefined) {
-    const { isAbsent, ...rest } = lists;
+    const { isAbsent: _, ...rest } = lists;
     const head = {
-      [MARK]: isAbsent ? 'absent' : formatOf(lists),
+      [MARK]: formatOf(lists),
       version: Number.MAX_SAFE_INTEGER,
       stateVersion: version,
     } as const;
@@ -125,8 +130,19 @@ export function open(stored: unknown): Envelope | undefined {
   if (stored === undefined || stored === null) return undefined;
   if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
   if (!isAppended(stored)) return stored as Envelope;
-  const { state, stateVersion, feeds, events, receipts, receiptsUntilMs, savedMs, tasks, tables, rows } =
-    stored as Appended & SavedAlarms;
+  const {
+    state,
+    stateVersion,
+    feeds,
+    events,
+    receipts,
+    receiptsUntilMs,
+    savedMs,
+    tasks,
+    tables,
+    rows,
+    kept,
+  } = stored as Appended & SavedAlarms;
   const lists = {
     feeds,
     events,
@@ -137,6 +153,7 @@ export function open(stored: unknown): Envelope | undefined {
     ...(tasks && { tasks }),
     ...(tables && { tables }),
     ...(rows && { rows }),
+    ...(kept && { kept }),
   };
   const head = stored as Appended & Envelope;
   return { state, version: stateVersion, ...alarmsIn(head), ...deathsIn(head), ...deletedIn(head), lists };

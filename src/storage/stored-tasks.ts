@@ -1,9 +1,11 @@
 /**
  * The stored form of tasks, in format 3 (`appended.ts`). Times are milliseconds since 1970.
  *
- * The head of a key has its tasks, each with its open steps and the latest ones that have ended. Older steps
- * are events of a feed of the task, so a write of a long run costs no more than one of a short run.
+ * The head of a key has its tasks, each with the latest records of its steps. Older records are events of a
+ * feed of the task, so a write of a long or wide run costs no more than one of a short run. Ended runs are
+ * events of another feed.
  */
+import type { StoredCaller } from './stored-sends.ts';
 
 /**
  * - `running`: a step runs, or the body is about to go on.
@@ -14,9 +16,9 @@
  */
 export type RunStatus = 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
 
-export type StepKind = 'step' | 'update' | 'sleep' | 'until';
+export type StepKind = 'step' | 'update' | 'sleep' | 'until' | 'call';
 
-/** One call of `step`, `update`, `sleep` or `until`. */
+/** One call of `step`, `update`, `sleep`, `until` or `call`. */
 export interface StepRecord {
   /** Its position among the calls of the run, from 0. */
   readonly index: number;
@@ -39,6 +41,14 @@ export interface StepRecord {
   readonly wasLost?: true;
   /** Whether newer code has put it before recorded steps. */
   readonly isInserted?: true;
+  /** Of a `call`: its receiver, and since when that may have committed it. */
+  readonly to?: string;
+  readonly sinceMs?: number;
+  /** Whether it waits for a signal of the receiver, and needs no attempt. */
+  readonly awaits?: true;
+  /** Whether the receiver has refused it for good, and how often `beamish tasks retry` has followed that. */
+  readonly isRefused?: true;
+  readonly refusals?: number;
   /** Absent while it is open. */
   readonly end?: StepEnd;
 }
@@ -47,7 +57,7 @@ export interface StepEnd {
   /** The body gets the results in this order. */
   readonly order: number;
   readonly atMs: number;
-  readonly outcome: 'value' | 'error' | 'cancelled' | 'skipped';
+  readonly outcome: 'value' | 'error' | 'cancelled' | 'skipped' | 'exhausted';
   /** The result, or the `ReplyParts` of a `ReplyError`. */
   readonly value?: unknown;
 }
@@ -75,13 +85,40 @@ export interface StoredTask {
   readonly trace?: string;
   /** The context of its start, as JSON. It needs format 4, and no tool may show it. */
   readonly context?: string;
+  /** Set if it needs format 6. */
+  readonly format?: 6;
+  readonly caller?: StoredCaller;
+  /** How many runs wait for this one. For the outbox: how many messages. */
+  readonly queued?: number;
+  /** Set if it is no task, but shows a part of the outbox. */
+  readonly isOutbox?: true;
   readonly args: readonly unknown[];
   readonly steps: readonly StepRecord[];
+}
+
+/** `open`: it had not ended when its run did. `to` is the receiver of a `call`. */
+export type PastStep = readonly [
+  label: string,
+  kind: StepKind,
+  beganMs: number,
+  endedMs: number,
+  attempts: number,
+  outcome: StepEnd['outcome'] | 'timeout' | 'open',
+  to?: string,
+];
+
+/** A run in the history of its task. */
+export interface EndedRun extends Pick<StoredTask, 'run' | 'startedMs' | 'error' | 'step'> {
+  readonly stoppedMs: number;
+  readonly stepCount: number;
+  /** The last ones. */
+  readonly past: readonly PastStep[];
 }
 
 const FEED_PREFIX = 'beamish.task/';
 
 export const feedOf = (task: string): string => FEED_PREFIX + task;
+export const historyOf = (task: string): string => `${FEED_PREFIX}/history/${task}`;
 export const isTaskFeed = (feed: string): boolean => feed.startsWith(FEED_PREFIX);
 
 export const hasEnded = ({ status }: Pick<StoredTask, 'status'>): boolean =>
@@ -96,14 +133,24 @@ interface StoredFeeds {
   readonly events: readonly (readonly [feed: number, number: number, event: unknown, writer?: string])[];
 }
 
-/** Returns all steps of a task, in the order in which they began. */
-export function stepsOf(task: StoredTask, { feeds, events }: StoredFeeds): StepRecord[] {
-  const at = feeds.findIndex(({ name }) => name === feedOf(task.name));
-  const older = events.flatMap(([feed, number, step]) =>
-    feed === at && number >= feeds[at]!.first ? [step as StepRecord] : [],
+function eventsOf(feed: string, { feeds, events }: StoredFeeds): unknown[] {
+  const at = feeds.findIndex(({ name }) => name === feed);
+  return events.flatMap(([position, number, event]) =>
+    position === at && number >= feeds[at]!.first ? [event] : [],
   );
-  return [...older, ...task.steps].sort((one, other) => one.index - other.index);
 }
+
+/** Returns the latest record of each step of a task, in the order in which they began. */
+export function stepsOf(task: StoredTask, lists: StoredFeeds): StepRecord[] {
+  const steps: StepRecord[] = [];
+  for (const step of [...(eventsOf(feedOf(task.name), lists) as StepRecord[]), ...task.steps])
+    steps[step.index] = step;
+  return steps;
+}
+
+/** Returns the history of a task, the oldest run first. */
+export const endedRunsOf = (task: string, lists: StoredFeeds): EndedRun[] =>
+  eventsOf(historyOf(task), lists) as EndedRun[];
 
 export function earliest(...times: readonly (number | undefined)[]): number | undefined {
   let first: number | undefined;

@@ -11,6 +11,7 @@ import {
   isHandle,
   isHookError,
   Once,
+  OWN_METHOD,
 } from '../process/index.ts';
 import { inTime } from './admission.ts';
 import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooMany } from './failures.ts';
@@ -101,7 +102,8 @@ export class Calls {
     if (served === undefined) throw new Refusal('unknown', 'the server lists no such actor');
     const to = served.addressOf(key);
     if (to === undefined) throw new Refusal('unknown', key === '' ? 'it needs a key' : 'it has no keys');
-    if (served.methods?.has(method) === false) throw new Refusal('unknown', NO_METHOD);
+    if (served.methods?.has(method) === false || method.startsWith(OWN_METHOD))
+      throw new Refusal('unknown', NO_METHOD);
     if (given !== undefined && !(to instanceof EntityAddress)) throw new Refusal('OptionsError', NO_STATE);
     // The browser has the timeout of this call, so no error on the server would tell of the mistake.
     if (to instanceof EntityAddress && system.router?.lacksHost(to)) {

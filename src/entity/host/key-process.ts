@@ -301,7 +301,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     const { state } = this;
     const settling = state.settle?.();
     if (settling !== undefined) return this.#handleAfter(settling, message);
-    if (this.order === undefined && state.isRemoved) this.leave('removed');
+    if (this.order === undefined && (state.isRemoved || state.leavesFor?.(message))) this.leave('removed');
     if (this.order !== undefined)
       return this.#waitsForReply ? this.#leaveAfterReplies(message) : this.#leave(message, this.order);
     if (message === WAKE) return undefined;

@@ -1,5 +1,6 @@
 /** Starts the keys of one entity that have no process when their alarms are due. */
 import type { Clock } from '../../platform/clock.ts';
+import type { StoredTask } from '../../storage/stored-tasks.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { FailingAlarms } from './failing-alarms.ts';
 import type { Pacer } from './pacer.ts';
@@ -40,6 +41,8 @@ export class AlarmStarts {
    * If the app has postponed it, then at its new time or at the first call.
    */
   readonly stuckAlarms = new Map<string, readonly StuckAlarm[]>();
+  /** By key: the stuck sends of keys that do not exist, which no index has. They are learned in the same way. */
+  readonly stuckSends = new Map<string, readonly StoredTask[]>();
   /** When this host last got shards, in milliseconds since 1970. Earlier alarms may have rung elsewhere. */
   claimedMs = Number.NEGATIVE_INFINITY;
   readonly lostWrites = new Map<string, LostWrites>();
@@ -72,6 +75,7 @@ export class AlarmStarts {
     for (const key of this.failing.keys()) if (!owns(key)) this.failing.forget(key, () => true);
     for (const key of this.lostWrites.keys()) if (!owns(key)) this.lostWrites.delete(key);
     for (const key of this.stuckAlarms.keys()) if (!owns(key)) this.stuckAlarms.delete(key);
+    for (const key of this.stuckSends.keys()) if (!owns(key)) this.stuckSends.delete(key);
   }
 
   /** The process sets its own timer, so it starts a tick early. */

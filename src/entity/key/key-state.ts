@@ -41,6 +41,8 @@ export interface KeyState {
   /** The last handler is over. Returns a promise until `isRemoved` is certain. */
   settle?(): Promise<void> | undefined;
   readonly isRemoved: boolean;
+  /** Whether the process must leave, because it runs without its setup, and this is no work for it. */
+  leavesFor?(message: unknown): boolean;
   /** Returns a promise if work of the key itself goes before the message. */
   takeTurns?(): Promise<void> | undefined;
   handle(message: unknown): unknown;

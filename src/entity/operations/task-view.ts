@@ -253,7 +253,7 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
   const { index, kind, beganMs, dueMs, failures = 0, end } = step;
   const status = end === undefined ? openStatus(task, step) : endStatus(kind, end);
   const hasResult = status === 'done' && (kind === 'step' || kind === 'update') && end!.value !== undefined;
-  const error = status === 'failed' ? (end!.value as { readonly message: string }).message : step.error;
+  const error = end?.outcome === 'error' ? (end!.value as { readonly message: string }).message : step.error;
   return {
     number: index + 1,
     step: labelOf(step),
@@ -275,5 +275,5 @@ function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {
 
 function endStatus(kind: StepKind, { outcome, value }: StepEnd): StepRow['status'] {
   if (outcome === 'value') return kind === 'until' && value === false ? 'timeout' : 'done';
-  return outcome === 'error' ? 'failed' : outcome;
+  return outcome === 'error' || outcome === 'exhausted' ? 'failed' : outcome;
 }

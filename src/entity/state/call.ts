@@ -1,20 +1,25 @@
 /** One call, cast or message of an entity with `state`, from its handler until its answer. */
 import type { Asker } from '../../actor/askers.ts';
-import { ReplyError } from '../../errors.ts';
+import { ExitError, ReplyError } from '../../errors.ts';
 import {
   type Deferred,
   describeThrown,
   isAbort,
   isStream,
+  PendingCall,
+  QUEUES_BEHIND_ANCESTOR,
   RESUMES,
   undoneReason,
 } from '../../process/index.ts';
 import type { Receipt } from '../../storage/appended.ts';
+import type { StoredCaller } from '../../storage/stored-sends.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Output } from './gate.ts';
 import type { Handler } from './handlers.ts';
 import type { KeyParts } from './parts.ts';
-import type { Keyed, Outcome, Unanswered } from './receipts.ts';
+import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from './receipts.ts';
+import { StartedRun } from './tasks/callers.ts';
+import { STARTED } from './tasks/children.ts';
 
 export interface CallParts extends KeyParts {
   /** Stores a receipt as a commit point of its own. */
@@ -38,6 +43,9 @@ export function copyOfError(error: ReplyError): ReplyError {
   }
 }
 
+const isOfAncestor = (error: unknown): boolean =>
+  error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR;
+
 export class Call implements Handler {
   readonly begun: Handler['begun'];
   readonly #owner: CallOwner;
@@ -49,6 +57,8 @@ export class Call implements Handler {
   #deferred: Deferred | undefined;
   /** What `self.deferReply()` has returned. */
   #ofUser: Deferred | undefined;
+  /** What `task.run()` has returned. */
+  #run: StartedRun | undefined;
 
   /** @param keyed - undefined if the call has no idempotency key, or its receipt answers it */
   constructor(owner: CallOwner, caller?: Asker, isRepeatable = false, keyed?: Keyed) {
@@ -59,18 +69,65 @@ export class Call implements Handler {
     this.begun = keyed && ((hasChanged) => keyed.receipt(hasChanged));
   }
 
+  /** Whether it is a send of an outbox, whose answer nobody wants, or a `call()` of a task. */
+  get #sender(): 'outbox' | 'parent' | undefined {
+    const durable = this.#caller instanceof PendingCall ? this.#caller.once?.durable : undefined;
+    return durable && (durable.parent === undefined ? 'outbox' : 'parent');
+  }
+
+  /** For `task.run()`. Returns who waits for the run with this id, and what the method must return. */
+  startsRun(task: string, id: string): readonly [StoredCaller | undefined, StartedRun] {
+    if (this.#run?.isUndone === false)
+      throw new TypeError(
+        `run() of the task "${task}" follows that of "${this.#run.task}", and a method returns only one run. Use start() for the others`,
+      );
+    const waits = this.#caller !== undefined && this.#sender !== 'outbox';
+    const caller = waits
+      ? (this.#keyed?.asCaller() ?? { ticket: id, call: '', keepMs: RESULT_MS })
+      : undefined;
+    this.#run = new StartedRun(caller?.ticket, task);
+    return [caller, this.#run];
+  }
+
   returned(result: unknown): unknown {
     const [keyed, { transaction, gate, tasks }] = [this.#keyed, this.#owner.parts];
-    if (this.#ofUser !== undefined) {
-      transaction.commit(this.begun);
-      return undefined;
+    const sender = keyed && this.#sender;
+    if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
+    if (sender !== undefined && isStream(result))
+      throw new TypeError('the method returns a stream, which neither the outbox nor call() can read');
+    let value: unknown;
+    if (sender === 'outbox')
+      transaction.commit((hasChanged) => keyed!.receipt(hasChanged, { value: undefined }));
+    else if (result instanceof StartedRun) value = this.#commitRun(result);
+    else if (this.#ofUser !== undefined) return void transaction.commit(this.begun);
+    else {
+      if (tasks !== undefined && isStream(result) && RESUMES in result) tasks.warnOfStart();
+      value = copyOf(result);
+      transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }
-    if (tasks !== undefined && isStream(result) && RESUMES in result) tasks.warnOfStart();
-    const value = copyOf(result);
-    transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     if (gate.isOpen) return value;
     gate.pass(this.#output({ value }));
     return undefined;
+  }
+
+  #checkRun(result: unknown): void {
+    const run = this.#run?.isUndone === false ? this.#run : undefined;
+    if (run !== undefined && (result !== run || this.#ofUser !== undefined))
+      throw new TypeError(
+        `the method has called run() of the task "${run.task}", and has not returned it. It is no promise: write return task.run(…), or use start()`,
+      );
+    if (result instanceof StartedRun && result !== run && result.task !== undefined)
+      throw new TypeError(
+        `the method returns a run of the task "${result.task}" that it has not started. Call run() in each call`,
+      );
+  }
+
+  /** The record of the run stands for the receipt. Returns the answer. */
+  #commitRun({ ticket }: StartedRun): unknown {
+    const { transaction, callers } = this.#owner.parts;
+    transaction.commit();
+    if (this.#sender === 'parent') return STARTED;
+    return ticket && callers.follow(ticket);
   }
 
   thrown(error: unknown): undefined {
@@ -111,12 +168,24 @@ export class Call implements Handler {
     };
     if ('value' in outcome) return { send: () => reply(outcome.value), drop };
     const { error } = outcome;
-    const reason = error instanceof ReplyError ? copyOfError(error) : undoneReason(error);
+    const reason =
+      error instanceof ReplyError
+        ? copyOfError(error)
+        : isOfAncestor(error)
+          ? QUEUES_BEHIND_ANCESTOR
+          : undoneReason(error);
     return { send: () => fail(reason), drop };
   }
 
   /** The answer belongs to the handler that gives it. If that is undone, the call goes on waiting. */
   defer(): Deferred {
+    // A send is delivered when its handler has committed.
+    return this.#sender === 'outbox'
+      ? { from: undefined, reply: () => {}, fail: () => {} }
+      : this.deferAnyway();
+  }
+
+  deferAnyway(): Deferred {
     this.#deferred ??= this.#owner.takeCaller();
     const [deferred, keyed, { parts, unanswered }] = [this.#deferred, this.#keyed, this.#owner];
     if (keyed !== undefined) unanswered.begin(keyed);

@@ -13,11 +13,18 @@ import {
   PendingCall,
   storageFailedReason,
 } from '../../process/index.ts';
-import { type FeedHead, type Receipt, ROWS_FORMAT, type StoredEvent } from '../../storage/appended.ts';
+import {
+  COMPOSED_FORMAT,
+  type FeedHead,
+  type Receipt,
+  ROWS_FORMAT,
+  type StoredEvent,
+} from '../../storage/appended.ts';
 import { dueMsOf, type Envelope, ONLY_IF_STORED } from '../../storage/envelope.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import type { RowPage, RowRange } from '../../storage/rows.ts';
 import { firstAlarm } from '../../storage/stored-alarms.ts';
+import { OUTBOX } from '../../storage/stored-sends.ts';
 import { earliest } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { AlarmTime } from '../key/alarms.ts';
@@ -28,7 +35,7 @@ import type { Leave } from '../key/key-machine.ts';
 import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { type Life, mayHaveRival, type StateOwner } from '../key/life.ts';
 import type { Origin } from '../key/origins.ts';
-import { Due, WAKE } from '../key/own-messages.ts';
+import { Due, isOwn, WAKE } from '../key/own-messages.ts';
 import { deletedFrom, upgraded, withDefaults } from '../key/upgrade.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { Access } from './access/index.ts';
@@ -37,14 +44,18 @@ import { audit, warnOfGetter } from './audit.ts';
 import { Feeds, takeFeed } from './feeds.ts';
 import { Gate } from './gate.ts';
 import { Handlers } from './handlers.ts';
+import { KeptLists } from './kept-lists.ts';
 import { Views } from './latest.ts';
+import { isOwnCall } from './own-methods.ts';
 import { Receipts } from './receipts.ts';
 import { Rows, type RowsOwner } from './rows.ts';
 import type { Shadow } from './shadow.ts';
 import { type ActorParts, StateActor } from './state-actor.ts';
 import { tableIn } from './table.ts';
+import { Callers } from './tasks/callers.ts';
 import { commandTask } from './tasks/command.ts';
 import { Tasks } from './tasks/index.ts';
+import { Outbox } from './tasks/outbox.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
 import { ALARMS_BYTES, KEY_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
 import { Writer, type Written } from './writer.ts';
@@ -77,6 +88,12 @@ export class CommittedState
   #feeds: Feeds | undefined;
   #receipts: Receipts | undefined;
   #rows: Rows | undefined;
+  #kept: KeptLists | undefined;
+  #callers: Callers | undefined;
+  /** Undefined unless the code or the storage has one. */
+  usedOutbox: Outbox | undefined;
+  /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
+  #hasSetup = true;
   /** From `load` until `begin`. */
   #loaded: Envelope | undefined;
   /** The earliest alarm that the storage may have. */
@@ -124,19 +141,39 @@ export class CommittedState
     return this.#feeds;
   }
 
-  /** @param what - needs rows, for the error @throws OptionsError if the entity has the option `merge` */
-  rowsFor(what: string): Rows {
-    if (this.#rows === undefined && this.life.definition.options.merge !== undefined)
+  get kept(): KeptLists {
+    this.#kept ??= this.transaction.add(new KeptLists(() => this.#makeRows()));
+    return this.#kept;
+  }
+
+  get callers(): Callers {
+    this.#callers ??= new Callers(this);
+    return this.#callers;
+  }
+
+  get outbox(): Outbox {
+    if (this.usedOutbox === undefined) this.owner.usesFormat(COMPOSED_FORMAT);
+    this.usedOutbox ??= this.transaction.add(new Outbox(this, this.kept.named(OUTBOX)));
+    return this.usedOutbox;
+  }
+
+  refuseMerge(what: string): void {
+    const { name, options } = this.life.definition;
+    if (options.merge !== undefined)
       throw new OptionsError(
         'merge',
-        `${this.life.definition.name} has the option merge, which cannot unite rows, so it cannot have ${what}. Keep the data in self.state, or remove merge and use postgres() or a quorum, with which no key runs twice`,
+        `${name} has the option merge, which unites only states, so it cannot have ${what}. Keep the data in self.state, or remove merge and use postgres() or a quorum, with which no key runs twice`,
       );
+  }
+
+  rowsFor(what: string): Rows {
+    if (this.#rows === undefined) this.refuseMerge(what);
     return this.#makeRows();
   }
 
   #makeRows(lists?: Envelope['lists']): Rows {
     if (this.#rows === undefined) this.owner.usesFormat(ROWS_FORMAT);
-    this.#rows ??= this.transaction.add(new Rows(this, lists), true);
+    this.#rows ??= this.transaction.add(new Rows(this, lists));
     return this.#rows;
   }
 
@@ -168,13 +205,23 @@ export class CommittedState
     const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
     if (receipts.length > 0 || receiptsUntilMs > 0)
       this.#receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
-    if (!isAbsent && stored?.lists?.tables !== undefined) this.#makeRows(stored.lists);
+    const tables = stored?.lists?.tables?.filter(({ name }) => !isAbsent || name === OUTBOX);
+    if (tables?.length) this.#makeRows({ ...stored!.lists!, tables });
+    if (stored?.lists && KeptLists.existIn(stored.lists)) await this.kept.load(stored.lists);
+    if (this.#kept?.has(OUTBOX)) this.outbox.wake();
     if (feeds?.length) this.#makeFeeds(feeds, events);
     this.#wakeMs = stored && dueMsOf(stored);
+    this.#noteStuckSends(stored);
     this.#weighReceipts(stored);
     this.#loaded = isAbsent ? undefined : stored;
     if (this.#loaded !== undefined) this.transaction.existence = 'exists';
-    if (this.#loaded !== undefined || !states.includes(ONLY_IF_STORED)) return true;
+    if (this.#loaded !== undefined) return true;
+    const [{ mailbox }, isWoken] = [this.life.process, states.includes(ONLY_IF_STORED)];
+    const messages = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));
+    const isAsked = messages.some(isOwnCall) && messages.every((one) => isOwn(one) || isOwnCall(one));
+    if (!isWoken && !isAsked) return true;
+    this.#hasSetup = false;
+    if (isAsked || this.usedOutbox !== undefined) return true;
     this.alarms.forgetFailures();
     if (isAbsent && receiptsUntilMs <= this.nowMs) await this.#writer.remove();
     return false;
@@ -196,9 +243,9 @@ export class CommittedState
     this.#warnIfLarge();
     if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
     if (loaded !== undefined) this.alarms.load(loaded);
-    if (loaded?.lists?.tasks !== undefined) this.#makeTasks(loaded.lists);
+    if (loaded?.lists?.tasks?.some(({ isOutbox }) => !isOutbox)) this.#makeTasks(loaded.lists);
     this.alarms.forgetFailures();
-    const actor = new StateActor(this);
+    const actor = new StateActor(this, this.#hasSetup);
     this.actor = actor;
     this.weigh();
     return this.handlers.run(() => actor.init(), this.handlers.plain('setup'));
@@ -211,7 +258,15 @@ export class CommittedState
     return this.tasks?.takeTurns();
   }
 
+  leavesFor(message: unknown): boolean {
+    if (this.#hasSetup || isOwnCall(message)) return false;
+    const { mailbox, extras } = this.life.process;
+    return message === WAKE ? !(this.isWorking || mailbox?.length || extras?.streams?.size) : !isOwn(message);
+  }
+
   handle(message: unknown): unknown {
+    // Without its setup, the process leaves when it has nothing to do.
+    if (!this.#hasSetup) this.life.process.post(WAKE);
     if (message instanceof Due) return message.run();
     // A call from another node comes as a tuple, and its idempotency key with it.
     const { process } = this.life;
@@ -303,6 +358,16 @@ export class CommittedState
     if (!this.isRemoved || this.receipts.untilMs > this.nowMs) this.write(receipt);
   }
 
+  async receiptOf(id: string): Promise<Receipt | undefined> {
+    try {
+      const receipt = await this.receipts.byId(id, this.nowMs);
+      return receipt && receipt.untilMs > this.nowMs ? receipt : undefined;
+    } catch (error) {
+      if (this.gate.phase !== 'failed') this.#restart(error);
+      throw this.lostError();
+    }
+  }
+
   storeDeaths(): Promise<unknown> {
     if (this.#exists) this.write();
     return this.gate.emptied();
@@ -334,7 +399,11 @@ export class CommittedState
   weigh(): void {
     const tasks = this.tasks === undefined ? 0 : TASKS_BYTES + (this.tasks.hasHadTurn ? RUN_BYTES : 0);
     const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks;
-    const lists = (this.#feeds?.weight ?? 0) + (this.#rows?.weight ?? 0) + this.#receiptsWeight;
+    const lists =
+      (this.#feeds?.weight ?? 0) +
+      (this.#rows?.weight ?? 0) +
+      (this.#kept?.weight ?? 0) +
+      this.#receiptsWeight;
     this.life.weighs(KEY_BYTES + parts + this.transaction.shadow.weight + lists);
   }
 
@@ -363,9 +432,15 @@ export class CommittedState
     const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
     const lists = { receipts: this.#receipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
     const rows = this.#rows?.take(isWhole);
+    const all = [...(this.tasks?.stored() ?? []), ...(this.usedOutbox?.stored() ?? [])];
+    const tasks = all.length === 0 ? undefined : all;
+    const ofTasks = { ...(tasks && { tasks }), ...this.#kept?.stored(), ...rows };
+    this.#wakeMs = earliest(this.#wakeMs, this.tasks?.wakeMs, this.usedOutbox?.wakeMs);
     if (!this.#exists) {
-      const absent = { ...lists, feeds: [], events: [], isAbsent: true };
-      return receiptsUntilMs === 0 ? undefined : { state: undefined, version, alarms: {}, lists: absent };
+      const absent = { ...lists, feeds: [], events: [], isAbsent: true, ...ofTasks };
+      // A removal makes the token invalid, which a process that goes on still needs.
+      const isGone = receiptsUntilMs === 0 && tasks === undefined && this.isRemoved;
+      return isGone ? undefined : { state: undefined, version, alarms: {}, lists: absent };
     }
     const state = this.transaction.committedState();
     const envelope = {
@@ -375,12 +450,11 @@ export class CommittedState
       ...(this.alarms.saved() ?? { alarms: {} }),
       ...this.alarms.savedDeaths(),
     };
-    const tasks = this.tasks?.stored();
-    this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope), this.tasks?.wakeMs);
+    this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope));
     if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined && rows?.tables === undefined)
       return envelope;
     const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };
-    return { ...envelope, lists: { ...lists, ...feeds, ...(tasks && { tasks }), ...rows } };
+    return { ...envelope, lists: { ...lists, ...feeds, ...ofTasks } };
   }
 
   earlierReads(): Promise<unknown> | undefined {
@@ -392,11 +466,22 @@ export class CommittedState
     this.#receipts?.written(envelope?.lists?.receipts ?? []);
     this.#wakeMs = envelope && dueMsOf(envelope);
     this.owner.alarms.set(this.life.key, this.#wakeMs);
+    this.#noteStuckSends(envelope);
     this.#weighReceipts(envelope);
     this.weigh();
   }
 
+  #noteStuckSends(stored: Envelope | undefined): void {
+    const { stuckSends } = this.owner.alarms;
+    const stuck = stored?.lists?.isAbsent
+      ? stored.lists.tasks?.filter(({ status }) => status === 'stuck')
+      : undefined;
+    if (stuck?.length) stuckSends.set(this.key, stuck);
+    else if (stuckSends.size > 0) stuckSends.delete(this.key);
+  }
+
   rest(): void {
+    if (!this.#hasSetup) this.life.process.post(WAKE);
     this.life.process.shrink();
   }
 
@@ -440,12 +525,15 @@ export class CommittedState
 
   get isWorking(): boolean {
     const hasWork =
-      !this.gate.isOpen || this.tasks?.isWorking === true || this.alarms.deaths?.isWaiting === true;
+      !this.gate.isOpen ||
+      this.tasks?.isWorking === true ||
+      this.usedOutbox?.isWorking === true ||
+      this.alarms.deaths?.isWaiting === true;
     return hasWork && this.gate.phase !== 'failed';
   }
 
   get nextAlarmMs(): number | undefined {
-    return earliest(this.alarms.nextMs, this.tasks?.wakeMs);
+    return earliest(this.alarms.nextMs, this.tasks?.wakeMs, this.usedOutbox?.wakeMs);
   }
 
   get hasAlarms(): boolean {
@@ -467,12 +555,14 @@ export class CommittedState
   restartTimers(): void {
     this.alarms.restartTimers();
     this.tasks?.restartTimer();
+    this.usedOutbox?.wake();
   }
 
   /** A task goes on in a new process, unless the setup is what has failed. */
   crashed(reason: unknown): boolean {
     const wasRinging = this.alarms.crashed(reason);
-    if (this.tasks?.hasHadTurn && !wasRinging) this.owner.alarms.set(this.life.key, this.#wakeMs);
+    if ((this.tasks?.hasHadTurn || this.usedOutbox?.hasCommitted) && !wasRinging)
+      this.owner.alarms.set(this.life.key, this.#wakeMs);
     return wasRinging;
   }
 
@@ -503,19 +593,22 @@ export class CommittedState
     if (this.gate.phase !== 'failed') await this.tasks?.leave();
     else this.tasks?.close();
     await onStop();
+    if (this.gate.phase !== 'failed') await this.usedOutbox?.leave();
     const isWritten = await this.gate.emptied();
     this.handlers.close();
     this.tasks?.close();
+    this.usedOutbox?.close();
     // A key that has only receipts is removed by a start after they have expired. Starts come a tick early.
     const lateMs = this.#exists ? 0 : BEAT_MS;
     const wakeMs = this.#writer.isStored && this.#wakeMs !== undefined ? this.#wakeMs + lateMs : undefined;
     this.owner.alarms.set(this.life.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs);
-    if (isWritten && this.tasks?.isStuck) this.owner.alarms.stuck.add(this.life.key);
+    if (isWritten && (this.tasks?.isStuck || this.usedOutbox?.isStuck))
+      this.owner.alarms.stuck.add(this.life.key);
     if (!isWritten) await this.#pause();
     if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
       return await this.#writer.open(true).catch(() => undefined);
     if (!isWritten || !this.life.hasBegun) return undefined;
-    if (this.isRemoved) return ONLY_IF_STORED;
+    if (this.isRemoved || !this.#hasSetup) return ONLY_IF_STORED;
     const isMerge = mayHaveRival(why, this.owner) && this.#exists;
     return isMerge ? { ...this.take(true)!, isStored: true } : undefined;
   }
@@ -540,5 +633,6 @@ export class CommittedState
     this.views?.close();
     this.handlers.close();
     this.tasks?.close();
+    this.usedOutbox?.close();
   }
 }

@@ -342,11 +342,23 @@ export class Feeds implements Part {
     return feed as EventFeed<T>;
   }
 
-  /** Adds an event to the feed of a task, which keeps all until `clear`. */
-  append(name: string, event: unknown): void {
+  /** Adds an event to a feed of a task, which keeps all until `clear`, or the last `keep`. */
+  append(name: string, event: unknown, keep = Number.MAX_SAFE_INTEGER): void {
     if (!this.#all.some((feed) => feed.name === name))
       this.#all.push(new AppendedFeed(this.#owner, this.#access, name, undefined));
-    this.#all.find((feed) => feed.name === name)!.append(event);
+    const feed = this.#all.find((one) => one.name === name)!;
+    feed.keep = keep;
+    feed.append(event);
+  }
+
+  lengthOf(name: string): number {
+    return this.#all.find((feed) => feed.name === name)?.events.length ?? 0;
+  }
+
+  /** They must not be changed. */
+  eventsOf(name: string): unknown[] {
+    const { events } = this.#all.find((feed) => feed.name === name) ?? {};
+    return Array.from({ length: events?.length ?? 0 }, (_, at) => events!.at(at));
   }
 
   clear(name: string): void {

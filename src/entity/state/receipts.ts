@@ -2,9 +2,17 @@
 import { hash } from 'node:crypto';
 import { ReplyError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { isStream, type Once, PendingCall, type Process, partsOfReply } from '../../process/index.ts';
+import {
+  type Durable,
+  isStream,
+  type Once,
+  PendingCall,
+  type Process,
+  partsOfReply,
+} from '../../process/index.ts';
 import type { FindReceipt, Lookahead, Receipt } from '../../storage/appended.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
+import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
 import { kindOf } from '../../term/copy.ts';
 import { storable } from './shadow.ts';
 
@@ -58,6 +66,11 @@ export class Receipts {
     const { id, isUnseen } = once;
     once.isUnseen = false;
     return isUnseen ? undefined : (this.#known?.get(id) ?? this.#findStored(id, nowMs, process));
+  }
+
+  /** As `find`, outside of the call that has this id. */
+  byId(id: string, nowMs: number): ReturnType<FindReceipt> {
+    return this.#known?.get(id) ?? (this.#mayBeStored(id, nowMs) ? this.#find?.(id) : undefined);
   }
 
   #findStored(id: string, nowMs: number, process: Process): ReturnType<FindReceipt> {
@@ -121,7 +134,11 @@ export class Receipts {
   }
 }
 
-const DAY_MS = 86_400_000;
+export const DAY_MS = 86_400_000;
+/** How long the result of a run stays for a caller that has given no idempotency key. */
+export const RESULT_MS = 600_000;
+/** Clocks may differ by this much. */
+const SKEW_MS = 60_000;
 
 /** How a method has ended. */
 export type Outcome = { readonly value: unknown } | { readonly error: unknown };
@@ -150,6 +167,27 @@ export class Keyed {
 
   get untilMs(): number {
     return this.#clock.wallMs() + this.#keepMs;
+  }
+
+  get durable(): Durable | undefined {
+    return this.#once.durable;
+  }
+
+  /** Whether the receipt of an earlier attempt may have expired. */
+  get mayBeForgotten(): boolean {
+    return this.#clock.wallMs() > (this.durable?.sinceMs ?? Infinity) + this.#keepMs - SKEW_MS;
+  }
+
+  /** Returns the record of this call for a run that it starts. */
+  asCaller(): StoredCaller {
+    const keepMs = Math.max(this.#keepMs, this.#once.isExplicit ? 0 : RESULT_MS);
+    const parent = this.durable?.parent as Parent | undefined;
+    return {
+      ticket: this.id,
+      call: this.#call,
+      keepMs,
+      ...(parent && { parent: storable(parent, 'parent') }),
+    };
   }
 
   /** Without an answer, the receipt says that the call has begun. @throws EncodeError */

@@ -19,6 +19,7 @@ import type { Lists } from '../../storage/envelope.ts';
 import type { Bounds, Ordered } from '../../storage/key-order.ts';
 import type { RowPage, RowRange, StoredRow } from '../../storage/rows.ts';
 import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../storage/sorted-map.ts';
+import { OUTBOX } from '../../storage/stored-sends.ts';
 import type { Life } from '../key/life.ts';
 import { type Change, DELETED, type Listing, merged, pageOf, type Row, rowsIn } from './row-pages.ts';
 import type { Part } from './transaction.ts';
@@ -69,6 +70,7 @@ export interface RowsOwner {
 const weightOfRow = (key: Ordered, value: unknown): number => ROW_BYTES + key.length + weightOf(value);
 
 export class Rows implements Part {
+  readonly rank = 3;
   readonly #owner: RowsOwner;
   #live: Tables;
   #committed: Tables;
@@ -76,6 +78,8 @@ export class Rows implements Part {
   /** The reads of the storage that have not ended. */
   readonly #reads = new Map<Promise<unknown>, Read>();
   #readCount = 0;
+  /** Whether a table other than the outbox may have changed. That asks for its own writes. */
+  #changesKey = false;
   /** About the bytes of the changes since the last commit point, and of those from the last `take` to it. */
   readonly #bytes = { live: 0, committed: 0 };
   /** What the write in flight has. */
@@ -121,13 +125,16 @@ export class Rows implements Part {
   }
 
   clear(name: string): void {
-    if (valueAt(this.#live, name) !== undefined) this.#live = without(this.#live, name);
+    if (valueAt(this.#live, name) === undefined) return;
+    this.#live = without(this.#live, name);
+    this.#changesKey ||= name !== OUTBOX;
   }
 
   #change(name: string, table: Table, key: Ordered, change: Change): void {
     const changes = withValue(table.changes, key, change);
     this.#live = withValue(this.#live, name, { ...table, changes, version: ++this.#versions });
     this.#bytes.live += key.length / 2;
+    this.#changesKey ||= name !== OUTBOX;
   }
 
   #newTable(name: string): Table {
@@ -184,6 +191,7 @@ export class Rows implements Part {
   undo(): void {
     this.#live = this.#committed;
     this.#bytes.live = 0;
+    this.#changesKey = false;
   }
 
   commit(): boolean {
@@ -197,15 +205,18 @@ export class Rows implements Part {
         `${fullKey} writes about ${(bytes.live / 1e6).toFixed(1)} MB of rows at once. They stay in memory until then, and other writes wait. Change fewer rows in one call, or call await self.save() between batches`,
         'warn',
       );
+    const hasChanged = this.#changesKey;
+    this.#changesKey = false;
     this.#committed = this.#live;
     bytes.committed += bytes.live;
     bytes.live = 0;
-    return true;
+    return hasChanged;
   }
 
   /** Called when the removal of the key is committed. */
   removed(): void {
-    this.#live = this.#committed = undefined;
+    const outbox = valueAt(this.#committed, OUTBOX);
+    this.#live = this.#committed = outbox && withValue(undefined, OUTBOX, outbox);
   }
 
   // ---- Writes ----

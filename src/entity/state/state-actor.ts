@@ -4,14 +4,17 @@
  */
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { ActorBehaviour, type Method, type Setup } from '../../actor/behaviour.ts';
-import { ReplyError } from '../../errors.ts';
+import { ExitError, ReplyError } from '../../errors.ts';
 import type { CallContext } from '../../platform/call-context.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import {
   type Deferred,
   describeThrown,
+  FORGOTTEN,
   IDEMPOTENCY_BEGUN,
   IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_FORGOTTEN,
+  OWN_METHOD,
   PendingCall,
   type Process,
   type ProducerOptions,
@@ -20,18 +23,22 @@ import {
   replyFrom,
   replyReason,
   SHUTDOWN,
+  STUCK,
 } from '../../process/index.ts';
 import type { Receipt } from '../../storage/appended.ts';
 import { copyArgs, copyOf } from '../../term/copy.ts';
-import { tuple } from '../../term/tuple.ts';
+import { Tuple, tuple } from '../../term/tuple.ts';
 import { Call, type CallOwner, type CallParts, copyOfError } from './call.ts';
 import { GatedSelf } from './gated-self.ts';
+import { type OwnParts, ownMethodOf } from './own-methods.ts';
 import { hashOfCall, Keyed, type Receipts, Unanswered } from './receipts.ts';
 import { StepScope } from './scopes.ts';
 import type { SelfParts } from './state-self.ts';
+import { HAS_RUN, StartedRun } from './tasks/callers.ts';
 
 export interface ActorParts extends CallParts, SelfParts {
   readonly receipts: Receipts;
+  readonly tasks: OwnParts['tasks'];
   /** The storage has failed, so the process restarts. */
   failed(error: unknown): void;
 }
@@ -41,9 +48,15 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   #self: GatedSelf | undefined;
   #unanswered: Unanswered | undefined;
 
-  constructor(parts: ActorParts) {
+  /** @param hasSetup - false for a key that does not exist, and only does work of Beamish */
+  constructor(parts: ActorParts, hasSetup: boolean) {
     const { process, definition, key } = parts.life;
-    super(process, definition.program as unknown as Setup, definition.isSingleton ? [] : [key], 'exit');
+    super(
+      process,
+      hasSetup ? (definition.program as unknown as Setup) : () => {},
+      definition.isSingleton ? [] : [key],
+      'exit',
+    );
     this.parts = parts;
   }
 
@@ -73,6 +86,10 @@ export class StateActor extends ActorBehaviour implements CallOwner {
 
   // ---- Calls, casts and messages ----
 
+  protected override builtIn(name: string): Method | undefined {
+    return ownMethodOf(this.parts, name);
+  }
+
   protected override invoke(
     method: Method,
     name: string,
@@ -80,6 +97,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     context?: CallContext,
   ): unknown {
     const { caller } = this;
+    if (name.startsWith(OWN_METHOD))
+      return this.parts.handlers.run(() => method(...copyArgs(args)), new Call(this, caller));
     const run = (call: Call, inner: Method): unknown =>
       this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
@@ -121,6 +140,15 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       this.parts.life.defers(caller);
       return void this.takeCaller();
     }
+    const open = this.parts.tasks && this.parts.callers.find(caller.once!.id);
+    if (open !== undefined)
+      return run({
+        id: caller.once!.id,
+        untilMs: Infinity,
+        call: open.call,
+        outcome: 'begun',
+        value: HAS_RUN,
+      });
     let receipt: ReturnType<Receipts['find']>;
     try {
       receipt = this.parts.receipts.find(caller.once!, this.parts.nowMs, this.#process);
@@ -147,6 +175,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       if (receipt !== undefined && receipt.untilMs > nowMs)
         return [new Call(this, caller, true), () => this.#repeat(caller, receipt, hash)];
       const keyed = new Keyed(once, hash, life.process.system.clock, life.definition.options.idempotencyTtl);
+      if (keyed.mayBeForgotten)
+        return [new Call(this, caller, true), () => this.#refuse(IDEMPOTENCY_FORGOTTEN)];
       const call = new Call(this, caller, true, keyed);
       return [call, this.#observed(method, call, keyed)];
     } catch (error) {
@@ -157,10 +187,18 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     }
   }
 
-  #repeat(caller: PendingCall, { call, outcome, value }: Receipt, hash: string): unknown {
-    if (call !== hash) caller.mayHaveRun = false;
-    if (call !== hash || outcome === 'begun')
-      return this.deferReply().fail(call === hash ? IDEMPOTENCY_BEGUN : IDEMPOTENCY_CONFLICT);
+  #refuse(reason: unknown): void {
+    const { running } = this.parts.handlers;
+    // The end of the process may have interrupted the handler.
+    (running instanceof Call ? running : new Call(this, this.caller)).deferAnyway().fail(reason);
+  }
+
+  #repeat(caller: PendingCall, { id, call, outcome, value }: Receipt, hash: string): unknown {
+    if (call !== hash) {
+      caller.mayHaveRun = false;
+      return this.#refuse(IDEMPOTENCY_CONFLICT);
+    }
+    if (outcome === 'begun') return value === HAS_RUN ? new StartedRun(id) : this.#refuse(IDEMPOTENCY_BEGUN);
     if (outcome === 'answer') return copyOf(value);
     throw replyFrom(value as ReplyParts);
   }
@@ -205,6 +243,9 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       thrown: (error) => {
         if (error instanceof ReplyError)
           return controller.signal.aborted ? undefined : replyReason(copyOfError(error));
+        const [kind] =
+          error instanceof ExitError && error.reason instanceof Tuple ? error.reason.elements : [];
+        if (kind === STUCK || kind === FORGOTTEN) return reasonOf(error);
         // The reader learns of the failed write when the process ends.
         if (gate.phase === 'failed') return undefined;
         if (controller.signal.aborted) return options.thrown(error);

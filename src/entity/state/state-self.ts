@@ -2,12 +2,12 @@ import { types } from 'node:util';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkFunction, isPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
-import type { Process } from '../../process/index.ts';
+import type { EntityAddress, Process } from '../../process/index.ts';
 import type { TableKey } from '../../storage/key-order.ts';
 import { EntitySelf, type SelfOwner } from '../key/self.ts';
 import type { KeyParts } from './parts.ts';
 import type { Table } from './table.ts';
-import type { Synchronous, Task, TaskContext, TaskOptions } from './tasks/interface.ts';
+import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from './tasks/interface.ts';
 
 export interface SelfParts extends KeyParts, SelfOwner {
   readonly views: KeyParts['views'];
@@ -165,22 +165,47 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * ```
    *
    * A new process replays the body with the recorded results. So the body uses the entity only in `update`,
-   * and awaits only `step`, `sleep` and `until`. Otherwise the task is stuck.
+   * and awaits only `step`, `call`, `sleep` and `until`. Otherwise the task is stuck.
    *
    * The end of the body aborts its open steps. The run waits only for steps that the body began just before
    * it returned or whose promise it never used, and for all steps after a cancellation. An async helper that
    * fails before it is awaited causes no unhandled rejection, except on Bun.
    *
-   * @param body - also gets the arguments of `start()`. If it throws a `ReplyError`, the run has failed.
+   * @param body - also gets the arguments of `start()` or `run()`. If it throws a `ReplyError`, the run has failed.
    *   Other errors make it stuck
    * @throws OptionsError if the name is taken, or an option is wrong
    */
-  task<Args extends readonly unknown[] = []>(
+  task<Args extends readonly unknown[] = [], Result = unknown>(
     name: string,
-    body: (context: TaskContext<State>, ...args: Args) => unknown,
+    body: (context: TaskContext<State>, ...args: Args) => Result,
     options?: TaskOptions,
-  ): Task<Args> {
-    return this.#entity.task(name, body as never, options) as Task<Args>;
+  ): Task<Args, Awaited<Result>> {
+    return this.#entity.task(name, body as never, options) as Task<Args, Awaited<Result>>;
+  }
+
+  /**
+   * Returns the methods of another entity with `state`, to send it a message that must not be lost.
+   *
+   * ```js
+   * self.state.balance -= amount;
+   * self.outbox(Account(to)).deposit(amount);
+   * ```
+   *
+   * The send is stored in one commit with the handler's changes, and repeated until the receiver has
+   * committed it, once. It has the handler's context, and stays after `self.remove()`. Sends to one receiver
+   * arrive in order, one at a time. Nobody gets the method's result.
+   *
+   * A send is stuck if the receiver throws a `ReplyError`, or after ten retries. It then holds back the later
+   * sends to that receiver, until `beamish tasks` retries or drops it. It is stuck too if the receiver may have
+   * committed it longer ago than its `idempotencyTtl`. A process holds all its waiting sends in memory.
+   *
+   * @throws OptionsError if `to` is no entity, or this one has the option `merge`. The methods throw an
+   *   `EncodeError` for an argument that is not plain data, and a `LimitError` while 10,000 sends to this
+   *   receiver wait
+   */
+  outbox<T>(to: EntityAddress<T>): Sends<T> {
+    this.#entity.refuseMerge('an outbox');
+    return this.#entity.outbox.to(to) as Sends<T>;
   }
 
   /** An entity has either `state` or `onSave`. @throws OptionsError */

@@ -10,6 +10,8 @@ import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shad
 
 /** What a key stores beside its state, such as its feeds, rows, alarms or tasks. */
 export interface Part {
+  /** It commits after the parts with a lower rank, which may so use it there. @default 0 */
+  readonly rank?: number;
   /** Whether a handler has asked for a change since the last commit point. */
   readonly hasChanges: boolean;
   /** Called for `self.remove()`. This is a change like any other. */
@@ -68,13 +70,12 @@ export class Transaction {
     this.#owner = owner;
   }
 
-  /**
-   * Later parts commit first, so they may use earlier ones there, as tasks use feeds.
-   * @param isBase - whether it commits after all others
-   */
-  add<P extends Part>(part: P, isBase = false): P {
-    // `unshift` and `push` would reserve space for 16 more.
-    this.#parts = isBase ? this.#parts.concat(part) : ([part] as Part[]).concat(this.#parts);
+  /** Within a rank, later parts commit first, so they may use earlier ones there, as tasks use feeds. */
+  add<P extends Part>(part: P): P {
+    // `unshift` would reserve space for 16 more.
+    this.#parts = ([part] as Part[])
+      .concat(this.#parts)
+      .sort((one, other) => (one.rank ?? 0) - (other.rank ?? 0));
     return part;
   }
 
@@ -150,7 +151,8 @@ export class Transaction {
     this.#shadow = shadow;
     this.#mustWrite = false;
     this.isCommitting = true;
-    for (const part of this.#parts) if (part.commit()) hasChanged = true;
+    // A part may add one of a higher rank.
+    for (let at = 0; at < this.#parts.length; at += 1) if (this.#parts[at]!.commit()) hasChanged = true;
     this.isCommitting = false;
     if (this.#settleExistence(hasChanged) || receipt !== undefined) this.#owner.write(receipt);
     for (const part of this.#parts) part.committed?.(this.#gate);

@@ -2,7 +2,7 @@
  * The events and receipts of format 3 in `sqlite()`. The row of the key in `entities` has the head. The two
  * tables are created when they are first needed, so a database without such keys stays in format 1.
  */
-import { type Appended, MARK, type Receipt, type StoredEvent } from '../appended.ts';
+import { ABSENT_MARKS, type Appended, MARK, type Receipt, type StoredEvent } from '../appended.ts';
 import type { StateCodec } from '../state-codec.ts';
 
 /** The parts of `node:sqlite` that we use. The types of Node.js 20 do not have this module. */
@@ -53,8 +53,10 @@ const STATEMENTS = {
 const EXPIRED_PER_WRITE = 256;
 
 /** The head of an absent key has this field and value in MessagePack, from its third byte on. */
-const ABSENT = Buffer.from(`\xb0${MARK}\xa6absent`, 'latin1');
-export const IS_NOT_ABSENT = `substr(state, 3, ${ABSENT.length}) IS NOT x'${ABSENT.toString('hex')}'`;
+export const IS_NOT_ABSENT = ABSENT_MARKS.map((mark) => {
+  const bytes = Buffer.from(`\xb0${MARK}${String.fromCharCode(0xa0 + mark.length)}${mark}`, 'latin1');
+  return `substr(state, 3, ${bytes.length}) IS NOT x'${bytes.toString('hex')}'`;
+}).join(' AND ');
 
 /** Changes the rows of a key. `key` is the text of its column. */
 export type RowChange = (rows: AppendedRows, key: string) => void;

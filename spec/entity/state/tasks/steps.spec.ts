@@ -145,7 +145,8 @@ describe('a run', () => {
     await w.deploy(program);
     await w.call('set', 'go', true);
     expect(await w.look()).toMatchObject({ status: 'done', state: { sum: 499_500 } });
-    expect((await w.stored()).lists).toMatchObject({ events: [], tasks: [{ steps: [], args: [] }] });
+    const history = [[1, 1, { stepCount: 1_002, past: { length: 50 } }, expect.any(String)]];
+    expect((await w.stored()).lists).toMatchObject({ events: history, tasks: [{ steps: [], args: [] }] });
     await w.call('start');
     await w.deploy(program);
     await w.advance(5 * SECOND);

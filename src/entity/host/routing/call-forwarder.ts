@@ -15,6 +15,7 @@ import {
   methodOf,
   NOCONNECTION,
   Once,
+  PASSES_RUNS,
   PendingCall,
   type Process,
   RELAYS,
@@ -79,7 +80,7 @@ class CallForwarder implements Behaviour {
 
   #call(message: Tuple, caller: Pid, tag: unknown, content: unknown): void {
     const process = this.#process;
-    const { answers } = process.system;
+    const { answers, sink } = process.system;
     // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
     // nodes cannot do this, so this node passes their calls on.
     const isBeamish = isOfCall(tag);
@@ -91,6 +92,8 @@ class CallForwarder implements Behaviour {
         trace: answers.traceOf(message),
         context: answers.contextOf(message),
         deadline: answers.deadlineOf(caller, tag),
+        // This node waits for a run in the place of a caller that cannot.
+        options: isBeamish && sink.knowsRuns?.(caller.node) === true ? PASSES_RUNS : RELAYS,
       },
       (cancel, call) => {
         relayed = call;
@@ -120,7 +123,13 @@ class CallForwarder implements Behaviour {
     const onCancel = (cancel: () => void): void => {
       call.onCancel = cancel;
     };
-    this.#relay(this.#process, call.toTerm(), call, onCancel).then(
+    const { trace, context, deadline } = call;
+    this.#relay(
+      this.#process,
+      call.toTerm(),
+      { trace, context, deadline, options: PASSES_RUNS },
+      onCancel,
+    ).then(
       (value) => calls.resolve(call, value),
       (error) => calls.pending.reject(call, error),
     );
@@ -130,7 +139,7 @@ class CallForwarder implements Behaviour {
   #relay(
     caller: Caller,
     content: unknown,
-    { trace, context, deadline }: Pick<PendingCall, 'trace' | 'context' | 'deadline'>,
+    { trace, context, deadline, options }: Pick<PendingCall, 'trace' | 'context' | 'deadline' | 'options'>,
     onCancel: (cancel: () => void, call: PendingCall) => void,
   ): Promise<unknown> {
     const wanted = this.#read(content);
@@ -143,7 +152,7 @@ class CallForwarder implements Behaviour {
     call.once = once;
     call.trace = trace;
     call.context = context;
-    call.options = RELAYS;
+    call.options = options;
     call.relayed = deadline;
     const { pending } = this.#process.system.calls;
     pending.add(call, Number.POSITIVE_INFINITY, undefined);

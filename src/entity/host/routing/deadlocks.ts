@@ -1,4 +1,10 @@
-import { type Caller, EntityAddress, type PendingCall, Process } from '../../../process/index.ts';
+import {
+  type Caller,
+  EntityAddress,
+  type PendingCall,
+  Process,
+  type ProcessSystem,
+} from '../../../process/index.ts';
 import { deadlockReason } from '../../../process/reasons.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { Origin } from '../../key/origins.ts';
@@ -56,10 +62,7 @@ export class Deadlocks {
 
   /** Returns the key of this node whose running handler waits for the call. */
   #keyHeldBy({ origin, settled }: PendingCall): string | undefined {
-    if (settled || !(origin instanceof Origin)) return undefined;
-    const process = this.#core.system.messages.resolve(origin.pid);
-    const behaviour = process instanceof Process ? process.behaviour : undefined;
-    return behaviour instanceof KeyProcess && behaviour.origin === origin ? behaviour.fullKey : undefined;
+    return settled ? undefined : keyHeldBy(this.#core.system, origin);
   }
 
   /** Returns the calls for which a key has waited since the last search. */
@@ -111,6 +114,14 @@ export class Deadlocks {
     call.mayHaveRun = true;
     this.#core.system.calls.fail(call, 'refused', deadlockReason(circle));
   }
+}
+
+/** Returns the key of this node whose running handler has this origin. */
+export function keyHeldBy(system: ProcessSystem, origin: unknown): string | undefined {
+  if (!(origin instanceof Origin)) return undefined;
+  const process = system.messages.resolve(origin.pid);
+  const behaviour = process instanceof Process ? process.behaviour : undefined;
+  return behaviour instanceof KeyProcess && behaviour.origin === origin ? behaviour.fullKey : undefined;
 }
 
 function keyOf(process: Process): string | undefined {

@@ -34,7 +34,7 @@ import {
   type ProcessSystem,
   SHUTDOWN,
 } from '../../../process/index.ts';
-import type { CallFailure } from '../../../process/pending-calls.ts';
+import type { CallFailure, CallOrigin } from '../../../process/pending-calls.ts';
 import { HEAP_FULL, isMoved, MAILBOX_FULL, movedReason, NOCONNECTION } from '../../../process/reasons.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { atom } from '../../../term/atom.ts';
@@ -45,6 +45,7 @@ import { noHost } from '../../operations/entity-view.ts';
 import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
 import { isLeaveReason } from '../key-process.ts';
+import { keyHeldBy } from './deadlocks.ts';
 import { Followers } from './followers.ts';
 import { type Held, KeyQueue } from './key-queue.ts';
 import { OpenCalls } from './open-calls.ts';
@@ -122,6 +123,10 @@ export class Router implements AddressRouter {
 
   origin(): Origin | undefined {
     return currentOrigin();
+  }
+
+  isOfHandler(origin: CallOrigin | undefined): boolean | undefined {
+    return origin === undefined ? undefined : keyHeldBy(this.#system, origin) !== undefined;
   }
 
   wantsCopies({ entity }: EntityAddress): boolean {

@@ -3,7 +3,7 @@ import type { TimerHandle } from '../../../platform/clock.ts';
 import type { StoredDeaths } from '../../../storage/envelope.ts';
 import { CLEARED_MS, FATAL_DEATHS, LAST_RANK, rankOf, SOME_NODE } from './rules.ts';
 import type { Blame, Candidate, DeathWatch } from './watch.ts';
-import { idOf, type Work } from './work.ts';
+import { idOf, packed, unpacked, type Work } from './work.ts';
 
 /**
  * - `waiting`: for its turn. It has no mark.
@@ -42,7 +42,7 @@ export class DeathCounts {
     this.#fullKey = fullKey;
     this.#store = store;
     const earlier = watch.crashed.get(fullKey) as DeathCounts | undefined;
-    for (const [id, marks] of stored) {
+    for (const [id, marks] of unpacked(stored)) {
       const trial = earlier && marks.at(-1) === watch.mark ? earlier.#trials.get(id) : undefined;
       this.#set(id, trial === undefined ? watch.loaded(marks) : marks);
       if (trial === undefined) continue;
@@ -56,7 +56,7 @@ export class DeathCounts {
   // ---- Marks ----
 
   stored(): StoredDeaths | undefined {
-    return this.#marks.size === 0 ? undefined : [...this.#marks];
+    return this.#marks.size === 0 ? undefined : packed(this.#marks);
   }
 
   #marksOf(id: string): readonly string[] {

@@ -4,7 +4,7 @@ import { describeDestination, isRefusal, isStream, type PendingCall } from '../.
 import { StepScope } from '../scopes.ts';
 import type { RetryOptions } from './interface.ts';
 
-export type Retry = { readonly [Name in keyof RetryOptions]-?: number };
+export type Retry = { readonly [Name in keyof RetryOptions]-?: NonNullable<RetryOptions[Name]> };
 
 export interface Watched extends TracedStep {
   readonly fullKey: string;

@@ -1,23 +1,29 @@
 /** One call of the function of a step, beside the handlers. */
 import { strict as assert } from 'node:assert';
-import { checkInteger, checkMs } from '../../../checks.ts';
+import { checkInteger, checkMs, checkOneOf } from '../../../checks.ts';
 import { BeamishError, messageOf, ReplyError } from '../../../errors.ts';
 import { type CallContext, inContext } from '../../../platform/call-context.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { isolated } from '../../../platform/scope.ts';
 import { type Process, type ProcessSystem, partsOfReply } from '../../../process/index.ts';
 import type { StepEnd } from '../../../storage/stored-tasks.ts';
+import { cut } from '../../../term/print.ts';
 import { storable } from '../shadow.ts';
 import { AttemptScope, type Retry, type Watched } from './attempt-scope.ts';
 import type { RetryOptions, StepContext } from './interface.ts';
 
-export const RETRY_OPTIONS = ['retries', 'backoff', 'maxBackoff', 'timeout'] as const;
+export const RETRY_OPTIONS = ['retries', 'backoff', 'maxBackoff', 'timeout', 'onExhausted'] as const;
+
+/** How long a process that leaves waits for its running attempts. */
+export const GRACE_MS = 1_000;
+const ERROR_CHARACTERS = 1_000;
 
 export const DEFAULT_RETRY: Retry = {
   retries: 10,
   backoff: 1_000,
   maxBackoff: 60_000,
   timeout: Number.POSITIVE_INFINITY,
+  onExhausted: 'stuck',
 };
 
 /** @throws OptionsError */
@@ -30,7 +36,34 @@ export function retryOf(options: RetryOptions, defaults: Retry): Retry {
     backoff: checkMs('backoff', backoff),
     maxBackoff: checkMs('maxBackoff', maxBackoff),
     timeout: checkMs('timeout', timeout, Number.POSITIVE_INFINITY),
+    onExhausted: checkOneOf('onExhausted', options.onExhausted ?? defaults.onExhausted, ['stuck', 'throw']),
   };
+}
+
+export const short = (text: string): string => cut(text, ERROR_CHARACTERS).toWellFormed();
+
+/** `fetch failed` says nothing without its cause. */
+export function textOf(error: unknown): string {
+  const cause = error instanceof Error ? error.cause : undefined;
+  const [text, why] = [messageOf(error), cause === undefined ? '' : messageOf(cause)];
+  return short(text.includes(why) ? text : `${text}: ${why}`);
+}
+
+/** Returns the active span, without the other lines, which may have the program's baggage. */
+export function traceOf({ tracing }: ProcessSystem): string | undefined {
+  const span = tracing?.active();
+  return span && tracing!.toText(span).split('\n', 1)[0];
+}
+
+/** The failure of a `call()` that is no answer of its method, although it may be a `ReplyError`. */
+export class Undelivered extends Error {
+  /** Whether the receiver would refuse this idempotency key again. */
+  readonly isFinal: boolean;
+
+  constructor(cause: unknown, isFinal: boolean) {
+    super(messageOf(cause), { cause });
+    this.isFinal = isFinal;
+  }
 }
 
 export type Result = Pick<StepEnd, 'outcome' | 'value'>;
@@ -62,6 +95,8 @@ export class Attempt {
   /** Set once, unless the attempt is given up before. */
   outcome: Result | Failure | undefined;
   hasBegun = false;
+  /** For a `call()`: whether no earlier attempt may have run. */
+  isFirst = false;
   readonly #system: ProcessSystem;
   readonly #ended: () => void;
   readonly #controller = new AbortController();
@@ -99,6 +134,7 @@ export class Attempt {
         // The tasks of a pool are no calls of a process.
         this.#scope.failed(error, 'a call');
         if (error instanceof ReplyError) this.#encode(() => refused(error));
+        else if (error instanceof Undelivered) this.#end({ error: error.cause, isFinal: error.isFinal });
         else this.#end({ error });
       },
     );

@@ -7,7 +7,7 @@
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
 import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../../checks.ts';
-import { ReplyError, stackOf, TaskCancelledError } from '../../../errors.ts';
+import { ReplyError, StepFailedError, stackOf, TaskCancelledError } from '../../../errors.ts';
 import { inContext } from '../../../platform/call-context.ts';
 import type { RejectionOwner } from '../../../platform/index.ts';
 import { isPromise } from '../../../platform/listeners.ts';
@@ -20,7 +20,8 @@ import { storable } from '../shadow.ts';
 import type { Savepoint } from '../transaction.ts';
 import { RETRY_OPTIONS, type Result, refused, retryOf, returned } from './attempt.ts';
 import type { Retry } from './attempt-scope.ts';
-import type { AddedOptions, RetryOptions, StepContext, TaskContext } from './interface.ts';
+import { DELIVERY_MS, type Message, methodsAt } from './delivery.ts';
+import type { AddedOptions, RetryOptions, StepContext, TaskContext, TaskOptions } from './interface.ts';
 import type { Run } from './run.ts';
 import { UpdateCopies } from './update-copies.ts';
 
@@ -29,6 +30,8 @@ export interface TaskCode {
   readonly retry: Retry;
   /** The option `context`. */
   readonly keepsContext: boolean;
+  readonly overlap: NonNullable<TaskOptions['overlap']>;
+  readonly keep: number;
 }
 
 export interface BodyOwner {
@@ -46,7 +49,8 @@ export interface Problem {
 }
 
 /** What the code says about an open step. */
-type Plan =
+export type Plan =
+  | (Message & { readonly kind: 'call'; readonly retry: Retry })
   | { readonly kind: 'step'; readonly run: (context: StepContext) => unknown; readonly retry: Retry }
   | { readonly kind: 'until'; readonly condition: (state: object) => unknown }
   | { readonly kind: 'sleep' };
@@ -74,12 +78,12 @@ interface Wait {
 }
 
 const isOutcome = (error: unknown): error is Error =>
-  error instanceof ReplyError || error instanceof TaskCancelledError;
+  error instanceof ReplyError || error instanceof TaskCancelledError || error instanceof StepFailedError;
 const ignore = (): void => {};
 const never = (): Promise<never> => new Promise(ignore);
 
 const FOREIGN_AWAIT =
-  'the body awaits something that is not a step, sleep or until, and would repeat it after a restart. Write await step(name, () => …), or await sleep(name, ms)';
+  'the body awaits something that is not a step, call, sleep or until, and would repeat it after a restart. Write await step(name, () => …), or await sleep(name, ms)';
 
 const CHANGED_ORIGINAL =
   'the body changes an object through a reference that it has kept, but the state has a copy of it. Write update(name, (state) => …), or store the object again before the next await';
@@ -90,8 +94,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** The new steps of this turn. Updates and skipped steps have their result at once. */
   readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
   problem: Problem | undefined;
-  /** `error`: an uncaught `ReplyError` or cancellation. */
-  end: { readonly error?: Error; readonly given: number } | undefined;
+  /** `error`: an uncaught `ReplyError`, cancellation or `StepFailedError`. */
+  end: { readonly error?: Error; readonly value?: unknown; readonly given: number } | undefined;
   /** The label of the last step that has thrown. */
   thrownBy: string | undefined;
   readonly #run: Run;
@@ -142,7 +146,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   get isOver(): boolean {
     const { end } = this;
     if (end === undefined) return false;
-    const steps = [...this.waits].filter(([, { plan }]) => plan.kind === 'step');
+    const steps = [...this.waits].filter(([, { plan }]) => 'retry' in plan);
     if (this.#run.head.cancel?.isThrown) return steps.length === 0 && !this.canGoOn;
     const isLoser = ([index, { promise }]: (typeof steps)[number]): boolean =>
       promise.isAwaited && (this.#run.steps[index]?.given ?? end.given) < end.given;
@@ -256,15 +260,21 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #start(): void {
     this.#hasStarted = true;
-    const context = { step: this.#step, update: this.#update, sleep: this.#sleep, until: this.#until };
+    const context = {
+      step: this.#step,
+      update: this.#update,
+      sleep: this.#sleep,
+      until: this.#until,
+      call: this.#call,
+    };
     const args = copyOf(this.#run.head.args);
-    const end = (how: { readonly error?: Error }): void => {
+    const end = (how: { readonly error?: Error; readonly value?: unknown }): void => {
       if (this.#savepoint === undefined) this.#fail(FOREIGN_AWAIT);
       this.end = { ...how, given: this.#given };
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
     inContext(this.#run.context, () => this.run(body)).then(
-      () => end({}),
+      (value) => end({ value }),
       (error) => {
         if (isOutcome(error)) end({ error });
         else this.#fail('the body has thrown', undefined, error);
@@ -277,6 +287,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
     if (outcome === 'cancelled') throw cancellation(this.#run);
+    if (outcome === 'exhausted')
+      throw new StepFailedError(`${exhaustionOf(step)}: ${step.error}`, labelOf(step), step.failures!);
     throw replyFrom(copyOf(value as ReplyParts));
   }
 
@@ -290,6 +302,18 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
     const retry = retryOf(options, this.#code.retry);
     return this.#wait(name, { kind: 'step', run: checkFunction('run', run), retry }, options);
+  };
+
+  readonly #call = (name: string, to: unknown, options: RetryOptions & AddedOptions = {}): object => {
+    checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
+    const retry = retryOf(options, { ...this.#code.retry, timeout: DELIVERY_MS });
+    const awaited = (): void =>
+      this.#fail(`call("${name}") calls no method. Write await call(name, Entity(key)).method(…)`, name);
+    return methodsAt(
+      to,
+      (message) => this.#wait(name, { ...message, kind: 'call', retry }, options),
+      awaited,
+    );
   };
 
   readonly #sleep = (name: string, ms: number, options: AddedOptions = {}): Promise<unknown> =>
@@ -323,6 +347,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.waits.set(step.index, { plan, promise, give });
     if (step.isInserted) this.#inserted.splice(this.#fresh.at + this.#fresh.count++, 0, step.index);
     if (step.end !== undefined) this.ready(step.index);
+    else this.#run.touched.add(step.index);
     return promise;
   }
 
@@ -438,6 +463,9 @@ const checkDuration = (option: string, ms: number): number =>
 
 const asynchronous = (): Error =>
   new TypeError('its function must be synchronous. Await a step first, and then update with its result');
+
+export const exhaustionOf = (step: StepRecord): string =>
+  `the step "${labelOf(step)}" has failed in attempt ${step.failures}`;
 
 export const cancellation = (run: Run): Error =>
   new TaskCancelledError(`the task "${run.head.name}" was cancelled`);

@@ -3,10 +3,11 @@ import { Tuple } from '../../../term/tuple.ts';
 import type { TaskCommand, TaskCommanded } from '../../key/key-state.ts';
 import { Due } from '../../key/own-messages.ts';
 import type { KeyParts } from '../parts.ts';
+import type { Outbox } from './outbox.ts';
 import type { Tasks } from './tasks.ts';
 
 export function commandTask(
-  state: KeyParts & { readonly tasks: Tasks | undefined },
+  state: KeyParts & { readonly tasks: Tasks | undefined; readonly usedOutbox: Outbox | undefined },
   task: string,
   command: TaskCommand,
 ): Promise<TaskCommanded> {
@@ -19,10 +20,12 @@ export function commandTask(
       else reject(state.lostError());
     });
     const run = (): void => {
-      const isApplied = state.tasks?.command(task, command) ?? false;
+      const isApplied =
+        state.tasks?.command(task, command) || state.usedOutbox?.command(task, command) || false;
       const send = (): void => {
         stopListening();
-        resolve({ isApplied, status: state.tasks?.statusOf(task) ?? 'idle' });
+        const sends = state.usedOutbox?.stored().find(({ name }) => name === task);
+        resolve({ isApplied, status: sends?.status ?? state.tasks?.statusOf(task) ?? 'idle' });
       };
       state.gate.hold({ send });
     };

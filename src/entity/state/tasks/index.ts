@@ -11,10 +11,15 @@
  * (`tasks.ts`), so the body sees the state that has fulfilled its condition.
  *
  * **Each commit point** checks the conditions and times of the open steps, and passes the attempts that are
- * due to the output gate (`attempt.ts`). So a function runs only when all before it is durable.
+ * due to the output gate (`open-steps.ts`). So a function runs only when all before it is durable.
  *
  * **A crash or a move.** The stored key has an alarm for the time when a task needs a process, which is in
  * the past while a step runs. The next process repeats the attempts that have no recorded end.
+ *
+ * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`), and may wait in the queue of
+ * its task. A `call()` is a step that is delivered once (`delivery.ts`). If its method returns a run, that is
+ * a child (`children.ts`): its last commit point puts the outcome into its outbox (`outbox.ts`), which also
+ * carries cancellations, and the sends of `self.outbox()`. Ended runs go to the history (`history.ts`).
  *
  * **The context** of a start is stored with the run, if the task has the option. The body and each attempt
  * run in exactly that one, never in that of the handler which has woken them.

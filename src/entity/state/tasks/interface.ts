@@ -1,4 +1,5 @@
 /** What users see of tasks. `index.ts` tells how they run. */
+import type { EntityAddress, MethodArgs, MethodName, MethodResult, TaskRun } from '../../../process/index.ts';
 
 /**
  * Makes the compiler refuse a function whose result `T` is always a promise. It accepts all others, also
@@ -21,7 +22,7 @@ type KeysIfPromise<T> = [T] extends [null | undefined]
 
 /** The retry policy and the timeout of a step. */
 export interface RetryOptions {
-  /** How often a failed attempt is repeated. After the last one, the task is stuck. @default 10 */
+  /** How often a failed attempt is repeated. @default 10 */
   readonly retries?: number | undefined;
   /** The milliseconds before the first retry. They double with each further one. @default 1_000 */
   readonly backoff?: number | undefined;
@@ -29,12 +30,32 @@ export interface RetryOptions {
   readonly maxBackoff?: number | undefined;
   /** After this many milliseconds, an attempt has failed, and its `signal` is aborted. @default Infinity */
   readonly timeout?: number | undefined;
+  /**
+   * What follows the last failed attempt: the task is `'stuck'`, or the step `'throw'`s a `StepFailedError`,
+   * which the body may catch. A result that cannot be stored and a crash loop always make the task stuck.
+   * @default 'stuck'
+   */
+  readonly onExhausted?: 'stuck' | 'throw' | undefined;
 }
 
 /** The options of `self.task()`. Those of retries are the defaults of its steps. */
 export interface TaskOptions extends RetryOptions {
   /**
-   * Whether a run keeps the context in which `start()` was called. Its steps and updates, and their calls,
+   * What `start()` and `run()` do while a run has not ended:
+   *
+   * - `'skip'`: `start()` returns false, and `run()` throws a `ReplyError` with the code `TaskBusy`.
+   * - `'queue'`: the runs begin in order. A process holds the waiting ones in memory. With 10,000 of them, the
+   *   next start throws a `LimitError`.
+   * - `'replace'`: the run is cancelled, and the new one begins when it has ended. A run that still waits for
+   *   that counts as cancelled too.
+   *
+   * @default 'skip'
+   */
+  readonly overlap?: 'skip' | 'queue' | 'replace' | undefined;
+  /** How many ended runs stay for `runs()` and the tools, from 0 to 1,000. @default 10 */
+  readonly keep?: number | undefined;
+  /**
+   * Whether a run keeps the context in which `start()` was called. Its steps, updates and calls
    * then have it on every node. Otherwise they have none. A deploy that changes this affects only new runs.
    *
    * The context is stored unencrypted until the run ends, and the tools do not show it. Meanwhile, Beamish
@@ -83,7 +104,7 @@ export interface TaskContext<State> {
    * its size, the attempt has failed.
    *
    * @throws ReplyError if the function throws one, with its `name`, `code` and `data`, but never its
-   *   subclass. Other errors are retried, and never reach the body
+   *   subclass. Other errors are retried, and reach the body only through `onExhausted`
    * @throws TaskCancelledError after `cancel()`
    */
   step<T>(
@@ -97,6 +118,31 @@ export interface TaskContext<State> {
     run: (context: StepContext) => T | PromiseLike<T>,
     options: RetryOptions & AddedOptions,
   ): Promise<T | undefined>;
+  /**
+   * Returns the methods of an entity with `state`. The call of one is a step, which commits once there. If
+   * the method returns `task.run()`, that run is a *child*: the step ends with its outcome, and needs no
+   * process meanwhile.
+   *
+   * ```js
+   * const notes = await Promise.all(topics.map((topic) => call('research', Researcher(topic)).research()));
+   * ```
+   *
+   * `cancel()` cancels the children, and waits for their ends. The end of the run and `self.remove()` cancel
+   * them too. A child that is stuck keeps its parent waiting. A call is stuck if its run would be queued behind
+   * one that waits for it, or if the receiver may have committed it longer ago than its `idempotencyTtl`.
+   *
+   * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child
+   * @throws ReplyError if the method or the child throws one. For a child that was cancelled or removed, its
+   *   code is `TaskCancelledError`. Other failures are retried, also refusals by `aroundCall`
+   * @throws TaskCancelledError after `cancel()`
+   */
+  call<T>(
+    name: string,
+    to: EntityAddress<T>,
+    options?: RetryOptions & { readonly oldRuns?: 'run' | undefined },
+  ): Calls<T>;
+  /** The result is undefined in a run that skips the call. */
+  call<T>(name: string, to: EntityAddress<T>, options: RetryOptions & AddedOptions): Calls<T, undefined>;
   /**
    * Runs a synchronous function once, as a handler, and returns a copy of its result. The body reads and
    * changes the entity only here. Use it for the time and for random numbers, too. The function may also push
@@ -137,18 +183,72 @@ export interface TaskContext<State> {
   ): Promise<boolean>;
 }
 
+// biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods
+type AnyMethods = { readonly [method: string]: any };
+
+/** The methods of an entity, from `call()`. */
+export type Calls<T, Skipped = never> = unknown extends T
+  ? AnyMethods
+  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Promise<MethodResult<T, M> | Skipped> };
+
+/** The methods of an entity, from `self.outbox()`. */
+export type Sends<T> = unknown extends T
+  ? AnyMethods
+  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => void };
+
+/** A run that has ended. Times are milliseconds since 1970. */
+export interface PastRun {
+  /** The idempotency keys of its steps begin with it. */
+  readonly id: string;
+  /** A cancelled run has failed. */
+  readonly status: 'done' | 'failed';
+  /** When it began, which may be after a time in the queue. */
+  readonly startedAt: number;
+  /** When its body returned or threw. */
+  readonly endedAt: number;
+  /** Why it has failed. */
+  readonly error: string | undefined;
+  /** The last 50, in the order in which they began. Updates and waits have no attempts. */
+  readonly steps: readonly {
+    readonly name: string;
+    readonly startedAt: number;
+    readonly endedAt: number;
+    readonly attempts: number;
+  }[];
+}
+
 /** A task of one key, from `self.task()`. Its changes belong to the commit point of the running handler. */
-export interface Task<Args extends readonly unknown[] = []> {
+export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
   /**
-   * Begins a run. While one is running, waiting or stuck, it changes nothing and returns false. That is
+   * Begins or queues a run, as the option `overlap` says. It returns false if it skips the run. That is
    * logged if the run is stuck or cancelled, or if its step has failed more than ten times.
    * @throws EncodeError if an argument is not plain data
    */
   start(...args: Args): boolean;
   /**
+   * As `start()`, for a method whose caller wants the result. The method must return this value, which is no
+   * promise. The key answers other calls meanwhile.
+   *
+   * ```js
+   * return { write: (topics) => write.run(topics) };
+   * ```
+   *
+   * The caller gets the result of the body, or its `ReplyError`. A cancellation is a `ReplyError` with the code
+   * `TaskCancelledError`. If the task becomes stuck, the call fails with an `ExitError`, and the run stays.
+   *
+   * The wait outlasts moves and crashes, and a caller that leaves cancels nothing. A repetition with the same
+   * `idempotencyKey` waits for the same run, and the key ages from its end. Without a key, the result stays for
+   * ten minutes.
+   *
+   * @throws TypeError outside of a method
+   */
+  run(...args: Args): TaskRun<Result>;
+  /** Resolves with the last ended runs, the oldest first: see the option `keep`. They have no arguments or results. */
+  runs(): Promise<PastRun[]>;
+  /**
    * Aborts the `signal` of the running steps, and lets them end. Then the waits of the body throw a
    * `TaskCancelledError`, once: later steps run, so that it can compensate. Returns false if there is no run,
-   * or it was cancelled before.
+   * or it was cancelled before. Queued runs go on, but one that waits to replace it does not.
    */
   cancel(): boolean;
   /**
@@ -157,7 +257,7 @@ export interface Task<Args extends readonly unknown[] = []> {
    * - `waiting`: for a time, a condition or a retry.
    * - `stuck`: it resumes after `beamish tasks retry`, or with new code.
    * - `done`: the body has returned.
-   * - `failed`: the body has thrown a `ReplyError` or a `TaskCancelledError`.
+   * - `failed`: the body has thrown a `ReplyError`, a `TaskCancelledError` or a `StepFailedError`.
    */
   readonly status: 'idle' | 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
   /** Why it is stuck, or has failed. */

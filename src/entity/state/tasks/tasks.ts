@@ -2,13 +2,24 @@
  * The tasks of one key, in one process. It holds what handlers ask of them until their commit point, and
  * decides when they get turns.
  */
-import { checkBoolean, checkFunction, checkOptions, checkText, show, wrongOption } from '../../../checks.ts';
-import { OptionsError } from '../../../errors.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkInteger,
+  checkOneOf,
+  checkOptions,
+  checkText,
+  show,
+  wrongOption,
+} from '../../../checks.ts';
+import { ExitError, LimitError, OptionsError } from '../../../errors.ts';
 import { activeContext, contextText } from '../../../platform/call-context.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { atMost } from '../../../platform/wait.ts';
-import { CONTEXT_FORMAT } from '../../../storage/appended.ts';
+import { QUEUES_BEHIND_ANCESTOR } from '../../../process/index.ts';
+import { COMPOSED_FORMAT, CONTEXT_FORMAT } from '../../../storage/appended.ts';
 import type { Lists } from '../../../storage/envelope.ts';
+import type { StoredCaller } from '../../../storage/stored-sends.ts';
 import {
   earliest,
   hasEnded,
@@ -23,25 +34,33 @@ import type { Life, StateOwner } from '../../key/life.ts';
 import type { Origin } from '../../key/origins.ts';
 import { Due } from '../../key/own-messages.ts';
 import { warn } from '../../key/warnings.ts';
+import { Call } from '../call.ts';
 import type { KeyParts } from '../parts.ts';
 import { storable } from '../shadow.ts';
 import type { Part } from '../transaction.ts';
-import { DEFAULT_RETRY, RETRY_OPTIONS, retryOf } from './attempt.ts';
+import { DEFAULT_RETRY, GRACE_MS, RETRY_OPTIONS, retryOf, traceOf } from './attempt.ts';
 import type { Problem, TaskCode } from './body.ts';
+import { busyError, cancelled, type RunOutcome, type StartedRun } from './callers.ts';
+import { markOf } from './children.ts';
+import { pastRuns } from './history.ts';
 import type { TaskOptions, Task as UsersTask } from './interface.ts';
+import type { TaskOwner } from './open-steps.ts';
 import { Run } from './run.ts';
-import { Task, type TaskOwner } from './task.ts';
+import { DEFAULT_KEEP, Task } from './task.ts';
 
 /** After this many turns in a row, the mailbox and the event loop get theirs. */
 const MAX_TURNS = 100;
-/** How long a process that leaves waits for its running steps. */
-const GRACE_MS = 1_000;
+const MAX_QUEUED = 10_000;
+const MAX_KEEP = 1_000;
 
 /** What the running handler has asked for. `task` is undefined if it is about all tasks. */
 interface Change {
   readonly task: Task | undefined;
   readonly type: 'start' | 'cancel' | 'remove' | 'other';
   readonly apply: () => void;
+  /** Of a start: how many runs of its task will wait, and what `run()` has returned. */
+  readonly queued?: number;
+  readonly started?: StartedRun | undefined;
 }
 
 /** Any message makes the process look at its tasks. */
@@ -84,9 +103,11 @@ export class Tasks implements TaskOwner, Part {
     this.deaths = state.alarms.makeDeaths();
     const lost = owner.alarms.lostWrites.get(state.key);
     for (const stored of lists?.tasks ?? []) {
+      if (stored.isOutbox) continue;
       const task = new Task(stored.name, this, new Run(stored, stepsOf(stored, lists!)));
       this.#all.set(task.name, task);
       if (stored.context !== undefined) owner.usesFormat(CONTEXT_FORMAT);
+      if (stored.format !== undefined) owner.usesFormat(stored.format);
       task.lost = lost && { ...lost, steps: task.run!.steps.length };
       if (stored.status === 'stuck' && stored.stuckOn !== this.host) task.tryOnNewNode();
     }
@@ -96,7 +117,12 @@ export class Tasks implements TaskOwner, Part {
 
   define(name: string, body: TaskCode['body'], options: TaskOptions = {}): UsersTask<unknown[]> {
     storable(checkText('name', name, "the name of the task, as in self.task('ship', …)"), 'name');
-    const retry = retryOf(checkOptions('', options, [...RETRY_OPTIONS, 'context']), DEFAULT_RETRY);
+    const retry = retryOf(
+      checkOptions('', options, [...RETRY_OPTIONS, 'context', 'overlap', 'keep']),
+      DEFAULT_RETRY,
+    );
+    const overlap = checkOneOf('overlap', options.overlap ?? 'skip', ['skip', 'queue', 'replace']);
+    const keep = checkInteger('keep', options.keep ?? DEFAULT_KEEP, 0, MAX_KEEP);
     const keepsContext = checkBoolean('context', options.context ?? false);
     const { handlers, access } = this.state;
     if (handlers.running?.kind !== 'setup')
@@ -106,7 +132,8 @@ export class Tasks implements TaskOwner, Part {
       );
     const task = this.#all.get(name) ?? new Task(name, this);
     if (task.code !== undefined) throw wrongOption('name', 'a name that no other task has', show(name));
-    task.code = { body: checkFunction('body', body), retry, keepsContext };
+    task.code = { body: checkFunction('body', body), retry, keepsContext, overlap, keep };
+    if (overlap !== 'skip' || retry.onExhausted === 'throw') this.#owner.usesFormat(COMPOSED_FORMAT);
     if (keepsContext) this.#owner.usesFormat(CONTEXT_FORMAT);
     this.#all.set(name, task);
     const read = (): Pick<UsersTask, 'status' | 'error'> => {
@@ -125,25 +152,18 @@ export class Tasks implements TaskOwner, Part {
       return result;
     };
     return {
-      start: (...given) => {
-        const args = storable(given, 'arguments');
-        const { tracing } = this.system;
-        const span = tracing?.active();
-        // The other lines may have the program's baggage.
-        const trace = span && tracing!.toText(span).split('\n', 1)[0];
-        const context = keepsContext ? contextText(activeContext()) : undefined;
-        const start = (): void => {
-          this.state.transaction.keep();
-          this.#lastStart = { name, origin: handlers.origin };
-          this.#changes.push({ task, type: 'start', apply: () => task.start(args, trace, context) });
-        };
+      start: (...args) => {
+        const start = this.#starter(task, args);
         return ask(
           'started',
-          () => !this.#isOpen(task),
+          () => overlap !== 'skip' || !this.#isOpen(task),
           start,
           () => this.#logSkip(task),
         );
       },
+      run: (...args) => this.#run(task, this.#starter(task, args)) as never,
+      runs: () =>
+        access.read(`the runs of the task "${name}"`, async () => pastRuns(this.state.feeds, name, keep)),
       cancel: () =>
         ask(
           'cancelled',
@@ -157,6 +177,74 @@ export class Tasks implements TaskOwner, Part {
         return read().error;
       },
     };
+  }
+
+  /** Takes the arguments, the context and the trace now. Returns the function that makes the change. */
+  #starter(task: Task, given: readonly unknown[]): (call?: Call) => StartedRun | undefined {
+    const args = storable(given, 'arguments');
+    const trace = traceOf(this.system);
+    const context = task.code!.keepsContext ? contextText(activeContext()) : undefined;
+    return (call) => {
+      const queued = this.#queuedAfterStart(task);
+      const run = Buffer.from(this.system.random.bytes(16)).toString('hex');
+      const [caller, started] = call?.startsRun(task.name, run) ?? [];
+      const apply = (): void =>
+        task.start({
+          run,
+          args,
+          ...(trace && { trace }),
+          ...(context && { context }),
+          ...(caller && { caller }),
+        });
+      if (this.#waitsForItself(task, caller)) {
+        started!.isUndone = true;
+        const why = `a call() would queue a run of the task "${task.name}" behind one that waits for that call`;
+        throw new ExitError(QUEUES_BEHIND_ANCESTOR, this.state.fullKey, why);
+      }
+      if (queued > 0 && task.run?.head.status === 'stuck' && task.code!.overlap === 'queue')
+        this.#logSkip(task);
+      this.state.transaction.keep();
+      this.#lastStart = { name: task.name, origin: this.state.handlers.origin };
+      this.#changes.push({ task, type: 'start', apply, queued, started });
+      return started;
+    };
+  }
+
+  /** @throws LimitError */
+  #queuedAfterStart(task: Task): number {
+    if (task.code!.overlap !== 'queue' || !this.#isOpen(task)) return 0;
+    const queued =
+      this.#changes.findLast((one) => one.task === task && one.type === 'start')?.queued ?? task.queued;
+    if (queued < MAX_QUEUED) return queued + 1;
+    throw new LimitError(
+      'queue',
+      `the task "${task.name}" of ${this.state.fullKey} has ${MAX_QUEUED} queued runs, so it takes no more. Try again later, or divide the work among more keys`,
+    );
+  }
+
+  #waitsForItself(task: Task, caller: StoredCaller | undefined): boolean {
+    const isOpen = !task.hasEnded && this.#lastChange(task) !== 'remove';
+    return isOpen && caller?.parent?.ancestors.includes(markOf(task.run!.head.run)) === true;
+  }
+
+  #run(task: Task, start: (call: Call) => unknown): unknown {
+    const { access, handlers, fullKey, views } = this.state;
+    const call = handlers.running;
+    views?.refuseInSelect();
+    if (!(call instanceof Call && access.reads()))
+      throw new TypeError(
+        `run() of the task "${task.name}" is only for a method, which returns it to its caller. Use start() here. To wait for a run in a task, use call()`,
+      );
+    if (task.code!.overlap === 'skip' && this.#isOpen(task)) {
+      this.#logSkip(task);
+      throw busyError(task.name, fullKey);
+    }
+    return start(call);
+  }
+
+  /** For a handler that cannot fail. */
+  childEnded(task: string, run: string, index: number, outcome: RunOutcome): void {
+    this.#all.get(task)?.childEnded(run, index, outcome);
   }
 
   /** Called when the running method returns a stream that resumes. */
@@ -186,7 +274,8 @@ export class Tasks implements TaskOwner, Part {
   #logSkip(task: Task): void {
     const why = this.#whyBlocked(task);
     if (why === undefined) return;
-    const line = `start() of the task "${task.name}" of ${this.state.fullKey} is skipped, because ${why}`;
+    const fate = task.code!.overlap === 'queue' ? 'has to wait' : 'is skipped';
+    const line = `start() of the task "${task.name}" of ${this.state.fullKey} ${fate}, because ${why}`;
     this.system.logger.oncePerMinute('process', `skips ${this.entity} ${task.name}`, line);
   }
 
@@ -196,11 +285,9 @@ export class Tasks implements TaskOwner, Part {
     const command = '`beamish tasks` can retry or cancel it';
     if (this.#statusOf(task) === 'stuck') return `its last run is stuck. ${command}: ${task.run!.head.error}`;
     if (type === 'cancel' || task.run!.head.cancel !== undefined)
-      return 'its last run is cancelled, and has not ended yet. Check the result of start(), or let one run wait for new work with until()';
+      return "its last run is cancelled, and has not ended yet. Give the task { overlap: 'replace' } or { overlap: 'queue' }";
     // With the default options, such a run would be stuck.
-    const failing = Array.from(task.run!.open, (index) => task.run!.steps[index]!).find(
-      ({ failures = 0 }) => failures > DEFAULT_RETRY.retries,
-    );
+    const failing = task.run!.openSteps().find(({ failures = 0 }) => failures > DEFAULT_RETRY.retries);
     return (
       failing &&
       `the step "${failing.name}" of its last run has failed ${failing.failures} times. ${command}: ${failing.error}`
@@ -209,7 +296,8 @@ export class Tasks implements TaskOwner, Part {
 
   #mayCancel(task: Task): boolean {
     const type = this.#lastChange(task);
-    return type === undefined ? !task.hasEnded && task.run!.head.cancel === undefined : type === 'start';
+    if (type !== undefined || task.hasEnded) return type === 'start';
+    return task.run!.head.cancel === undefined || (task.code?.overlap === 'replace' && task.queued > 0);
   }
 
   #cancel(task: Task): void {
@@ -218,7 +306,7 @@ export class Tasks implements TaskOwner, Part {
 
   remove(): void {
     const apply = (): void => {
-      for (const task of this.#all.values()) task.drop(`${this.state.fullKey} was removed`);
+      for (const task of this.#all.values()) task.remove();
     };
     this.#changes.push({ task: undefined, type: 'remove', apply });
   }
@@ -234,8 +322,9 @@ export class Tasks implements TaskOwner, Part {
     }
     const { status, step } = task.run!.head;
     if (command === 'retry' && status !== 'stuck' && task.failing().length === 0) return false;
-    const apply = (): void =>
-      command === 'retry' ? task.retry() : task.finish('it was ended by beamish tasks cancel --force', step);
+    const error = 'it was ended by beamish tasks cancel --force';
+    const outcome = cancelled(`the task "${name}" of ${this.state.fullKey} was cancelled: ${error}`);
+    const apply = (): void => (command === 'retry' ? task.retry() : task.finish(outcome, { error, step }));
     this.#changes.push({ task, type: 'other', apply });
     return true;
   }
@@ -258,11 +347,16 @@ export class Tasks implements TaskOwner, Part {
 
   savepoint(): () => void {
     const { length } = this.#changes;
-    return () => void this.#changes.splice(length);
+    return () => this.#undoAfter(length);
   }
 
   undo(): void {
-    this.#changes.length = 0;
+    this.#undoAfter(0);
+  }
+
+  #undoAfter(length: number): void {
+    for (const { started } of this.#changes.splice(length))
+      if (started !== undefined) started.isUndone = true;
   }
 
   commit(): boolean {
@@ -282,6 +376,7 @@ export class Tasks implements TaskOwner, Part {
     let dueMs: number | undefined;
     for (const task of this.#all.values()) {
       task.launch();
+      if (task.takeNewlyStuck()) this.state.callers.checkStuck();
       if (task.needsTurn) this.wake();
       dueMs = earliest(dueMs, task.dueMs);
     }
@@ -373,8 +468,10 @@ export class Tasks implements TaskOwner, Part {
 
   #turn(task: Task): unknown {
     const { state } = this;
-    const commit = (apply: () => void): void => {
-      this.#changes.push({ task, type: 'other', apply });
+    const commit = (apply: () => void, isLast = false): void => {
+      // A run whose last update has removed the key has still ended with its own outcome.
+      const removal = isLast ? this.#changes.findIndex(({ type }) => type === 'remove') : -1;
+      this.#changes.splice(removal < 0 ? Infinity : removal, 0, { task, type: 'other', apply });
       state.transaction.commit();
     };
     const stick = (problem: Problem): void => {
@@ -383,8 +480,10 @@ export class Tasks implements TaskOwner, Part {
     };
     return state.handlers.run(() => task.play(), {
       kind: 'turn',
-      returned: (result) =>
-        typeof result === 'function' ? commit(result as () => void) : stick(result as Problem),
+      returned: (value) => {
+        const result = value as Awaited<ReturnType<Task['play']>>;
+        return 'apply' in result ? commit(result.apply, result.isLast) : stick(result);
+      },
       thrown: (cause) => stick({ text: 'its changes cannot be stored', cause }),
     });
   }
@@ -392,7 +491,7 @@ export class Tasks implements TaskOwner, Part {
   // ---- The end of the process ----
 
   get isWorking(): boolean {
-    return this.#isAwake || [...this.#all.values()].some(({ attempts }) => attempts.size > 0);
+    return this.#isAwake || [...this.#all.values()].some(({ isWorking }) => isWorking);
   }
 
   get wakeMs(): number | undefined {
@@ -406,7 +505,7 @@ export class Tasks implements TaskOwner, Part {
 
   /** Lets the running steps end, if they are quick, and records their results. A failure counts as none. */
   async leave(): Promise<void> {
-    const attempts = [...this.#all.values()].flatMap((task) => [...task.attempts.values()]);
+    const attempts = [...this.#all.values()].flatMap(({ attempts }) => attempts);
     const ended = new Promise<void>((resolve) => {
       this.#onOutcome = () => {
         if (attempts.every(({ hasBegun, outcome }) => !hasBegun || outcome !== undefined)) resolve();

@@ -1,0 +1,269 @@
+/** Runs with results, queues, children, the outbox and history, each in its ordinary use. */
+import { describe, expect, it } from 'vitest';
+import {
+  entity,
+  hosts,
+  memory,
+  ReplyError,
+  RetryAfterError,
+  StepFailedError,
+  TaskCancelledError,
+} from '../../../../src/index.ts';
+import { SimCluster } from '../../../../src/testing/index.ts';
+import type { Any } from '../lab.ts';
+
+const NAMES = ['a@a.sim', 'b@b.sim', 'web@web.sim'];
+const HOUR = 3_600_000;
+
+/** `a` and `b` host their entities, and `web` makes the calls. */
+async function world(onA: Any[], onB: Any[] = []) {
+  const cluster = new SimCluster({ record: false });
+  const [storage, log] = [memory(), [] as string[]];
+  const write = (line: unknown) => void log.push(String(line));
+  const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
+  for (const [at, name] of NAMES.entries())
+    await cluster.start(name, {
+      entities: [onA, onB, []][at],
+      storage,
+      discovery: hosts(NAMES),
+      log: logger,
+    });
+  await cluster.advance(3_000);
+  const web = cluster.node('web@web.sim');
+  const client = (address: Any, options?: Any): Any => web.client(address, options);
+  const run = (call: Promise<Any>) =>
+    cluster.run(
+      call.catch((error) => error),
+      { withinMs: 100 * HOUR },
+    );
+  return { cluster, web, storage, log, client, run, [Symbol.asyncDispose]: () => cluster.dispose() };
+}
+
+const worker = (options: Any = {}, ran: unknown[] = []) =>
+  entity('worker', { state: { calls: 0 } }, (self) => {
+    const work = self.task(
+      'work',
+      async ({ sleep, update }, value: Any, ms: number = 60_000) => {
+        await sleep('rest', ms);
+        update('note', () => void ran.push(value));
+        if (value === 'refuse') throw new ReplyError('no', { code: 'NO', data: 1 });
+        if (value === 'bug') throw new Error('a bug');
+        if (value === 'remove') update('remove', () => void self.remove());
+        return value;
+      },
+      options,
+    );
+    return {
+      run(value: Any, ms?: number) {
+        self.state.calls += 1;
+        return work.run(value, ms);
+      },
+      async forget() {
+        await work.run(1);
+      },
+      start: (value: Any) => work.start(value),
+      cancel: () => work.cancel(),
+      remove: () => self.remove(),
+      runs: () => work.runs(),
+      peek: () => [self.state.calls, work.status],
+    };
+  });
+
+describe('run()', () => {
+  it('gives its caller the result after a crash of the host, and runs the method once', async () => {
+    const Worker = worker();
+    await using w = await world([Worker], [Worker]);
+    const answer = w.client(Worker('1')).run('tea', HOUR);
+    await w.cluster.advance(10_000);
+    w.cluster.crash((await w.run(w.web.locate(Worker('1')))).node);
+    expect(await w.run(answer)).toBe('tea');
+    expect(await w.run(w.client(Worker('1')).peek())).toEqual([1, 'done']);
+  });
+
+  it('gives each kind of end to its caller', async () => {
+    const Worker = worker();
+    await using w = await world([Worker]);
+    expect(await w.run(w.client(Worker('1')).run('refuse'))).toMatchObject({ code: 'NO', data: 1 });
+    expect(await w.run(w.client(Worker('2')).run('bug'))).toMatchObject({
+      code: 'ExitError',
+      message: expect.stringMatching(/is stuck.*a bug/),
+    });
+    expect(await w.run(w.client(Worker('3')).run('remove'))).toBe('remove');
+    for (const method of ['cancel', 'remove']) {
+      const answer = w.client(Worker(method)).run(1);
+      void w.client(Worker(method))[method]();
+      const error = await w.run(answer);
+      expect([error instanceof ReplyError, error.code]).toEqual([true, 'TaskCancelledError']);
+    }
+    expect((await w.run(w.client(Worker('4')).forget())).message).toMatch(/has not returned it/);
+    expect(await w.run(w.client(Worker('4')).peek())).toEqual([0, 'idle']);
+  });
+
+  it('lets a repetition join the run, and later gives it the result', async () => {
+    const Worker = worker();
+    await using w = await world([Worker]);
+    const call = (options = {}) =>
+      w.client(Worker('1'), { idempotencyKey: 'k', ...options }).run(7, 48 * HOUR);
+    expect((await w.run(call({ timeout: 1_000 }))).message).toMatch(/its run has begun, and goes on/);
+    expect((await w.run(w.client(Worker('1')).run(8))).code).toBe('TaskBusy');
+    expect(await w.run(call())).toBe(7);
+    await w.cluster.advance(23 * HOUR);
+    expect(await w.run(call())).toBe(7);
+    expect(await w.run(w.client(Worker('1')).peek())).toEqual([1, 'done']);
+  });
+
+  it('runs a queue in order, also after a restart, and keeps the last runs', async () => {
+    const ran: unknown[] = [];
+    const Worker = worker({ overlap: 'queue', keep: 3 }, ran);
+    await using w = await world([Worker]);
+    const numbers = Array.from({ length: 20 }, (_, at) => at);
+    const answers = Promise.all(numbers.map((at) => w.client(Worker('1')).run(at)));
+    await w.cluster.advance(200_000);
+    w.cluster.crash('a@a.sim');
+    await w.cluster.restart('a@a.sim');
+    expect([await w.run(answers), ran]).toEqual([numbers, numbers]);
+    const runs = await w.run(w.client(Worker('1')).runs());
+    expect(runs.map(({ status, steps }: Any) => [status, steps.map(({ name }: Any) => name)])).toEqual(
+      Array(3).fill(['done', ['rest', 'note']]),
+    );
+  });
+
+  it('with replace, only the newest run ends well', async () => {
+    const Worker = worker({ overlap: 'replace' });
+    await using w = await world([Worker]);
+    const answers = [1, 2, 3].map((at) =>
+      w
+        .client(Worker('1'))
+        .run(at)
+        .catch(({ code }: Any) => code),
+    );
+    expect(await w.run(Promise.all(answers))).toEqual(['TaskCancelledError', 'TaskCancelledError', 3]);
+  });
+});
+
+const parentOf = (body: (context: Any, self: Any, ...args: Any[]) => unknown, options: Any = {}): Any =>
+  entity('parent', { state: {}, idleTimeout: 5_000 }, (self) => {
+    const task = self.task('task', (context, ...args: Any[]) => body(context, self, ...args), options);
+    return {
+      run: (...args: Any[]) => task.run(...args),
+      start: () => task.start(),
+      cancel: () => task.cancel(),
+      remove: () => self.remove(),
+      peek: () => [task.status, task.error],
+    };
+  });
+
+describe('call()', () => {
+  it('waits for many children without a process', async () => {
+    const Worker = worker();
+    const keys = Array.from({ length: 30 }, (_, at) => `${at}`);
+    const Parent = parentOf(({ call }) =>
+      Promise.all(keys.map((key) => call('work', Worker(key)).run(key, HOUR))),
+    );
+    await using w = await world([Parent], [Worker]);
+    const keyed = w.client(Parent('1'), { idempotencyKey: 'k', timeout: 100 });
+    await w.run(keyed.run());
+    await w.cluster.advance(60_000);
+    expect(await w.run(w.web.locate(Parent('1')))).toMatchObject({ isRunning: false });
+    expect(await w.run(w.client(Parent('1'), { idempotencyKey: 'k' }).run())).toEqual(keys);
+  });
+
+  it.each(['cancel', 'remove'])(
+    '%s() of the parent cancels its running and its queued child',
+    async (method) => {
+      const ran: unknown[] = [];
+      const Worker = worker({ overlap: 'queue' }, ran);
+      const caught: unknown[] = [];
+      const Parent = parentOf(({ call }) =>
+        Promise.all([1, 2].map((at) => call('work', Worker('1')).run(at))).catch(
+          (error) => void caught.push(error),
+        ),
+      );
+      await using w = await world([Parent], [Worker]);
+      await w.run(w.client(Parent('1')).start());
+      await w.cluster.advance(1_000);
+      await w.run(w.client(Worker('1')).start('other'));
+      await w.run(w.client(Parent('1'))[method]());
+      await w.cluster.advance(HOUR);
+      expect(ran).toEqual(['other']);
+      if (method === 'cancel') expect(caught).toEqual([expect.any(TaskCancelledError)]);
+      else expect(await w.run(w.web.entityKeys(Parent.with({ storage: w.storage })))).toEqual([]);
+    },
+  );
+
+  it('is stuck if it would queue behind its own ancestor', async () => {
+    const Parent: Any = parentOf(
+      ({ call }, self) => call('next', Parent(self.key === 'a' ? 'b' : 'a')).run(),
+      { overlap: 'queue' },
+    );
+    await using w = await world([Parent]);
+    await w.run(w.client(Parent('a')).start());
+    await w.cluster.advance(1_000);
+    expect(await w.run(w.client(Parent('b')).peek())).toEqual([
+      'stuck',
+      expect.stringMatching(/would wait for a run/),
+    ]);
+  });
+});
+
+describe('the outbox', () => {
+  const bankOf = (got: unknown[]) =>
+    entity('bank', { state: {} }, (_, key) => ({
+      add(value: unknown) {
+        if (value === 'bad') throw new ReplyError('closed');
+        got.push([key, value]);
+      },
+    }));
+  const shopOf = (Bank: Any) =>
+    entity('shop', { state: {} }, (self) => ({
+      send(sends: [string, unknown][], end?: string) {
+        for (const [key, value] of sends) (self.outbox(Bank(key)) as Any).add(value);
+        if (end === 'throw') throw new ReplyError('no');
+        if (end === 'remove') void self.remove();
+      },
+    }));
+
+  it('delivers in order, also after the removal of its key, and a refusal holds back only its receiver', async () => {
+    const got: unknown[] = [];
+    const Bank = bankOf(got);
+    const Shop = shopOf(Bank);
+    await using w = await world([Shop], [Bank]);
+    const many = Array.from({ length: 20 }, (_, at) => ['b', at]);
+    await w.run(w.client(Shop('1')).send([['b', 'undone']], 'throw'));
+    await w.run(w.client(Shop('1')).send([['a', 'bad'], ['a', 'later'], ...many], 'remove'));
+    await w.cluster.advance(HOUR);
+    expect(got).toEqual(many);
+    expect(await w.storage.keys('shop')).toEqual([]);
+    expect(w.log).toEqual([
+      expect.stringMatching(/the send of add from shop\/1 to bank\/a is stuck.*closed/),
+    ]);
+  });
+
+  it('leaves nothing of a removed key when all is delivered', async () => {
+    const got: unknown[] = [];
+    const Bank = bankOf(got);
+    const Shop = shopOf(Bank);
+    await using w = await world([Shop], [Bank]);
+    w.cluster.crash('b@b.sim');
+    await w.run(w.client(Shop('1')).send([['a', 1]], 'remove'));
+    await w.cluster.advance(100_000);
+    await w.cluster.restart('b@b.sim');
+    await w.cluster.advance(HOUR);
+    expect([got, (await w.storage.open('shop/1')).state]).toEqual([[['a', 1]], undefined]);
+  });
+});
+
+it('a step chooses its next delay, and its exhaustion reaches the body', async () => {
+  const times: number[] = [];
+  const Parent = parentOf(
+    ({ step }) =>
+      step('try', () => {
+        times.push(Date.now());
+        throw new RetryAfterError('later', HOUR);
+      }).catch((error: Any) => [error instanceof StepFailedError, error.step, error.attempts]),
+    { retries: 1, onExhausted: 'throw' },
+  );
+  await using w = await world([Parent]);
+  expect(await w.run(w.client(Parent('1')).run())).toEqual([true, 'try', 2]);
+  expect(Math.round((times[1]! - times[0]!) / 60_000)).toBe(60);
+});

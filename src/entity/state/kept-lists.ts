@@ -1,0 +1,130 @@
+/**
+ * Lists that a process has whole in memory, and whose changes cost the same however long they are: the outbox,
+ * and the queues of tasks. `../../storage/stored-sends.ts` has their stored form.
+ *
+ * They have no undo: the next commit point stores each change.
+ */
+import type { Lists } from '../../storage/envelope.ts';
+import { ALL, decodeKey, encodePart } from '../../storage/key-order.ts';
+import { KEPT, type KeptEntry } from '../../storage/stored-sends.ts';
+import type { Rows } from './rows.ts';
+import type { Part } from './transaction.ts';
+import { weightOf } from './weight.ts';
+
+/** So many entries of so much weight stay in the head, which saves the rows of most keys. */
+const HEAD_ENTRIES = 4;
+const HEAD_WEIGHT = 2_000;
+/** The heap of an entry, beside its value. */
+const ENTRY_BYTES = 200;
+
+export class KeptList<T> {
+  /** In the order in which they were first set. The values never change. */
+  readonly entries = new Map<number, T>();
+  /** Higher than the number of each entry. */
+  next = 0;
+  weight = 0;
+  readonly #name: string;
+  readonly #inHead = new Set<number>();
+  /** The rows that have changed since the last commit point. */
+  readonly #changed = new Set<number>();
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** For an entry that the storage has. */
+  loaded(number: number, value: T, isInHead: boolean): void {
+    this.#put(number, value);
+    if (isInHead) this.#inHead.add(number);
+  }
+
+  #put(number: number, value: T): void {
+    const before = this.entries.get(number);
+    this.weight += weightOf(value) + (before === undefined ? ENTRY_BYTES : -weightOf(before));
+    this.entries.set(number, value);
+    this.next = Math.max(this.next, number + 1);
+  }
+
+  set(number: number, value: T): void {
+    const isNew = !this.entries.has(number);
+    if (isNew && this.#inHead.size < HEAD_ENTRIES && weightOf(value) <= HEAD_WEIGHT) this.#inHead.add(number);
+    this.#put(number, value);
+    if (!this.#inHead.has(number)) this.#changed.add(number);
+  }
+
+  delete(number: number): void {
+    this.weight -= ENTRY_BYTES + weightOf(this.entries.get(number));
+    this.entries.delete(number);
+    if (!this.#inHead.delete(number)) this.#changed.add(number);
+  }
+
+  commit(rows: () => Rows): void {
+    if (this.#changed.size === 0) return;
+    if (this.entries.size === this.#inHead.size) rows().clear(this.#name);
+    else
+      for (const number of this.#changed)
+        if (this.entries.has(number)) rows().set(this.#name, encodePart(number)!, this.entries.get(number));
+        else rows().delete(this.#name, encodePart(number)!);
+    this.#changed.clear();
+  }
+
+  inHead(): KeptEntry[] {
+    return Array.from(this.#inHead, (number) => [this.#name, number, this.entries.get(number)]);
+  }
+}
+
+export class KeptLists implements Part {
+  readonly rank = 2;
+  readonly hasChanges = false;
+  readonly #rows: () => Rows;
+  readonly #all = new Map<string, KeptList<unknown>>();
+
+  constructor(rows: () => Rows) {
+    this.#rows = rows;
+  }
+
+  static existIn({ kept, tables }: Lists): boolean {
+    return kept !== undefined || tables?.some(({ name }) => name.startsWith(KEPT)) === true;
+  }
+
+  async load({ kept = [], tables = [] }: Lists): Promise<void> {
+    const all = kept.map((entry) => ({ entry, isInHead: true }));
+    for (const { name } of tables.filter((table) => table.name.startsWith(KEPT)))
+      for (const row of await this.#rows().read(name, { ...ALL, reverse: false, limit: Infinity }, false))
+        all.push({ entry: [name, decodeKey(row.key) as number, row.value], isInHead: false });
+    all.sort((one, other) => one.entry[1] - other.entry[1]);
+    for (const { entry, isInHead } of all) this.named(entry[0]).loaded(entry[1], entry[2], isInHead);
+  }
+
+  has(name: string): boolean {
+    return Boolean(this.#all.get(name)?.entries.size);
+  }
+
+  named<T>(name: string): KeptList<T> {
+    if (!this.#all.has(name)) this.#all.set(name, new KeptList(name));
+    return this.#all.get(name) as KeptList<T>;
+  }
+
+  savepoint(): () => void {
+    return () => {};
+  }
+
+  undo(): void {}
+
+  /** The owners of the lists ask for the write. */
+  commit(): boolean {
+    for (const list of this.#all.values()) list.commit(this.#rows);
+    return false;
+  }
+
+  get weight(): number {
+    let weight = 0;
+    for (const list of this.#all.values()) weight += list.weight;
+    return weight;
+  }
+
+  stored(): Pick<Lists, 'kept'> {
+    const kept = [...this.#all.values()].flatMap((list) => list.inHead());
+    return kept.length === 0 ? {} : { kept };
+  }
+}

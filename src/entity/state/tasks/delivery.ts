@@ -1,0 +1,89 @@
+/**
+ * One attempt to deliver a send of the outbox, or a `call()` of a task. Both are calls with an idempotency
+ * key, which also say since when they may have been committed (`../../../process/once.ts`).
+ */
+import { show, wrongOption } from '../../../checks.ts';
+import { BeamishError, EncodeError, ExitError, OptionsError } from '../../../errors.ts';
+import {
+  addressOf,
+  type Caller,
+  type Durable,
+  describeDestination,
+  EntityAddress,
+  IDEMPOTENCY_BEGUN,
+  IDEMPOTENCY_FORGOTTEN,
+  Once,
+  OWN_METHOD,
+  type ProcessSystem,
+  QUEUES_BEHIND_ANCESTOR,
+  refuseDefinition,
+} from '../../../process/index.ts';
+import { storable } from '../shadow.ts';
+
+/** Longer than a failover. */
+export const DELIVERY_MS = 20_000;
+
+export interface Message {
+  readonly to: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
+}
+
+export interface Delivery extends Durable {
+  /** The idempotency key. */
+  readonly id: string;
+  readonly timeout?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** Not a process, so a key may send to itself, and not `system.outside`, for which a drain would wait. */
+export const callerOn = (system: ProcessSystem): Caller => ({
+  pid: system.outside.pid,
+  pendingCalls: undefined,
+});
+
+export function deliver(
+  system: ProcessSystem,
+  caller: Caller,
+  { to, method, args }: Message,
+  { id, timeout = DELIVERY_MS, signal, ...durable }: Delivery,
+): Promise<unknown> {
+  const once = Once.of('durable', id, true, timeout, system.clock.nowMs());
+  once.durable = durable;
+  return system.ask(caller, addressOf(to), method, args, { once, timeout, ...(signal && { signal }) });
+}
+
+/** Whether another attempt with the same idempotency key would fail in the same way. */
+export function isFinal(error: unknown): boolean {
+  if (error instanceof OptionsError || error instanceof EncodeError) return true;
+  const reasons: unknown[] = [IDEMPOTENCY_BEGUN, IDEMPOTENCY_FORGOTTEN, QUEUES_BEHIND_ANCESTOR];
+  return error instanceof ExitError && reasons.includes(error.reason);
+}
+
+export const hasNotRun = (error: unknown): boolean => error instanceof BeamishError && !error.mayHaveRun;
+
+/** Libraries call these on any object, as in `JSON.stringify`. */
+const isNoMethod = (name: string): boolean =>
+  name in Object.prototype || ['toJSON', 'asymmetricMatch'].includes(name) || name.startsWith(OWN_METHOD);
+
+/**
+ * Returns an object whose methods make messages to an entity.
+ * @param awaited - called if code awaits the object itself
+ * @throws OptionsError if `to` is no address of an entity. The methods throw an `EncodeError`
+ */
+export function methodsAt(to: unknown, send: (message: Message) => unknown, awaited?: () => void): object {
+  refuseDefinition(to);
+  if (!(to instanceof EntityAddress))
+    throw wrongOption('to', "the address of an entity with state, as in Account('ada')", show(to));
+  const address = storable(describeDestination(to), 'the key');
+  return new Proxy(
+    {},
+    {
+      get: (target, method) => {
+        if (method === 'then') return awaited;
+        if (typeof method !== 'string' || isNoMethod(method)) return Reflect.get(target, method);
+        return (...args: unknown[]) => send({ to: address, method, args: storable(args, 'arguments') });
+      },
+    },
+  );
+}

@@ -1,0 +1,71 @@
+/**
+ * Format 6: what a key stores for its outbox, its queued runs and their callers. Times are milliseconds since
+ * 1970, and addresses have the form `order/42`.
+ *
+ * These are *kept lists* of numbered entries. A few small entries are in the head of the key, and the others
+ * are rows (`rows.ts`) of a table with the name of the list.
+ */
+
+/** The names of kept lists begin with it. */
+export const KEPT = 'beamish.kept/';
+/** It stays after `self.remove()`. */
+export const OUTBOX = `${KEPT}outbox`;
+export const queueOf = (task: string): string => `${KEPT}queue/${task}`;
+
+export type KeptEntry = readonly [list: string, number: number, value: unknown];
+
+/** The step of a task that has made a `call()`. */
+export interface Parent {
+  readonly address: string;
+  readonly task: string;
+  readonly run: string;
+  readonly index: number;
+  /** The beginnings of the ids of its run, and of the runs above that. */
+  readonly ancestors: readonly string[];
+}
+
+/** Who gets the outcome of a run. */
+export interface StoredCaller {
+  /** The id of the receipt that gets the outcome. */
+  readonly ticket: string;
+  /** As in a receipt. */
+  readonly call: string;
+  /** How long after the end of the run that receipt stays. */
+  readonly keepMs: number;
+  /** Only for a `call()`. Null if that step no longer waits. */
+  readonly parent?: Parent | null;
+}
+
+/** A run that has not begun. */
+export interface QueuedRun {
+  readonly run: string;
+  readonly args: readonly unknown[];
+  readonly trace?: string;
+  /** As JSON. No tool may show it. */
+  readonly context?: string;
+  readonly caller?: StoredCaller;
+}
+
+/** A message in the outbox. */
+export interface StoredSend {
+  readonly to: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
+  /** The idempotency key. A *signal* has none: it is a message of Beamish, which may arrive twice. */
+  readonly id?: string;
+  readonly trace?: string;
+  /** As JSON. No tool may show it. */
+  readonly context?: string;
+  readonly sentMs: number;
+  /** Since when the receiver may have committed it. */
+  readonly sinceMs?: number;
+  /** How many attempts have failed, the error of the last one, and the time of the next. */
+  readonly failures?: number;
+  readonly error?: string;
+  readonly dueMs?: number;
+  /** `host` names the start of a node. Without it, the receiver has refused, and no other node tries again. */
+  readonly stuck?: { readonly atMs: number; readonly host?: string };
+}
+
+/** The tools show the sends to one receiver as a task with this name. `*` stands for all others. */
+export const taskOfSends = (to: string): string => `outbox:${to}`;
