@@ -260,7 +260,7 @@ export class Rows implements Part {
     const { fullKey, definition, process } = this.#owner.life;
     const { clock, logger } = process.system;
     const line = `the writes of ${fullKey} have waited a second for a read of its table "${earlier[0]![1].name}", which must not see them. In steps and generators, read in pages with list({ after, limit })`;
-    const warn = (): void => logger.oncePerHour('process', `reads of ${definition.name}`, line, 'warn');
+    const warn = (): boolean => logger.oncePerHour('process', `reads of ${definition.name}`, line, 'warn');
     const timer = clock.setTimeout(warn, LONG_WAIT_MS);
     return Promise.allSettled(earlier.map(([read]) => read)).then(() => clock.clearTimeout(timer));
   }

@@ -22,8 +22,8 @@ import {
   withAllRows,
 } from '../appended.ts';
 import type { Storage } from '../index.ts';
-import { entityOf, type Inspection } from '../reader.ts';
-import { idsOf, type RowPage, type RowRange, type TableHead } from '../rows.ts';
+import { DamagedError, entityOf, type Inspection } from '../reader.ts';
+import { idsOf, missingTable, type RowPage, type RowRange, type TableHead } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
 import { StateCodec } from '../state-codec.ts';
 import type { Sweeper } from '../sweeper.ts';
