@@ -471,6 +471,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'entity/state/rows.ts',
     find: 'if (taken?.id !== table.id) return true;',
     replace: 'if (taken?.id !== table.id) return false;',
+    likelySeed: 31,
     caughtBy: 'tablesAreSortedMaps',
     seeds: 40,
   },
