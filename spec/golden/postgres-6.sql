@@ -629,7 +629,11 @@ CREATE INDEX states_entity ON golden6.states USING btree (entity, signature, id)
 
 CREATE INDEX states_key ON golden6.states USING hash (key);
 
-CREATE INDEX states_order ON golden6.states USING btree ((((entity || '/'::text) || "left"(regexp_replace(regexp_replace("left"(key, 256), '(\u0001|\ufffd0{4}).*'::text, chr(1)), '[\ue000-\U0010ffff].*'::text, chr(57344)), 200))));
+CREATE INDEX states_order ON golden6.states USING btree (((decode(replace((entity || '/'::text), chr(92), repeat(chr(92), 2)), 'escape'::text) ||
+CASE
+    WHEN (strpos(key, (chr(65533) || 'd'::text)) > 0) THEN decode('ff'::text, 'hex'::text)
+    ELSE substr(decode(replace(replace(replace(replace(key, chr(1), (chr(1) || chr(2))), (chr(65533) || '0000'::text), (chr(1) || chr(1))), (chr(65533) || 'fffd'::text), chr(65533)), chr(92), repeat(chr(92), 2)), 'escape'::text), 1, 800)
+END)));
 
 CREATE TRIGGER add_places AFTER INSERT ON golden6.states FOR EACH ROW WHEN ((new.places IS NOT NULL)) EXECUTE FUNCTION golden6.copy_places();
 

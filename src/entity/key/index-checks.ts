@@ -1,6 +1,7 @@
 /** Checks the option `index` of an entity, and the options of `entityKeys` and `entityStates`. */
 import { checkInteger, checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
+import type { Logger } from '../../platform/logger.ts';
 import type { Definition } from './definition.ts';
 import { COMPARABLE, encodeValue, fieldsOf, type Order, textOf, type Where } from './indexed-fields.ts';
 
@@ -49,14 +50,14 @@ export function checkIndex({ index, state }: Definition['options'], isSingleton:
   }
 }
 
-function checkLimit(limit: unknown): void {
+function checkLimit(limit: unknown, min: number): void {
   if (limit !== undefined && limit !== Number.POSITIVE_INFINITY)
-    checkInteger('limit', limit as number, 1, Number.MAX_SAFE_INTEGER);
+    checkInteger('limit', limit as number, min, Number.MAX_SAFE_INTEGER);
 }
 
 export function checkQuery(definition: Definition, query: Query): void {
   const { where = {}, after, limit } = checkOptions('', query, ['where', 'limit', 'after']);
-  checkLimit(limit);
+  checkLimit(limit, 1);
   if (after !== undefined && typeof after !== 'string')
     throw wrongOption('after', 'the last key of the previous batch', show(after));
   ordersWithin(definition, checkPlain('where', where));
@@ -69,7 +70,7 @@ export function checkOrderedQuery(definition: Definition, query: OrderedQuery): 
   // Null is a value of the order, so these two may have it.
   const unbounded = { ...checkPlain('', query), from: undefined, to: undefined };
   const { where = {}, orderBy, reverse, limit } = checkOptions('', unbounded, known);
-  checkLimit(limit);
+  checkLimit(limit, 0);
   checkValues(checkPlain('where', where));
   if (reverse !== undefined && typeof reverse !== 'boolean')
     throw wrongOption('reverse', 'true or false', show(reverse));
@@ -95,6 +96,26 @@ export function checkOrderedQuery(definition: Definition, query: OrderedQuery): 
     'orderBy',
     `orderBy: ${name} has no index for this query. Give the entity the option index: [${isComposite ? `[${fields}]` : fields}]${others}`,
   );
+}
+
+/** A default of null says nothing about the type. */
+function hasTypeOf(usual: unknown, value: unknown): boolean {
+  if (usual === null || usual === undefined) return true;
+  if (!Array.isArray(usual))
+    return usual instanceof Date ? value instanceof Date : typeof value === typeof usual;
+  return Array.isArray(value) && value.every((part, at) => hasTypeOf(usual[at], part));
+}
+
+/** The order has all types, so a bound of an unusual one is only logged. `from: null` leaves nothing out. */
+export function warnOfBounds({ name, options }: Definition, query: OrderedQuery, logger: Logger): void {
+  const { orderBy, from, to } = query;
+  for (const [option, bound] of Object.entries({ from: from ?? undefined, to })) {
+    if (bound === undefined) continue;
+    const usual = (options.state as Where)[orderBy!];
+    if (hasTypeOf(usual, bound)) continue;
+    const line = `a query of ${name} has ${option}: ${show(bound)}, but the field ${orderBy} has another type in the option state: ${show(usual)}. Values are sorted by type first, so this bound may keep all rows or none. Convert it to the type of the field`;
+    logger.oncePerHour('process', `bounds of ${name}.${orderBy}`, line, 'warn');
+  }
 }
 
 const isWithin = (some: readonly string[], all: readonly string[]): boolean =>

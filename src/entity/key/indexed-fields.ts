@@ -65,17 +65,18 @@ export function bytesOfKey(key: string): Ordered {
   );
 }
 
+export const fieldIn = (state: Where, field: string): unknown =>
+  Object.hasOwn(state, field) ? state[field] : undefined;
+
+export const matches = (state: Where, where: Where): boolean =>
+  Object.entries(where).every(([field, value]) => textOf(fieldIn(state, field)) === textOf(value));
+
 export type Order = readonly string[];
 
 /** It must fit into an index of PostgreSQL. */
 const MAX_SIGNATURE = 2_000;
 
 const tagOf = (text: string): string => termOf(text).slice(0, 12);
-
-function checkState(state: unknown): unknown {
-  if (isPlain(state)) return state;
-  throw new Error(`its state is ${show(state)}, and the option state needs an object`);
-}
 
 const all = new WeakMap<Definition, Fields>();
 
@@ -119,32 +120,22 @@ export class Fields {
   }
 
   /** A state of a newer version, as in a rolling deploy, counts as it is. @throws Error if `upgrade` fails */
-  #stateOf(key: string, envelope: Envelope): Where {
+  #stored(key: string, envelope: Envelope): Where | undefined {
     const { name, options } = this.#definition;
-    const { state = {} } =
+    const { state } =
       envelope.version >= this.#version
         ? envelope
         : upgraded({ ...envelope, state: copyOf(envelope.state) }, options, fullKey(name, key))!;
-    checkState(state);
-    const deleted = envelope.deleted?.map((field) => [field, undefined]);
-    return (deleted ? { ...Object.fromEntries(deleted), ...(state as Where) } : state) as Where;
+    if (state === undefined || options.state === undefined || isPlain(state)) return state as Where;
+    throw new Error(`its state is ${show(state)}, and the option state needs an object`);
   }
 
-  #valueIn(state: Where, field: string): unknown {
-    return (Object.hasOwn(state, field) ? state : this.#defaults)[field];
-  }
-
-  #textIn(state: Where, field: string): string | undefined {
-    return textOf(this.#valueIn(state, field));
-  }
-
-  /** Returns a copy of the whole state. @throws Error if `upgrade` fails */
-  loaded(key: string, envelope: Envelope): unknown {
-    const { name, options } = this.#definition;
-    const copy = { ...envelope, state: copyOf(envelope.state) };
-    const { state } = copy.version >= this.#version ? copy : upgraded(copy, options, fullKey(name, key))!;
-    if (options.state === undefined) return state;
-    return withDefaults(state === undefined ? state : checkState(state), options, envelope.deleted);
+  /** Returns the whole state, which must not be changed. @throws Error if `upgrade` fails */
+  loaded(key: string, envelope: Envelope): Where {
+    const [state, { options }] = [this.#stored(key, envelope), this.#definition];
+    return options.state === undefined
+      ? state!
+      : withDefaults(state && { ...state }, options, envelope.deleted);
   }
 
   /** Logs the values that are sorted as null, though they are not. */
@@ -162,11 +153,6 @@ export class Fields {
     return version >= this.#version ? `${version}` : `${version}>${this.#upgradeTag}`;
   }
 
-  matches(key: string, envelope: Envelope, where: Where): boolean {
-    const state = this.#stateOf(key, envelope);
-    return Object.entries(where).every(([field, value]) => this.#textIn(state, field) === textOf(value));
-  }
-
   termsOf(where: Where): Term[] {
     return Object.entries(where).map(([field, value]) =>
       termOf(this.#definition.name, field, textOf(value)!),
@@ -175,16 +161,17 @@ export class Fields {
 
   entryOf(key: string, envelope: Envelope | undefined): IndexEntry {
     if (!exists(envelope)) return { signature: NO_STATE, terms: [] };
-    const state = this.#stateOf(key, envelope);
+    const state = this.#stored(key, envelope) ?? {};
+    const isStored = (field: string) => Object.hasOwn(state, field) || envelope.deleted?.includes(field);
+    const valueIn = (field: string): unknown => fieldIn(isStored(field) ? state : this.#defaults, field);
     let signature = this.#versionTag(envelope.version);
     const terms: Term[] = [];
     for (const [field, { stored, byDefault }] of this.#tags) {
-      signature += ` ${Object.hasOwn(state, field) ? stored : byDefault}`;
-      const text = this.#textIn(state, field);
+      signature += ` ${isStored(field) ? stored : byDefault}`;
+      const text = textOf(valueIn(field));
       if (text !== undefined) terms.push(termOf(this.#definition.name, field, text));
     }
     const [places, end] = [[] as Ordered[], bytesOfKey(key)];
-    const valueIn = (field: string): unknown => this.#valueIn(state, field);
     for (const [order, tag] of this.#orderTags) {
       signature += ` ${tag}`;
       places.push(this.startOf(order, valueIn) + sortedAs(valueIn(order.at(-1)!)) + end);

@@ -1,9 +1,10 @@
 /** The queries of the indexes in `version-6.ts`. */
-import type { Listed, TermIndex } from '../term-index.ts';
+import { ALL, type Bounds, beyond, narrowed, type Ordered } from '../key-order.ts';
+import type { KeyPage, Listed, TermIndex } from '../term-index.ts';
 import { toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { isValidIndex } from './schema.ts';
-import { stemOfKey, stemOfPlace } from './version-6.ts';
+import { HALVES, KEY_BYTES, STEM_OF_KEY, stemOfPlace } from './version-6.ts';
 
 export interface KeyRow {
   /** Null for a singleton. */
@@ -36,15 +37,81 @@ const rangeSql = (schema: string, order: string): string => `${withSignatures(sc
   SELECT NULL, r.* FROM (SELECT * FROM signatures WHERE signature <> ALL ($5::text[])) s, LATERAL (
     SELECT ${KEY_ROW} FROM ${schema}.states WHERE entity = $1 AND signature = s.signature ORDER BY id LIMIT $6) r`;
 
-/** The values are the entity, the limit, and perhaps the last key. "0" comes directly after "/". */
-function keysSql(schema: string, reverse: boolean, hasAfter: boolean): string {
-  const [stem, last] = [stemOfKey('entity', 'key'), stemOfKey('$1::text', '$3::text COLLATE "C"')];
-  const rows = `SELECT ${KEY_ROW} FROM ${schema}.states WHERE ${stem}`;
-  const low = hasAfter && !reverse ? `> ${last}` : ">= $1::text || '/'";
-  const high = hasAfter && reverse ? last : "$1::text || '0'";
-  const page = `${rows} ${low} AND ${stem} < ${high}
-    ORDER BY ${stem} ${reverse ? 'DESC' : ''} FETCH FIRST $2 ROWS WITH TIES`;
-  return hasAfter ? `${rows} = ${last} UNION ALL (${page})` : page;
+/**
+ * Returns the rows of some single stems, as part 0, and then the first rows of some ranges, one after the
+ * other. The values are the start of all stems, the single ones, the bounds of the ranges, and the limit.
+ */
+function keysSql(schema: string, order: string): string {
+  const stem = (hex: string): string => `decode($1::text || ${hex}, 'hex')`;
+  const rows = `SELECT ${KEY_ROW}, ${STEM_OF_KEY} AS stem FROM ${schema}.states WHERE ${STEM_OF_KEY}`;
+  const first = `stem ${order} FETCH FIRST $5 ROWS WITH TIES`;
+  return `SELECT key, size, part::integer, encode(stem, 'hex') AS hex FROM (
+    SELECT 0 AS part, r.* FROM unnest($2::text[]) one, LATERAL (${rows} = ${stem('one')} OFFSET 0) r
+    UNION ALL (
+      SELECT part, r.* FROM unnest($3::text[], $4::text[]) WITH ORDINALITY b (low, high, part),
+        LATERAL (${rows} >= ${stem('low')} AND ${STEM_OF_KEY} < ${stem('high')} ORDER BY ${first}) r
+      ORDER BY part, ${first})) found
+    ORDER BY part, stem ${order}`;
+}
+
+/** As `STEM_OF_KEY`, without the entity. Half of a surrogate pair becomes the next whole character. */
+function stemAt(key: string, isByUnit: boolean): Ordered {
+  const whole = key.slice(0, KEY_BYTES + 1).replace(/\p{Cs}.*/su, (rest) => {
+    const high = rest.charCodeAt(0) + (rest.charCodeAt(1) > 0xdfff ? 1 : 0);
+    return isByUnit && high < 0xdc00 ? String.fromCharCode(high, 0xdc00) : '\ue000';
+  });
+  const escaped = whole.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
+  return Buffer.from(escaped).toString('hex', 0, KEY_BYTES);
+}
+
+/**
+ * UTF-16 has the characters above U+FFFF (from the byte f0) before those from U+E000 (ee and ef). This swaps
+ * the two at each such character of the stem. Then the ranges have the same keys before it as UTF-16 has.
+ */
+function swappedAlong(stem: Ordered, ranges: readonly Bounds[]): readonly Bounds[] {
+  for (let at = 0; at < stem.length; at += 2) {
+    if (stem.slice(at, at + 2) < 'ee') continue;
+    const [ee, f0, ff] = ['ee', 'f0', 'ff'].map((byte) => stem.slice(0, at) + byte) as [
+      string,
+      string,
+      string,
+    ];
+    const parts = [{ to: ee }, { from: f0, to: ff }, { from: ee, to: f0 }, { from: ff }];
+    ranges = ranges.flatMap((range) =>
+      range.from < f0 && f0 < range.to ? parts.map((part) => narrowed(range, part)) : range,
+    );
+  }
+  return ranges;
+}
+
+/** Beside the page, it reads all keys that have the stem of one of its ends, and those with `HALVES`. */
+async function pageOfKeys(database: Database, entity: string, page: KeyPage): Promise<KeyRow[]> {
+  const { after, limit, reverse, compare } = page;
+  const isByUnit = compare('\u{10000}', '\ue000') < 0 !== reverse;
+  const start = Buffer.from(`${toText(entity)}/`).toString('hex');
+  const sql = keysSql(database.schema, reverse ? 'DESC' : '');
+  const singles = [HALVES];
+  let ranges: readonly Bounds[] = [ALL];
+  if (after !== undefined) {
+    const stem = stemAt(after, isByUnit);
+    if (isByUnit) ranges = swappedAlong(stem, ranges);
+    const at = ranges.findIndex(({ from, to }) => from <= stem && stem < to);
+    const own = beyond(ranges[at]!, stem, reverse);
+    ranges = reverse ? [...ranges.slice(0, at), own] : [own, ...ranges.slice(at + 1)];
+    singles.push(stem);
+  }
+  for (;;) {
+    const inOrder = reverse ? ranges.toReversed() : ranges;
+    const values = [start, singles, inOrder.map(({ from }) => from), inOrder.map(({ to }) => to), limit];
+    const rows = await database.byIndex<KeyRow & { readonly part: number; readonly hex: Ordered }>(
+      sql,
+      values,
+    );
+    const last = rows.filter(({ part }) => part > 0)[limit - 1];
+    const finer = isByUnit && last ? swappedAlong(last.hex.slice(start.length), ranges) : ranges;
+    if (finer.length === ranges.length) return rows;
+    ranges = finer;
+  }
 }
 
 export function orderIn(
@@ -66,13 +133,11 @@ export function orderIn(
         untrusted: rows.flatMap((row) => (row.place === null ? listed(entity, row) : [])),
       };
     },
-    keys: async (entity, { after, limit, reverse }) => {
+    keys: async (entity, page) => {
       const isBuilt = `SELECT 1 WHERE ${isValidIndex(database.schemaName, 'states_order')}`;
       hasKeyIndex ||= (await database.query(isBuilt)).length > 0;
       if (!hasKeyIndex) return undefined;
-      const values = [toText(entity), limit, ...(after === undefined ? [] : [toText(after)])];
-      const rows = await database.byIndex<KeyRow>(keysSql(schema, reverse, after !== undefined), values);
-      return rows.map((row) => listed(entity, row));
+      return (await pageOfKeys(database, entity, page)).map((row) => listed(entity, row));
     },
   };
 }

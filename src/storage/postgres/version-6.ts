@@ -16,20 +16,26 @@ import { grantsOn, WRITES_ROWS } from './version-5.ts';
 const STEM_BYTES = 1_500;
 export const stemOfPlace = (place: string): string => `substr(${place}, 1, ${STEM_BYTES})`;
 
+/** At least 200 characters. */
+export const KEY_BYTES = 800;
+/** All keys with half of a surrogate pair have this stem, which lies beyond all others. */
+export const HALVES = 'ff';
+
+const utf8 = (text: string): string => `decode(replace(${text}, chr(92), repeat(chr(92), 2)), 'escape')`;
+const UNESCAPED = `replace(replace(replace(key, chr(1), chr(1) || chr(2)),
+  chr(65533) || '0000', chr(1) || chr(1)), chr(65533) || 'fffd', chr(65533))`;
+
 /**
- * It ends at the first character that the column (`toText`), UTF-16 and code points do not sort alike. U+0001
- * stands for the low ones, and U+E000 for the high ones.
+ * The start of a key in UTF-8, without the escapes of `toText`, so it sorts by code point. Text cannot have
+ * U+0000, so 0 is `1 1` and 1 is `1 2`.
  *
  * It includes the entity. With that as a column of its own, a plan without statistics could take this index
  * for `states_entity`, or the reverse, and then sort all keys.
  */
-export function stemOfKey(entity: string, key: string): string {
-  const low = String.raw`regexp_replace(left(${key}, 256), E'(\\u0001|\\ufffd0{4}).*', chr(1))`;
-  return String.raw`(${entity} || '/' || left(regexp_replace(${low}, E'[\\ue000-\\U0010ffff].*', chr(57344)), 200))`;
-}
+export const STEM_OF_KEY = `(${utf8("entity || '/'")} || CASE WHEN strpos(key, chr(65533) || 'd') > 0
+  THEN decode('${HALVES}', 'hex') ELSE substr(${utf8(UNESCAPED)}, 1, ${KEY_BYTES}) END)`;
 
-export const keyIndex = (schema: string): string =>
-  `states_order ON ${schema}.states (${stemOfKey('entity', 'key')})`;
+export const keyIndex = (schema: string): string => `states_order ON ${schema}.states (${STEM_OF_KEY})`;
 
 const tables = (schema: string): string => `
 ALTER TABLE ${schema}.states ADD places bytea[];

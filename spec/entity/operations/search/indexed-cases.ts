@@ -1,7 +1,7 @@
 /** What `sqlite()` and `postgres()` must do beyond `ordered-cases.ts`: read little, and keep their index. */
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
-import { byCodePoint } from '../../../../src/entity/operations/search/lister.ts';
+import { byCodePoint, byUnit } from '../../../../src/entity/operations/search/lister.ts';
 import type { Storage } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';
 import { runs } from '../../../support/seeds.ts';
@@ -22,7 +22,7 @@ export const manyItems = (count: number) =>
 
 export function indexedCases(make: () => Storage): void {
   it('pages through many odd keys in the order of JavaScript, and through their states by code point', async () => {
-    const key = fc.tuple(fc.constantFrom('', '', '["a","', '😀', 'k'.repeat(300)), textOf(['\ud83d'], 3));
+    const key = fc.tuple(fc.constantFrom('', '', '["a","', '😀', 'k'.repeat(798)), textOf(['\ud83d'], 3));
     const keys = fc.uniqueArray(
       key.map((parts) => parts.join('')),
       { minLength: 500, maxLength: 500 },
@@ -54,6 +54,31 @@ export function indexedCases(make: () => Storage): void {
     // In UTF-16, these two lie before and after all keys that begin with the whole pair.
     const halves = ['\ud83da', '\ud83d\ue000', ...Array.from({ length: 70 }, (_, at) => `😀${at}`)];
     await fc.assert(property, { numRuns: runs(20, 3), examples: [[halves, true]], endOnFailure: true });
+  });
+
+  it('fetches only about a page of keys, whatever they begin with and whatever it comes after', async () => {
+    const starts = ['🎲room-', '\uff21', 'a❤\ufe0f', 'a❤🎲', '\ufffd', 'a\0', 'a\x01', '🎲'.repeat(190)];
+    const all = starts.flatMap((start) => Array.from({ length: 40 }, (_, at) => start + at));
+    const storage = make();
+    await putAll(storage, Object.fromEntries(all.map((key) => [key, {}])));
+    const index = indexOf(storage)!;
+    const halves = ['\ud83c', '\ud83c\ue000', '\udbff\ue000', 'a❤\udc00'];
+    const orders = [
+      { reverse: false, compare: byUnit },
+      { reverse: false, compare: byCodePoint },
+      { reverse: true, compare: (one: string, other: string) => byCodePoint(other, one) },
+    ];
+    for (const after of [undefined, ...halves, ...starts.flatMap((start) => [`${start}2`, `${start}8`])])
+      for (const { reverse, compare } of orders) {
+        const pageOf = (keys: string[]) =>
+          keys
+            .filter((key) => after === undefined || compare(key, after) > 0)
+            .sort(compare)
+            .slice(0, 5);
+        const listed = (await index.keys('item', { after, limit: 5, reverse, compare }))!;
+        expect(pageOf(listed.map(({ key }) => key))).toEqual(pageOf(all));
+        expect(listed.length).toBeLessThanOrEqual(6);
+      }
   });
 
   it('indexes older keys without a query, and then a page reads only its own states', async () => {

@@ -3,7 +3,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import { copies, entity, memory, type StateQuery, singleton, states } from '../../../../src/index.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { Item, keysOf, OPEN, openAt, orderedCases, setItems } from './ordered-cases.ts';
-import { startWith } from './where-cases.ts';
+import { log, startWith } from './where-cases.ts';
 
 describe('a query of states in memory()', () => orderedCases(memory));
 describe('a query of states in copies()', () => orderedCases(() => copies(), { lasts: false }));
@@ -52,7 +52,7 @@ it('a mistake in a query is an error that shows the cure', async () => {
   await refuses(node.entityStates(Order, { where, orderBy: 'createdAt', to: new Date('') }), 'to: expected');
   // @ts-expect-error from a URL
   await refuses(node.entityStates(Order, { reverse: 'false' }), 'true or false');
-  await refuses(node.entityStates(Order, { limit: 0 }), 'limit');
+  await refuses(node.entityStates(Order, { limit: -1 }), 'limit');
   await refuses(node.entityStates(singleton('one', { state }, setup)), 'entityStates: one is a singleton');
   const Apart = entity('order', { state, index: ['status', 'createdAt'] }, setup).with({ storage: memory() });
   const asker = await startWith(memory());
@@ -71,6 +71,38 @@ it('the compiler knows the state, and the type of the bounds', async () => {
   expect(await node.entityStates(Order, { where: { status: 'a' }, orderBy: 'createdAt', from: 5 })).toEqual(
     [],
   );
+});
+
+it('a bound of another type than the default of its field is logged', async () => {
+  const logs = async (at: unknown, bounds: object): Promise<string> => {
+    const Code = entity('item', { state: { at }, index: [['at']] }, setup);
+    const node = await startWith(memory(), Code);
+    const before = log.length;
+    for (const _ of [1, 2]) await node.entityStates(Code, { orderBy: 'at', ...bounds });
+    return log.slice(before).join('\n');
+  };
+  expect(await logs(new Date(0), { from: 1_000 })).toMatch(/^a query of item has from: 1000, but [^\n]+$/);
+  expect(await logs(new Date(0), { to: '1970' })).toContain('to: "1970"');
+  expect(await logs(0, { to: null })).toContain('to: null');
+  expect(await logs([0, ''], { from: ['5'] })).toContain('another type');
+  expect(await logs([0, ''], { from: [5], to: [6, 'a', 1] })).toBe('');
+  expect(await logs(new Date(0), { from: null, to: new Date(1) })).toBe('');
+  expect(await logs(false, { from: true })).toBe('');
+  expect(await logs(null, { from: 1 })).toBe('');
+});
+
+it('a limit of 0 gives an empty page', async () => {
+  const node = await startWith(memory(), Item);
+  await setItems(node, openAt({ a: 1 }));
+  for (const query of [{}, OPEN]) expect(await node.entityStates(Item, { ...query, limit: 0 })).toEqual([]);
+});
+
+it('a cursor with a value is refused without orderBy, where it would make a page read all states', async () => {
+  const node = await startWith(memory(), Item);
+  await setItems(node, openAt({ a: 1 }));
+  const [tag] = JSON.parse(Buffer.from((await node.entityStates(Item))[0]!.cursor, 'base64url').toString());
+  const after = Buffer.from(JSON.stringify([tag, 'fe', ''])).toString('base64url');
+  await expect(node.entityStates(Item, { after, limit: 1 })).rejects.toThrow('after: expected the cursor');
 });
 
 it('a cursor that is damaged, or of another query, is refused', async () => {

@@ -16,11 +16,14 @@ export interface Position {
 
 export class Cursors {
   readonly #tag: string;
+  /** Without `orderBy`, a source begins at the key. A value would make it read on, and find no row. */
+  readonly #values: RegExp;
 
   /** The direction and the bounds are no part of the tag, so a cursor also leads to the previous page. */
   constructor(entity: string, { where = {}, orderBy }: OrderedQuery) {
     const conditions = Object.entries(where).map(([field, value]) => termOf(field, textOf(value)!));
     this.#tag = termOf(entity, `${orderBy}`, ...conditions.sort()).slice(0, 8);
+    this.#values = orderBy === undefined ? /^$/ : /^[0-9a-f]+$/;
   }
 
   of({ value, key }: Position): string {
@@ -32,7 +35,7 @@ export class Cursors {
     try {
       const text = typeof cursor === 'string' ? Buffer.from(cursor, 'base64url').toString() : '';
       const [, value, key] = JSON.parse(text);
-      const isValid = typeof key === 'string' && typeof value === 'string' && !/[^0-9a-f]/.test(value);
+      const isValid = typeof key === 'string' && typeof value === 'string' && this.#values.test(value);
       if (isValid && value.length % 2 === 0 && this.of({ value, key }) === cursor) return { value, key };
     } catch {
       // The error below says more.

@@ -15,16 +15,16 @@
 import { show, wrongOption } from '../../../checks.ts';
 import { OptionsError } from '../../../errors.ts';
 import { indexOf } from '../../../storage/abilities.ts';
-import { type Envelope, exists, open } from '../../../storage/envelope.ts';
+import { type Envelope, exists } from '../../../storage/envelope.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
-import { type TermIndex, type TermQuery, taskTerm } from '../../../storage/term-index.ts';
+import { type Candidate, type TermIndex, type TermQuery, taskTerm } from '../../../storage/term-index.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
-import { fieldsOf } from '../../key/indexed-fields.ts';
+import { fieldsOf, matches } from '../../key/indexed-fields.ts';
 import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
 import { Indexer } from './indexer.ts';
-import { byUnit, Lister, PARALLEL, type Proposed } from './lister.ts';
+import { byUnit, Lister, PARALLEL, type Proposed, proposed } from './lister.ts';
 import { OrderedSearch } from './ordered.ts';
 import { Scan } from './scan.ts';
 import { type Picker, picked } from './skips.ts';
@@ -54,6 +54,20 @@ const MAX_CANDIDATES = 2_000;
 /** A count that takes longer is kept, for `KEPT_TIMES` its duration. */
 const SLOW_MS = 50;
 const KEPT_TIMES = 100;
+
+async function* candidates(index: TermIndex, query: Omit<TermQuery, keyof Page>, { after, limit }: Page) {
+  for (
+    let size = Math.min(limit ?? MAX_CANDIDATES, MAX_CANDIDATES);
+    ;
+    size = Math.min(4 * size, MAX_CANDIDATES)
+  ) {
+    const found = await index.find({ ...query, after, limit: size });
+    for (let at = 0; at < found.length; at += PARALLEL)
+      yield found.slice(at, at + PARALLEL).map((one) => ({ ...one, ...proposed(one) }));
+    if (found.length < size) return;
+    after = found.at(-1)!.key;
+  }
+}
 
 export class Search {
   readonly scan: Scan;
@@ -119,7 +133,7 @@ export class Search {
     const index = indexOf(definition.options.storage);
     if (index === undefined) return await this.#scan(entity, this.#pages(definition, page), page, pick);
     const terms = statuses.map((status) => taskTerm(entity, status));
-    return await this.#find(index, { entity, needs: 'any', terms }, page, pick);
+    return await this.#scan(entity, candidates(index, { entity, needs: 'any', terms }, page), page, pick);
   }
 
   /** Counts the tasks in the shards of this node. A slow count is kept, and renewed in the background. */
@@ -177,49 +191,30 @@ export class Search {
     }
     const fields = fieldsOf(definition);
     const wanted = { ...where };
-    const pick: Picker<string> = (key, envelope) => (fields.matches(key, envelope, wanted) ? key : undefined);
+    const pick: Picker<string> = (key, envelope) =>
+      matches(fields.loaded(key, envelope), wanted) ? key : undefined;
     const index = indexOf(options.storage);
     if (index === undefined) return await this.#scan(name, this.#pages(definition, page), page, pick);
     const trusted = await this.indexer.catchUp(definition, Object.keys(wanted), []);
     const query = { entity: name, needs: 'all', terms: fields.termsOf(wanted), trusted } as const;
-    return await this.#find(index, query, page, pick, (key) => key);
+    return await this.#scan(name, candidates(index, query, page), page, pick, (key) => key);
   }
 
   /** @param ofMatch - returns the result for a key that the index has found, if that needs no read */
-  async #find<T>(
-    index: TermIndex,
-    query: Omit<TermQuery, keyof Page>,
-    { after, limit = Number.POSITIVE_INFINITY }: Page,
+  async #scan<T>(
+    entity: string,
+    pages: AsyncIterable<readonly (Proposed & Pick<Partial<Candidate>, 'matches'>)[]>,
+    { limit = Number.POSITIVE_INFINITY }: Page,
     pick: Picker<T>,
     ofMatch?: (key: string) => T,
   ): Promise<T[]> {
-    const found: T[] = [];
-    for (let size = Math.min(limit, MAX_CANDIDATES); ; size = Math.min(4 * size, MAX_CANDIDATES)) {
-      const candidates = await index.find({ ...query, after, limit: size });
-      for (let at = 0; at < candidates.length && found.length < limit; at += PARALLEL) {
-        const results = candidates.slice(at, at + PARALLEL).map(({ key, matches, read }) => {
-          if (matches === false) return undefined;
-          if (matches && ofMatch !== undefined) return ofMatch(key);
-          return picked(this.#host.system.logger, query.entity, key, read().then(open), pick);
-        });
-        for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
-      }
-      if (found.length >= limit || candidates.length < size) return found.slice(0, limit);
-      after = candidates.at(-1)!.key;
-    }
-  }
-
-  async #scan<T>(
-    entity: string,
-    pages: AsyncIterable<Proposed[]>,
-    { limit = Number.POSITIVE_INFINITY }: Page,
-    pick: Picker<T>,
-  ): Promise<T[]> {
+    const { logger } = this.#host.system;
     const found: T[] = [];
     for await (const keys of pages) {
-      const results = keys.map(({ key, read }) =>
-        picked(this.#host.system.logger, entity, key, read(), pick),
-      );
+      const results = keys.map(({ key, matches, read }) => {
+        if (matches === false) return undefined;
+        return matches && ofMatch ? ofMatch(key) : picked(logger, entity, key, read(), pick);
+      });
       for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
       if (found.length >= limit) break;
     }

@@ -21,9 +21,18 @@ import {
   startingWith,
 } from '../../../storage/key-order.ts';
 import type { Range } from '../../../storage/term-index.ts';
+import { copyOf } from '../../../term/copy.ts';
 import type { Definition, StateRow } from '../../key/definition.ts';
-import { checkOrderedQuery, type OrderedQuery } from '../../key/index-checks.ts';
-import { bytesOfKey, fieldsOf, type Order, sortedAs, textOf, type Where } from '../../key/indexed-fields.ts';
+import { checkOrderedQuery, type OrderedQuery, warnOfBounds } from '../../key/index-checks.ts';
+import {
+  bytesOfKey,
+  fieldIn,
+  fieldsOf,
+  matches,
+  type Order,
+  sortedAs,
+  type Where,
+} from '../../key/indexed-fields.ts';
 import { Cursors, type Position } from './cursor.ts';
 import type { Indexer } from './indexer.ts';
 import { byCodePoint, type Lister, type Proposed, proposed } from './lister.ts';
@@ -79,9 +88,11 @@ export class OrderedSearch {
     this.#bounds = this.#after
       ? beyond(bounds, this.#after.value + bytesOfKey(this.#after.key), reverse)
       : bounds;
+    warnOfBounds(definition, query, logger);
   }
 
   async run(indexer: Indexer, lister: Lister): Promise<StateRow[]> {
+    if (this.#limit === 0) return [];
     const { name, options } = this.#definition;
     const hasIndex = this.#orders.length > 0 && indexOf(options.storage) !== undefined;
     let rows = new Map<string, Row>();
@@ -104,14 +115,14 @@ export class OrderedSearch {
 
   readonly #rowOf = (key: string, envelope: Envelope): Row | undefined => {
     const [fields, orderBy] = [fieldsOf(this.#definition), this.#orderBy];
-    const state = fields.loaded(key, envelope) as Where;
-    const valueIn = (field: string): unknown => (Object.hasOwn(state, field) ? state[field] : undefined);
-    if (Object.entries(this.#where).some(([field, value]) => textOf(valueIn(field)) !== textOf(value)))
-      return undefined;
+    const state = fields.loaded(key, envelope);
+    if (!matches(state, this.#where)) return undefined;
     if (orderBy !== undefined) fields.checkOrdered(this.#logger, key, state, [orderBy]);
-    const value = orderBy === undefined ? '' : sortedAs(valueIn(orderBy));
+    const value = orderBy === undefined ? '' : sortedAs(fieldIn(state, orderBy));
     const at = value + bytesOfKey(key);
-    return at >= this.#bounds.from && at < this.#bounds.to ? { key, state, value, at } : undefined;
+    return at >= this.#bounds.from && at < this.#bounds.to
+      ? { key, state: copyOf(state), value, at }
+      : undefined;
   };
 
   async *#byKey(lister: Lister): AsyncGenerator<Batch> {
