@@ -757,6 +757,9 @@ export class Node {
    * side, as a call would. A key that cannot start, because its value is damaged or its `upgrade` fails, is
    * left out and logged.
    *
+   * A page of keys is slower if many keys agree in their first 200 characters (with `postgres()`), or have
+   * half of a surrogate pair.
+   *
    * @throws OptionsError if the entity has no `storage` or is a singleton, or an option is wrong
    * @example
    * ```ts
