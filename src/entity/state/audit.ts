@@ -1,13 +1,18 @@
 /**
  * Finds what a restart would not load as memory holds it, although it can be stored: a getter, inherited
  * fields, and an object that two keys share and that has changed. It looks only at the objects that a commit
- * point has added or changed.
+ * point has added or changed. It also finds a state that is too large.
  */
 import { isPlain } from '../../checks.ts';
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
+import type { KeyParts } from './parts.ts';
 import type { Shadow } from './shadow.ts';
 
+const LARGE_BYTES = 1_000_000;
+
+/** The entities that have warned of a large state, by node. */
+const warned = new WeakSet<object>();
 /** The first key whose handlers have put each object into its state. */
 const owners = new WeakMap<object, string>();
 const changed = new WeakSet<object>();
@@ -65,4 +70,13 @@ function auditOne(life: Life, shadow: Shadow, old: Shadow | undefined, path: str
     const what = `shares an object in ${path} with ${other}, and one of them has changed it for both`;
     warn(life, { what, cure: 'Store a structuredClone() of it' });
   }
+}
+
+export function warnIfLarge({ life, owner }: KeyParts, { bytes }: Shadow): void {
+  if (bytes <= LARGE_BYTES || warned.has(owner)) return;
+  warned.add(owner);
+  life.process.system.logger.warn(
+    'process',
+    `the state of ${life.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys: see node_modules/beamish/docs/concepts/tables.md`,
+  );
 }

@@ -24,7 +24,7 @@ import { STARTED } from './tasks/children.ts';
 export interface CallParts extends KeyParts {
   /** Stores a receipt as a commit point of its own. */
   addReceipt(receipt: Receipt): void;
-  readonly tasks: { warnOfStart(): void } | undefined;
+  readonly tasks: { readonly changes: { warnOfStart(): void } } | undefined;
 }
 
 export interface CallOwner {
@@ -101,7 +101,7 @@ export class Call implements Handler {
     else if (result instanceof StartedRun) value = this.#commitRun(result);
     else if (this.#ofUser !== undefined) return void transaction.commit(this.begun);
     else {
-      if (tasks !== undefined && isStream(result) && RESUMES in result) tasks.warnOfStart();
+      if (tasks !== undefined && isStream(result) && RESUMES in result) tasks.changes.warnOfStart();
       value = copyOf(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }

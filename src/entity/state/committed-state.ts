@@ -4,7 +4,6 @@
  */
 import { isPlain, show } from '../../checks.ts';
 import { type BeamishError, FencedError, messageOf, OptionsError } from '../../errors.ts';
-import { backoffMs } from '../../platform/wait.ts';
 import {
   deadError,
   describeReason,
@@ -40,13 +39,14 @@ import { deletedFrom, upgraded, withDefaults } from '../key/upgrade.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { Access } from './access/index.ts';
 import { AlarmChanges } from './alarm-changes.ts';
-import { audit, warnOfGetter } from './audit.ts';
+import { audit, warnIfLarge, warnOfGetter } from './audit.ts';
 import { Feeds, takeFeed } from './feeds.ts';
 import { Gate } from './gate.ts';
 import { Handlers } from './handlers.ts';
 import { KeptLists } from './kept-lists.ts';
 import { Views } from './latest.ts';
 import { isOwnCall } from './own-methods.ts';
+import { pauseBeforeRepeats } from './pause.ts';
 import { Receipts } from './receipts.ts';
 import { Rows, type RowsOwner } from './rows.ts';
 import type { Shadow } from './shadow.ts';
@@ -59,14 +59,6 @@ import { Outbox } from './tasks/outbox.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
 import { ALARMS_BYTES, KEY_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
 import { Writer, type Written } from './writer.ts';
-
-const LARGE_BYTES = 1_000_000;
-/** The pauses before the calls with idempotency keys are repeated, after the storage has failed. */
-const FIRST_PAUSE_MS = 20;
-const LONGEST_PAUSE_MS = 1_000;
-
-/** The entities that have warned of a large state. */
-const warned = new WeakSet<StateOwner>();
 
 export class CommittedState
   implements KeyState, ActorParts, TransactionOwner, AlarmRunner, Written, RowsOwner
@@ -191,7 +183,7 @@ export class CommittedState
       return await this.#load(states);
     } catch (error) {
       this.repeatsCalls = true;
-      await this.#pause();
+      await pauseBeforeRepeats(this.life);
       throw error;
     }
   }
@@ -240,7 +232,7 @@ export class CommittedState
     // `upgrade` and `merge` may have used one object twice, or one of the program.
     const state = withDefaults(copyOf(saved), options, loaded?.deleted);
     this.transaction.open(state, loaded !== undefined && loaded.version !== (options.version ?? 1));
-    this.#warnIfLarge();
+    warnIfLarge(this, this.transaction.shadow);
     if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
     if (loaded !== undefined) this.alarms.load(loaded);
     if (loaded?.lists?.tasks?.some(({ isOutbox }) => !isOutbox)) this.#makeTasks(loaded.lists);
@@ -344,7 +336,7 @@ export class CommittedState
 
   stateCommitted(shadow: Shadow, before: Shadow): void {
     audit(this.life, shadow, before);
-    this.#warnIfLarge();
+    warnIfLarge(this, this.transaction.shadow);
     this.views?.changed();
   }
 
@@ -380,16 +372,6 @@ export class CommittedState
 
   get #exists(): boolean {
     return this.transaction.existence === 'exists';
-  }
-
-  #warnIfLarge(): void {
-    const { bytes } = this.transaction.shadow;
-    if (bytes <= LARGE_BYTES || warned.has(this.owner)) return;
-    warned.add(this.owner);
-    this.life.process.system.logger.warn(
-      'process',
-      `the state of ${this.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys: see node_modules/beamish/docs/concepts/tables.md`,
-    );
   }
 
   #weighReceipts(stored: Envelope | undefined): void {
@@ -604,27 +586,13 @@ export class CommittedState
     this.owner.alarms.set(this.life.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs);
     if (isWritten && (this.tasks?.isStuck || this.usedOutbox?.isStuck))
       this.owner.alarms.stuck.add(this.life.key);
-    if (!isWritten) await this.#pause();
+    if (!isWritten) await pauseBeforeRepeats(this.life);
     if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
       return await this.#writer.open(true).catch(() => undefined);
     if (!isWritten || !this.life.hasBegun) return undefined;
     if (this.isRemoved || !this.#hasSetup) return ONLY_IF_STORED;
     const isMerge = mayHaveRival(why, this.owner) && this.#exists;
     return isMerge ? { ...this.take(true)!, isStored: true } : undefined;
-  }
-
-  /** Calls with idempotency keys go to the next process. That must not happen in a tight loop. */
-  async #pause(): Promise<void> {
-    const { mailbox, extras, system } = this.life.process;
-    const waiting = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));
-    let attempts = 0;
-    for (const call of [...(extras?.unanswered ?? []), ...waiting])
-      if (call instanceof PendingCall && call.once !== undefined)
-        attempts = Math.max(attempts, ++call.once.failures);
-    if (attempts === 0 || system.stopping || this.life.order === 'shutdown') return;
-    await new Promise<void>((resolve) =>
-      system.clock.setTimeout(resolve, backoffMs(attempts, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)),
-    );
   }
 
   /** Called when the process has ended. */

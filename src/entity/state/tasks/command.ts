@@ -21,7 +21,7 @@ export function commandTask(
     });
     const run = (): void => {
       const isApplied =
-        state.tasks?.command(task, command) || state.usedOutbox?.command(task, command) || false;
+        state.tasks?.changes.command(task, command) || state.usedOutbox?.command(task, command) || false;
       const send = (): void => {
         stopListening();
         const sends = state.usedOutbox?.stored().find(({ name }) => name === task);

@@ -10,8 +10,9 @@
  * result, the updates and the new steps are one commit point. Turns go before the messages in the mailbox
  * (`tasks.ts`), so the body sees the state that has fulfilled its condition.
  *
- * **Each commit point** checks the conditions and times of the open steps, and passes the attempts that are
- * due to the output gate (`open-steps.ts`). So a function runs only when all before it is durable.
+ * **Each commit point** applies the starts and cancellations of its handler (`changes.ts`), checks the
+ * conditions and times of the open steps, and passes the attempts that are due to the output gate
+ * (`open-steps.ts`). So a function runs only when all before it is durable.
  *
  * **A crash or a move.** The stored key has an alarm for the time when a task needs a process, which is in
  * the past while a step runs. The next process repeats the attempts that have no recorded end.

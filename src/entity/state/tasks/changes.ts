@@ -1,0 +1,262 @@
+import { ExitError, LimitError } from '../../../errors.ts';
+import { activeContext, contextText } from '../../../platform/call-context.ts';
+import { QUEUES_BEHIND_ANCESTOR } from '../../../process/index.ts';
+import type { StoredCaller } from '../../../storage/stored-sends.ts';
+import { hasEnded, type RunStatus } from '../../../storage/stored-tasks.ts';
+import type { TaskCommand } from '../../key/key-state.ts';
+import type { Origin } from '../../key/origins.ts';
+import { warn } from '../../key/warnings.ts';
+import { Call } from '../call.ts';
+import type { KeyParts } from '../parts.ts';
+import { storable } from '../shadow.ts';
+import { DEFAULT_RETRY, traceOf } from './attempt.ts';
+import { busyError, cancelled, type StartedRun } from './callers.ts';
+import { markOf } from './children.ts';
+import { pastRuns } from './history.ts';
+import type { Task as UsersTask } from './interface.ts';
+import type { Task } from './task.ts';
+
+const MAX_QUEUED = 10_000;
+
+/** What the running handler has asked for. `task` is undefined if it is about all tasks. */
+interface Change {
+  readonly task: Task | undefined;
+  readonly type: 'start' | 'cancel' | 'remove' | 'other';
+  readonly apply: () => void;
+  /** Of a start: how many runs of its task will wait, and what `run()` has returned. */
+  readonly queued?: number;
+  readonly started?: StartedRun | undefined;
+}
+
+const IDLE = { status: 'idle', error: undefined } as const;
+const TWO_METHODS = 'Start it in one method, and return self.latest(() => task.status) from another';
+
+export class TaskChanges {
+  readonly #state: KeyParts;
+  readonly #all: ReadonlyMap<string, Task>;
+  /** Since the last commit point. */
+  readonly #changes: Change[] = [];
+  #lastStart: { readonly name: string; readonly origin: Origin | undefined } | undefined;
+
+  constructor(state: KeyParts, all: ReadonlyMap<string, Task>) {
+    this.#state = state;
+    this.#all = all;
+  }
+
+  /** Returns what `self.task()` returns. */
+  interfaceOf(task: Task): UsersTask<unknown[]> {
+    const { name } = task;
+    const { overlap, keep } = task.code!;
+    const { access } = this.#state;
+    const read = (): Pick<UsersTask, 'status' | 'error'> => {
+      const { views } = this.#state;
+      if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
+      if (!access.refuses(`reads the status of the task "${name}"`)) access.reads();
+      if (this.#isOpen(task))
+        this.#state.life.waits.polls({ what: `a new status of its own task "${name}"`, cure: TWO_METHODS });
+      const status = this.#statusOf(task);
+      return { status, error: status === task.run?.head.status ? task.run.head.error : undefined };
+    };
+    /** Outside of a handler, the change comes later, and the result only says whether it is possible now. */
+    const ask = (what: string, isPossible: () => boolean, change: () => void, skip?: () => void): boolean => {
+      const result = isPossible();
+      access.change(`has ${what} the task "${name}"`, () => (isPossible() ? change() : skip?.()));
+      return result;
+    };
+    return {
+      start: (...args) => {
+        const start = this.#starter(task, args);
+        return ask(
+          'started',
+          () => overlap !== 'skip' || !this.#isOpen(task),
+          start,
+          () => this.#logSkip(task),
+        );
+      },
+      run: (...args) => this.#run(task, this.#starter(task, args)) as never,
+      runs: () =>
+        access.read(`the runs of the task "${name}"`, async () => pastRuns(this.#state.feeds, name, keep)),
+      cancel: () =>
+        ask(
+          'cancelled',
+          () => this.#mayCancel(task),
+          () => this.#cancel(task),
+        ),
+      get status() {
+        return read().status;
+      },
+      get error() {
+        return read().error;
+      },
+    };
+  }
+
+  /** Takes the arguments, the context and the trace now. Returns the function that makes the change. */
+  #starter(task: Task, given: readonly unknown[]): (call?: Call) => StartedRun | undefined {
+    const args = storable(given, 'arguments');
+    const { system } = this.#state.life.process;
+    const trace = traceOf(system);
+    const context = task.code!.keepsContext ? contextText(activeContext()) : undefined;
+    return (call) => {
+      const queued = this.#queuedAfterStart(task);
+      const run = Buffer.from(system.random.bytes(16)).toString('hex');
+      const [caller, started] = call?.startsRun(task.name, run) ?? [];
+      const apply = (): void =>
+        task.start({
+          run,
+          args,
+          ...(trace && { trace }),
+          ...(context && { context }),
+          ...(caller && { caller }),
+        });
+      if (this.#waitsForItself(task, caller)) {
+        started!.isUndone = true;
+        const why = `a call() would queue a run of the task "${task.name}" behind one that waits for that call`;
+        throw new ExitError(QUEUES_BEHIND_ANCESTOR, this.#state.fullKey, why);
+      }
+      if (queued > 0 && task.run?.head.status === 'stuck' && task.code!.overlap === 'queue')
+        this.#logSkip(task);
+      this.#state.transaction.keep();
+      this.#lastStart = { name: task.name, origin: this.#state.handlers.origin };
+      this.#changes.push({ task, type: 'start', apply, queued, started });
+      return started;
+    };
+  }
+
+  /** @throws LimitError */
+  #queuedAfterStart(task: Task): number {
+    if (task.code!.overlap !== 'queue' || !this.#isOpen(task)) return 0;
+    const queued =
+      this.#changes.findLast((one) => one.task === task && one.type === 'start')?.queued ?? task.queued;
+    if (queued < MAX_QUEUED) return queued + 1;
+    throw new LimitError(
+      'queue',
+      `the task "${task.name}" of ${this.#state.fullKey} has ${MAX_QUEUED} queued runs, so it takes no more. Try again later, or divide the work among more keys`,
+    );
+  }
+
+  #waitsForItself(task: Task, caller: StoredCaller | undefined): boolean {
+    const isOpen = !task.hasEnded && this.#lastChange(task) !== 'remove';
+    return isOpen && caller?.parent?.ancestors.includes(markOf(task.run!.head.run)) === true;
+  }
+
+  #run(task: Task, start: (call: Call) => unknown): unknown {
+    const { access, handlers, fullKey, views } = this.#state;
+    const call = handlers.running;
+    views?.refuseInSelect();
+    if (!(call instanceof Call && access.reads()))
+      throw new TypeError(
+        `run() of the task "${task.name}" is only for a method, which returns it to its caller. Use start() here. To wait for a run in a task, use call()`,
+      );
+    if (task.code!.overlap === 'skip' && this.#isOpen(task)) {
+      this.#logSkip(task);
+      throw busyError(task.name, fullKey);
+    }
+    return start(call);
+  }
+
+  /** Called when the running method returns a stream that resumes. */
+  warnOfStart(): void {
+    const start = this.#lastStart;
+    if (start === undefined || start.origin !== this.#state.handlers.origin) return;
+    const what = `has started the task "${start.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;
+    warn(this.#state.life, { what, cure: TWO_METHODS });
+  }
+
+  #lastChange(task: Task): Change['type'] | undefined {
+    return this.#changes.findLast((one) => (one.task ?? task) === task && one.type !== 'other')?.type;
+  }
+
+  #statusOf(task: Task): RunStatus | 'idle' {
+    const type = this.#lastChange(task);
+    if (type === undefined) return task.run?.head.status ?? 'idle';
+    return type === 'remove' ? 'idle' : 'running';
+  }
+
+  #isOpen(task: Task): boolean {
+    const status = this.#statusOf(task);
+    return status !== 'idle' && !hasEnded({ status });
+  }
+
+  /** A start during a healthy run is ordinary, as after a double click. */
+  #logSkip(task: Task): void {
+    const why = this.#whyBlocked(task);
+    if (why === undefined) return;
+    const fate = task.code!.overlap === 'queue' ? 'has to wait' : 'is skipped';
+    const line = `start() of the task "${task.name}" of ${this.#state.fullKey} ${fate}, because ${why}`;
+    const { process, definition } = this.#state.life;
+    process.system.logger.oncePerMinute('process', `skips ${definition.name} ${task.name}`, line);
+  }
+
+  #whyBlocked(task: Task): string | undefined {
+    const type = this.#lastChange(task);
+    if (type === 'start') return undefined;
+    const command = '`beamish tasks` can retry or cancel it';
+    if (this.#statusOf(task) === 'stuck') return `its last run is stuck. ${command}: ${task.run!.head.error}`;
+    if (type === 'cancel' || task.run!.head.cancel !== undefined)
+      return "its last run is cancelled, and has not ended yet. Give the task { overlap: 'replace' } or { overlap: 'queue' }";
+    // With the default options, such a run would be stuck.
+    const failing = task.run!.openSteps().find(({ failures = 0 }) => failures > DEFAULT_RETRY.retries);
+    return (
+      failing &&
+      `the step "${failing.name}" of its last run has failed ${failing.failures} times. ${command}: ${failing.error}`
+    );
+  }
+
+  #mayCancel(task: Task): boolean {
+    const type = this.#lastChange(task);
+    if (type !== undefined || task.hasEnded) return type === 'start';
+    return task.run!.head.cancel === undefined || (task.code?.overlap === 'replace' && task.queued > 0);
+  }
+
+  #cancel(task: Task): void {
+    this.#changes.push({ task, type: 'cancel', apply: () => task.cancel() });
+  }
+
+  remove(): void {
+    const apply = (): void => {
+      for (const task of this.#all.values()) task.remove();
+    };
+    this.#changes.push({ task: undefined, type: 'remove', apply });
+  }
+
+  /** Must be called in a handler. Returns whether it changes something. */
+  command(name: string, command: TaskCommand): boolean {
+    const task = this.#all.get(name);
+    if (task === undefined || task.hasEnded) return false;
+    if (command === 'cancel') {
+      if (!this.#mayCancel(task)) return false;
+      this.#cancel(task);
+      return true;
+    }
+    const { status, step } = task.run!.head;
+    if (command === 'retry' && status !== 'stuck' && task.failing().length === 0) return false;
+    const error = 'it was ended by beamish tasks cancel --force';
+    const outcome = cancelled(`the task "${name}" of ${this.#state.fullKey} was cancelled: ${error}`);
+    const apply = (): void => (command === 'retry' ? task.retry() : task.finish(outcome, { error, step }));
+    this.#changes.push({ task, type: 'other', apply });
+    return true;
+  }
+
+  /** @param isLast - a run whose last update has removed the key has still ended with its own outcome */
+  addTurn(task: Task, apply: () => void, isLast: boolean): void {
+    const removal = isLast ? this.#changes.findIndex(({ type }) => type === 'remove') : -1;
+    this.#changes.splice(removal < 0 ? Infinity : removal, 0, { task, type: 'other', apply });
+  }
+
+  get length(): number {
+    return this.#changes.length;
+  }
+
+  undoAfter(length: number): void {
+    for (const { started } of this.#changes.splice(length))
+      if (started !== undefined) started.isUndone = true;
+  }
+
+  /** For a commit point. Returns whether the tasks have been removed. */
+  apply(): boolean {
+    const changes = this.#changes.splice(0);
+    for (const { apply } of changes) apply();
+    return changes.some(({ type }) => type === 'remove');
+  }
+}
