@@ -138,6 +138,10 @@ export class Tasks implements TaskOwner, Part {
     this.changes.undoAfter(0);
   }
 
+  remove(): void {
+    this.changes.remove();
+  }
+
   commit(): boolean {
     let hasChanged = this.changes.apply();
     for (const task of this.#all.values()) if (task.settle()) hasChanged = true;
