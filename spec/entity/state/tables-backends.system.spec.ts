@@ -150,6 +150,22 @@ describe('a table in files()', () => {
 
 describe('a table in sqlite()', needsSqlite, () => {
   for (const cases of [orderCases, modelCases, apartCases]) cases(onDisk(sqlite));
+
+  it.each([[['old']], [['new']], [['old', 'new']]])(
+    'fails loudly if it is gone at a write to %j',
+    async (names) => {
+      const { storage, run } = await start(onDisk(sqlite));
+      await run((self) => self.table('old').set(1, 'row'));
+      const file = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(storage.place!);
+      file.exec('DELETE FROM entity_tables; DELETE FROM entity_rows');
+      file.close();
+      const write = run((self) => void names.map((name) => self.table(name).set(2, 'row')));
+      await expect(write).rejects.toThrow('a table of lab/k is missing');
+      await expect(run((self) => self.table('old').list())).rejects.toThrow('a table of lab/k is missing');
+      await run((self) => self.table('old').clear());
+      expect(await run((self) => self.table('old').list())).toEqual([]);
+    },
+  );
 });
 
 describe('a table in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {

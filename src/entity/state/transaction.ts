@@ -151,9 +151,12 @@ export class Transaction {
     this.#shadow = shadow;
     this.#mustWrite = false;
     this.isCommitting = true;
-    // A part may add one of a higher rank.
-    for (let at = 0; at < this.#parts.length; at += 1) if (this.#parts[at]!.commit()) hasChanged = true;
-    this.isCommitting = false;
+    try {
+      // A part may add one of a higher rank.
+      for (let at = 0; at < this.#parts.length; at += 1) if (this.#parts[at]!.commit()) hasChanged = true;
+    } finally {
+      this.isCommitting = false;
+    }
     if (this.#settleExistence(hasChanged) || receipt !== undefined) this.#owner.write(receipt);
     for (const part of this.#parts) part.committed?.(this.#gate);
     if (shadow !== before) this.#owner.stateCommitted(shadow, before);

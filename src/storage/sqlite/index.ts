@@ -278,9 +278,11 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       const text = toText(key);
       const row = [text, token.bytes, token.latest];
       // It must not throw, because the transaction is shared.
-      const lacksTable =
-        idsOf(tables) === token.tables && !tableRows.has(text, new Set(changedRows.map(([id]) => id)));
-      if (lacksTable) return statements.hasToken.get(...row) === undefined ? 0 : 'damaged';
+      const known = new Set(token.tables.split(','));
+      const needed = tables.map(({ id }) => id).filter((id) => known.has(id));
+      const usesTables = changedRows.length > 0 || idsOf(tables) !== token.tables;
+      if (usesTables && !tableRows.has(text, needed))
+        return statements.hasToken.get(...row) === undefined ? 0 : 'damaged';
       token.latest = next;
       const { changes } = saved === undefined ? remove.run(...row) : save.run(...saved, next, ...row);
       if (Number(changes) === 0) return 0;
