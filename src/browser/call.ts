@@ -1,8 +1,8 @@
 /**
  * One call of a page, and its stream if it has one.
  *
- * A call that may have run is sent again in three cases: its stream resumes, it has an idempotency key, or a
- * loop waits for its stream. In the last case it is marked, and the server decides (`web/repeats.ts`).
+ * A call that may have run is sent again in four cases: its stream resumes, it waits for a run
+ * (`web/runs.ts`), it has an idempotency key, or a loop waits for its stream. In the last case it is marked, and the server decides (`web/repeats.ts`).
  * Only a stream that is known not to have ended is ever sent again as another user.
  */
 import { type FeedProgress, Inbox, isIterated, iterable, OPENING_MS } from '../inbox.ts';
@@ -17,7 +17,8 @@ export interface LiveCallOptions {
   /**
    * How many milliseconds to wait for the answer, including the time to connect. A loop over a stream waits
    * for the connection and for its items without a limit, unless this is given. Without it, a backlog of
-   * calls also waits for as long as it makes progress. @default 15_000
+   * calls also waits for as long as it makes progress, and a call for as long as its task runs.
+   * @default 15_000
    */
   readonly timeout?: number;
   /** Cancels the call or its stream when it is aborted: it throws the signal's reason. */
@@ -157,6 +158,11 @@ export class Call implements Queued {
     return this.#inbox === undefined;
   }
 
+  /** Whether it waits for the result of a run. */
+  get #hasRun(): boolean {
+    return this.isAwaited && this.#ticket !== undefined;
+  }
+
   /** Whether it has opened a stream that does not resume. */
   get #isGenerator(): boolean {
     return !this.isAwaited && !this.#resumes;
@@ -169,7 +175,7 @@ export class Call implements Queued {
     if (this.#key !== undefined && scope && scope !== this.#scope && !this.#giveUpKey(true)) return true;
     const key = this.#key;
     const isRepeat = (this.#mayHaveRun && this.isAwaited && key === undefined) || undefined;
-    if (isRepeat && !features) {
+    if ((isRepeat && !features) || (this.#hasRun && !scope)) {
       this.#fail(this.#lostFailure);
       return true;
     }
@@ -225,6 +231,12 @@ export class Call implements Queued {
 
   received(message: ToPage): void {
     switch (message[0]) {
+      case 'started':
+        this.#ticket = message[2];
+        this.#mayHaveRun = true;
+        if (this.#options.timeout === undefined) clearTimeout(this.#limit);
+        this.#session.queue.settled(this, true);
+        break;
       case 'stream':
         this.#ticket = message[3] ?? this.#ticket;
         this.#opened(message[2]);
@@ -393,6 +405,7 @@ export class Call implements Queued {
 
   get #mayRepeat(): boolean {
     if (this.phase !== 'sent') return false;
+    if (this.#hasRun) return true;
     if (this.#key !== undefined) return Date.now() - this.#sinceMs < LONGEST_REPEAT_MS;
     return this.#isLoop && this.#socket.features !== undefined && this.#options.retry !== false;
   }

@@ -4,6 +4,7 @@ import { ReplyError } from '../errors.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import {
   type AnyDestination,
+  AWAIT_RUN,
   type Caller,
   describeDestination,
   describeThrown,
@@ -12,12 +13,16 @@ import {
   isHookError,
   Once,
   OWN_METHOD,
+  PASSES_RUNS,
+  ticketIn,
 } from '../process/index.ts';
+import type { Tuple } from '../term/tuple.ts';
 import { inTime } from './admission.ts';
 import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooMany } from './failures.ts';
 import { type CallMessage, read } from './messages.ts';
 import type { Page } from './page.ts';
 import { marked, Repeats } from './repeats.ts';
+import { Runs } from './runs.ts';
 import { parse } from './schemas.ts';
 import { Turns } from './turns.ts';
 
@@ -42,6 +47,7 @@ const isNoValue = (value: unknown): boolean => value === undefined || Number.isN
 export class Calls {
   /** The calls that wait for their answers, or whose answers have not left. */
   readonly waiting = new Map<number, AbortController>();
+  readonly runs: Runs;
   readonly #page: Page;
   /** Not `system.outside`, whose calls a node refuses while it drains. */
   readonly #caller: Caller;
@@ -53,6 +59,7 @@ export class Calls {
 
   constructor(page: Page) {
     this.#page = page;
+    this.runs = new Runs(page);
     this.#caller = { pid: page.options.system.outside.pid, pendingCalls: undefined };
   }
 
@@ -114,7 +121,8 @@ export class Calls {
     const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
     const target = describeDestination(to);
     const repeats = Repeats.of(settings);
-    const isRepeat = message[9]?.isRepeat === true;
+    const resumed = this.runs.resumedBy(message, once);
+    const isRepeat = resumed === undefined && message[9]?.isRepeat === true;
     // A repeat keeps its place in the line, or a loop would miss what the next call pushes.
     const checking = isRepeat
       ? repeats.check(`${actor}.${method}`, key, signal).then(() => this.#check(request))
@@ -123,13 +131,17 @@ export class Calls {
       usage.checks -= 1;
     });
     if (check !== undefined) usage.checks += 1;
+    const options = { signal, timeout: Number.POSITIVE_INFINITY };
     const begin = (given: CallContext | undefined): Promise<unknown> =>
-      this.#ask(request, to, given, { signal, timeout: Number.POSITIVE_INFINITY, once });
+      resumed === undefined
+        ? this.#ask(request, to, given, { ...options, once })
+        : this.#ask({ method: AWAIT_RUN, args: [resumed] }, to, undefined, options);
     const answer = this.#turns.take(target, check, signal, () =>
       isRepeat ? marked(method, context, begin) : begin(context),
     );
     repeats.watch(`${actor}.${method}`, key, answer);
-    const value = await answer;
+    let value = await answer;
+    if (ticketIn(value) !== undefined) value = await this.runs.wait(message, once, value as Tuple, signal);
     const { args } = request;
     if (served.methods?.get(method) === undefined && (args.some(isNoValue) || Number.isNaN(value))) {
       const text = `a browser's call of ${actor}.${method} has run with undefined or NaN, and no schema checks its arguments. In serve(), write actors.${actor} as { actor, methods: { ${method}: [a schema for each argument] } }`;
@@ -204,7 +216,7 @@ export class Calls {
   }
 
   async #ask(
-    { method, args }: Request,
+    { method, args }: Pick<Request, 'method' | 'args'>,
     to: AnyDestination,
     context: CallContext | undefined,
     options: { readonly signal: AbortSignal; readonly timeout?: number; readonly once?: Once | undefined },
@@ -212,7 +224,7 @@ export class Calls {
     const { system } = this.#page.options;
     options.signal.throwIfAborted();
     return await inContext(context, () =>
-      system.ask(this.#caller, to, method, args, { ...options, relays: true }),
+      system.ask(this.#caller, to, method, args, { ...options, ...PASSES_RUNS }),
     );
   }
 

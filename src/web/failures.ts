@@ -37,6 +37,9 @@ export class Refusal extends Error {
   }
 }
 
+/** The server stops while a call waits for a run. */
+export class Leaving extends Error {}
+
 /**
  * A schema or `allow` has thrown or hung, which is logged. After an `ExitError`, a stream repeats its call.
  */
@@ -78,6 +81,8 @@ export function failureOf({ system, settings, log }: PageOptions, what: string, 
     ...(hasNotRun && { mayHaveRun: false }),
   });
   if (error instanceof Refusal) return failed(error.code, error.message);
+  if (error instanceof Leaving)
+    return { ...failed('ConnectionError', 'the server stops, and the run goes on'), isPassing: true };
   // After the code `ExitError`, a browser repeats the call of an open feed.
   if (error instanceof FailedCheck) return { ...failed('ExitError', SEE_LOG), isPassing: true };
   const actor = what.slice(0, what.lastIndexOf('.'));

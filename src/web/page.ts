@@ -70,6 +70,7 @@ export class Page {
   /** Closes the connection as soon as the page loses nothing by that. */
   leave(): void {
     if (this.#phase === 'open') this.#phase = 'leaving';
+    this.#calls.runs.leave();
     this.#leaveIfIdle();
   }
 

@@ -9,12 +9,13 @@ import { once } from 'node:events';
 import { REPEAT } from '../actor/repeats.ts';
 import { ReplyError } from '../errors.ts';
 import type { CallContext } from '../platform/call-context.ts';
-import { isHandle } from '../process/index.ts';
+import { isHandle, ticketIn } from '../process/index.ts';
 import { Refusal } from './failures.ts';
 
 const all = new WeakMap<object, Repeats>();
 
-const isResumable = (value: unknown): boolean => isHandle(value) && value.elements[2] !== undefined;
+const isResumable = (value: unknown): boolean =>
+  isHandle(value) && value.elements[2] !== undefined && ticketIn(value) === undefined;
 const interrupted = (): Refusal =>
   new Refusal('ConnectionError', 'it was interrupted. It may have run and is no feed, so it is not repeated');
 
