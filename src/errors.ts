@@ -305,7 +305,9 @@ export class StepFailedError extends BeamishError {
  */
 export class RetryAfterError extends BeamishError {
   readonly code = 'RetryAfterError';
-  /** The delay in milliseconds. A negative one counts as 0. If it is no finite number, the backoff applies. */
+  /**
+   * The delay in milliseconds. A negative one counts as 0. If it is no finite number, the backoff applies.
+   */
   readonly ms: number;
 
   constructor(message: string, ms: number, options?: { readonly cause?: unknown }) {

@@ -2,8 +2,9 @@
  * One call of a page, and its stream if it has one.
  *
  * A call that may have run is sent again in four cases: its stream resumes, it waits for a run
- * (`web/runs.ts`), it has an idempotency key, or a loop waits for its stream. In the last case it is marked, and the server decides (`web/repeats.ts`).
- * Only a stream that is known not to have ended is ever sent again as another user.
+ * (`web/runs.ts`), it has an idempotency key, or a loop waits for its stream. In the last case it is marked,
+ * and the server decides (`web/repeats.ts`). Only a stream that is known not to have ended is ever sent again
+ * as another user.
  */
 import { type FeedProgress, Inbox, isIterated, iterable, OPENING_MS } from '../inbox.ts';
 import { LiveError } from './error.ts';

@@ -115,7 +115,9 @@ export type ToPage =
     ]
   | readonly ['tick']
   | readonly ['result', id: number, value: unknown]
-  /** The answer is the result of a run. With `ticket`, the call only waits for it. Needs `scope` in `hello`. */
+  /**
+   * The answer is the result of a run. With `ticket`, the call only waits for it. Needs `scope` in `hello`.
+   */
   | readonly ['started', id: number, ticket: string]
   /**
    * The answer is a stream. With `progress`, the browser repeats the call after a lost connection. `ticket`

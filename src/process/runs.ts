@@ -1,10 +1,10 @@
 /**
  * The caller's side of a method that returns `task.run()`. `entity/state/tasks/callers.ts` is the other side.
  *
- * The answer is the handle of a stream that resumes (`streams/`), whose position is `run:` and a *ticket*. Its
- * only item is the result of the run. After a move or a crash, the link does not repeat the call: it calls
- * `AWAIT_RUN` with the ticket. The stream ends with a `ReplyError`, or with the reason `{stuck, Text}` or
- * `{forgotten, Text}`.
+ * The answer is the handle of a stream that resumes (`streams/`), whose position is `run:` and a *ticket*.
+ * Its only item is the result of the run. After a move or a crash, the link does not repeat the call: it
+ * calls `AWAIT_RUN` with the ticket. The stream ends with a `ReplyError`, or with the reason `{stuck, Text}`
+ * or `{forgotten, Text}`.
  */
 import { ExitError } from '../errors.ts';
 import { atom } from '../term/atom.ts';

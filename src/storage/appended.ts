@@ -6,8 +6,8 @@
  *
  * Format 4 is the same with another mark, while a run of a task has a context. 0.1.0 would ignore that field.
  * It does not know the mark, and so refuses the key for its `version`. Journals, files and rows keep their
- * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`), and format 6
- * what tasks need to compose (`stored-sends.ts`).
+ * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`), and
+ * format 6 what tasks need to compose (`stored-sends.ts`).
  */
 
 import type { Opened, SaveDetails, Storage } from './index.ts';

@@ -63,7 +63,9 @@ export interface StoredSend {
   readonly failures?: number;
   readonly error?: string;
   readonly dueMs?: number;
-  /** `host` names the start of a node. Without it, the receiver has refused, and no other node tries again. */
+  /**
+   * `host` names the start of a node. Without it, the receiver has refused, and no other node tries again.
+   */
   readonly stuck?: { readonly atMs: number; readonly host?: string };
 }
 

@@ -19,6 +19,7 @@ type Use = (self: Self, lab: Lab) => unknown;
 
 const NODE = 'a@a.sim';
 const News = topic<number>('news');
+const Relay = entity('relay', { state: {} }, (self) => ({ see: () => self.publish(News, 1) }));
 
 /** Others see the effect only after the write of its handler, and never if that throws. */
 const GATED: Record<string, Use> = {
@@ -31,6 +32,7 @@ const GATED: Record<string, Use> = {
   state: (self) => (self.state = { count: -1 }),
   latest: (self) => (self.state.count = -1),
   task: (_, { ofSetup }) => ofSetup.start!(),
+  outbox: (self) => self.outbox(Relay('a')).see(),
   deferReply: (_, { ofSetup }) => ofSetup.deferred!.reply(1),
   // These run a handler of the same key, which casts.
   alarm: (self) => self.alarm({ in: 0 }),
@@ -114,7 +116,7 @@ async function start() {
       later: () => (ofSetup.deferred = self.deferReply()),
     };
   });
-  const node = await cluster.start(NODE, { entities: [Counter], storage: disk.storage });
+  const node = await cluster.start(NODE, { entities: [Counter, Relay], storage: disk.storage });
   const witness: Pid<typeof Witness> = node.spawn(Witness);
   const counter = node.client(Counter('a'), { timeout: 600_000 });
   const run = (script: (self: Self) => unknown): Promise<unknown> => counter.run(scripts.push(script) - 1);

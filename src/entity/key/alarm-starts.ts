@@ -41,7 +41,9 @@ export class AlarmStarts {
    * If the app has postponed it, then at its new time or at the first call.
    */
   readonly stuckAlarms = new Map<string, readonly StuckAlarm[]>();
-  /** By key: the stuck sends of keys that do not exist, which no index has. They are learned in the same way. */
+  /**
+   * By key: the stuck sends of keys that do not exist, which no index has. They are learned in the same way.
+   */
   readonly stuckSends = new Map<string, readonly StoredTask[]>();
   /** When this host last got shards, in milliseconds since 1970. Earlier alarms may have rung elsewhere. */
   claimedMs = Number.NEGATIVE_INFINITY;

@@ -1,6 +1,6 @@
 /**
- * Lists that a process has whole in memory, and whose changes cost the same however long they are: the outbox,
- * and the queues of tasks. `../../storage/stored-sends.ts` has their stored form.
+ * Lists that a process has whole in memory, and whose changes cost the same however long they are: the
+ * outbox, and the queues of tasks. `../../storage/stored-sends.ts` has their stored form.
  *
  * They have no undo: the next commit point stores each change.
  */

@@ -1,4 +1,6 @@
-/** After a storage has failed, calls with idempotency keys go to the next process, but not in a tight loop. */
+/**
+ * After a storage has failed, calls with idempotency keys go to the next process, but not in a tight loop.
+ */
 import { backoffMs } from '../../platform/wait.ts';
 import { PendingCall } from '../../process/index.ts';
 import type { Life } from '../key/life.ts';

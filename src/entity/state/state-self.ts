@@ -171,8 +171,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * it returned or whose promise it never used, and for all steps after a cancellation. An async helper that
    * fails before it is awaited causes no unhandled rejection, except on Bun.
    *
-   * @param body - also gets the arguments of `start()` or `run()`. If it throws a `ReplyError`, the run has failed.
-   *   Other errors make it stuck
+   * @param body - also gets the arguments of `start()` or `run()`. If it throws a `ReplyError`, the run has
+   *   failed. Other errors make it stuck
    * @throws OptionsError if the name is taken, or an option is wrong
    */
   task<Args extends readonly unknown[] = [], Result = unknown>(
@@ -196,8 +196,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * arrive in order, one at a time. Nobody gets the method's result.
    *
    * A send is stuck if the receiver throws a `ReplyError`, or after ten retries. It then holds back the later
-   * sends to that receiver, until `beamish tasks` retries or drops it. It is stuck too if the receiver may have
-   * committed it longer ago than its `idempotencyTtl`. A process holds all its waiting sends in memory.
+   * sends to that receiver, until `beamish tasks` retries or drops it. It is stuck too if the receiver may
+   * have committed it longer ago than its `idempotencyTtl`. A process holds all its waiting sends in memory.
    *
    * @throws OptionsError if `to` is no entity, or this one has the option `merge`. The methods throw an
    *   `EncodeError` for an argument that is not plain data, and a `LimitError` while 10,000 sends to this

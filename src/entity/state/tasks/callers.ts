@@ -3,7 +3,8 @@
  *
  * Each caller of `run()` has a *ticket*: its idempotency key, or else a random id. While the run is open or
  * queued, its record has the ticket, and a repetition of the call finds it here. The commit point that ends
- * the run stores the outcome as the receipt of the ticket. A parent gets it as a signal of the outbox instead.
+ * the run stores the outcome as the receipt of the ticket. A parent gets it as a signal of the outbox
+ * instead.
  */
 import { ExitError, ReplyError } from '../../../errors.ts';
 import {
@@ -21,7 +22,8 @@ import type { Receipt } from '../../../storage/appended.ts';
 import type { Parent, StoredCaller } from '../../../storage/stored-sends.ts';
 import { copyOf } from '../../../term/copy.ts';
 import { tuple } from '../../../term/tuple.ts';
-import type { KeyParts } from '../parts.ts';
+import type { BaseParts } from '../base-parts.ts';
+import type { Outbox } from './outbox.ts';
 
 /** The signals between a parent and its child. `../own-methods.ts` takes them. */
 export const CHILD_ENDED = `${OWN_METHOD}ended`;
@@ -65,6 +67,8 @@ export interface RunOwner {
   cancelRunOf(ticket: string, isAwaited: boolean): void;
 }
 
+type Parts = BaseParts & { readonly outbox: Outbox };
+
 type Ending = { readonly value: unknown } | { readonly error: unknown };
 
 class Waiter extends Follower<unknown> implements Resumable {
@@ -103,12 +107,12 @@ const endingOf = ({ outcome, value }: RunOutcome): Ending =>
   outcome === 'value' ? { value: copyOf(value) } : { error: replyFrom(copyOf(value as ReplyParts)) };
 
 export class Callers {
-  readonly #state: KeyParts;
+  readonly #state: Parts;
   /** By ticket: the runs that are open or queued, as of the last commit point. */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
   readonly #waiters = new Map<string, Set<Waiter>>();
 
-  constructor(state: KeyParts) {
+  constructor(state: Parts) {
     this.#state = state;
   }
 

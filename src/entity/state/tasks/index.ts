@@ -17,10 +17,10 @@
  * **A crash or a move.** The stored key has an alarm for the time when a task needs a process, which is in
  * the past while a step runs. The next process repeats the attempts that have no recorded end.
  *
- * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`), and may wait in the queue of
- * its task. A `call()` is a step that is delivered once (`delivery.ts`). If its method returns a run, that is
- * a child (`children.ts`): its last commit point puts the outcome into its outbox (`outbox.ts`), which also
- * carries cancellations, and the sends of `self.outbox()`. Ended runs go to the history (`history.ts`).
+ * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`), and may wait in the queue
+ * of its task. A `call()` is a step that is delivered once (`delivery.ts`). If its method returns a run, that
+ * is a child (`children.ts`): its last commit point puts the outcome into its outbox (`outbox.ts`), which
+ * also carries cancellations, and the sends of `self.outbox()`. Ended runs go to the history (`history.ts`).
  *
  * **The context** of a start is stored with the run, if the task has the option. The body and each attempt
  * run in exactly that one, never in that of the handler which has woken them.

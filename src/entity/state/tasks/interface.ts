@@ -44,8 +44,8 @@ export interface TaskOptions extends RetryOptions {
    * What `start()` and `run()` do while a run has not ended:
    *
    * - `'skip'`: `start()` returns false, and `run()` throws a `ReplyError` with the code `TaskBusy`.
-   * - `'queue'`: the runs begin in order. A process holds the waiting ones in memory. With 10,000 of them, the
-   *   next start throws a `LimitError`.
+   * - `'queue'`: the runs begin in order. A process holds the waiting ones in memory. With 10,000 of them,
+   *   the next start throws a `LimitError`.
    * - `'replace'`: the run is cancelled, and the new one begins when it has ended. A run that still waits for
    *   that counts as cancelled too.
    *
@@ -128,8 +128,9 @@ export interface TaskContext<State> {
    * ```
    *
    * `cancel()` cancels the children, and waits for their ends. The end of the run and `self.remove()` cancel
-   * them too. A child that is stuck keeps its parent waiting. A call is stuck if its run would be queued behind
-   * one that waits for it, or if the receiver may have committed it longer ago than its `idempotencyTtl`.
+   * them too. A child that is stuck keeps its parent waiting. A call is stuck if its run would be queued
+   * behind one that waits for it, or if the receiver may have committed it longer ago than its
+   * `idempotencyTtl`.
    *
    * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child
    * @throws ReplyError if the method or the child throws one. For a child that was cancelled or removed, its
@@ -233,17 +234,21 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * return { write: (topics) => write.run(topics) };
    * ```
    *
-   * The caller gets the result of the body, or its `ReplyError`. A cancellation is a `ReplyError` with the code
-   * `TaskCancelledError`. If the task becomes stuck, the call fails with an `ExitError`, and the run stays.
+   * The caller gets the result of the body, or its `ReplyError`. A cancellation is a `ReplyError` with the
+   * code `TaskCancelledError`. If the task becomes stuck, the call fails with an `ExitError`, and the run
+   * stays.
    *
    * The wait outlasts moves and crashes, and a caller that leaves cancels nothing. A repetition with the same
-   * `idempotencyKey` waits for the same run, and the key ages from its end. Without a key, the result stays for
-   * ten minutes.
+   * `idempotencyKey` waits for the same run, and the key ages from its end. Without a key, the result stays
+   * for ten minutes.
    *
    * @throws TypeError outside of a method
    */
   run(...args: Args): TaskRun<Result>;
-  /** Resolves with the last ended runs, the oldest first: see the option `keep`. They have no arguments or results. */
+  /**
+   * Resolves with the last ended runs, the oldest first: see the option `keep`. They have no arguments or
+   * results.
+   */
   runs(): Promise<PastRun[]>;
   /**
    * Aborts the `signal` of the running steps, and lets them end. Then the waits of the body throw a

@@ -118,7 +118,9 @@ export class OpenSteps {
     }
   }
 
-  /** Records the results of attempts. The next process repeats the others, which may fail by this one's end. */
+  /**
+   * Records the results of attempts. The next process repeats the others, which may fail by this one's end.
+   */
   leave(reason: Error): void {
     for (const attempt of this.#attempts.values())
       if (attempt.outcome === undefined) attempt.giveUp(reason);

@@ -3,11 +3,11 @@
  * have committed them.
  *
  * **Sends** come from `self.outbox()`. Those to one receiver form a *lane*, of which only the first is ever
- * under way. Before its first attempt, the storage gets the time. From that, the receiver knows whether it may
- * have forgotten the idempotency key. A send that is refused, or has no retries left, is stuck.
+ * under way. Before its first attempt, the storage gets the time. From that, the receiver knows whether it
+ * may have forgotten the idempotency key. A send that is refused, or has no retries left, is stuck.
  *
- * **Signals** are Beamish's own messages, such as the outcome of a child. They may arrive twice, and are never
- * stuck. A signal waits for the earlier sends to its receiver, unless those fail.
+ * **Signals** are Beamish's own messages, such as the outcome of a child. They may arrive twice, and are
+ * never stuck. A signal waits for the earlier sends to its receiver, unless those fail.
  *
  * Each commit point takes the outcomes of attempts, and passes the next attempts to the gate. The head of the
  * key shows the outbox as tasks, so that it wakes the key, and the tools list and repair it.
@@ -22,8 +22,8 @@ import { type StoredSend, taskOfSends } from '../../../storage/stored-sends.ts';
 import { earliest, type StoredTask } from '../../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../../key/key-state.ts';
 import { Due } from '../../key/own-messages.ts';
+import type { BaseParts } from '../base-parts.ts';
 import type { KeptList } from '../kept-lists.ts';
-import type { KeyParts } from '../parts.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, textOf, traceOf } from './attempt.ts';
 import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, methodsAt } from './delivery.ts';
@@ -55,7 +55,7 @@ export class Outbox implements Part {
   readonly rank = 1;
   /** Whether the setup has succeeded. */
   hasCommitted = false;
-  readonly #state: KeyParts;
+  readonly #state: BaseParts;
   readonly #system: ProcessSystem;
   readonly #list: KeptList<StoredSend>;
   readonly #caller: Caller;
@@ -79,7 +79,7 @@ export class Outbox implements Part {
   #phase: 'running' | 'leaving' | 'closed' = 'running';
   #onOutcome: (() => void) | undefined;
 
-  constructor(state: KeyParts, list: KeptList<StoredSend>) {
+  constructor(state: BaseParts, list: KeptList<StoredSend>) {
     this.#state = state;
     this.#system = state.life.process.system;
     this.#list = list;

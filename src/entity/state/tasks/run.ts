@@ -10,7 +10,9 @@ import { type CallContext, contextFrom } from '../../../platform/call-context.ts
 import { labelOf, type StepEnd, type StepRecord, type StoredTask } from '../../../storage/stored-tasks.ts';
 import { capture } from '../shadow.ts';
 
-/** Steps that have ended leave the head when they are this many, or this large. Open ones: when they are more. */
+/**
+ * Steps that have ended leave the head when they are this many, or this large. Open ones: when they are more.
+ */
 const RECENT_STEPS = 8;
 const RECENT_BYTES = 2_000;
 
