@@ -236,6 +236,47 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     });
   });
 
+  it('the wait for a run outlasts its default timeout, a drain, a kill and a frozen host', async () => {
+    for (const alive of ['a', 'b']) await join(alive);
+    await run(`
+      jobs = for host <- ["a", "b"], _ <- 1..4, do: {"job", key_on.("job", host)}
+      calls = [&Beamish.Entity.call(&1, {:run, 7}), &GenServer.call(via.(&1), {:run, 7}, :infinity)]
+      tasks = for {job, call} <- Enum.zip(jobs, Stream.cycle(calls)), do: start_run.(job, fn -> call.(job) end)
+      until.(fn -> Enum.all?(tasks, awaits?) end)
+      ask = fn request -> for job <- jobs, uniq: true, do: Beamish.Entity.call(job, request, retry: true, timeout: 60_000) end`);
+    expect(await run('Beamish.Entity.call({"job", "other"}, {:slow, 6_000})')).toBe('{:exit, :timeout}');
+    await cluster.stop('a', 'SIGTERM');
+    await join('c');
+    await cluster.stop('b', 'SIGKILL');
+    await run('ask.(:calls)');
+    await join('d');
+    cluster.freeze('c');
+    expect(await run('ask.(:go); {tasks |> Task.await_many(:infinity) |> Enum.uniq(), ask.(:calls)}')).toBe(
+      '{[7], [1]}',
+    );
+  });
+
+  it(
+    'a drain does not wait for the runs of plain calls, or of the package of 0.1.0',
+    needsCommit(ASKING_RELEASE),
+    async () => {
+      await cluster.close();
+      cluster = await ElixirCluster.open(ASKING_RELEASE);
+      await join('a');
+      await run(`
+      plain = start_run.({"job", "plain"}, fn -> GenServer.call({:job, :"a@127.0.0.1"}, {"plain", {:run, 7}}, :infinity) end)
+      tasks = for key <- [nil, "once"], job = {"job", "k#{key}"},
+        do: start_run.(job, fn -> Beamish.Entity.call(job, {:run, 7}, idempotency_key: key, timeout: :infinity) end)`);
+      await join('b');
+      expect(await cluster.stop('a', 'SIGTERM')).not.toMatch(/the drain reached its limit/);
+      expect(
+        await run(`
+        calls = for key <- ["plain", "k", "konce"], Beamish.Entity.call({"job", key}, :go), do: Beamish.Entity.call({"job", key}, :calls)
+        {Task.await_many([plain | tasks], :infinity), calls}`),
+      ).toBe('{[{:exit, :shutdown}, {:exit, :shutdown}, 7], [1, 1, 1]}');
+    },
+  );
+
   it('casts keep their order when there are several hosts', async () => {
     for (const alive of ['a', 'b']) await join(alive);
     expect(

@@ -27,6 +27,13 @@ const HELPERS = `
     parent = self()
     spawn_link(fn -> Enum.each(stream, &send(parent, {:event, &1})) end)
   end
+  start_run = fn address, call ->
+    task = Task.async(fn -> try do call.() catch :exit, {why, _} -> {:exit, why} end end)
+    until.(fn -> Beamish.Entity.call(address, :calls, timeout: 60_000) > 0 end)
+    task
+  end
+  monitored = fn pid -> for {:monitors, all} <- [Process.info(pid, :monitors)], {_, to} <- all, is_pid(to), do: to end
+  awaits? = fn task -> task.pid |> monitored.() |> Enum.flat_map(monitored) |> Enum.any?(&(node(&1) != node())) end
   events = fn count -> for _ <- 1..count, do: (receive do: ({:event, event} -> event)) end
   :ok`;
 
@@ -55,7 +62,8 @@ export class ElixirCluster {
     const cluster = new ElixirCluster(lab, await mkdtemp(join(tmpdir(), 'beamish-')), shell);
     if (commit !== undefined) extract(commit, [LIBRARY], cluster.#folder);
     const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.#folder, LIBRARY);
-    const parts = (await readdir(join(library, 'entity'))).map((file) => `entity/${file}`);
+    // `call.ex` needs a guard of `run.ex`.
+    const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
     for (const file of ['stream.ex', ...parts, 'entity.ex'])
       await cluster.run(await readFile(join(library, file), 'utf8'));
     await cluster.run(HELPERS);
@@ -85,11 +93,14 @@ export class ElixirCluster {
     if (child.exitCode !== null) throw new Error(`${alive} has not started`);
   }
 
-  /** With SIGTERM, the host drains. */
-  async stop(alive: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+  /** With SIGTERM, the host drains. Returns what it logs meanwhile. */
+  async stop(alive: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<string> {
     const child = this.#hosts.get(alive)!;
     this.#hosts.delete(alive);
-    if (child.kill(signal)) await once(child, 'exit');
+    let log = '';
+    child.stderr!.on('data', (text) => (log += text));
+    if (child.kill(signal)) await once(child, 'close');
+    return log;
   }
 
   freeze(alive: string): void {

@@ -124,6 +124,51 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
       expect(await call(`${address}, {:kind, {1, 2}}, retry: true`)).toBe('"array"');
   });
 
+  it.each([
+    ['Beamish.Entity.call', 'Beamish.Entity.call(address, request)'],
+    ['a :via name', 'GenServer.call(via.(address), request, 60_000)'],
+    ['a plain call', 'GenServer.call({:"#{entity}", :"one@127.0.0.1"}, {key, request}, 60_000)'],
+  ])('%s gets each kind of end of a run', async (_, code) => {
+    const end = (value: string, then = 'go', entity = 'job') =>
+      run(`
+        {entity, key} = address = {"${entity}", "k#{System.unique_integer()}"}
+        request = {:run, "${value}"}
+        task = start_run.(address, fn -> ${code} end)
+        Beamish.Entity.call(address, :${then})
+        Task.await(task, :infinity)`);
+    expect(await end('tea')).toBe('"tea"');
+    expect(await end('refuse')).toBe('{:error, "no credit"}');
+    expect(await end('data')).toBe('{:error, [:undefined]}');
+    expect(await end('tea', 'cancel')).toMatch(/^{:error, "the task .* was cancelled"}/);
+    expect(await end('bug')).toMatch(/^{:exit, {:stuck, "its run .* is stuck.*ledger burnt/);
+    expect(await end('nothing', 'go', 'json_job')).toBe('nil');
+    expect(await end('data', 'go', 'json_job')).toBe('{:error, [nil]}');
+    expect(await end('refuse', 'go', 'json_job')).toBe('{:error, "no credit"}');
+  });
+
+  it('a timeout ends the wait for a run and its processes, and a repetition joins the run', async () => {
+    await run('before = Process.list()');
+    expect(await call('{"job", "late"}, {:run, 7}, timeout: 50, idempotency_key: "k"')).toBe(
+      '{:exit, :timeout}',
+    );
+    await run('until.(fn -> Process.list() -- before == [] end)');
+    await call('{"job", "late"}, :go');
+    expect(await call('{"job", "late"}, {:run, 7}, idempotency_key: "k"')).toBe('7');
+    expect(await call('{"job", "late"}, :calls')).toBe('1');
+  });
+
+  it('the wait for a run outlasts a lost connection, and the method runs once', async () => {
+    expect(
+      await run(`
+        job = {"job", "cut"}
+        task = start_run.(job, fn -> Beamish.Entity.call(job, {:run, 7}) end)
+        until.(fn -> awaits?.(task) end)
+        Node.disconnect(:"one@127.0.0.1")
+        Beamish.Entity.call(job, :go, timeout: 60_000)
+        {Task.await(task, :infinity), Beamish.Entity.call(job, :calls)}`),
+    ).toBe('{7, 1}');
+  });
+
   it('a reader learns its position, and begins after it', async () => {
     expect(
       await run(`

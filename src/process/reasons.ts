@@ -256,10 +256,11 @@ export function replyReason(error: ReplyError): Tuple {
 }
 
 /** Erlang code matches the reason of a stream, so its `Name` is always a string. */
-export function reasonForBeam(reason: unknown): unknown {
+export function reasonForBeam(reason: unknown, convert = (data: unknown) => data): unknown {
   const error = replyErrorOf(reason);
   if (error === undefined || isHookError(error)) return reason;
-  return tuple(new ErrorReason(error), tuple(REPLY, error.data));
+  const { data } = error;
+  return tuple(new ErrorReason(error), tuple(REPLY, data === undefined ? data : convert(data)));
 }
 
 /** The reverse of `replyReason`. Returns undefined for any other reason. */

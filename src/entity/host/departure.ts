@@ -8,7 +8,7 @@ import type { Scan } from '../operations/search/scan.ts';
 import { ANSWER_MS, type HostMachine } from '../placement/host-machine.ts';
 import type { HostCore } from './core.ts';
 import type { HostedEntity } from './hosted-entity.ts';
-import { dismissElixirCallers } from './routing/elixir-callers.ts';
+import { dismissElixirCallers, endWaitsForRuns, RUNS_GRACE_MS } from './routing/elixir-callers.ts';
 import type { Router } from './routing/router.ts';
 import { listed } from './unsendable.ts';
 
@@ -47,13 +47,17 @@ export class Departure {
     const endMs = this.#system.clock.nowMs() + limitMs;
     const elixirCallers = dismissElixirCallers(this.#system);
     if (this.#machine.isOpen) await this.#moveKeys(limitMs, endMs);
-    await this.#waitWhile(() => elixirCallers().length > 0, endMs);
+    const forwarders = Array.from(this.#hosted.keys(), (name) => this.#system.named(entranceName(name)));
+    const runsMs = this.#system.clock.nowMs() + RUNS_GRACE_MS;
+    await this.#waitWhile(() => {
+      if (this.#system.clock.nowMs() >= runsMs) for (const one of forwarders) if (one) endWaitsForRuns(one);
+      return elixirCallers().length > 0;
+    }, endMs);
     this.#reportAwaited(
       elixirCallers().map((node) => `Beamish.Entity on ${node}`),
       'which is frozen, out of reach, or still has calls open here. Check that node, or give stop() a longer drain time',
     );
     // Nobody waits for a cast, so it may still be here when all nodes have let this host go.
-    const forwarders = Array.from(this.#hosted.keys(), (name) => this.#system.named(entranceName(name)));
     const isQueued = (): boolean => forwarders.some((one) => one?.mailbox?.length);
     await this.#waitWhile(isQueued, endMs);
     const ownersMs = Math.min(endMs, this.#system.clock.nowMs() + OWNERS_MS);

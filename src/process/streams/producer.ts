@@ -338,7 +338,8 @@ export class Producer implements OpenStream {
     if (!this.#process.alive) return;
     try {
       const isError = last.elements[0] === ERROR && this.#process.system.isBeam(this.#reader!);
-      this.#send(isError ? tuple(ERROR, this.#process.pid, reasonForBeam(last.elements[2])) : last);
+      const convert = this.owner.fromBeam && toTerm;
+      this.#send(isError ? tuple(ERROR, this.#process.pid, reasonForBeam(last.elements[2], convert)) : last);
     } catch (error) {
       if (!isUnsendable(error)) throw error;
       const [what, pid, content] = last.elements;

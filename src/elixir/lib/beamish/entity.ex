@@ -30,11 +30,14 @@ defmodule Beamish.Entity do
     * `:idempotency_conflict` - the idempotency key was used with another method or other arguments
     * `:idempotency_begun` - an earlier call with this idempotency key has committed changes, but left no answer
     * `:idempotency_unsupported` - the entity has no option `state`
+    * `{:stuck, why}` - the method has returned `task.run()`, and that task is stuck
+    * `{:forgotten, why}` - its run has ended while the caller was cut off, and the result is no longer kept
     * `{:unsupported, why}` - `GenServer.stop/3` and the functions of `:sys` do not work with these names
   """
 
   import Kernel, except: [send: 2]
-  alias Beamish.Entity.{Call, Hosts}
+  alias Beamish.Entity.{Call, Hosts, Run}
+  require Run
 
   @typedoc "The name of an entity and a key, or the name of a singleton."
   @type address :: {String.t(), String.t()} | String.t()
@@ -48,13 +51,23 @@ defmodule Beamish.Entity do
     * `:idempotency_key` - a string. The call commits at most once, and is repeated after a lost node until its timeout. A
       repetition gets the first answer, also if that call came from JavaScript with the same `idempotencyKey`
     * `:retry` - `true` gives the call a new idempotency key. With a timeout above 15 seconds, it then survives the crash of a host
+
+  If the method returns `task.run()`, the call returns the result of that run, or `{:error, message}` if it is cancelled. The default
+  timeout then covers only the start, and a `:timeout` that you give covers the whole wait. The wait outlasts moves, crashes and times
+  without a host, and never repeats the method.
   """
   @spec call(address, term, timeout: timeout(), idempotency_key: String.t() | nil, retry: boolean) :: term
   def call(address, request, options \\ []) do
+    has_timeout? = Keyword.has_key?(options, :timeout)
     options = Keyword.validate!(options, timeout: @default_timeout, idempotency_key: nil, retry: false)
     Enum.each(options, &check_option/1)
     {entity, key} = parse(address)
-    GenServer.call({:via, __MODULE__, {entity, key, options}}, request, options[:timeout])
+    ask = &GenServer.call({:via, __MODULE__, {entity, key, &1}}, request, &1[:timeout])
+
+    case ask.(if has_timeout?, do: options, else: [run: :pass] ++ options) do
+      run when Run.is_run(run) -> ask.(run: run, timeout: :infinity)
+      reply -> reply
+    end
   end
 
   @doc """

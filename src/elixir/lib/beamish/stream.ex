@@ -75,6 +75,12 @@ defmodule Beamish.Stream do
     Stream.resource(fn -> reader end, &next/1, &close/1)
   end
 
+  @doc false
+  # As `follow`, for a handle that the caller already has.
+  def resume(source, handle, location) do
+    Stream.resource(fn -> attach(reader([], source, location), handle) end, &next/1, &close/1)
+  end
+
   defp reader(options, source, location) do
     options = Keyword.validate!(options, timeout: :infinity, positions: false, from: nil, on_missed: nil)
     from = options[:from]

@@ -34,6 +34,8 @@ import { ENTITY_MESSAGE, type Router, SENDS_AGAIN } from './router.ts';
 const CANCELLED = atom('cancelled');
 const NODEDOWN = atom('nodedown');
 const BADARG = atom('badarg');
+/** `Beamish.Entity` adds it to `{Pid, Tag}`. */
+const AWAITS_RUNS = atom('awaits_runs');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is a string';
 
 /**
@@ -63,7 +65,7 @@ class CallForwarder implements Behaviour {
     if (message instanceof PendingCall) this.#callHere(message);
     else if (message instanceof Cast) this.#cast(message.toTerm(), message.context);
     else if (what === GEN_CALL && first instanceof Tuple && first.elements[0] instanceof Pid)
-      this.#call(message as Tuple, first.elements[0], first.elements[1], content);
+      this.#call(message as Tuple, first, content);
     else if (what === GEN_CAST) this.#cast(first, answers.contextOf(message as Tuple));
     else if (what === ENTITY_MESSAGE) {
       const [, key, sent, hops] = (message as Tuple).elements;
@@ -78,12 +80,14 @@ class CallForwarder implements Behaviour {
     }
   }
 
-  #call(message: Tuple, caller: Pid, tag: unknown, content: unknown): void {
+  #call(message: Tuple, from: Tuple, content: unknown): void {
+    const [caller, tag, ability] = from.elements as readonly [Pid, unknown, unknown];
     const process = this.#process;
     const { answers, sink } = process.system;
     // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
     // nodes cannot do this, so this node passes their calls on.
     const isBeamish = isOfCall(tag);
+    const awaitsRuns = isBeamish ? sink.knowsRuns?.(caller.node) === true : ability === AWAITS_RUNS;
     let relayed: PendingCall | undefined;
     this.#relay(
       isBeamish ? this.#router.relayOf(caller.node) : process,
@@ -93,7 +97,7 @@ class CallForwarder implements Behaviour {
         context: answers.contextOf(message),
         deadline: answers.deadlineOf(caller, tag),
         // This node waits for a run in the place of a caller that cannot.
-        options: isBeamish && sink.knowsRuns?.(caller.node) === true ? PASSES_RUNS : RELAYS,
+        options: awaitsRuns ? PASSES_RUNS : RELAYS,
       },
       (cancel, call) => {
         relayed = call;

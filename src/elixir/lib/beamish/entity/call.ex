@@ -2,8 +2,12 @@ defmodule Beamish.Entity.Call do
   @moduledoc false
   # The process of one call to an entity. To the caller it is a GenServer, which answers or exits. It sends the request to a host,
   # and after a loss to another one, if an idempotency key makes that safe. Late answers end with this process.
+  #
+  # If the answer is a run, this process waits for the result. With the option `run: :pass`, it replies with the run instead, and with
+  # `run: run`, it only waits.
 
-  alias Beamish.Entity.Hosts
+  alias Beamish.Entity.{Hosts, Run}
+  require Run
 
   @unused_ms 5_000
   @pause_ms 50
@@ -31,7 +35,13 @@ defmodule Beamish.Entity.Call do
         since = now()
         # The caller must hear that there is no host before its timeout.
         until = since + div(4 * ms, 5)
-        attempt(%{address: address, from: from, request: request, repeats?: repeats?, since: since, until: until})
+        call = %{address: address, from: from, request: request, repeats?: repeats?, since: since, until: until}
+
+        case options[:run] do
+          nil -> finish(attempt(call), call)
+          :pass -> GenServer.reply(from, attempt(call))
+          run -> finish(run, call)
+        end
 
       {:system, {_pid, _tag}, _request} ->
         exit(
@@ -46,9 +56,14 @@ defmodule Beamish.Entity.Call do
     end
   end
 
+  defp finish(run, call) when Run.is_run(run),
+    do: Run.await(run, call.address, call.from, fn -> end_if_unwanted(call) end)
+
+  defp finish(reply, call), do: GenServer.reply(call.from, reply)
+
   defp attempt(call) do
     case Hosts.with_host(call.address, &request(&1, call)) do
-      {:ok, {:reply, reply}} -> GenServer.reply(call.from, reply)
+      {:ok, {:reply, reply}} -> reply
       {:ok, {:exit, reason, _host}} when call.repeats? and reason in @lost -> again(call)
       # `GenServer.call` would turn this reason into a `:nodedown` of the caller's own node.
       {:ok, {:exit, :noconnection, host}} -> exit({:nodedown, host})
@@ -69,7 +84,8 @@ defmodule Beamish.Entity.Call do
     # The search for a host may have outlasted the caller. The check costs a twentieth of a call.
     if now() > call.since, do: end_if_unwanted(call)
     monitor = Process.monitor(forwarder)
-    send(forwarder, {:"$gen_call", {self(), monitor}, call.request})
+    # Hosts of 0.1.0 ignore the third element.
+    send(forwarder, {:"$gen_call", {self(), monitor, :awaits_runs}, call.request})
     await(node, monitor, call)
   end
 

@@ -1,0 +1,36 @@
+defmodule Beamish.Entity.Run do
+  @moduledoc false
+  # The wait for a method that returns `task.run()`. Its answer is a stream that resumes, whose only item is the result
+  # (`src/process/runs.ts`). After a move or a crash, the stream asks for the run by its ticket, and never repeats the method.
+
+  alias Beamish.Entity.Hosts
+
+  defguard is_run(reply)
+           when tuple_size(reply) == 5 and elem(reply, 0) == :"$stream" and binary_part(elem(reply, 3), 0, 4) == "run:"
+
+  @doc "Replies to `from`, or exits. `check` is called about once a second, and exits if the caller has left."
+  def await(handle, {entity, key} = address, from, check) do
+    "run:" <> ticket = elem(handle, 3)
+
+    ask = fn timeout ->
+      check.()
+      via = {:via, Beamish.Entity, {entity, key, timeout: timeout, run: :pass}}
+      GenServer.call(via, {:"$beamish:await", ticket}, timeout)
+    end
+
+    moved? = fn node ->
+      check.()
+      Hosts.moved?(address, node)
+    end
+
+    %{ask: ask, retries?: false, moved?: moved?}
+    |> Beamish.Stream.resume(handle, __MODULE__)
+    |> Enum.find(&GenServer.reply(from, &1))
+  catch
+    :exit, {{{:js_error, _name, message}, {:reply, data}}, __MODULE__} ->
+      GenServer.reply(from, {:error, if(data == :undefined, do: message, else: data)})
+
+    :exit, {reason, __MODULE__} ->
+      exit(reason)
+  end
+end
