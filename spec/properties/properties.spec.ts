@@ -27,6 +27,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   restartsKeepStates: 8,
   onlyDurableStatesShow: 80,
   tablesAreSortedMaps: 40,
+  tasksCompose: 40,
   arbitratedReadsAreFresh: 40,
   denseMembership: 10,
   denseNames: 10,

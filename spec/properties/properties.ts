@@ -31,6 +31,7 @@ import {
 } from '../entity/plans.ts';
 import { arbitratedReadsAreFresh } from './arbiter.ts';
 import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
+import { tasksCompose } from './compose.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { densePlan, type Planner } from './dense.ts';
 import { locksAreFreed } from './locks.ts';
@@ -504,6 +505,7 @@ export const PROPERTIES = {
   crashedEntitiesKeepTheirSaves,
   onlyDurableStatesShow,
   tablesAreSortedMaps,
+  tasksCompose,
   arbitratedReadsAreFresh,
   // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.
   denseMembership: (seed) => membershipConverges(seed, densePlan),

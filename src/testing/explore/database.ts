@@ -56,15 +56,16 @@ export function storageBehind(ask: Ask, states: AppendingStorage): AppendingStor
 }
 
 export class Database {
-  readonly #states: AppendingStorage = memory();
+  readonly #states: AppendingStorage;
   readonly #table = new ArbiterTable();
   /** By run. Leases do not count skipped time, so the ages of their rows must not either. */
   readonly #renewedMs = new Map<string, number>();
   readonly #codec = new StateCodec();
   readonly #network: SimNetwork;
 
-  constructor(network: SimNetwork) {
+  constructor(network: SimNetwork, states: AppendingStorage = memory()) {
     this.#network = network;
+    this.#states = states;
   }
 
   /** Returns the storage of one node. */
