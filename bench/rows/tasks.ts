@@ -3,42 +3,75 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { postgresFolder } from '../../spec/support/needs.ts';
+import type { Fleet } from '../fleet.ts';
 import type { Row } from '../row.ts';
+import { measured } from './entity-load.ts';
 
-function row(name: string, method: string, args: object, more: Partial<Row>): Row {
-  return {
-    name: `tasks, ${name}`,
-    unit: 'steps/s',
+const WAITING = 100_000;
+
+async function ask<T>(fleet: Fleet, method: string, args: object, flags: readonly string[] = []): Promise<T> {
+  const folder = mkdtempSync(join(tmpdir(), 'beamish-tasks-'));
+  const worker = fleet.worker('tasks', flags);
+  try {
+    return await worker.ask<T>(method, { ...args, folder, bin: postgresFolder() });
+  } finally {
+    await worker.end();
+    rmSync(folder, { recursive: true, maxRetries: 5 });
+  }
+}
+
+/** @param what - the operation of the worker, and what it counts */
+function besideDbos(name: string, what: 'steps' | 'children', args: object): Row[] {
+  const row = (label: string, kind: 'dbos' | 'beamish'): Row => ({
+    name: `tasks, ${name}, ${label}`,
+    unit: `${what}/s`,
+    needs: [kind, 'postgres'],
+    measure: (fleet) => ask(fleet, what, { ...args, kind }),
+  });
+  const dbos = row('DBOS', 'dbos');
+  return [dbos, { ...row('postgres()', 'beamish'), goals: [{ against: dbos.name, atLeast: 5 }] }];
+}
+
+const openStepRows = (['sqlite', 'postgres'] as const).flatMap((kind): Row[] => {
+  const row = measured('openStep', { kind, sizes: [10, 1_000] }, 'tasks');
+  const name = `tasks, bytes written for one step, ${kind}()`;
+  const few = row(`${name}, among 10 open ones`, 'bytes10', 'bytes');
+  const many = row(`${name}, among 1,000 open ones`, 'bytes1000', 'bytes', { against: few.name, atMost: 2 });
+  return [few, many].map((one) => ({ ...one, needs: [...one.needs, 'linux'] }));
+});
+
+function waitingRows(who: string, hasParents: boolean): Row[] {
+  const row = (what: string, field: string, unit: string): Row => ({
+    name: `tasks, ${what} of 100,000 ${who}, postgres()`,
+    unit,
     needs: ['beamish', 'postgres'],
-    ...more,
+    once: true,
+    limitMs: 1_200_000,
     async measure(fleet) {
-      const folder = mkdtempSync(join(tmpdir(), 'beamish-tasks-'));
-      const worker = fleet.worker('tasks');
-      try {
-        return await worker.ask<number>(method, { ...args, folder, bin: postgresFolder() });
-      } finally {
-        await worker.end();
-        rmSync(folder, { recursive: true, maxRetries: 5 });
-      }
+      const result = await fleet.once(who, () =>
+        ask<Record<string, number>>(fleet, 'waiting', { keys: WAITING, hasParents }, ['--expose-gc']),
+      );
+      return result[field]!;
     },
-  };
+  });
+  return [
+    { ...row('processes', 'processes', 'processes'), goals: [{ atMost: 0 }] },
+    row('heap', 'megabytes', 'MB'),
+  ];
 }
 
-/** With short runs, their starts and ends count too. */
-function stepRows(steps: number, peers: string, atLeast?: number): Row[] {
-  const name = `steps of 64 runs at a time with ${steps} steps each`;
-  const dbos = row(`${name}, DBOS`, 'steps', { kind: 'dbos', steps, peers }, { needs: ['dbos', 'postgres'] });
-  const goals = [{ against: dbos.name, ...(atLeast && { atLeast }) }];
-  return [dbos, row(`${name}, postgres()`, 'steps', { kind: 'beamish', steps }, { goals })];
+export function taskRows(folder = '.'): readonly Row[] {
+  const peers = resolve(folder);
+  const children = 'children with results, 64 at a time';
+  return [
+    // With short runs, their starts and ends count too.
+    ...[100, 5].flatMap((steps) =>
+      besideDbos(`steps of 64 runs at a time with ${steps} steps each`, 'steps', { steps, peers }),
+    ),
+    ...besideDbos(`${children}, of 64 parents`, 'children', { children: 10, width: 1, peers }),
+    ...besideDbos(`${children}, of one parent`, 'children', { children: 128, width: 64, peers }),
+    ...openStepRows,
+    ...waitingRows('waiting tasks', false),
+    ...waitingRows('parents that wait for children', true),
+  ];
 }
-
-export const taskRows = (peers = '.'): readonly Row[] => [
-  ...stepRows(100, resolve(peers), 5),
-  ...stepRows(5, resolve(peers), 5),
-  row(
-    'processes of 100,000 waiting tasks, postgres()',
-    'waiting',
-    { keys: 100_000 },
-    { unit: 'processes', once: true, goals: [{ atMost: 0 }] },
-  ),
-];

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { entity, startNode } from '../../dist/index.js';
 import { postgres } from '../../dist/postgres/index.js';
+import { anyBelow, compare } from './by-size.mjs';
 import { startDatabase } from './database.mjs';
 import { launchDbos } from './durable-peers.mjs';
 import { serve } from './serve.mjs';
@@ -47,54 +48,149 @@ const ENGINES = {
     }),
 };
 
+/** As `ENGINES`. A run sums up the results of its children, which have one step each, and new ids. */
+const PARENTS = {
+  async beamish({ url, children, width, work }) {
+    const options = { state: {}, idleTimeout: 1_000 };
+    const Child = entity('child', options, (self) => {
+      const task = self.task('work', ({ step }) => step('work', work));
+      return { run: () => task.run() };
+    });
+    const Parent = entity('parent', options, (self, id) => {
+      const task = self.task('sum', ({ call }) =>
+        sumOf(children, width, (at) => call('child', Child(`${id}-${at}`)).run()),
+      );
+      return { run: () => task.run() };
+    });
+    const node = await host(url, [Parent, Child]);
+    return (id) => node.client(Parent(id), { timeout: 60_000 }).run();
+  },
+  dbos: ({ url, peers, children, width, work }) =>
+    launchDbos(peers, url, (DBOS) => {
+      const child = DBOS.registerWorkflow(() => DBOS.runStep(work, { name: 'work' }), { name: 'child' });
+      return () => sumOf(children, width, () => child());
+    }),
+};
+
+/** Waits for `width` results at a time. */
+async function sumOf(count, width, resultOf) {
+  let sum = 0;
+  for (let from = 0; from < count; from += width)
+    for (const result of await Promise.all(Array.from({ length: width }, (_, at) => resultOf(from + at))))
+      sum += result;
+  return sum;
+}
+
+/** Returns the steps a second. @param steps those of one run, with its children */
+async function rate(engine, { bin, folder, ...args }, steps, length) {
+  const { url } = await startDatabase(bin, folder);
+  let [count, runs, isOver] = [0, 0, false];
+  const work = async () => {
+    count += 1;
+    return 1;
+  };
+  const run = await engine({ ...args, url, work });
+  const caller = async () => {
+    while (!isOver) if ((await run(`run-${runs++}`)) !== steps) throw new Error('a run has lost a result');
+  };
+  await run('first');
+  const callers = Promise.all(Array.from({ length }, caller));
+  await Promise.race([callers, sleep(WARM_UP_MS)]);
+  const [before, startMs] = [count, performance.now()];
+  await Promise.race([callers, sleep(MEASURE_MS)]);
+  const result = (1_000 * (count - before)) / (performance.now() - startMs);
+  isOver = true;
+  await callers;
+  if (count !== (runs + 1) * steps) throw new Error(`${count} steps ran in ${runs + 1} runs of ${steps}`);
+  return result;
+}
+
+const Order = entity('order', { state: { isPaid: false }, idleTimeout: 1_000 }, (self) => {
+  const task = self.task('pay', ({ until }) =>
+    until('paid', ({ isPaid }) => isPaid, { timeout: 86_400_000 }),
+  );
+  return {
+    place: () => task.start(),
+    run: () => task.run(),
+    pay: () => (self.state.isPaid = true),
+    status: () => task.status,
+  };
+});
+
+const Checkout = entity('checkout', { state: {}, idleTimeout: 1_000 }, (self, id) => {
+  const task = self.task('wait', ({ call }) => call('order', Order(id)).run());
+  return { place: () => task.start(), status: () => self.latest(() => task.status) };
+});
+
+function heapBytes() {
+  globalThis.gc();
+  return process.memoryUsage().heapUsed;
+}
+
 serve({
-  async steps({ kind, steps, peers, bin, folder }) {
-    const { url } = await startDatabase(bin, folder);
-    let [count, runs, isOver] = [0, 0, false];
-    const work = async () => {
-      count += 1;
-      return 1;
-    };
-    const run = await ENGINES[kind]({ url, peers, steps, work });
-    const caller = async () => {
-      while (!isOver) if ((await run(`run-${runs++}`)) !== steps) throw new Error('a run has lost a result');
-    };
-    await run('first');
-    const callers = Promise.all(Array.from({ length: AT_A_TIME }, caller));
-    await Promise.race([callers, sleep(WARM_UP_MS)]);
-    const [before, startMs] = [count, performance.now()];
-    await Promise.race([callers, sleep(MEASURE_MS)]);
-    const rate = (1_000 * (count - before)) / (performance.now() - startMs);
-    isOver = true;
-    await callers;
-    if (count !== (runs + 1) * steps) throw new Error(`${count} steps ran in ${runs + 1} runs of ${steps}`);
-    return rate;
+  steps: (args) => rate(ENGINES[args.kind], args, args.steps, AT_A_TIME),
+  children: (args) => rate(PARENTS[args.kind], args, args.children, AT_A_TIME / args.width),
+
+  /** A random one of the open steps ends, and its branch of the body begins the next. */
+  openStep(args) {
+    const open = new Map(args.sizes.map((size) => [size, []]));
+    let begun;
+    return compare(args, {
+      callsPerTurn: 100,
+      setup(self) {
+        const task = self.task('branches', ({ step }, size) => {
+          const work = () =>
+            new Promise((end) => {
+              if (open.get(size).push(end) === size) begun?.();
+            });
+          const branch = async () => {
+            for (;;) await step('work', work);
+          };
+          return Promise.all(Array.from({ length: size }, branch));
+        });
+        return { fill: (_, size) => task.start(size) };
+      },
+      // A step begins only when the end of the one before it is durable.
+      act: (_, size) =>
+        new Promise((resolve) => {
+          begun = resolve;
+          if (open.get(size).length === size) open.get(size).splice(anyBelow(size), 1)[0](1);
+        }),
+    });
   },
 
-  /** Returns the most processes: after the idle timeout, or in the first seconds after a restart. */
-  async waiting({ keys, bin, folder }) {
+  /**
+   * Returns the most processes and the most growth of the heap: after the idle timeout, or in the first seconds
+   * after a restart. With `hasParents`, each waiting task is the child of another one.
+   */
+  async waiting({ keys, hasParents, bin, folder }) {
     const { url } = await startDatabase(bin, folder);
-    const Order = entity('order', { state: { isPaid: false }, idleTimeout: 1_000 }, (self) => {
-      const task = self.task('pay', ({ until }) =>
-        until('paid', ({ isPaid }) => isPaid, { timeout: 86_400_000 }),
-      );
-      return { place: () => task.start(), status: () => task.status };
-    });
-    let node = await host(url, [Order]);
-    const running = () => node.inspect().entities.hosted.order.runningKeys;
+    let node = await host(url, [Order, Checkout]);
+    const client = (address) => node.client(address, { timeout: 60_000 });
+    const running = () =>
+      Object.values(node.inspect().entities.hosted).reduce((sum, { runningKeys }) => sum + runningKeys, 0);
+    const before = heapBytes();
+    const look = () => ({ processes: running(), megabytes: (heapBytes() - before) / 1e6 });
     let placed = 0;
     const place = async () => {
-      while (placed < keys) await node.client(Order(`${placed++}`), { timeout: 60_000 }).place();
+      while (placed < keys) await client((hasParents ? Checkout : Order)(`${placed++}`)).place();
     };
     await Promise.all(Array.from({ length: AT_A_TIME }, place));
     for (let left = 30; left > 0 && running() > 0; left -= 1) await sleep(1_000);
-    const idle = running();
+    const idle = look();
     await node.stop();
-    node = await host(url, [Order]);
+    node = await host(url, [Order, Checkout]);
     await sleep(5_000);
-    const restarted = running();
-    if ((await node.call(Order(`${keys - 1}`), 'status')) !== 'waiting')
-      throw new Error('a task does not wait');
-    return Math.max(idle, restarted);
+    const restarted = look();
+    for (const key of ['0', `${keys >> 1}`, `${keys - 1}`]) {
+      if ((await client(Order(key)).status()) !== 'waiting') throw new Error('a task does not wait');
+      if (!hasParents) continue;
+      await client(Order(key)).pay();
+      for await (const status of client(Checkout(key)).status()) if (status === 'done') break;
+    }
+    return {
+      processes: Math.max(idle.processes, restarted.processes),
+      megabytes: Math.max(idle.megabytes, restarted.megabytes),
+    };
   },
 });
