@@ -5,7 +5,7 @@
  * - `WAIT_MS`: how long an order waits for its webhook. Default: three days.
  * - `CRON`: when the nightly job runs, in Berlin's time zone. Default: `0 3 * * *`.
  * - `PROVIDER_URL`: the payment provider. Default: a fake that fails 3 of 10 requests, before or after their
- *   effect. Each step passes on its idempotency key, so a repeated step charges and reserves once.
+ *   effect. Each step passes on its idempotency key, so a repeated step charges once.
  * - `DATABASE_URL`: a PostgreSQL database, for shops on several machines. Default: the folder `orders`.
  */
 import { once } from 'node:events';

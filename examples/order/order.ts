@@ -1,12 +1,12 @@
 import { entity } from 'beamish';
 import { provider, WAIT_MS } from './provider.ts';
-import { stock } from './stock.ts';
+import { Stock } from './stock.ts';
 
 const state = { status: 'new', confirmed: false };
 export const Order = entity('order', { state, index: ['status'] }, (self, id) => {
-  const fulfil = self.task('fulfil', async ({ step, update, until }) => {
+  const fulfil = self.task('fulfil', async ({ call, step, update, until }) => {
     const mark = (status: string) => update(status, (order) => (order.status = status));
-    if (!(await step('reserve', (context) => stock(self, context).reserve()))) return mark('sold out');
+    if (!(await call('reserve', Stock('tea')).reserve())) return mark('sold out');
     const charged = await step('charge', (context) => provider.charge(id, context));
     if (charged) mark('waiting');
     if (charged && (await until('webhook', (order) => order.confirmed, { timeout: WAIT_MS }))) {
@@ -14,7 +14,7 @@ export const Order = entity('order', { state, index: ['status'] }, (self, id) =>
       return mark('shipped');
     }
     if (charged) await step('refund', (context) => provider.refund(id, context));
-    await step('release', (context) => stock(self, context).release());
+    await call('release', Stock('tea')).release();
     mark(charged ? 'refunded' : 'declined');
   });
   return {

@@ -1,4 +1,4 @@
-import { entity, type Self } from 'beamish';
+import { entity } from 'beamish';
 
 /** An order that was stuck for weeks must still reserve once. */
 const idempotencyTtl = 30 * 86_400_000;
@@ -14,7 +14,3 @@ export const Stock = entity('stock', { state: { left: 100 }, idempotencyTtl }, (
   },
   left: () => self.state.left,
 }));
-
-/** The stock of tea, for a step. With the step's idempotency key, a repeated call counts once. */
-export const stock = (self: Pick<Self, 'client'>, { idempotencyKey }: { idempotencyKey: string }) =>
-  self.client(Stock('tea'), { idempotencyKey });
