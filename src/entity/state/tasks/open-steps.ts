@@ -102,15 +102,15 @@ export class OpenSteps {
 
   // ---- The end of attempts ----
 
-  /** Its outcome no longer counts. */
-  drop(index: number, reason: Error): void {
+  /** Its outcome no longer counts. Few attempts still run then, and the stack of an error takes time. */
+  drop(index: number, reason: () => Error): void {
     const attempt = this.#attempts.get(index);
-    if (attempt?.outcome === undefined) attempt?.giveUp(reason);
+    if (attempt?.outcome === undefined) attempt?.giveUp(reason());
     this.#attempts.delete(index);
     this.#finished.delete(index);
   }
 
-  close(reason: Error): void {
+  close(reason: () => Error): void {
     this.#isClosed = true;
     for (const index of this.#attempts.keys()) {
       this.drop(index, reason);

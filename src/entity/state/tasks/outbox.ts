@@ -428,6 +428,7 @@ export class Outbox implements Part {
   close(): void {
     this.#phase = 'closed';
     this.#system.clock.clearTimeout(this.#timer);
-    this.#system.calls.pending.rejectAllOf(this.#caller, this.#state.lostError());
+    if (this.#caller.pendingCalls !== undefined)
+      this.#system.calls.pending.rejectAllOf(this.#caller, this.#state.lostError());
   }
 }

@@ -164,7 +164,7 @@ export class Task implements RunOwner, StepsTask {
     run.change({ cancel: { asked: run.steps.length, isThrown: false } });
     for (const { dueMs: _, ...step } of run.openSteps())
       if (step.sinceMs !== undefined) {
-        this.#steps?.drop(step.index, reason);
+        this.#steps?.drop(step.index, () => reason);
         run.record({ ...step, awaits: true });
         cancelChild(this.#owner.state, run.head, step, true);
       }
@@ -204,7 +204,7 @@ export class Task implements RunOwner, StepsTask {
     if (run?.head.run !== id || !run.open.has(index)) return;
     const { sinceMs, awaits: _, ...step } = run.steps[index]!;
     if (sinceMs === undefined) return;
-    this.#steps?.drop(index, new Error('the child has ended'));
+    this.#steps?.drop(index, () => new Error('the child has ended'));
     // It then gets the cancellation together with the other open steps.
     if (outcome === 'cancelled' && run.head.cancel?.isThrown === false) run.record(step);
     else
@@ -282,7 +282,7 @@ export class Task implements RunOwner, StepsTask {
   /** Deletes the run. */
   #drop(why: string, outcome: RunOutcome): void {
     const [{ state }, { run }] = [this.#owner, this];
-    this.close(new Error(why));
+    this.close(() => new Error(why));
     this.#forgetDeaths();
     for (const step of run?.steps ?? [])
       if (step.sinceMs !== undefined) cancelChild(state, run!.head, step, false);
@@ -291,7 +291,7 @@ export class Task implements RunOwner, StepsTask {
     this.run = undefined;
   }
 
-  close(reason: Error): void {
+  close(reason: () => Error): void {
     this.#steps?.close(reason);
     this.#body?.close();
     this.#body = this.#steps = undefined;
@@ -312,7 +312,7 @@ export class Task implements RunOwner, StepsTask {
   stick({ text, step, cause }: Problem, deadly?: Work): void {
     const { state, host } = this.#owner;
     const error = short(cause === undefined ? text : `${text}: ${textOf(cause)}`);
-    this.close(new Error(`the task "${this.name}" is stuck`));
+    this.close(() => new Error(`the task "${this.name}" is stuck`));
     this.run!.change({
       status: 'stuck',
       stoppedMs: state.nowMs,

@@ -300,6 +300,6 @@ export class Tasks implements TaskOwner, Part {
   close(): void {
     this.#isClosed = true;
     this.#setTimer(undefined);
-    for (const task of this.#all.values()) task.close(this.state.lostError());
+    for (const task of this.#all.values()) task.close(() => this.state.lostError());
   }
 }
