@@ -37,15 +37,17 @@ async function cancelChild(parts: OwnParts, ticket: string, parent: Parent | nul
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
   if (receipt === undefined)
     parts.write({ id: ticket, untilMs, call: '', outcome: 'error', value: none.value });
-  if (parent !== null) callers.tell(parent, (receipt && outcomeIn(receipt)) ?? none);
+  // A receipt without a call is that of an earlier copy of this signal.
+  if (parent !== null) callers.tell(parent, (receipt?.call && outcomeIn(receipt)) || none);
 }
 
 export function ownMethodOf(parts: OwnParts, name: string): Method | undefined {
   const methods: Record<string, (...args: never[]) => unknown> = {
     [AWAIT_RUN]: (ticket: string) => parts.callers.follow(String(ticket)),
     [CANCEL_CHILD]: (ticket: string, parent: Parent | null) => cancelChild(parts, ticket, parent),
-    [CHILD_ENDED]: (task: string, run: string, index: number, outcome: RunOutcome) =>
-      parts.tasks?.childEnded(task, run, index, outcome),
+    [CHILD_ENDED]: (task: string, run: string, index: number, outcome: RunOutcome) => {
+      if (!parts.tasks?.childEnded(task, run, index, outcome)) parts.callers.confirmUnknown();
+    },
   };
   return methods[name] as Method | undefined;
 }

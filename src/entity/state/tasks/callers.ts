@@ -32,6 +32,9 @@ export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
 /** The value of the receipt of a parent whose run has ended. Its outcome is in the outbox, or has arrived. */
 export const HAS_RUN = 'run';
 
+/** How long the receipt of `confirmUnknown` stays. */
+const CONFIRMATION_MS = 60_000;
+
 /** How a run has ended. For an error and a cancellation, the value is `ReplyParts`. */
 export interface RunOutcome {
   readonly outcome: 'value' | 'error' | 'cancelled';
@@ -144,6 +147,16 @@ export class Callers {
     this.#state.outbox.signal(address, CHILD_ENDED, [task, run, index, outcome]);
   }
 
+  /**
+   * Called before this process answers that it does not know a run. Without a lease, another process may have
+   * replaced it and started that run, and only a write shows this. A receipt does not make the key exist.
+   */
+  confirmUnknown(): void {
+    const state = this.#state;
+    if (state.owner.leases === undefined)
+      state.write({ id: OWN_METHOD, call: '', untilMs: state.nowMs + CONFIRMATION_MS, outcome: 'begun' });
+  }
+
   /** Called at the commit point at which a task has become stuck. */
   checkStuck(): void {
     for (const ticket of this.#waiters.keys()) this.#failIfStuck(ticket);
@@ -183,6 +196,7 @@ export class Callers {
     // If the storage fails, the process ends, and the caller asks the next one.
     const receipt = await this.#state.receiptOf(ticket).catch(() => null);
     if (receipt === null) return;
+    if (receipt === undefined) this.confirmUnknown();
     const outcome = receipt && outcomeIn(receipt);
     const why = `its run in ${this.#state.fullKey} has ended, and the result is no longer kept. Without an idempotencyKey, it stays for ten minutes`;
     this.#give(ticket, () => (outcome === undefined ? this.#failure(FORGOTTEN, why) : endingOf(outcome)));

@@ -102,6 +102,10 @@ export class Outbox implements Part {
   #add(message: Message): void {
     const { to } = message;
     const added = this.#addedTo.get(to) ?? 0;
+    if (this.#state.transaction.isRemoved)
+      throw new Error(
+        `${this.#state.fullKey} was removed, so its outbox cannot store ${message.method} to ${to}. Send it in the handler that calls self.remove(), not in onStop`,
+      );
     if ((this.#lanes.get(to)?.sends.size ?? 0) + added >= MAX_SENDS)
       throw new LimitError(
         'outbox',

@@ -198,12 +198,12 @@ export class Task implements RunOwner, StepsTask {
     return `${what} of the task "${this.name}" of ${this.#owner.state.fullKey} is stuck, and \`beamish tasks\` can retry or cancel it: ${error}`;
   }
 
-  /** The signal may come twice, and before the answer to the attempt. */
-  childEnded(id: string, index: number, { outcome, value }: RunOutcome): void {
+  /** The signal may come twice, and before the answer to the attempt. Returns whether a step has waited. */
+  childEnded(id: string, index: number, { outcome, value }: RunOutcome): boolean {
     const { run } = this;
-    if (run?.head.run !== id || !run.open.has(index)) return;
+    if (run?.head.run !== id || !run.open.has(index)) return false;
     const { sinceMs, awaits: _, ...step } = run.steps[index]!;
-    if (sinceMs === undefined) return;
+    if (sinceMs === undefined) return false;
     this.#steps?.drop(index, () => new Error('the child has ended'));
     // It then gets the cancellation together with the other open steps.
     if (outcome === 'cancelled' && run.head.cancel?.isThrown === false) run.record(step);
@@ -215,6 +215,7 @@ export class Task implements RunOwner, StepsTask {
     if (run.head.step === labelOf(step)) this.#resume();
     // Without a body, no commit point would see that the run can go on.
     if (this.#isActive) run.change({ status: 'running', wakeMs: run.head.startedMs });
+    return true;
   }
 
   #resumeByCommand(): void {

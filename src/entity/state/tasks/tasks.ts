@@ -109,8 +109,8 @@ export class Tasks implements TaskOwner, Part {
   }
 
   /** For a handler that cannot fail. */
-  childEnded(task: string, run: string, index: number, outcome: RunOutcome): void {
-    this.#all.get(task)?.childEnded(run, index, outcome);
+  childEnded(task: string, run: string, index: number, outcome: RunOutcome): boolean {
+    return this.#all.get(task)?.childEnded(run, index, outcome) === true;
   }
 
   statusOf(name: string): RunStatus | 'idle' {
