@@ -233,6 +233,46 @@ describe('with the SDK of OpenTelemetry', () => {
     expect(take!.parentSpanContext?.spanId).toBe(idOf(shipped));
   });
 
+  it('a child, a queued child and a send on another node are in the trace of their parent', async () => {
+    const storage = memory();
+    const Child = entity('child', { state: {}, storage }, (self) => {
+      const task = self.task('work', ({ step }) => step('do', () => {}), { overlap: 'queue' });
+      return { run: () => task.run(), note: () => {} };
+    });
+    const Parent = entity('parent', { state: {}, storage }, (self) => {
+      const task = self.task('lead', async ({ call, update }) => {
+        await Promise.all([1, 2].map(() => call('ask', Child('1')).run()));
+        update('tell', () => self.outbox(Child('of-task')).note());
+      });
+      return {
+        start() {
+          task.start();
+          self.outbox(Child('of-method')).note();
+        },
+      };
+    });
+    const b = await another({ entities: [Parent] });
+    await (await nodes.start({ name: nodes.name('c'), entities: [Child] })).connect(b.name);
+    await inSpan(() => b.call(Parent('1'), 'start'));
+    const pathOf = (span: ReadableSpan | undefined): string[] =>
+      span
+        ? [...pathOf(handlers().find((one) => idOf(one) === span.parentSpanContext?.spanId)), span.name]
+        : [];
+    const paths = () =>
+      handlers()
+        .filter(({ name }) => /\/(do|note)$/.test(name))
+        .map((span) => pathOf(span).join(' > '))
+        .sort();
+    await expect
+      .poll(paths, { timeout: 10_000 })
+      .toEqual([
+        'parent/1/start > child/of-method/note',
+        'parent/1/start > child/of-task/note',
+        ...Array(2).fill('parent/1/start > parent/lead/ask > child/1/run > child/work/do'),
+      ]);
+    expect(new Set(exporter.getFinishedSpans().map((span) => span.spanContext().traceId)).size).toBe(1);
+  });
+
   it('casts and messages are handled outside of all spans', async () => {
     const stock = at<typeof Stock>(a.name, 'stock');
     await inSpan(async () => a.cast(stock, 'note'));

@@ -273,7 +273,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.end = { ...how, given: this.#given };
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
-    inContext(this.#run.context, () => this.run(body)).then(
+    // The sends of its updates continue the trace.
+    const { tracing } = this.#system;
+    const span = this.#run.head.trace && tracing?.fromText(this.#run.head.trace);
+    inContext(this.#run.context, () => this.run(span ? () => tracing!.within(span, body) : body)).then(
       (value) => end({ value }),
       (error) => {
         if (isOutcome(error)) end({ error });
