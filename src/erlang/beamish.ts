@@ -43,6 +43,7 @@ export interface NodeView {
   tasks(): {
     list(entity: string, statuses: Status[], after: string | undefined, limit: number): Promise<unknown>;
     stuckAlarms(entity: string): unknown;
+    stuckSends(entity: string, after: string | undefined, limit: number): unknown;
     queued(entity: string, keys: string[]): unknown;
     timelines(entity: string, key: string, limit: number): Promise<unknown>;
     command(entity: string, key: string, task: string, command: Command): Promise<unknown>;
@@ -89,6 +90,8 @@ function taskFunctions(view: NodeView) {
       return view.tasks().list(text(entity), wanted, after === undefined ? after : text(after), count(limit));
     },
     stuckAlarms: (entity: unknown) => view.tasks().stuckAlarms(text(entity)),
+    stuckSends: (entity: unknown, limit: unknown, after?: unknown) =>
+      view.tasks().stuckSends(text(entity), after === undefined ? after : text(after), count(limit)),
     queuedTasks: (entity: unknown, keys: unknown) =>
       view.tasks().queued(text(entity), Array.isArray(keys) ? keys.map(text) : badarg()),
     taskTimelines: (entity: unknown, key: unknown, limit: unknown) =>

@@ -71,3 +71,4 @@ export interface StoredSend {
 
 /** The tools show the sends to one receiver as a task with this name. `*` stands for all others. */
 export const taskOfSends = (to: string): string => `outbox:${to}`;
+export const OTHER_SENDS = taskOfSends('*');

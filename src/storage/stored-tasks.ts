@@ -92,6 +92,8 @@ export interface StoredTask {
   readonly queued?: number;
   /** Set if it is no task, but shows a part of the outbox. */
   readonly isOutbox?: true;
+  /** Of the outbox: the beginning of the arguments of the first send, which may be in a row. */
+  readonly argsText?: string;
   readonly args: readonly unknown[];
   readonly steps: readonly StepRecord[];
 }

@@ -12,6 +12,7 @@ import {
   withBoards,
 } from '../../entity/operations/states/boards.ts';
 import { done } from '../../entity/operations/states/cases.ts';
+import { keptCases } from '../../entity/operations/states/kept-cases.ts';
 import { pagedRowCases, rowCases, sweepAll, watched } from '../../entity/operations/states/row-cases.ts';
 import { needs } from '../../support/needs.ts';
 import { containing, newSchema, storageAt, useServer } from './server.ts';
@@ -25,6 +26,7 @@ describe('rows in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       FROM ${schema}.entity_rows`);
 
   rowCases(() => at(newSchema()));
+  keptCases(() => at(newSchema()));
   describe('through PgBouncer', () =>
     pagedRowCases(() => storageAt(running.bouncer.url, { schema: newSchema() })));
 

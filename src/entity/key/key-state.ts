@@ -20,6 +20,8 @@ export interface TaskCommanded {
   readonly status: RunStatus | 'idle';
   /** Set for a stuck alarm. After a skip, it is `waiting` if it has a next time, and otherwise `failed`. */
   readonly isAlarm?: true;
+  /** Set for sends. The status is that of the next ones, and `idle` if none of them has failed. */
+  readonly isOutbox?: true;
 }
 
 export interface KeyState {

@@ -37,6 +37,8 @@ export interface EntityNumbers {
   readonly failingAlarms?: readonly FailingAlarm[];
   /** How many keys have an alarm that is stuck because it keeps ending its OS process. Absent if none has. */
   readonly keysWithStuckAlarms?: number;
+  /** How many removed keys still have a stuck send in their outbox. Absent if none has. */
+  readonly removedKeysWithStuckSends?: number;
   /**
    * Whether this node may run the processes now. This right is a lease, which the coordinator extends each
    * second. Without a lease, messages wait. The coordinator refuses it, for example, with
@@ -292,7 +294,7 @@ function firstKeys(keys: Iterable<string>, limit: number, search: string): reado
 
 function numbersOf(hosted: EntityOfHost, { clock, telemetry }: Host['system']): EntityNumbers {
   const evictions = telemetry.counters()[`entity.evicted.${hosted.name}`];
-  const { failing, stuckAlarms } = hosted.alarms;
+  const { failing, stuckAlarms, stuckSends } = hosted.alarms;
   let [runningKeys, keysWithAlarms] = [0, 0];
   for (const { hasBegun, state } of hosted.keyProcesses()) {
     if (hasBegun) runningKeys += 1;
@@ -314,6 +316,7 @@ function numbersOf(hosted: EntityOfHost, { clock, telemetry }: Host['system']): 
       failingAlarms: [...failing.keys()].slice(0, NAMED_KEYS).map((key) => failing.of(key)[0]!),
     }),
     ...(stuckAlarms.size > 0 && { keysWithStuckAlarms: stuckAlarms.size }),
+    ...(stuckSends.size > 0 && { removedKeysWithStuckSends: stuckSends.size }),
     hasLease: clock.nowMs() < hosted.leaseMs,
   };
 }

@@ -6,7 +6,10 @@
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
 import { fullKey } from '../../storage/shards.ts';
+import { OTHER_SENDS, taskOfSends } from '../../storage/stored-sends.ts';
 import {
+  type EndedRun,
+  endedRunsOf,
   hasEnded,
   labelOf,
   type RunStatus,
@@ -68,19 +71,34 @@ export interface TaskRow {
   readonly isAlarm?: true;
   /** Set by the tools if a step waits for its turn in a crash loop. The status is `running`. */
   readonly isQueued?: true;
+  /** Set if it is no task, but the sends of the outbox to one receiver, or to all others. */
+  readonly isOutbox?: true;
+  /** How many runs or sends wait for this one. */
+  readonly queued?: number;
+  /** The receiver, if the step is a `call`. */
+  readonly to?: string;
+  /** Set if the step waits for a child there. */
+  readonly awaits?: true;
 }
 
-export interface StepRow extends Pick<TaskRow, 'attempts' | 'error' | 'dueAt'> {
+export interface StepRow extends Pick<TaskRow, 'attempts' | 'error' | 'dueAt' | 'to' | 'awaits'> {
   /** Its position in the run, from 1. */
   readonly number: number;
   readonly step: string;
   readonly kind: StepKind;
-  /** `stopped`: the task is stuck at another place. */
+  /** `stopped`: the task is stuck at another place, or the run has ended before the step. */
   readonly status: ListedStatus | 'done' | 'cancelled' | 'skipped' | 'timeout' | 'stopped';
   readonly startedAt: number;
   readonly endedAt: number | undefined;
   /** The beginning of the result, in the syntax of JavaScript. */
   readonly result: string | undefined;
+}
+
+/** Its steps have no results and no errors. */
+export interface RunRow
+  extends Pick<Timeline, 'run' | 'startedAt' | 'step' | 'error' | 'stepCount' | 'steps'> {
+  readonly status: 'done' | 'failed';
+  readonly stoppedAt: number;
 }
 
 export interface Timeline extends TaskRow {
@@ -91,6 +109,11 @@ export interface Timeline extends TaskRow {
   readonly stepCount: number;
   /** The latest steps, and all open ones. */
   readonly steps: readonly StepRow[];
+  /** The run that waits for this one. */
+  readonly parent?: { readonly address: string; readonly task: string };
+  /** The history, the latest run first. Absent in older releases. */
+  readonly endedRuns?: readonly RunRow[];
+  readonly endedRunCount?: number;
 }
 
 export interface TaskCounts {
@@ -152,6 +175,16 @@ export class TaskView {
     );
   }
 
+  /** Like `list`, for the removed keys in the shards of this node. No index has them. */
+  stuckSends(entity: string, after: string | undefined, limit: number): TaskRow[][] {
+    return [...(this.#hosted.get(entity)?.alarms.stuckSends ?? [])]
+      .map(([key, tasks]) => ({ key: escaped(key), tasks }))
+      .filter(({ key }) => after === undefined || key > after)
+      .sort((one, other) => (one.key < other.key ? -1 : 1))
+      .slice(0, limit)
+      .map(({ key, tasks }) => tasks.map((one) => rowOf(entity, key, one)));
+  }
+
   /** Returns the tasks of these keys that have a step which waits for its turn on this node. */
   queued(entity: string, keys: readonly string[]): [key: string, task: string][] {
     return keys.flatMap((key) => {
@@ -160,19 +193,27 @@ export class TaskView {
     });
   }
 
-  /** Returns the last run of each task of a key, with its latest `limit` steps. */
+  /** Returns the last run of each task of a key, and its history: the latest `limit` steps and runs. */
   async timelines(entity: string, key: string, limit: number): Promise<Timeline[]> {
     const lists = (await this.#search.read(entity, unescaped(key)))?.lists;
     return (lists?.tasks ?? []).map((task) => {
       const all = stepsOf(task, lists!);
       const steps = all.filter(({ end }, at) => at >= all.length - limit || end === undefined);
       const characters = Math.min(VALUE_CHARACTERS, Math.ceil(TIMELINE_CHARACTERS / steps.length));
+      const ended = endedRunsOf(task.name, lists!);
+      const parent = task.caller?.parent;
       return {
         ...rowOf(entity, key, task),
         run: task.run,
-        args: hasEnded(task) ? undefined : valueText(task.args, VALUE_CHARACTERS),
+        args: hasEnded(task) ? undefined : (task.argsText ?? valueText(task.args, VALUE_CHARACTERS)),
         stepCount: all.length,
         steps: steps.map((step) => stepRowOf(task, step, characters)),
+        ...(parent && { parent: { address: escaped(parent.address), task: parent.task } }),
+        endedRuns: ended
+          .toReversed()
+          .slice(0, limit)
+          .map((run) => runRowOf(run, limit)),
+        endedRunCount: ended.length,
       };
     });
   }
@@ -190,17 +231,25 @@ export class TaskView {
     const alarm = hosted.alarms.stuckAlarms.get(key)?.find(({ name }) => taskOfAlarm(name) === task);
     if (alarm !== undefined) return await hosted.commandAlarm(key, alarm.name, command);
     // A mistyped key must not start, because its setup may save a state.
-    const found = (await this.#search.read(entity, key))?.lists?.tasks?.find(({ name }) => name === task);
+    const tasks = (await this.#search.read(entity, key))?.lists?.tasks ?? [];
+    const named = (wanted: string) => tasks.find(({ name }) => name === wanted);
+    // The head names only some of the receivers.
+    const found = named(task) ?? (task.startsWith(taskOfSends('')) ? named(OTHER_SENDS) : undefined);
     if (found === undefined || hasEnded(found)) return { isApplied: false, status: found?.status ?? 'idle' };
-    return hosted.owns(key) ? await hosted.commandTask(key, task, command) : undefined;
+    if (!hosted.owns(key)) return undefined;
+    return { ...(await hosted.commandTask(key, task, command)), ...(found.isOutbox && { isOutbox: true }) };
   }
 
-  /** Counts the tasks and stuck alarms in this node's shards. An entity whose storage fails is left out. */
+  /**
+   * Counts the tasks, sends and stuck alarms in this node's shards. An entity whose storage fails is left
+   * out.
+   */
   async counts(): Promise<TaskCounts[]> {
     const { entities } = this;
     await atMost(this.#clock, COUNT_MS, Promise.all(entities.map((entity) => this.#count(entity))));
-    return [...this.#hosted.keys()].flatMap((entity) => {
-      const [counts, { length }] = [this.#counts.get(entity), this.stuckAlarms(entity)];
+    return [...this.#hosted].flatMap(([entity, { alarms }]) => {
+      const counts = this.#counts.get(entity);
+      const { length } = [...alarms.stuckAlarms.values(), ...alarms.stuckSends.values()].flat();
       if (length === 0) return counts ?? [];
       return { entity, running: 0, waiting: 0, ...counts, stuck: (counts?.stuck ?? 0) + length };
     });
@@ -239,20 +288,28 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     attempts: step?.failures ?? 0,
     error: isOfStep ? step.error : task.error,
     dueAt: isActive ? step?.dueMs : undefined,
+    ...(task.isOutbox && { isOutbox: true }),
+    ...(task.queued ? { queued: task.queued } : {}),
+    ...receiverOf(step ?? {}),
   };
 }
 
+const receiverOf = ({ to, awaits }: { readonly to?: string | undefined; readonly awaits?: true }) =>
+  to === undefined ? {} : { to: escaped(to), ...(awaits && { awaits }) };
+
+const isAttempted = (kind: StepKind): boolean => kind === 'step' || kind === 'call';
+
 /** A step says more than the sleep that it races with. */
 function currentStep({ steps }: StoredTask): StepRecord | undefined {
-  const rank = ({ kind, failures = 0 }: StepRecord): number =>
-    kind === 'step' ? 2 + failures : kind === 'until' ? 1 : 0;
+  const rank = ({ kind, awaits, failures = 0 }: StepRecord): number =>
+    awaits ? 2 : isAttempted(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
   return steps.filter(({ end }) => end === undefined).sort((one, other) => rank(other) - rank(one))[0];
 }
 
 function stepRowOf(task: StoredTask, step: StepRecord, characters: number): StepRow {
   const { index, kind, beganMs, dueMs, failures = 0, end } = step;
   const status = end === undefined ? openStatus(task, step) : endStatus(kind, end);
-  const hasResult = status === 'done' && (kind === 'step' || kind === 'update') && end!.value !== undefined;
+  const hasResult = status === 'done' && (isAttempted(kind) || kind === 'update') && end!.value !== undefined;
   const error = end?.outcome === 'error' ? (end!.value as { readonly message: string }).message : step.error;
   return {
     number: index + 1,
@@ -265,12 +322,46 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     error: error && cut(error, ERROR_CHARACTERS),
     dueAt: status === 'waiting' ? dueMs : undefined,
     result: hasResult ? valueText(end!.value, characters) : undefined,
+    ...receiverOf(step),
   };
+}
+
+const PAST_STATUSES = {
+  value: 'done',
+  error: 'failed',
+  exhausted: 'failed',
+  open: 'stopped',
+  cancelled: 'cancelled',
+  skipped: 'skipped',
+  timeout: 'timeout',
+} as const;
+
+function runRowOf(
+  { run, startedMs, stoppedMs, step, error, stepCount, past }: EndedRun,
+  limit: number,
+): RunRow {
+  const steps = past.slice(-limit).map(
+    ([label, kind, startedAt, endedAt, attempts, outcome, to], at, { length }): StepRow => ({
+      ...{
+        number: stepCount - length + at + 1,
+        step: label,
+        kind,
+        status: PAST_STATUSES[outcome],
+        startedAt,
+        endedAt,
+      },
+      // The history also counts the attempt that has ended the step.
+      attempts: Math.max(0, attempts - Number(outcome === 'value' || outcome === 'error')),
+      ...{ error: undefined, dueAt: undefined, result: undefined, ...receiverOf({ to }) },
+    }),
+  );
+  const status = error === undefined ? 'done' : 'failed';
+  return { run, status, startedAt: startedMs, stoppedAt: stoppedMs, step, error, stepCount, steps };
 }
 
 function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {
   if (task.status === 'stuck') return labelOf(step) === task.step ? 'stuck' : 'stopped';
-  return step.kind === 'step' && step.dueMs === undefined ? 'running' : 'waiting';
+  return isAttempted(step.kind) && step.dueMs === undefined && !step.awaits ? 'running' : 'waiting';
 }
 
 function endStatus(kind: StepKind, { outcome, value }: StepEnd): StepRow['status'] {

@@ -219,7 +219,7 @@ export const METRICS: readonly Metric[] = [
   {
     name: 'beamish_entity_tasks',
     type: 'gauge',
-    help: 'Tasks in the shards of this node, by entity and status: running, waiting or stuck. Only for entities with state, and absent while the storage backend fails. Stuck alarms of any entity count as stuck tasks.',
+    help: 'Tasks in the shards of this node, by entity and status: running, waiting or stuck. Only for entities with state, and absent while the storage backend fails. Stuck alarms of any entity count as stuck tasks. The sends of an outbox count as beamish tasks lists them.',
     read: (_runtime, { tasks }) =>
       tasks.flatMap(({ entity, ...counts }) =>
         Object.entries(counts).map(([status, value]) => ({ labels: { entity, status }, value })),

@@ -74,7 +74,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   },
   remove: {
     synopsis: 'STORAGE ENTITY/KEY',
-    summary: 'deletes the key with its alarms, feeds, tables, tasks and idempotency keys',
+    summary: 'deletes the key with its alarms, feeds, tables, tasks, sends and idempotency keys',
     count: [1, 1],
     flags: ['all'],
     run: remove,

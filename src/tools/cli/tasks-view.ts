@@ -1,6 +1,6 @@
 /** The lines that `beamish tasks` prints without `--json`. */
 import { addressText, durationText, nextText, statusText, tookText } from '../inspect/task-text.ts';
-import type { ListedStatus, RetryReport, TaskPage, Timeline } from '../inspect/tasks.ts';
+import type { ListedStatus, RetryReport, RunRow, TaskPage, Timeline } from '../inspect/tasks.ts';
 import type { Io } from './command.ts';
 import { boldTable, columns, printable } from './output.ts';
 
@@ -25,11 +25,11 @@ export function listLines(
   const nowMs = Date.now();
   const rows = tasks.map((row) => [
     printable(addressText(row)),
-    short(row.task, NAME_CHARACTERS),
+    row.isOutbox ? printable(row.task) : short(row.task, NAME_CHARACTERS),
     statusText(row),
     short(row.step, NAME_CHARACTERS),
     row.attempts || '',
-    nextText(row, nowMs),
+    printable(nextText(row, nowMs)),
     short(row.error),
   ]);
   return [
@@ -39,7 +39,17 @@ export function listLines(
 }
 
 export function timelineLines(io: Io, timeline: Timeline): string[] {
-  const { task, startedAt, stoppedAt, step, error, args, steps, stepCount } = timeline;
+  const {
+    task,
+    startedAt,
+    stoppedAt,
+    step,
+    error,
+    args,
+    parent,
+    endedRuns = [],
+    endedRunCount = 0,
+  } = timeline;
   const nowMs = Date.now();
   const moment = (ms: number): string => `${new Date(ms).toJSON()}, ${durationText(nowMs - ms)} ago`;
   const facts = Object.entries({
@@ -47,35 +57,43 @@ export function timelineLines(io: Io, timeline: Timeline): string[] {
     task: printable(task),
     status: statusText(timeline),
     step: step && printable(step),
-    next: nextText(timeline, nowMs),
+    next: printable(nextText(timeline, nowMs)),
+    parent: parent && printable(`${parent.address} ${parent.task}`),
     error: error && printable(error),
     started: moment(startedAt),
     stopped: stoppedAt && moment(stoppedAt),
     arguments: args !== '[]' && args && printable(args),
   }).filter((fact): fact is [string, string] => Boolean(fact[1]));
-  if (steps.length === 0) return columns(facts);
-  const rows = steps.map((one) => [
+  const more = (shown: number, count: number, what: string): string[] =>
+    shown < count ? ['', `These are ${shown} of ${count} ${what}. To see all, add --limit ${count}`] : [];
+  return [
+    ...columns(facts),
+    ...(timeline.steps.length === 0 ? [] : ['', ...stepLines(io, timeline, nowMs)]),
+    ...more(timeline.steps.length, timeline.stepCount, 'steps'),
+    ...endedRuns.flatMap((run) => ['', runLine(run), ...stepLines(io, run, nowMs)]),
+    ...more(endedRuns.length, endedRunCount, 'ended runs'),
+  ];
+}
+
+function runLine({ status, startedAt, stoppedAt, error, steps, stepCount }: RunRow): string {
+  const part = steps.length < stepCount ? `, the last ${steps.length} of ${stepCount} steps` : '';
+  const end = `${status} after ${durationText(stoppedAt - startedAt)}${part}`;
+  return `ended run of ${new Date(startedAt).toJSON()}: ${end}${error === undefined ? '' : `: ${printable(error)}`}`;
+}
+
+function stepLines(io: Io, { steps }: Pick<Timeline, 'steps'>, nowMs: number): string[] {
+  const rows = steps.map(({ to, ...one }) => [
     one.number,
     new Date(one.startedAt).toJSON(),
     one.kind,
-    short(one.step, NAME_CHARACTERS),
+    short(one.step, NAME_CHARACTERS) + (to === undefined ? '' : ` to ${printable(to)}`),
     one.status,
     tookText(one) || nextText(one, nowMs),
     one.attempts || '',
     short(one.status === 'done' ? one.result : one.error),
   ]);
-  return [
-    ...columns(facts),
-    '',
-    ...tableOf(
-      io,
-      ['#', 'started', 'kind', 'step', 'status', 'time', 'attempts', 'result or last error'],
-      rows,
-    ),
-    ...(steps.length < stepCount
-      ? ['', `These are ${steps.length} of ${stepCount} steps. To see all, add --limit ${stepCount}`]
-      : []),
-  ];
+  const heads = ['#', 'started', 'kind', 'step', 'status', 'time', 'attempts', 'result or last error'];
+  return rows.length === 0 ? [] : tableOf(io, heads, rows);
 }
 
 export function retryLines({ retried, unchanged, failed }: RetryReport): string[] {

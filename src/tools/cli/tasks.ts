@@ -1,7 +1,14 @@
 /** `beamish tasks`: reads its command line. `../inspect/tasks.ts` asks the cluster. */
 import { Inspector } from '../inspect/index.ts';
-import { addressText, hasEnded, outcomeText } from '../inspect/task-text.ts';
-import { ClusterTasks, cursorOf, type ListedStatus, STATUSES, UNFINISHED } from '../inspect/tasks.ts';
+import { addressText, hasEnded, isOtherSends, outcomeText } from '../inspect/task-text.ts';
+import {
+  ClusterTasks,
+  cursorOf,
+  type ListedStatus,
+  STATUSES,
+  type TaskId,
+  UNFINISHED,
+} from '../inspect/tasks.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
@@ -25,7 +32,7 @@ const OWN_FLAGS = {
   limit: {
     type: 'string',
     value: 'N',
-    help: `list: at most this many keys; show: this many of the latest steps (default: ${DEFAULT_LIMIT})`,
+    help: `list: at most this many keys; show: this many of the latest steps and runs (default: ${DEFAULT_LIMIT})`,
   },
   after: { type: 'string', value: 'PLACE', help: 'list: go on where the previous page has ended' },
   all: { type: 'boolean', help: 'retry: all stuck tasks of an ENTITY' },
@@ -59,7 +66,12 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     flags: ['status', 'limit', 'after'],
     run: list,
   },
-  show: { ...ONE_TASK, summary: 'prints the steps, with their results', flags: ['limit'], run: show },
+  show: {
+    ...ONE_TASK,
+    summary: 'prints the steps with their results, and the last ended runs',
+    flags: ['limit'],
+    run: show,
+  },
   retry: {
     ...ONE_TASK,
     summary: 'continues a stuck task, or starts the next attempt of a step now',
@@ -93,6 +105,7 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel exit with 1 if they have changed nothing.',
     'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
     'A step or alarm that keeps ending its OS process is stuck too. An alarm is the TASK alarm:NAME; cancel skips this time of it.',
+    'Failed sends are the TASK outbox:ENTITY/KEY; retry sends the first one again, and cancel drops it. outbox:* stands for all other receivers.',
   ],
   async run(input, io) {
     const args = [...input.positionals];
@@ -169,6 +182,31 @@ async function show({ input, io, cluster, args: [address = '', task] }: Context)
   print(input, io, timelines, () => timelines.flatMap((one) => ['', ...timelineLines(io, one)]).slice(1));
 }
 
+async function chosen(
+  cluster: ClusterTasks,
+  address: string,
+  name: string | undefined,
+  command: string,
+): Promise<TaskId> {
+  const all = await cluster.timelines(address, undefined, 0);
+  if (name !== undefined) {
+    // `outbox:*` may stand for this receiver.
+    const mayExist = all.some(
+      (one) => one.task === name || (isOtherSends(one) && name.startsWith('outbox:')),
+    );
+    return mayExist ? { ...all[0]!, task: name } : (await cluster.timelines(address, name, 0))[0]!;
+  }
+  const own = all.filter((one) => !isOtherSends(one));
+  const unfinished = own.filter((one) => !hasEnded(one));
+  // A cancel that comes too late for its task must not drop a send.
+  const choices = command !== 'retry' && unfinished[0]?.isOutbox ? own : unfinished;
+  if (choices.length > 1)
+    throw new UsageError(
+      `tasks: ${address} has several tasks. Name one of them: ${choices.map(({ task }) => task).join(', ')}`,
+    );
+  return choices[0] ?? all[0]!;
+}
+
 async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Promise<void> {
   const { input, io, cluster, args } = context;
   const [address = '', name] = args;
@@ -176,16 +214,15 @@ async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Pr
     throw new UsageError(
       `tasks: to retry all stuck tasks of ${address}, add --all. Or name a key: ${address}/42`,
     );
-  const all = await cluster.timelines(address, name, 0);
-  const unfinished = all.filter((one) => !hasEnded(one));
-  if (unfinished.length > 1)
-    throw new UsageError(
-      `tasks: ${address} has several tasks. Name one of them: ${unfinished.map(({ task }) => task).join(', ')}`,
-    );
-  const { entity, key, task } = unfinished[0] ?? all[0]!;
+  const { entity, key, task } = await chosen(cluster, address, name, command);
   const result = await cluster.command({ entity, key, task }, command);
-  const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(command, result)}`;
-  const mayForce = command === 'cancel' && unfinished.length > 0 && !hasEnded(result) && !result.isAlarm;
+  const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(task, command, result)}`;
+  const mayForce =
+    command === 'cancel' &&
+    result.status !== 'idle' &&
+    !hasEnded(result) &&
+    !result.isAlarm &&
+    !result.isOutbox;
   if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
   print(input, io, { entity, key, task, status: result.status }, () => [line]);
 }

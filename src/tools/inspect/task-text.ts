@@ -2,6 +2,7 @@
 
 import type { TaskCommand, TaskCommanded } from '../../entity/key/key-state.ts';
 import type { StepRow, TaskRow } from '../../entity/operations/task-view.ts';
+import { OTHER_SENDS } from '../../storage/stored-sends.ts';
 
 const UNITS = [
   [86_400_000, 'd'],
@@ -16,8 +17,12 @@ export const addressText = ({ entity, key }: Pick<TaskRow, 'entity' | 'key'>): s
 export const hasEnded = ({ status }: Pick<TaskCommanded, 'status'>): boolean =>
   status === 'done' || status === 'failed';
 
+export const isOtherSends = ({ task }: Pick<TaskRow, 'task'>): boolean => task === OTHER_SENDS;
+
 export const statusText = (row: TaskRow): string =>
-  row.isCancelled && !hasEnded(row) ? `${row.status}, cancelled` : row.status;
+  [row.status, row.isCancelled && !hasEnded(row) && 'cancelled', row.queued && `${row.queued} queued`]
+    .filter(Boolean)
+    .join(', ');
 
 export function durationText(ms: number): string {
   const [unitMs, unit] = UNITS.find(([unitMs]) => ms >= unitMs) ?? [1, 'ms'];
@@ -26,12 +31,13 @@ export function durationText(ms: number): string {
 
 /** Says what happens next by itself, such as `attempt in 12 s`. Empty if nothing does. */
 export function nextText(
-  { kind, dueAt, isQueued }: Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued'>,
+  { kind, dueAt, isQueued, awaits, to }: Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to'>,
   nowMs: number,
 ): string {
   if (isQueued) return 'waits for its turn after a crash loop';
+  if (awaits) return `waits for ${to ?? 'its child'}`;
   if (dueAt === undefined || !Number.isFinite(dueAt)) return '';
-  const what = kind === 'step' ? 'attempt' : kind === 'sleep' ? 'wake-up' : 'timeout';
+  const what = kind === 'until' ? 'timeout' : kind === 'sleep' ? 'wake-up' : 'attempt';
   const ms = dueAt - nowMs;
   return ms >= 0 ? `${what} in ${durationText(ms)}` : `${what} due ${durationText(-ms)} ago`;
 }
@@ -41,7 +47,15 @@ export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string 
   endedAt === undefined || kind === 'update' || status === 'skipped' ? '' : durationText(endedAt - startedAt);
 
 /** Says what a command has done, or why it has done nothing. The subject is the task. */
-export function outcomeText(command: TaskCommand, { isApplied, status, isAlarm }: TaskCommanded): string {
+export function outcomeText(
+  task: string,
+  command: TaskCommand,
+  { isApplied, status, isAlarm, isOutbox }: TaskCommanded,
+): string {
+  if (isOutbox && isApplied) return command === 'retry' ? 'was retried' : 'has dropped its first send';
+  if (isOutbox && command !== 'retry' && isOtherSends({ task }))
+    return 'stands for all other receivers. To drop a send, name its receiver: outbox:ENTITY/KEY';
+  if (isOutbox) return 'has no failed send now';
   if (isAlarm && !isApplied) return 'is no longer stuck';
   if (isAlarm && command !== 'retry')
     return `was skipped. The alarm ${status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;

@@ -4,14 +4,15 @@
  * Any Beamish node says who hosts an entity and who owns a key, also a node of an older release. Any host
  * reads the tasks of all keys from the storage. Only the owner of a key changes one.
  *
- * A stuck alarm counts as a stuck task. Only the owner of its key knows of it, and of a step that waits for
- * its turn in a crash loop.
+ * A stuck alarm counts as a stuck task. Only the owner of its key knows of it, of a step that waits for
+ * its turn in a crash loop, and of the stuck sends of a removed key.
  */
 
 import type { TaskCommand, TaskCommanded } from '../../entity/key/key-state.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from '../../entity/operations/entity-view.ts';
 import type {
   ListedStatus,
+  RunRow,
   StepRow,
   TaskCounts,
   TaskRow,
@@ -20,9 +21,9 @@ import type {
 import { CallTimeoutError, messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
 import { type Inspector, isUndefined } from './index.ts';
-import { addressText } from './task-text.ts';
+import { addressText, isOtherSends } from './task-text.ts';
 
-export type { ListedStatus, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
+export type { ListedStatus, RunRow, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
 
 export const STATUSES: readonly ListedStatus[] = ['stuck', 'running', 'waiting', 'failed'];
 export const UNFINISHED: readonly ListedStatus[] = ['stuck', 'running', 'waiting'];
@@ -66,8 +67,11 @@ export interface RetryReport {
   readonly failed: readonly (TaskId & { readonly error: string })[];
 }
 
-/** The list has the stuck alarms of all entities, then their stuck tasks, and then the others. */
-const PARTS = ['alarm', 'stuck', 'other'] as const;
+/**
+ * The list has the stuck alarms of all entities, then the stuck sends of removed keys, stuck tasks, and the
+ * others.
+ */
+const PARTS = ['alarm', 'removed', 'stuck', 'other'] as const;
 
 /** A place in the list. */
 interface Cursor {
@@ -81,6 +85,7 @@ interface Hosts {
   /** Those on which the entity has the option `state`. */
   readonly nodes: string[];
   readonly withStuckAlarms: string[];
+  readonly withStuckSends: string[];
 }
 
 const nodesOf = ({ nodes, withStuckAlarms }: Hosts): string[] => [...new Set([...nodes, ...withStuckAlarms])];
@@ -107,13 +112,15 @@ export class ClusterTasks {
     this.#peer = peer;
     this.silent = answers.flatMap(({ node, error }) => (error === undefined ? [] : { node, error }));
     for (const { node, answer } of answers)
-      for (const [entity, { isSingleton, hasState, keysWithStuckAlarms }] of Object.entries(
-        answer?.hosted ?? {},
-      )) {
-        const { nodes = [], withStuckAlarms = [] } = this.#hosts.get(entity) ?? {};
+      for (const [
+        entity,
+        { isSingleton, hasState, keysWithStuckAlarms, removedKeysWithStuckSends },
+      ] of Object.entries(answer?.hosted ?? {})) {
+        const { nodes = [], withStuckAlarms = [], withStuckSends = [] } = this.#hosts.get(entity) ?? {};
         if (hasState) nodes[node === peer ? 'unshift' : 'push'](node);
         if (keysWithStuckAlarms) withStuckAlarms.push(node);
-        this.#hosts.set(entity, { isSingleton, nodes, withStuckAlarms });
+        if (removedKeysWithStuckSends) withStuckSends.push(node);
+        this.#hosts.set(entity, { isSingleton, nodes, withStuckAlarms, withStuckSends });
       }
   }
 
@@ -153,7 +160,7 @@ export class ClusterTasks {
           const pages =
             part === 'alarm'
               ? [await this.#stuckAlarms(name, last)]
-              : this.#pages(name, wanted, last, limit + 1 - found.length);
+              : this.#pages(name, part === 'removed' ? part : wanted, last, limit + 1 - found.length);
           for await (const page of pages)
             for (const rows of page) found.push({ part, entity: name, key: rows[0]!.key, rows });
         } catch (error) {
@@ -176,14 +183,31 @@ export class ClusterTasks {
     return keys.sort().map((key) => rows.filter((row) => row.key === key));
   }
 
+  /** @param place - the arguments `limit` and `after` */
+  async #stuckSends(entity: string, place: readonly unknown[]): Promise<TaskRow[][]> {
+    const ask = (node: string): Promise<TaskRow[][]> => this.#ask(node, 'stuckSends', [entity, ...place]);
+    const lists = (await Promise.all(this.#hostsOf(entity).withStuckSends.map(ask))).flat();
+    // Two hosts know a key that has just moved.
+    const byKey = new Map(lists.map((rows) => [rows[0]!.key, rows]));
+    return [...byKey.keys()].sort().map((key) => byKey.get(key)!);
+  }
+
   /** Each page has one list of tasks for each key. */
-  async *#pages(entity: string, statuses: readonly ListedStatus[], first: string | undefined, most: number) {
+  async *#pages(
+    entity: string,
+    wanted: readonly ListedStatus[] | 'removed',
+    first: string | undefined,
+    most: number,
+  ) {
     if (this.#hostsOf(entity).nodes.length === 0) return;
     // Nothing comes after the only key of a singleton.
     for (let [after, left] = [first, most]; left > 0 && after !== ''; left -= PAGE_KEYS) {
       const limit = Math.min(left, PAGE_KEYS);
-      const args = [statuses, limit, ...(after === undefined ? [] : [after])];
-      const page = await this.#read<TaskRow[][]>(entity, 'tasks', args);
+      const place = [limit, ...(after === undefined ? [] : [after])];
+      const page =
+        wanted === 'removed'
+          ? (await this.#stuckSends(entity, place)).slice(0, limit)
+          : await this.#read<TaskRow[][]>(entity, 'tasks', [wanted, ...place]);
       yield await this.#withQueued(entity, page);
       if (page.length < limit) return;
       after = page.at(-1)![0]!.key;
@@ -262,7 +286,11 @@ export class ClusterTasks {
   ): Promise<RetryReport> {
     const report = { retried: 0, unchanged: 0, failed: [] as RetryReport['failed'][number][] };
     const retry = async (page: readonly TaskRow[][]): Promise<void> => {
-      const queue = page.flat().filter((row) => task === undefined || row.task === task);
+      const queue = page.flatMap((rows) => {
+        if (task !== undefined) return rows.filter((row) => row.task === task);
+        // Its retry includes the sends that have their own rows.
+        return rows.some(isOtherSends) ? rows.filter((row) => !row.isOutbox || isOtherSends(row)) : rows;
+      });
       const work = async (): Promise<void> => {
         for (let row = queue.shift(); row !== undefined; row = queue.shift()) {
           const id = { entity, key: row.key, task: row.task };
@@ -276,8 +304,9 @@ export class ClusterTasks {
       await Promise.all(Array.from({ length: PARALLEL }, work));
     };
     await retry(await this.#stuckAlarms(entity));
-    for await (const page of this.#pages(entity, ['stuck'], undefined, Number.POSITIVE_INFINITY))
-      await retry(page);
+    for (const wanted of ['removed', ['stuck']] as const)
+      for await (const page of this.#pages(entity, wanted, undefined, Number.POSITIVE_INFINITY))
+        await retry(page);
     return report;
   }
 

@@ -8,6 +8,7 @@ import type { Database } from '../../../../src/storage/sqlite/appends.ts';
 import { needsSqlite } from '../../../support/needs.ts';
 import { Board, boards, expectBoards, LARGE, MANY, onNode, withBoards } from './boards.ts';
 import { done } from './cases.ts';
+import { keptCases } from './kept-cases.ts';
 import { pagedRowCases, rowCases, sweepAll } from './row-cases.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'beamish-rows-'));
@@ -28,6 +29,7 @@ describe('rows in local()', needsSqlite, () => rowCases(() => local(newPath())))
 
 describe('rows in sqlite()', needsSqlite, () => {
   pagedRowCases(() => sqlite(newPath()));
+  keptCases(() => sqlite(newPath()));
 
   it('a copy of the closed file has the rows', async () => {
     const [file, backup] = [newPath(), newPath()];

@@ -11,6 +11,7 @@ import { setUp } from '../../../tools/cli/run-command.ts';
 import { runStates, statesJson } from '../../../tools/cli/run-states.ts';
 import { Board, checkBoards, expectBoards, fillBoards, LARGE, onNode, SMALL, withBoards } from './boards.ts';
 import { done } from './cases.ts';
+import { keptCases } from './kept-cases.ts';
 import { rowCases } from './row-cases.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'beamish-rows-'));
@@ -25,6 +26,7 @@ async function cluster() {
 
 describe("rows in a user's storage of JSON", () => {
   rowCases(jsonStorage);
+  keptCases(jsonStorage);
 
   it('a query leaves them whole', async () => {
     await onNode(await withBoards(jsonStorage()), async (node) => {
@@ -36,6 +38,7 @@ describe("rows in a user's storage of JSON", () => {
 
 describe('rows in files()', () => {
   rowCases(() => files(newFolder()));
+  keptCases(() => files(newFolder()));
 
   it('a backup of the folder keys has them, also after a sweep of idempotency keys', async () => {
     const [folder, backup] = [newFolder(), newFolder()];

@@ -15,7 +15,7 @@
 import { show, wrongOption } from '../../../checks.ts';
 import { OptionsError } from '../../../errors.ts';
 import { indexOf } from '../../../storage/abilities.ts';
-import { type Envelope, exists } from '../../../storage/envelope.ts';
+import type { Envelope } from '../../../storage/envelope.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
 import { type Candidate, type TermIndex, type TermQuery, taskTerm } from '../../../storage/term-index.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
@@ -161,12 +161,13 @@ export class Search {
     return counts;
   }
 
-  /** Returns what is stored of a key of an entity with `state`, perhaps without its receipts. */
+  /**
+   * Returns what is stored of a key of an entity with `state`, perhaps without its receipts. It may be
+   * absent.
+   */
   async read(entity: string, key: string): Promise<Envelope | undefined> {
     const definition = this.#definitionOf(entity);
-    if (definition.options.state === undefined) return undefined;
-    const envelope = await this.scan.read(definition, key, true);
-    return exists(envelope) ? envelope : undefined;
+    return definition.options.state === undefined ? undefined : await this.scan.read(definition, key, true);
   }
 
   #definitionOf(entity: string): Definition {

@@ -19,7 +19,8 @@ export interface CopyOptions {
   /** The names of the entities and singletons. Required for a custom backend. @default all */
   readonly entities?: readonly string[] | undefined;
   /**
-   * The new name of the entity. `entities` must have exactly one name.
+   * The new name of the entity. `entities` must have exactly one name. Stored sends, parents and children
+   * keep the old name in their addresses, so let them end first.
    *
    * With `files()`, you can instead stop all nodes, rename the entity's folder in `keys`, and delete the
    * folder `alarms`, which is rebuilt. Then call each very long key once: its file name is a hash, and until

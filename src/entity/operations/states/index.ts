@@ -76,7 +76,8 @@ export interface States {
   /** Returns undefined if the key has no state. Rejects if the state cannot be read. */
   show(key: string): Promise<StoredState | undefined>;
   /**
-   * Replaces or creates the state of a key. Its alarms, tasks, feeds, tables and idempotency keys stay.
+   * Replaces or creates the state of a key. Its alarms, tasks, sends, feeds, tables and idempotency keys
+   * stay.
    *
    * @param options - `version`: that of the new state. By default it stays, and is 1 for a new key. `repair`:
    *   whether a value that cannot be read is replaced, which loses all of these
@@ -88,16 +89,16 @@ export interface States {
     options?: { readonly version?: number | undefined; readonly repair?: boolean | undefined },
   ): Promise<void>;
   /**
-   * Deletes a key with its alarms, tasks, feeds, tables and idempotency keys, also if it cannot be read.
-   * Returns how many keys it has deleted.
+   * Deletes a key with its alarms, tasks, sends, feeds, tables and idempotency keys, also if it cannot be
+   * read. Returns how many keys it has deleted.
    *
    * @param options - `all`: `key` is the name of an entity, and all its keys are deleted
    */
   remove(key: string, options?: { readonly all?: boolean | undefined }): Promise<number>;
   /**
-   * Copies keys with their versions, alarms, tasks, feeds, tables and idempotency keys. The source stays as
-   * it is. After an interruption, call it again: it skips the keys that the target has. It does not reject
-   * because of single keys, so check `conflicts` and `failed`.
+   * Copies keys with their versions, alarms, tasks, sends, feeds, tables and idempotency keys. The source
+   * stays as it is. After an interruption, call it again: it skips the keys that the target has. It does not
+   * reject because of single keys, so check `conflicts` and `failed`.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */

@@ -18,8 +18,9 @@ import type { TimerHandle } from '../../../platform/clock.ts';
 import { atMost, backoffMs } from '../../../platform/wait.ts';
 import { addressOf, type Caller, isHookError, type ProcessSystem } from '../../../process/index.ts';
 import { COMPOSED_FORMAT } from '../../../storage/appended.ts';
-import { type StoredSend, taskOfSends } from '../../../storage/stored-sends.ts';
+import { OTHER_SENDS, type StoredSend, taskOfSends } from '../../../storage/stored-sends.ts';
 import { earliest, type StoredTask } from '../../../storage/stored-tasks.ts';
+import { valueText } from '../../../term/value-text.ts';
 import type { TaskCommand } from '../../key/key-state.ts';
 import { Due } from '../../key/own-messages.ts';
 import type { BaseParts } from '../base-parts.ts';
@@ -35,7 +36,7 @@ const MAX_ATTEMPTS = 1_000;
 const MAX_SHOWN = 20;
 /** A signal fails in each move of its receiver, so its first retries come sooner. */
 const SIGNAL_BACKOFF_MS = 50;
-const OTHERS = taskOfSends('*');
+const ARGS_CHARACTERS = 300;
 
 /** The numbers of the messages to one receiver that wait for a send. */
 interface Lane {
@@ -356,13 +357,14 @@ export class Outbox implements Part {
     let looked = 0;
     for (const number of this.#troubled()) {
       if (looked++ === MAX_SHOWN) break;
-      const { to, method, sentMs, failures = 0, error = '', dueMs, stuck } = this.#get(number);
+      const { id, to, method, args, sentMs, failures = 0, error = '', dueMs, stuck } = this.#get(number);
       const step = { index: 0, kind: 'step', name: method, count: 1, beganMs: sentMs, given: 0 } as const;
       if (!shown.has(to))
         shown.set(to, {
           ...task,
           name: taskOfSends(to),
           startedMs: sentMs,
+          ...(id !== undefined && { argsText: valueText(args, ARGS_CHARACTERS) }),
           queued: Math.max(0, (this.#lanes.get(to)?.sends.size ?? 0) - 1),
           steps: [{ ...step, failures, error, ...(dueMs !== undefined && { dueMs }) }],
           ...(stuck === undefined
@@ -371,21 +373,27 @@ export class Outbox implements Part {
         });
     }
     const { wakeMs, isWorking } = this;
-    if (wakeMs === undefined || (!isWorking && looked <= MAX_SHOWN)) return [...shown.values()];
+    if (!isWorking && looked <= MAX_SHOWN) return [...shown.values()];
     const { sentMs: startedMs } = this.#list.entries.values().next().value!;
-    const others = { name: OTHERS, startedMs, wakeMs, queued: this.#list.entries.size, steps: [] };
-    return [...shown.values(), { ...task, ...others, status: isWorking ? 'running' : 'waiting' }];
+    const others = { name: OTHER_SENDS, startedMs, queued: this.#list.entries.size, steps: [] };
+    const more = this.#stuck.size - MAX_SHOWN;
+    const error = `the sends to ${more} more ${more === 1 ? 'receiver' : 'receivers'} are stuck`;
+    const status = more > 0 ? 'stuck' : isWorking ? 'running' : 'waiting';
+    const rest = { ...(wakeMs !== undefined && { wakeMs }), ...(more > 0 && { error }) };
+    return [...shown.values(), { ...task, ...others, status, ...rest }];
   }
 
   /**
    * For a handler that cannot fail. `cancel` and `end` drop the first message to a receiver.
+   * A retry of `OTHER_SENDS` includes the stuck sends if they are too many to show.
    * @returns whether it has changed something
    */
   command(task: string, command: TaskCommand): boolean {
     const numbers = [...this.#troubled()];
+    const others = this.#stuck.size > MAX_SHOWN ? numbers : [...this.#failing];
     const chosen =
-      task === OTHERS ? [...this.#failing] : numbers.filter((one) => taskOfSends(this.#get(one).to) === task);
-    if (command !== 'retry') chosen.splice(task === OTHERS ? 0 : 1);
+      task === OTHER_SENDS ? others : numbers.filter((one) => taskOfSends(this.#get(one).to) === task);
+    if (command !== 'retry') chosen.splice(task === OTHER_SENDS ? 0 : 1);
     for (const number of chosen) {
       const { failures: _, error: __, dueMs: ___, stuck, sinceMs, ...send } = this.#get(number);
       this.#stuck.delete(number);

@@ -356,6 +356,8 @@ export interface TaskList extends TaskPage {
 }
 
 export interface TaskDetails extends Timeline {
+  /** Of the same key. */
+  readonly otherTasks: readonly string[];
   readonly atMs: number;
 }
 

@@ -2,8 +2,14 @@
 import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../checks.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { cut } from '../../../term/print.ts';
-import { addressText, outcomeText } from '../../inspect/task-text.ts';
-import { type ClusterTasks, STATUSES, type TaskCommand, UNFINISHED } from '../../inspect/tasks.ts';
+import { addressText, hasEnded, outcomeText } from '../../inspect/task-text.ts';
+import {
+  type ClusterTasks,
+  STATUSES,
+  type TaskCommand,
+  type Timeline,
+  UNFINISHED,
+} from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
 import type { TaskAnswer, TaskCounts, TaskDetails, TaskList } from './messages.ts';
 
@@ -29,8 +35,16 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
     },
     task: async (query: URLSearchParams): Promise<TaskDetails> => {
       const limit = checkInteger('limit', Number(query.get('limit')), 0, MAX_STEPS);
-      const [found] = await (await tasks()).timelines(query.get('key') ?? '', query.get('task') ?? '', limit);
-      return { ...found!, atMs: clock.wallMs() };
+      const [address, task] = [query.get('key') ?? '', query.get('task')];
+      const all = await (await tasks()).timelines(address, undefined, limit);
+      // A parent does not know the name of its child's task.
+      const rank = (one: Timeline): number => (one.isOutbox ? 0 : hasEnded(one) ? 1 : one.parent ? 3 : 2);
+      const found = task
+        ? all.find((one) => one.task === task)
+        : all.toSorted((one, other) => rank(other) - rank(one))[0];
+      if (found === undefined) throw new Error(`${address} has no task ${task}`);
+      const otherTasks = all.flatMap((one) => (one === found ? [] : one.task));
+      return { ...found, otherTasks, atMs: clock.wallMs() };
     },
   };
 }
@@ -50,7 +64,7 @@ export function taskActions(
     };
     log(`${VERBS[command]} the task ${quoted(id.task)} of ${quoted(addressText(id))}`);
     const result = await (await tasks()).command(id, command);
-    const outcome = `The task ${outcomeText(command, result)}.`;
+    const outcome = `The task ${outcomeText(id.task, command, result)}.`;
     if (!result.isApplied) throw new Error(outcome);
     return { outcome };
   };

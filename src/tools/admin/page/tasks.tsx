@@ -1,11 +1,11 @@
 /** The view with the tasks of all entities. */
 import { useState } from 'preact/hooks';
 import { addressText, nextText, statusText } from '../../inspect/task-text.ts';
-import type { RetryReport, TaskCounts, TaskList, TaskRow } from '../dashboard/messages.ts';
+import type { RetryReport, TaskCounts, TaskList } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import type { OpenProcess } from './process.tsx';
-import { TaskPanel } from './task.tsx';
+import { type Choose, type Chosen, TaskLink, TaskPanel } from './task.tsx';
 import { clipped, countText, plural } from './text.ts';
 
 const STATUSES = {
@@ -34,7 +34,7 @@ export function Tasks({ counts, canWrite, open }: Props) {
   const [{ entity, status, pages }, setFilter] = useState<Filter>({ entity: '', status: '', pages: [''] });
   const filter = (entity: string, status: string): void => setFilter({ entity, status, pages: [''] });
   const turn = (pages: readonly string[]): void => setFilter({ entity, status, pages });
-  const [chosen, choose] = useState<TaskRow | undefined>();
+  const [chosen, choose] = useState<Chosen | undefined>();
   const { data, error } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
   if (data.entities.length === 0)
@@ -107,7 +107,7 @@ export function Tasks({ counts, canWrite, open }: Props) {
         )}
       </section>
       {chosen !== undefined && (
-        <TaskPanel id={chosen} close={() => choose(undefined)} open={open} canWrite={canWrite} />
+        <TaskPanel key={chosen.address} {...chosen} choose={choose} open={open} canWrite={canWrite} />
       )}
     </>
   );
@@ -115,7 +115,7 @@ export function Tasks({ counts, canWrite, open }: Props) {
 
 const retryAll = (entity: string): Change => ({
   label: 'Retry all stuck',
-  warning: `Each stuck task of ${entity} goes on, also those on other pages. The steps that have failed run again.`,
+  warning: `Each stuck task of ${entity} goes on, also those on other pages. The steps and sends that have failed run again.`,
   run: async () => {
     const { retried, failed } = await change<RetryReport>('retry-tasks', { entity });
     const text = `Retried ${plural(retried, 'task')}.`;
@@ -165,7 +165,7 @@ function Counts(props: {
   );
 }
 
-function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row: TaskRow) => void }) {
+function Rows({ list, choose }: { readonly list: TaskList; readonly choose: Choose }) {
   return (
     <div class="scroll">
       <table class="tasks" aria-label="Tasks">
@@ -186,7 +186,11 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row
           {list.tasks.map((row) => (
             <tr key={JSON.stringify([row.entity, row.key, row.task])}>
               <td>
-                <button type="button" class="link" onClick={() => choose(row)}>
+                <button
+                  type="button"
+                  class="link"
+                  onClick={() => choose({ address: addressText(row), task: row.task })}
+                >
                   {addressText(row)}
                 </button>
                 <p class="narrow clipped">
@@ -198,11 +202,19 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: (row
               <td class="wide">{row.task}</td>
               <td class={`wrap ${row.status === 'stuck' ? 'bad' : row.error === undefined ? '' : 'warn'}`}>
                 {statusText(row)}
-                <p class="narrower soft">{nextText(row, list.atMs)}</p>
+                <p class="narrower soft">{clipped(nextText(row, list.atMs))}</p>
               </td>
               <td class="wide">{row.step}</td>
               <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
-              <td class="wider">{nextText(row, list.atMs)}</td>
+              <td class="wider">
+                {row.awaits ? (
+                  <>
+                    waits for <TaskLink to={{ address: row.to! }} choose={choose} />
+                  </>
+                ) : (
+                  nextText(row, list.atMs)
+                )}
+              </td>
               <td class="wide">
                 <p class="clipped">{row.error}</p>
               </td>
