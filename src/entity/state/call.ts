@@ -81,6 +81,7 @@ export class Call implements Handler {
       throw new TypeError(
         `run() of the task "${task}" follows that of "${this.#run.task}", and a method returns only one run. Use start() for the others`,
       );
+    if (this.#sender === 'parent') this.#owner.parts.refuseMerge('runs that a call() waits for');
     const waits = this.#caller !== undefined && this.#sender !== 'outbox';
     const caller = waits
       ? (this.#keyed?.asCaller() ?? { ticket: id, call: '', keepMs: RESULT_MS })
@@ -91,6 +92,7 @@ export class Call implements Handler {
 
   returned(result: unknown): unknown {
     const [keyed, { transaction, gate, tasks }] = [this.#keyed, this.#owner.parts];
+    // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
     if (sender !== undefined && isStream(result))
@@ -136,9 +138,18 @@ export class Call implements Handler {
     if (isAnswer && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
     if (this.#ofUser !== undefined && keyed !== undefined) this.#owner.unanswered.end(keyed.id);
+    if (isAnswer && this.#sender === 'parent') this.#cancelCommittedRun();
     parts.gate.pass(this.#output({ error }));
     if (!isAnswer || this.#deferred!.from === undefined) this.#report(error);
     return undefined;
+  }
+
+  /** `self.save()` may have committed a child, for which its parent will not wait. */
+  #cancelCommittedRun(): void {
+    const [ticket, { parts }] = [this.#run?.ticket, this.#owner];
+    if (ticket === undefined || this.#run!.isUndone || parts.gate.phase === 'failed') return;
+    parts.callers.find(ticket)?.owner.cancelRunOf(ticket, true);
+    parts.transaction.commit();
   }
 
   /** Logs an error of the user's code, unless the end of its call or process has caused it. */

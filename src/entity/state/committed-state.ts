@@ -159,7 +159,7 @@ export class CommittedState
   }
 
   rowsFor(what: string): Rows {
-    if (this.#rows === undefined) this.refuseMerge(what);
+    this.refuseMerge(what);
     return this.#makeRows();
   }
 

@@ -49,5 +49,5 @@ export function ownMethodOf(parts: OwnParts, name: string): Method | undefined {
       if (!parts.tasks?.childEnded(task, run, index, outcome)) parts.callers.confirmUnknown();
     },
   };
-  return methods[name] as Method | undefined;
+  return Object.hasOwn(methods, name) ? (methods[name] as Method) : undefined;
 }

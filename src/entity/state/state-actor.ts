@@ -119,9 +119,13 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   override deferReply(): Deferred {
     if (this.caller === undefined) return super.deferReply();
     this.parts.life.defers(this.caller);
+    return this.#call.defer();
+  }
+
+  get #call(): Call {
     const { running } = this.parts.handlers;
     // The end of the process may have interrupted the handler.
-    return (running instanceof Call ? running : new Call(this, this.caller)).defer();
+    return running instanceof Call ? running : new Call(this, this.caller);
   }
 
   // ---- Idempotency keys ----
@@ -188,13 +192,12 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   }
 
   #refuse(reason: unknown): void {
-    const { running } = this.parts.handlers;
-    // The end of the process may have interrupted the handler.
-    (running instanceof Call ? running : new Call(this, this.caller)).deferAnyway().fail(reason);
+    this.#call.deferAnyway().fail(reason);
   }
 
   #repeat(caller: PendingCall, { id, call, outcome, value }: Receipt, hash: string): unknown {
-    if (call !== hash) {
+    // The id of a step is its own, and a deploy may have changed its arguments.
+    if (call !== hash && caller.once!.durable === undefined) {
       caller.mayHaveRun = false;
       return this.#refuse(IDEMPOTENCY_CONFLICT);
     }

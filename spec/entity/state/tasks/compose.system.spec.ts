@@ -1,5 +1,6 @@
 /** Runs with results, queues, children, the outbox and history, each in its ordinary use. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { Run } from '../../../../src/entity/state/tasks/run.ts';
 import {
   entity,
   hosts,
@@ -9,8 +10,9 @@ import {
   StepFailedError,
   TaskCancelledError,
 } from '../../../../src/index.ts';
+import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
-import type { Any } from '../lab.ts';
+import { type Any, sleep } from '../lab.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'web@web.sim'];
 const HOUR = 3_600_000;
@@ -36,7 +38,8 @@ async function world(onA: Any[], onB: Any[] = []) {
       call.catch((error) => error),
       { withinMs: 100 * HOUR },
     );
-  return { cluster, web, storage, log, client, run, [Symbol.asyncDispose]: () => cluster.dispose() };
+  const tasks = runtimeOf(cluster.node('a@a.sim')).entities.tasks as Any;
+  return { cluster, web, storage, log, client, run, tasks, [Symbol.asyncDispose]: () => cluster.dispose() };
 }
 
 const worker = (options: Any = {}, ran: unknown[] = []) =>
@@ -191,6 +194,101 @@ describe('call()', () => {
     },
   );
 
+  it('a cancelled parent waits for all children, also if one refuses, and looks at each step a few times', async () => {
+    const ended: string[] = [];
+    const Child = entity('child', { state: {} }, (self, key) => {
+      const work = self.task('work', async ({ sleep, update }) => {
+        await sleep('work', HOUR).catch(() => sleep('undo', 1_000 + Number(key) * 100));
+        update('end', () => void ended.push(key));
+        if (key === '0') throw new ReplyError('undone');
+      });
+      return { run: () => work.run() };
+    });
+    const keys = Array.from({ length: 100 }, (_, at) => `${at}`);
+    const Parent = parentOf(({ call }) => Promise.all(keys.map((key) => call('work', Child(key)).run())));
+    await using w = await world([Parent], [Child]);
+    const seen = w
+      .client(Parent('1'))
+      .run()
+      .catch(() => ended.length);
+    await w.cluster.advance(5_000);
+    const walks = vi.spyOn(Run.prototype, 'openSteps');
+    await w.run(w.client(Parent('1')).cancel());
+    expect(await w.run(seen)).toBe(100);
+    const looked = walks.mock.results.reduce((sum, { value }) => sum + value.length, 0);
+    walks.mockRestore();
+    expect(looked).toBeLessThan(2_000);
+  });
+
+  it('commits once, also if a new process has other arguments', async () => {
+    const got: number[] = [];
+    let amount = 0;
+    const Bank = entity('bank', { state: {} }, () => ({
+      async pay(value: number) {
+        got.push(value);
+        await sleep(1_000);
+        return value;
+      },
+    }));
+    const Parent = parentOf(({ call }) => call('pay', Bank('1')).pay(++amount));
+    await using w = await world([Parent], [Bank]);
+    const result = w.client(Parent('1')).run();
+    await w.cluster.advance(500);
+    w.cluster.crash('a@a.sim');
+    await w.cluster.restart('a@a.sim');
+    expect([await w.run(result), got, amount]).toEqual([1, [1], 2]);
+  });
+
+  it('cancels a child that its method has committed before it refuses', async () => {
+    const Child = entity('child', { state: {} }, (self) => {
+      const work = self.task('work', ({ sleep }) => sleep('work', HOUR));
+      return {
+        async run() {
+          work.run();
+          await self.save();
+          throw new ReplyError('no');
+        },
+        status: () => work.status,
+      };
+    });
+    const Parent = parentOf(({ call }) => call('work', Child('1')).run());
+    await using w = await world([Parent], [Child]);
+    expect(await w.run(w.client(Parent('1')).run())).toMatchObject({ message: 'no' });
+    await w.cluster.advance(1_000);
+    expect(await w.run(w.client(Child('1')).status())).toBe('failed');
+  });
+
+  it("keeps a child's outcome unless it is dropped by force", async () => {
+    const Worker = worker();
+    const Parent = parentOf(({ call }) => call('work', Worker('1')).run('result'));
+    await using w = await world([Worker], [Parent]);
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(1_000);
+    w.cluster.crash('b@b.sim');
+    await w.cluster.advance(60_000);
+    const applied = async (command: string) => {
+      // A command finds a message only between its attempts.
+      for (let at = 0; at < 300; at++) {
+        if ((await w.run(w.tasks.command('worker', '1', 'outbox:parent/1', command))).isApplied) return true;
+        await w.cluster.advance(500);
+      }
+      return false;
+    };
+    expect([await applied('cancel'), await applied('end')]).toEqual([false, true]);
+  });
+
+  it('is refused with the option merge, as are queues and children', async () => {
+    const Merged = entity('merged', { state: {}, merge: (one: Any) => one }, (self, key) => {
+      const body = ({ call }: Any) => key === 'parent' && call('work', Merged('child')).run();
+      const work = self.task('work', body, { overlap: key === 'queue' ? 'queue' : 'skip' });
+      return { run: () => work.run() };
+    }) as Any;
+    const Parent = parentOf(({ call }) => call('work', Merged('child'), { retries: 0 }).run());
+    await using w = await world([Merged, Parent]);
+    for (const address of [Merged('queue'), Merged('parent'), Parent('1')])
+      expect(String(await w.run(w.client(address).run()))).toContain('has the option merge');
+  });
+
   it('is stuck if it would queue behind its own ancestor', async () => {
     const Parent: Any = parentOf(
       ({ call }, self) => call('next', Parent(self.key === 'a' ? 'b' : 'a')).run(),
@@ -266,4 +364,25 @@ it('a step chooses its next delay, and its exhaustion reaches the body', async (
   await using w = await world([Parent]);
   expect(await w.run(w.client(Parent('1')).run())).toEqual([true, 'try', 2]);
   expect(Math.round((times[1]! - times[0]!) / 60_000)).toBe(60);
+});
+
+it('an entity has none of the methods of all objects', async () => {
+  const Worker = worker();
+  await using w = await world([Worker]);
+  for (const method of ['toString', 'valueOf', 'constructor'])
+    expect(await w.run(w.web.call(Worker('1') as Any, method))).toMatchObject({ name: 'ExitError' });
+});
+
+it('a replacement behind a compensation that is stuck is logged', async () => {
+  const Parent = parentOf(
+    ({ sleep, step }) =>
+      sleep('work', HOUR).catch(() => step('undo', () => Promise.reject(new Error('down')))),
+    { overlap: 'replace', retries: 0 },
+  );
+  await using w = await world([Parent]);
+  for (let at = 0; at < 3; at++) {
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(1_000);
+  }
+  expect(w.log.at(-1)).toMatch(/has to wait, because its last run is stuck/);
 });

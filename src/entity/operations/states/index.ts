@@ -90,7 +90,8 @@ export interface States {
   ): Promise<void>;
   /**
    * Deletes a key with its alarms, tasks, sends, feeds, tables and idempotency keys, also if it cannot be
-   * read. Returns how many keys it has deleted.
+   * read. Returns how many keys it has deleted. Unlike `self.remove()`, it tells no parent or child: cancel
+   * its tasks first.
    *
    * @param options - `all`: `key` is the name of an entity, and all its keys are deleted
    */

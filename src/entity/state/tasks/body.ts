@@ -141,12 +141,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /**
    * Whether the body has ended, and the open steps may be aborted, as the losers of a race are. Those that it
    * has never awaited, or has begun just before its end, are no losers. Nor is a compensation in another
-   * branch.
+   * branch, or a child of a cancelled run.
    */
   get isOver(): boolean {
     const { end } = this;
     if (end === undefined) return false;
     const steps = [...this.waits].filter(([, { plan }]) => 'retry' in plan);
+    if (this.#run.head.cancel && steps.some(([index]) => this.#run.steps[index]?.awaits)) return false;
     if (this.#run.head.cancel?.isThrown) return steps.length === 0 && !this.canGoOn;
     const isLoser = ([index, { promise }]: (typeof steps)[number]): boolean =>
       promise.isAwaited && (this.#run.steps[index]?.given ?? end.given) < end.given;
@@ -308,6 +309,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   };
 
   readonly #call = (name: string, to: unknown, options: RetryOptions & AddedOptions = {}): object => {
+    this.#state.refuseMerge('a task with call()');
     checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
     const retry = retryOf(options, { ...this.#code.retry, timeout: DELIVERY_MS });
     const awaited = (): void =>

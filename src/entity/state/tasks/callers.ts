@@ -204,7 +204,6 @@ export class Callers {
 }
 
 export const busyError = (task: string, fullKey: string): ReplyError =>
-  new ReplyError(
-    `the task "${task}" of ${fullKey} has a run that has not ended. Try again later, or give the task { overlap: 'queue' }`,
-    { code: 'TaskBusy' },
-  );
+  new ReplyError(`the task "${task}" of ${fullKey} has a run that has not ended. Try again later`, {
+    code: 'TaskBusy',
+  });

@@ -114,8 +114,9 @@ export class TaskChanges {
         const why = `a call() would queue a run of the task "${task.name}" behind one that waits for that call`;
         throw new ExitError(QUEUES_BEHIND_ANCESTOR, this.#state.fullKey, why);
       }
-      if (queued > 0 && task.run?.head.status === 'stuck' && task.code!.overlap === 'queue')
-        this.#logSkip(task);
+      const { status, cancel } = task.run?.head ?? {};
+      // A replacement cancels a stuck run, unless that is stuck in its compensation.
+      if (status === 'stuck' && (queued > 0 || cancel !== undefined)) this.#logSkip(task);
       this.#state.transaction.keep();
       this.#lastStart = { name: task.name, origin: this.#state.handlers.origin };
       this.#changes.push({ task, type: 'start', apply, queued, started });
@@ -182,7 +183,7 @@ export class TaskChanges {
   #logSkip(task: Task): void {
     const why = this.#whyBlocked(task);
     if (why === undefined) return;
-    const fate = task.code!.overlap === 'queue' ? 'has to wait' : 'is skipped';
+    const fate = task.code!.overlap === 'skip' ? 'is skipped' : 'has to wait';
     const line = `start() of the task "${task.name}" of ${this.#state.fullKey} ${fate}, because ${why}`;
     const { process, definition } = this.#state.life;
     process.system.logger.oncePerMinute('process', `skips ${definition.name} ${task.name}`, line);

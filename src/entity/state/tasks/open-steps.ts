@@ -58,7 +58,7 @@ export interface StepsTask {
   /** @param deadly - the work that has ended its OS process too often */
   stick(problem: Problem, deadly?: Work): void;
   /** Called when the run gets something that format 3 cannot hold. */
-  compose(): void;
+  needsNewFormat(): void;
   tell(type: TaskEvent['type'], step?: string, error?: string): void;
   count(what: string): void;
 }
@@ -81,6 +81,11 @@ export class OpenSteps {
   /** The attempts that have an outcome, and those that this commit point has made. */
   readonly #finished = new Set<number>();
   readonly #launches: number[] = [];
+  /**
+   * A child for which a cancellation waits. Until it ends, no commit point needs to look at all steps. It is
+   * the middle one, because children tend to end in order.
+   */
+  #child: number | undefined;
   #agenda: Agenda;
   #isClosed = false;
 
@@ -178,7 +183,7 @@ export class OpenSteps {
     if (onExhausted === 'stuck' || isFinal || isLost)
       return { text: exhaustionOf(failed), step: labelOf(step), cause: error };
     if (mayHaveChild) cancelChild(state, run.head, failed, false);
-    this.#task.compose();
+    this.#task.needsNewFormat();
     this.#task.endStep(step.index, { outcome: 'exhausted' });
     return undefined;
   }
@@ -198,6 +203,8 @@ export class OpenSteps {
     const isRunning = ({ kind, index, dueMs, awaits }: StepRecord): boolean =>
       awaits ?? (kind === 'step' && dueMs === undefined && index < cancel.asked);
     const running = open.filter(isRunning);
+    const children = isBehind ? [] : running.filter(({ awaits }) => awaits);
+    this.#child = children[children.length >> 1]?.index;
     // The body gets the cancellation where its record ends.
     if (isBehind) {
       for (const step of open) if (!isRunning(step)) this.#task.endStep(step.index, { outcome: 'skipped' });
@@ -212,6 +219,20 @@ export class OpenSteps {
 
   /** Ends the waits that are over, and prepares the attempts that are due. */
   settle(): void {
+    const [run, body] = [this.#run, this.#body];
+    const waitsOn = this.#child !== undefined && run.open.has(this.#child) && run.steps[this.#child]!.awaits;
+    if (!waitsOn || body.unvisited !== undefined) this.#lookAtSteps();
+    if (this.#isClosed) return;
+    const isRunning = body.canGoOn || this.#attempts.size > 0;
+    // A constant time spares the storage the update of its index.
+    run.change(
+      isRunning
+        ? { status: 'running', wakeMs: run.head.startedMs }
+        : { status: 'waiting', wakeMs: this.dueMs },
+    );
+  }
+
+  #lookAtSteps(): void {
     const [run, body] = [this.#run, this.#body];
     const { nowMs } = this.#owner.state;
     const isHeld = body.unvisited !== undefined || run.head.cancel?.isThrown === false;
@@ -233,13 +254,6 @@ export class OpenSteps {
     }
     if (isHeld) for (const index of run.open) run.touched.add(index);
     this.dueMs = agenda.dueMs;
-    const isRunning = body.canGoOn || this.#attempts.size > 0;
-    // A constant time spares the storage the update of its index.
-    run.change(
-      isRunning
-        ? { status: 'running', wakeMs: run.head.startedMs }
-        : { status: 'waiting', wakeMs: this.dueMs },
-    );
   }
 
   #holds(step: StepRecord): boolean {

@@ -255,9 +255,9 @@ export class Outbox implements Part {
     this.#releaseSignals(send.to);
     if (!isStuck && failures <= 2 * retries) return;
     const what = isStuck
-      ? `the send of ${send.method} from ${fullKey} to ${send.to} is stuck, and holds back the later ones`
-      : `a message from a task of ${fullKey} has not reached ${send.to} in ${failures} attempts, and is repeated`;
-    const line = `${what}. \`beamish tasks\` can retry or drop it: ${textOf(error)}`;
+      ? `the send of ${send.method} from ${fullKey} to ${send.to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it`
+      : `a message from a task of ${fullKey} has not reached ${send.to} in ${failures} attempts, and is repeated. Only if that key is gone for good, drop it with \`beamish tasks cancel --force\``;
+    const line = `${what}: ${textOf(error)}`;
     this.#system.logger.oncePerMinute('process', `sends ${life.definition.name} ${send.method}`, line);
     if (!isStuck) return;
     this.#system.telemetry.count(`entity.task_stuck.${life.definition.name}`);
@@ -384,12 +384,13 @@ export class Outbox implements Part {
   }
 
   /**
-   * For a handler that cannot fail. `cancel` and `end` drop the first message to a receiver.
-   * A retry of `OTHER_SENDS` includes the stuck sends if they are too many to show.
+   * For a handler that cannot fail. `cancel` drops the first send to a receiver. Only `end` drops a signal,
+   * for which a task would wait for ever. A retry of `OTHER_SENDS` includes the stuck sends if they are too
+   * many to show.
    * @returns whether it has changed something
    */
   command(task: string, command: TaskCommand): boolean {
-    const numbers = [...this.#troubled()];
+    const numbers = [...this.#troubled()].filter((one) => command !== 'cancel' || this.#get(one).id);
     const others = this.#stuck.size > MAX_SHOWN ? numbers : [...this.#failing];
     const chosen =
       task === OTHER_SENDS ? others : numbers.filter((one) => taskOfSends(this.#get(one).to) === task);

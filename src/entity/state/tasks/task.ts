@@ -117,14 +117,15 @@ export class Task implements RunOwner, StepsTask {
     const { nowMs } = this.#owner.state;
     this.run = new Run({ name: this.name, status: 'running', startedMs: nowMs, steps: [], ...run }, []);
     this.run.change({ wakeMs: nowMs, trace });
-    if (run.caller !== undefined) this.compose();
+    if (run.caller !== undefined) this.needsNewFormat();
     this.#countQueue();
     this.lost = undefined;
     this.count('task_started');
     this.tell('started');
   }
 
-  compose(): void {
+  /** Marks the run as one that 0.1.0 must not load. */
+  needsNewFormat(): void {
     this.run!.change({ format: COMPOSED_FORMAT });
     this.#owner.state.owner.usesFormat(COMPOSED_FORMAT);
   }
@@ -132,7 +133,7 @@ export class Task implements RunOwner, StepsTask {
   #countQueue(): void {
     this.run!.change({ queued: this.queued || undefined });
     if (this.queued === 0) return;
-    this.compose();
+    this.needsNewFormat();
     // The length may be the same.
     this.run!.hasChanged = true;
   }
@@ -396,7 +397,7 @@ export class Task implements RunOwner, StepsTask {
     for (const { step, result } of body.begun.splice(0)) {
       const { plan } = body.waits.get(step.index) ?? {};
       this.run!.record(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
-      if (step.kind === 'call') this.compose();
+      if (step.kind === 'call') this.needsNewFormat();
       this.tell('began', step.name);
       if (result !== undefined) this.endStep(step.index, result);
     }

@@ -92,6 +92,7 @@ export class Tasks implements TaskOwner, Part {
       DEFAULT_RETRY,
     );
     const overlap = checkOneOf('overlap', options.overlap ?? 'skip', ['skip', 'queue', 'replace']);
+    if (overlap !== 'skip') this.state.refuseMerge(`a task with overlap: '${overlap}'`);
     const keep = checkInteger('keep', options.keep ?? DEFAULT_KEEP, 0, MAX_KEEP);
     const keepsContext = checkBoolean('context', options.context ?? false);
     if (this.state.handlers.running?.kind !== 'setup')
