@@ -11,6 +11,7 @@ import { serve } from '../../../src/web/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
+import { bankOf } from '../compose-cases.ts';
 import { HOSTILE, SOON, shopOf } from '../task-cases.ts';
 import { change, changesIn, nodes, setUp } from './changes-nodes.ts';
 import { parseOpenMetrics } from './open-metrics.ts';
@@ -202,5 +203,52 @@ it(
     await page.getByRole('button', { name: /^Yes/ }).click();
     await expect.poll(() => rung, SOON).toEqual([HOSTILE]);
     expect(errors).toEqual([]);
+  },
+);
+
+it(
+  'the page leads from a parent to its child, shows ended runs, and drops a send of a removed key',
+  needs('Chromium'),
+  async () => {
+    const browser = await launchBrowser();
+    onTestFinished(() => browser.close());
+    const { entities, Till, Worker, stick, world } = bankOf();
+    const node = await nodes.start({ admin: { write: true }, entities, storage: memory() });
+    await stick(node, 'gone', [HOSTILE], { removes: true });
+    await stick(node, 'here', ['ada']);
+    expect((await metricsOf(node))('tasks')).toMatchObject({ 'till stuck': 2 });
+    await node.client(Till('1')).close('');
+    await expect.poll(() => node.client(Till('1')).status(), SOON).toBe('failed');
+    await node.client(Till('1')).close(HOSTILE);
+    const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1_280);
+    const panel = page.getByRole('dialog');
+    await page.getByText('2 tasks of till are stuck').waitFor();
+    await node.client(Worker(HOSTILE)).start('next');
+    await page.getByRole('button', { name: 'Show the tasks' }).click();
+    await page.getByRole('cell', { name: 'waits for worker/<img' }).waitFor();
+    await page.getByRole('cell', { name: 'waits for worker/<img' }).getByRole('button').click();
+    await panel.getByText('waiting, 1 queued').waitFor();
+    await panel.getByRole('button', { name: 'till/1' }).click();
+    await panel.getByText('failed after').click();
+    await panel.locator('details').getByText('1 failed attempt').waitFor();
+    expect(await paleTexts(page)).toEqual([]);
+    await panel.getByRole('button', { name: 'worker/<img' }).click();
+    await panel.getByRole('heading', { name: 'work', exact: true }).waitFor();
+    await panel.getByRole('button', { name: 'Close' }).click();
+    await page.getByRole('button', { name: 'till/gone' }).click();
+    await panel.getByText('note0').waitFor();
+    expect(await page.content()).not.toContain('secret');
+    expect([await page.locator('img').count(), errors]).toEqual([0, []]);
+    world.isOpen = true;
+    await panel.getByRole('button', { name: 'Drop the send' }).click();
+    await panel.getByRole('button', { name: 'Yes, drop' }).click();
+    await panel.getByText('has dropped its first send').waitFor();
+    await expect.poll(() => world.got, SOON).toEqual([`${HOSTILE} note1`]);
+    await panel.getByText('Became stuck').waitFor({ state: 'detached' });
+    await panel.getByRole('button', { name: 'Close' }).click();
+    await node.client(Worker(HOSTILE)).go();
+    await page.getByLabel('Runs of a key').fill('till/1');
+    await page.keyboard.press('Enter');
+    await panel.getByText('2 ended runs').waitFor();
   },
 );

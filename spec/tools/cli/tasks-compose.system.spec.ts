@@ -87,7 +87,11 @@ describe.each([
 ])('the stuck sends of %s', (_, removes) => {
   it('are listed without their arguments, shown without their context, dropped and retried', async () => {
     await bank.stick(host, '1', ['ada', 'bob'], { removes, padding: 5_000 });
-    expect(cells((await tasks('list')).out).slice(1)).toEqual(
+    expect(
+      cells((await tasks('list')).out)
+        .slice(1)
+        .sort(),
+    ).toEqual(
       ['ada', 'bob'].map((key) => [
         'till/1',
         `outbox:account/${key}`,
@@ -131,23 +135,23 @@ describe.each([
 });
 
 it('the stuck sends of removed keys are on one page each after a move, and --all retries them', async () => {
-  const keys = [...'abcdefgh'];
+  const keys = [...'abcdefghijklmnopqrst'];
   for (const key of keys) await bank.stick(host, key, [key], { removes: key !== 'a', count: 1 });
   const other = await startHost('other');
   await other.connect(host.name);
   const known = () =>
     [host, other].map((node) => node.inspect().entities.hosted.till!.removedKeysWithStuckSends ?? 0);
-  await expect.poll(() => known()[1]! > 0 && known()[0]! + known()[1]! === 7, SOON).toBe(true);
+  await expect.poll(() => known()[1]! > 0 && known()[0]! + known()[1]! === 19, SOON).toBe(true);
   const seen: string[] = [];
   for (let after: string[] | undefined = []; after !== undefined; ) {
-    const page = await list('--limit', '2', ...after);
+    const page = await list('--limit', '6', ...after);
     seen.push(...page.tasks.map(({ key }) => key));
     after = page.next === undefined ? undefined : [`--after=${page.next}`];
   }
-  expect(seen).toEqual([...'bcdefgha']);
+  expect(seen).toEqual([...keys.slice(1), 'a']);
   bank.world.isOpen = true;
-  expect(await json('tasks', 'retry', 'till', '--all')).toEqual({ retried: 8, unchanged: 0, failed: [] });
-  await expect.poll(() => bank.world.got, SOON).toHaveLength(8);
+  expect(await json('tasks', 'retry', 'till', '--all')).toEqual({ retried: 20, unchanged: 0, failed: [] });
+  await expect.poll(() => bank.world.got, SOON).toHaveLength(20);
 });
 
 it('a cancel without TASK drops no send of a key that has a task', async () => {

@@ -58,6 +58,8 @@ export function TaskPanel({ address, task = '', choose, open, canWrite }: Props)
   useEffect(() => {
     if (task === '' && data !== undefined) choose({ address, task: data.task });
   }, [address, task, data, choose]);
+  // Sends that no longer fail have no record.
+  const isGone = data?.isOutbox && error !== undefined;
   const more = LIMITS.find((next) => next > limit);
   const { endedRuns = [], endedRunCount = 0 } = data ?? {};
   return (
@@ -70,26 +72,26 @@ export function TaskPanel({ address, task = '', choose, open, canWrite }: Props)
     >
       {data !== undefined && (
         <div key={data.task}>
-          <Facts task={data} />
+          {!isGone && <Facts task={data} />}
           {data.parent !== undefined && (
             <p>
               A child of <TaskLink to={data.parent} choose={choose} />
             </p>
           )}
-          {canWrite && <Changes changes={changesOf(data)} />}
-          {data.error !== undefined && (
+          {canWrite && <Changes changes={isGone ? [] : changesOf(data)} />}
+          {!isGone && data.error !== undefined && (
             <section>
               <h3>Last error</h3>
               <pre>{data.error}</pre>
             </section>
           )}
-          {data.args !== undefined && data.args !== '[]' && (
+          {!isGone && data.args !== undefined && data.args !== '[]' && (
             <section>
               <h3>Arguments</h3>
               <Value text={data.args} />
             </section>
           )}
-          {!data.isAlarm && !hasEnded(data) && !isOtherSends(data) && (
+          {!isGone && !data.isAlarm && !hasEnded(data) && !isOtherSends(data) && (
             <section>
               <h3>
                 {data.steps.length < data.stepCount

@@ -71,6 +71,17 @@ export function Tasks({ counts, canWrite, open }: Props) {
               ))}
             </select>
           </label>
+          <form
+            onSubmit={(event) => {
+              event.preventDefault();
+              choose({ address: String(new FormData(event.currentTarget).get('key')) });
+            }}
+          >
+            <label>
+              Runs of a key
+              <input type="search" name="key" placeholder="order/42, then Enter" required />
+            </label>
+          </form>
           {canWrite && entity !== '' && ['', 'stuck'].includes(status) && (
             <Changes key={entity} changes={[retryAll(entity)]} />
           )}
@@ -199,14 +210,14 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: Choo
                   {row.error !== undefined && `: ${row.error}`}
                 </p>
               </td>
-              <td class="wide">{row.task}</td>
+              <td class={row.isOutbox ? 'wide wrap' : 'wide'}>{clipped(row.task)}</td>
               <td class={`wrap ${row.status === 'stuck' ? 'bad' : row.error === undefined ? '' : 'warn'}`}>
                 {statusText(row)}
                 <p class="narrower soft">{clipped(nextText(row, list.atMs))}</p>
               </td>
               <td class="wide">{row.step}</td>
               <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
-              <td class="wider">
+              <td class={row.awaits ? 'wider wrap' : 'wider'}>
                 {row.awaits ? (
                   <>
                     waits for <TaskLink to={{ address: row.to! }} choose={choose} />
