@@ -73,6 +73,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'A short run also pays for a new key: its open, its first and last write, and its idle stop. The profile is flat.',
   ],
   [
+    /^tasks, children/,
+    'A child is a new key and five writes, three of its own and two of its parent. They share commits, but the server spends more CPU time on their rows than the node on the rest.',
+  ],
+  [
     /^entity calls, on this node/,
     'Each handler runs in an async context of its own, which takes a quarter of the time.',
   ],

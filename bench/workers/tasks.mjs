@@ -9,6 +9,8 @@ import { serve } from './serve.mjs';
 
 const AT_A_TIME = 64;
 const WARM_UP_MS = 2_000;
+/** V8 compiles their code only after thousands of them. */
+const WARM_UP_CHILDREN_MS = 8_000;
 const MEASURE_MS = 3_000;
 
 const host = (url, entities) =>
@@ -82,22 +84,25 @@ async function sumOf(count, width, resultOf) {
 }
 
 /** Returns the steps a second. @param steps those of one run, with its children */
-async function rate(engine, { bin, folder, ...args }, steps, length) {
+async function rate(engine, { bin, folder, ...args }, steps, length, warmUpMs = WARM_UP_MS) {
   const { url } = await startDatabase(bin, folder);
-  let [count, runs, isOver] = [0, 0, false];
+  let [count, runs, isOver, onBatch] = [0, 0, false];
   const work = async () => {
     count += 1;
+    if (count % AT_A_TIME === 0) onBatch?.();
     return 1;
   };
+  // The steps come in batches, of which a slow engine has only a few in the whole measurement.
+  const batchAfter = (ms) => sleep(ms).then(() => new Promise((resolve) => (onBatch = resolve)));
   const run = await engine({ ...args, url, work });
   const caller = async () => {
     while (!isOver) if ((await run(`run-${runs++}`)) !== steps) throw new Error('a run has lost a result');
   };
   await run('first');
   const callers = Promise.all(Array.from({ length }, caller));
-  await Promise.race([callers, sleep(WARM_UP_MS)]);
+  await Promise.race([callers, batchAfter(warmUpMs)]);
   const [before, startMs] = [count, performance.now()];
-  await Promise.race([callers, sleep(MEASURE_MS)]);
+  await Promise.race([callers, batchAfter(MEASURE_MS)]);
   const result = (1_000 * (count - before)) / (performance.now() - startMs);
   isOver = true;
   await callers;
@@ -129,7 +134,8 @@ function heapBytes() {
 
 serve({
   steps: (args) => rate(ENGINES[args.kind], args, args.steps, AT_A_TIME),
-  children: (args) => rate(PARENTS[args.kind], args, args.children, AT_A_TIME / args.width),
+  children: (args) =>
+    rate(PARENTS[args.kind], args, args.children, AT_A_TIME / args.width, WARM_UP_CHILDREN_MS),
 
   /** A random one of the open steps ends, and its branch of the body begins the next. */
   openStep(args) {
@@ -164,7 +170,7 @@ serve({
    * after a restart. With `hasParents`, each waiting task is the child of another one.
    */
   async waiting({ keys, hasParents, bin, folder }) {
-    const { url } = await startDatabase(bin, folder);
+    const { url, number } = await startDatabase(bin, folder);
     let node = await host(url, [Order, Checkout]);
     const client = (address) => node.client(address, { timeout: 60_000 });
     const running = () =>
@@ -178,6 +184,8 @@ serve({
     await Promise.all(Array.from({ length: AT_A_TIME }, place));
     for (let left = 30; left > 0 && running() > 0; left -= 1) await sleep(1_000);
     const idle = look();
+    const stored = await number('SELECT count(*) FROM beamish.states');
+    if (stored !== (hasParents ? 2 : 1) * keys) throw new Error(`only ${stored} tasks have started`);
     await node.stop();
     node = await host(url, [Order, Checkout]);
     await sleep(5_000);
