@@ -413,7 +413,10 @@ export class Task implements RunOwner, StepsTask {
     if (error instanceof ReplyError || error instanceof StepFailedError) {
       const after = step === undefined ? '' : ` after an error of "${step}"`;
       const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
-      system.logger.warn('process', `${task} has failed${after}: ${short(messageOf(error))}${code}`);
+      const line = `${task} has failed${after}: ${short(messageOf(error))}${code}`;
+      // A caller gets the error, which may be an everyday refusal.
+      if (this.run!.head.caller === undefined) system.logger.warn('process', line);
+      else system.logger.oncePerMinute('process', `refusals of ${this.#owner.entity} ${this.name}`, line);
     } else system.logger.info('process', `${task} has ended by cancel()`);
   }
 
