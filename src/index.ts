@@ -52,6 +52,7 @@ export type {
 export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/key/feed.ts';
 export type { Presence } from './entity/key/presence.ts';
 export type { EntitySelf } from './entity/key/self.ts';
+export { type Limiter, type LimiterOptions, limiter } from './entity/limiter.ts';
 export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/operations/entity-view.ts';
 export type { EntityMove } from './entity/operations/host.ts';
 export type { CopyOptions, CopyReport } from './entity/operations/states/copy.ts';

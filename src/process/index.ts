@@ -72,7 +72,6 @@ export {
   isDestination,
   Mfa,
   mfa,
-  refuseDefinition,
 } from './destination.ts';
 export { isBusy, isOfProgram } from './drain.ts';
 export { deadError, stoppedError } from './exits.ts';

@@ -49,6 +49,12 @@ export interface StepRecord {
   /** Whether the receiver has refused it for good, and how often `beamish tasks retry` has followed that. */
   readonly isRefused?: true;
   readonly refusals?: number;
+  /**
+   * Of a `step` with a limiter: its address, how many permits the step has asked for, and whether it waits.
+   */
+  readonly limiter?: string;
+  readonly permits?: number;
+  readonly isQueued?: true;
   /** Absent while it is open. */
   readonly end?: StepEnd;
 }

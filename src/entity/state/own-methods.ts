@@ -3,7 +3,7 @@
  * `aroundCall` does not see them, and a key that does not exist answers them without its setup.
  */
 import type { Method } from '../../actor/behaviour.ts';
-import { AWAIT_RUN, methodOf, OWN_METHOD, PendingCall } from '../../process/index.ts';
+import { AWAIT_RUN, methodOf, PendingCall } from '../../process/index.ts';
 import type { Parent } from '../../storage/stored-sends.ts';
 import type { KeyParts } from './parts.ts';
 import { DAY_MS } from './receipts.ts';
@@ -16,12 +16,15 @@ import {
   type RunOutcome,
 } from './tasks/callers.ts';
 import type { Tasks } from './tasks/index.ts';
+import { GRANTED, type Grant, type Holder, RELEASE, ticketOf } from './tasks/permit.ts';
 
 export type OwnParts = KeyParts & { readonly tasks: Tasks | undefined };
 
-export const isOwnCall = (message: unknown): boolean =>
-  message instanceof PendingCall &&
-  (message.method ?? methodOf(message.request))?.startsWith(OWN_METHOD) === true;
+/** A limiter has more such names, for which its setup must run. */
+export function isOwnCall(message: unknown): boolean {
+  const method = message instanceof PendingCall ? (message.method ?? methodOf(message.request)) : undefined;
+  return method !== undefined && Object.hasOwn(OWN_METHODS, method);
+}
 
 /**
  * Cancels the run of a `call()`. If that call has not come yet, a receipt refuses it.
@@ -41,13 +44,20 @@ async function cancelChild(parts: OwnParts, ticket: string, parent: Parent | nul
   if (parent !== null) callers.tell(parent, (receipt?.call && outcomeIn(receipt)) || none);
 }
 
-export function ownMethodOf(parts: OwnParts, name: string): Method | undefined {
-  const methods: Record<string, (...args: never[]) => unknown> = {
-    [AWAIT_RUN]: (ticket: string) => parts.callers.follow(String(ticket)),
-    [CANCEL_CHILD]: (ticket: string, parent: Parent | null) => cancelChild(parts, ticket, parent),
-    [CHILD_ENDED]: (task: string, run: string, index: number, outcome: RunOutcome) => {
-      if (!parts.tasks?.childEnded(task, run, index, outcome)) parts.callers.confirmUnknown();
-    },
-  };
-  return Object.hasOwn(methods, name) ? (methods[name] as Method) : undefined;
+/** An earlier copy of this grant may have been used. */
+function granted(parts: OwnParts, holder: Holder, grant: Grant): void {
+  if (parts.tasks?.granted(holder, grant) !== true)
+    parts.outbox.signal(grant.limiter, RELEASE, [ticketOf(holder), true]);
 }
+
+const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) => unknown>> = {
+  [AWAIT_RUN]: ({ callers }, ticket: string) => callers.follow(String(ticket)),
+  [CANCEL_CHILD]: cancelChild,
+  [CHILD_ENDED]: ({ tasks, callers }, task: string, run: string, index: number, outcome: RunOutcome) => {
+    if (!tasks?.childEnded(task, run, index, outcome)) callers.confirmUnknown();
+  },
+  [GRANTED]: granted,
+};
+
+export const ownMethodOf = (parts: OwnParts, name: string): Method | undefined =>
+  Object.hasOwn(OWN_METHODS, name) ? (OWN_METHODS[name]!.bind(undefined, parts) as Method) : undefined;

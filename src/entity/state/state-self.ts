@@ -8,6 +8,7 @@ import { EntitySelf, type SelfOwner } from '../key/self.ts';
 import type { KeyParts } from './parts.ts';
 import type { Table } from './table.ts';
 import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from './tasks/interface.ts';
+import { AS_LIMITER, type LimiterSelf, type Limits, startLimiter } from './tasks/limiter.ts';
 
 export interface SelfParts extends KeyParts, SelfOwner {
   readonly views: KeyParts['views'];
@@ -27,6 +28,11 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   constructor(process: Process, behaviour: ActorBehaviour, entity: SelfParts) {
     super(process, behaviour, entity);
     this.#entity = entity;
+  }
+
+  /** @internal */
+  [AS_LIMITER](limits: Limits): Promise<object> {
+    return startLimiter(this as unknown as LimiterSelf, this.#entity, limits);
   }
 
   /**

@@ -3,6 +3,7 @@ import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Connection } from '../../cluster/connection.ts';
 import { OPERATIONS, type Operation } from '../../entity/host/storage-meter.ts';
 import type { TaskCounts } from '../../entity/operations/task-view.ts';
+import { type LimiterLoad, limiterLoads } from '../../entity/state/tasks/limiter.ts';
 import type { EntityNumbers } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
 import type { Runtime } from '../../runtime.ts';
@@ -56,6 +57,16 @@ const countedForTasks =
         value: counters[`entity.${prefix}_${value}.${entity}`] ?? 0,
       })),
     );
+  };
+
+/** Keys may be tenants, so they are no labels. */
+const perLimiter =
+  (read: (load: LimiterLoad) => number, join = (one: number, other: number) => one + other): Metric['read'] =>
+  ({ processes }) => {
+    const values = new Map<string, number>();
+    for (const load of limiterLoads(processes))
+      values.set(load.name, join(values.get(load.name) ?? 0, read(load)));
+    return Array.from(values, ([limiter, value]) => ({ labels: { limiter }, value }));
   };
 
 /** Every metric of a node. `docs/reference/metrics.md` is generated from this list. */
@@ -236,6 +247,24 @@ export const METRICS: readonly Metric[] = [
     type: 'counter',
     help: 'Attempts of steps, by entity and outcome: done or failed.',
     read: countedForTasks('step', 'outcome', ['done', 'failed']),
+  },
+  {
+    name: 'beamish_limiter_permits',
+    type: 'gauge',
+    help: 'Permits that are held, by limiter, of its keys that run on this node.',
+    read: perLimiter(({ permits }) => permits),
+  },
+  {
+    name: 'beamish_limiter_waiters',
+    type: 'gauge',
+    help: 'Steps that wait for a permit, by limiter.',
+    read: perLimiter(({ waiters }) => waiters),
+  },
+  {
+    name: 'beamish_limiter_longest_wait_seconds',
+    type: 'gauge',
+    help: 'How long the oldest step has waited for a permit, by limiter.',
+    read: perLimiter(({ longestWaitMs }) => longestWaitMs / 1_000, Math.max),
   },
   {
     name: 'beamish_entity_lease',

@@ -74,6 +74,8 @@ export interface Failure {
   readonly isFinal?: boolean;
   /** Whether it ran in an earlier process, whose write has failed. */
   readonly isLost?: boolean;
+  /** Whether it has lost its permit, which counts as no failure. */
+  readonly isUncounted?: boolean;
 }
 
 /** @throws EncodeError */
@@ -167,6 +169,14 @@ export class Attempt {
   /** Its outcome still counts. The listeners of the signal must not run in the middle of a commit point. */
   abort(reason: Error): void {
     this.#system.clock.setImmediate(() => this.#during(() => this.#controller.abort(reason)));
+  }
+
+  /** For an attempt without an outcome that has lost its permit. It may not have begun. */
+  revoke(reason: Error): void {
+    if (this.outcome !== undefined || this.#scope.givenUp !== undefined) return;
+    this.giveUp(reason);
+    this.outcome = { error: reason, isUncounted: true };
+    this.#ended();
   }
 
   /** For an attempt that has not begun. */

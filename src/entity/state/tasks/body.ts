@@ -20,8 +20,15 @@ import { storable } from '../shadow.ts';
 import type { Savepoint } from '../transaction.ts';
 import { RETRY_OPTIONS, type Result, refused, retryOf, returned } from './attempt.ts';
 import type { Retry } from './attempt-scope.ts';
-import { DELIVERY_MS, type Message, methodsAt } from './delivery.ts';
-import type { AddedOptions, RetryOptions, StepContext, TaskContext, TaskOptions } from './interface.ts';
+import { addressIn, DELIVERY_MS, type Message, methodsAt } from './delivery.ts';
+import type {
+  AddedOptions,
+  RetryOptions,
+  StepContext,
+  StepOptions,
+  TaskContext,
+  TaskOptions,
+} from './interface.ts';
 import type { Run } from './run.ts';
 import { UpdateCopies } from './update-copies.ts';
 
@@ -51,7 +58,12 @@ export interface Problem {
 /** What the code says about an open step. */
 export type Plan =
   | (Message & { readonly kind: 'call'; readonly retry: Retry })
-  | { readonly kind: 'step'; readonly run: (context: StepContext) => unknown; readonly retry: Retry }
+  | {
+      readonly kind: 'step';
+      readonly run: (context: StepContext) => unknown;
+      readonly retry: Retry;
+      readonly limiter: string | undefined;
+    }
   | { readonly kind: 'until'; readonly condition: (state: object) => unknown }
   | { readonly kind: 'sleep' };
 
@@ -298,14 +310,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   // ---- For the user's code ----
 
-  readonly #step = (
-    name: string,
-    run: never,
-    options: RetryOptions & AddedOptions = {},
-  ): Promise<unknown> => {
-    checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
+  readonly #step = (name: string, run: never, options: StepOptions & AddedOptions = {}): Promise<unknown> => {
+    const { limiter: given } = checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns', 'limiter']);
+    const limiter =
+      given === undefined ? undefined : addressIn('limiter', given, "a limiter, as in Model('acme')");
+    if (limiter !== undefined) this.#state.refuseMerge('a step with a limiter');
     const retry = retryOf(options, this.#code.retry);
-    return this.#wait(name, { kind: 'step', run: checkFunction('run', run), retry }, options);
+    return this.#wait(name, { kind: 'step', run: checkFunction('run', run), retry, limiter }, options);
   };
 
   readonly #call = (name: string, to: unknown, options: RetryOptions & AddedOptions = {}): object => {

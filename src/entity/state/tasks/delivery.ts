@@ -16,7 +16,6 @@ import {
   OWN_METHOD,
   type ProcessSystem,
   QUEUES_BEHIND_ANCESTOR,
-  refuseDefinition,
 } from '../../../process/index.ts';
 import { storable } from '../shadow.ts';
 
@@ -62,6 +61,14 @@ export function isFinal(error: unknown): boolean {
 
 export const hasNotRun = (error: unknown): boolean => error instanceof BeamishError && !error.mayHaveRun;
 
+/** Returns its text. @param what - ends the error @throws OptionsError */
+export function addressIn(option: string, address: unknown, what: string): string {
+  if (address instanceof EntityAddress) return storable(describeDestination(address), 'the key');
+  const got =
+    typeof address === 'function' ? `the function ${address.name}. Call it with a key` : show(address);
+  throw wrongOption(option, `the address of ${what}`, got);
+}
+
 /** Libraries call these on any object, as in `JSON.stringify`. */
 const isNoMethod = (name: string): boolean =>
   name in Object.prototype || ['toJSON', 'asymmetricMatch'].includes(name) || name.startsWith(OWN_METHOD);
@@ -72,10 +79,7 @@ const isNoMethod = (name: string): boolean =>
  * @throws OptionsError if `to` is no address of an entity. The methods throw an `EncodeError`
  */
 export function methodsAt(to: unknown, send: (message: Message) => unknown, awaited?: () => void): object {
-  refuseDefinition(to);
-  if (!(to instanceof EntityAddress))
-    throw wrongOption('to', "the address of an entity with state, as in Account('ada')", show(to));
-  const address = storable(describeDestination(to), 'the key');
+  const address = addressIn('to', to, "an entity with state, as in Account('ada')");
   return new Proxy(
     {},
     {

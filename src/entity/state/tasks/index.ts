@@ -22,6 +22,9 @@
  * is a child (`children.ts`): its last commit point puts the outcome into its outbox (`outbox.ts`), which
  * also carries cancellations, and the sends of `self.outbox()`. Ended runs go to the history (`history.ts`).
  *
+ * **A limiter** (`limiter.ts`) is an entity. A step asks it through the outbox, and holds a permit
+ * (`permit.ts`).
+ *
  * **The context** of a start is stored with the run, if the task has the option. The body and each attempt
  * run in exactly that one, never in that of the handler which has woken them.
  *

@@ -64,6 +64,23 @@ export interface TaskOptions extends RetryOptions {
   readonly context?: boolean | undefined;
 }
 
+declare const LIMITS: unique symbol;
+
+/** One key of a `limiter()`, such as `Model('acme')`. */
+export interface LimiterKey {
+  /** Never set. The compiler tells limiters from other entities by it. */
+  readonly [LIMITS]: true;
+}
+
+/** The options of a step. */
+export interface StepOptions extends RetryOptions {
+  /**
+   * Each attempt first waits for a permit of this key of a `limiter()`, and holds it until its function ends.
+   * The wait uses no attempt, no `timeout` and no process.
+   */
+  readonly limiter?: LimiterKey | undefined;
+}
+
 /** For a step that a deploy has added. */
 export interface AddedOptions {
   /**
@@ -110,13 +127,13 @@ export interface TaskContext<State> {
   step<T>(
     name: string,
     run: (context: StepContext) => T | PromiseLike<T>,
-    options?: RetryOptions & { readonly oldRuns?: 'run' | undefined },
+    options?: StepOptions & { readonly oldRuns?: 'run' | undefined },
   ): Promise<T>;
   /** The result is undefined in a run that skips the step. */
   step<T>(
     name: string,
     run: (context: StepContext) => T | PromiseLike<T>,
-    options: RetryOptions & AddedOptions,
+    options: StepOptions & AddedOptions,
   ): Promise<T | undefined>;
   /**
    * Returns the methods of an entity with `state`. The call of one is a step, which commits once there. If

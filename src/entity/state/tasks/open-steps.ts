@@ -27,6 +27,7 @@ import {
 } from './body.ts';
 import { attemptOf, cancelChild, STARTED } from './children.ts';
 import { hasNotRun } from './delivery.ts';
+import { ASK, type Grant, type Holder, Permit, RELEASE, ticketOf, withdrawalOf } from './permit.ts';
 import type { Run } from './run.ts';
 
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
@@ -78,6 +79,9 @@ export class OpenSteps {
   readonly #body: Body;
   /** By the index of their step. */
   readonly #attempts = new Map<number, Attempt>();
+  readonly #permits = new Map<number, Permit>();
+  /** The steps that have got a permit since the last commit point. */
+  readonly #granted: number[] = [];
   /** The attempts that have an outcome, and those that this commit point has made. */
   readonly #finished = new Set<number>();
   readonly #launches: number[] = [];
@@ -113,10 +117,12 @@ export class OpenSteps {
     if (attempt?.outcome === undefined) attempt?.giveUp(reason());
     this.#attempts.delete(index);
     this.#finished.delete(index);
+    this.#dropPermit(index);
   }
 
   close(reason: () => Error): void {
     this.#isClosed = true;
+    for (const index of this.#permits.keys()) this.#dropPermit(index);
     for (const index of this.#attempts.keys()) {
       this.drop(index, reason);
       this.#owner.deaths.withdraw(workOf(this.#run, index));
@@ -130,6 +136,7 @@ export class OpenSteps {
     for (const attempt of this.#attempts.values())
       if (attempt.outcome === undefined) attempt.giveUp(reason);
       else if ('error' in attempt.outcome) attempt.outcome = undefined;
+    for (const index of this.#permits.keys()) this.#dropPermit(index);
     this.takeOutcomes();
   }
 
@@ -142,6 +149,9 @@ export class OpenSteps {
       this.#finished.delete(index);
       if (outcome === undefined) continue;
       this.#attempts.delete(index);
+      this.#dropPermit(index);
+      this.#run.touched.add(index);
+      if ('error' in outcome && outcome.isUncounted) continue;
       this.#task.count('error' in outcome ? 'step_failed' : 'step_done');
       if ('error' in outcome) problem = this.#failed(step, outcome, isFirst) ?? problem;
       else {
@@ -188,6 +198,51 @@ export class OpenSteps {
     return undefined;
   }
 
+  // ---- Permits ----
+
+  /** For a step that has waited for this grant. The next commit point uses it, or releases it. */
+  granted(holder: Holder, grant: Grant): void {
+    const { system, state } = this.#owner;
+    const lost = (reason: Error): void => {
+      const attempt =
+        this.#permits.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
+      const line = `the step "${holder.label}" of the task "${holder.task}" of ${state.fullKey} is aborted: ${reason.message}`;
+      if (attempt?.hasBegun) system.logger.oncePerMinute('process', `permits of ${this.#owner.entity}`, line);
+      attempt?.revoke(reason);
+    };
+    const permit: Permit = state.life.process.ownScope.run(
+      () => new Permit(system, ticketOf(holder), grant, lost),
+    );
+    this.#permits.set(holder.index, permit);
+    this.#granted.push(holder.index);
+  }
+
+  #dropPermit(index: number): void {
+    this.#permits.get(index)?.abandon();
+    this.#permits.delete(index);
+  }
+
+  /** Returns whether the step may begin. A deploy may have changed its limiter. */
+  #hasPermit(step: StepRecord, limiter: string | undefined): boolean {
+    const { state } = this.#owner;
+    const { dueMs: _, isQueued, ...rest } = step;
+    const { name: task, run } = this.#run.head;
+    if (this.#permits.has(step.index)) return true;
+    if (isQueued && step.limiter === limiter) return false;
+    if (isQueued) state.outbox.signal(step.limiter!, RELEASE, withdrawalOf(run, step));
+    if (limiter === undefined) {
+      this.#run.record(rest);
+      return true;
+    }
+    const count = (step.permits ?? 0) + 1;
+    this.#run.record({ ...rest, limiter, permits: count, isQueued: true });
+    this.#task.needsNewFormat();
+    state.outbox.signal(limiter, ASK, [
+      { address: state.fullKey, task, run, index: step.index, count, label: labelOf(step) } satisfies Holder,
+    ]);
+    return false;
+  }
+
   // ---- Each commit point ----
 
   /** While the body is behind its record, or a cancellation waits: returns the open steps that may go on. */
@@ -200,8 +255,8 @@ export class OpenSteps {
     const { cancel } = run.head;
     if (cancel?.isThrown !== false) return open;
     // The next process repeats a step that was running, because its outcome is not known.
-    const isRunning = ({ kind, index, dueMs, awaits }: StepRecord): boolean =>
-      awaits ?? (kind === 'step' && dueMs === undefined && index < cancel.asked);
+    const isRunning = ({ kind, index, dueMs, awaits, isQueued }: StepRecord): boolean =>
+      awaits ?? (kind === 'step' && dueMs === undefined && !isQueued && index < cancel.asked);
     const running = open.filter(isRunning);
     const children = isBehind ? [] : running.filter(({ awaits }) => awaits);
     this.#child = children[children.length >> 1]?.index;
@@ -249,9 +304,10 @@ export class OpenSteps {
       if (!isDue && !holds) agenda.keep(step);
       else if (!isAttempted)
         this.#task.endStep(index, { outcome: 'value', ...(kind === 'until' && { value: holds }) });
-      else if (!this.#attempts.has(index)) this.#prepare(step, body.waits.get(index)!.plan as Attempted);
+      else if (!this.#attempts.has(index)) this.#due(step, body.waits.get(index)!.plan as Attempted);
       if (this.#isClosed) return;
     }
+    for (const index of this.#granted.splice(0)) if (!this.#attempts.has(index)) this.#dropPermit(index);
     if (isHeld) for (const index of run.open) run.touched.add(index);
     this.dueMs = agenda.dueMs;
   }
@@ -273,6 +329,12 @@ export class OpenSteps {
       });
       return false;
     }
+  }
+
+  #due(step: StepRecord, plan: Attempted): void {
+    const limiter = plan.kind === 'step' ? plan.limiter : undefined;
+    if ((limiter === undefined && !step.isQueued) || this.#hasPermit(step, limiter))
+      this.#prepare(this.#run.steps[step.index]!, plan);
   }
 
   #prepare({ dueMs, isRefused: _, ...step }: StepRecord, plan: Attempted): void {
@@ -337,7 +399,8 @@ export class OpenSteps {
         ? attemptOf(state, run.head, step, { ...plan, timeout: plan.retry.timeout })
         : plan.run;
       const retry = isCall ? { ...plan.retry, timeout: Number.POSITIVE_INFINITY } : plan.retry;
-      this.#owner.whenDurable(() => {
+      const permit = this.#permits.get(index);
+      const begin = (): void => {
         if (this.#attempts.get(index) !== attempt) return;
         if (run.head.cancel?.isThrown === false) attempt.abortFirst(cancellation(run));
         this.#task.tell('attempt', name);
@@ -351,7 +414,8 @@ export class OpenSteps {
           task: this.#task.name,
           step: name,
           attempt: failures + 1,
-          run: (context) => deathWatch.run(origin, () => code(context)),
+          run: (context) =>
+            deathWatch.run(origin, () => (permit ? permit.during(() => code(context)) : code(context))),
           retry,
           trace: run.head.trace,
           idempotencyKey: `${run.head.run}-${index}`,
@@ -363,7 +427,8 @@ export class OpenSteps {
               `the step "${name}" of the task "${this.#task.name}" of ${state.fullKey} ${text}`,
             ),
         });
-      });
+      };
+      this.#owner.whenDurable(() => (permit === undefined ? begin() : permit.whenHeld(begin)));
     }
   }
 }

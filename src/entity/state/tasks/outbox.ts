@@ -12,11 +12,17 @@
  * Each commit point takes the outcomes of attempts, and passes the next attempts to the gate. The head of the
  * key shows the outbox as tasks, so that it wakes the key, and the tools list and repair it.
  */
-import { LimitError, ReplyError } from '../../../errors.ts';
+import { ExitError, LimitError, ReplyError } from '../../../errors.ts';
 import { activeContext, contextFrom, contextText, inContext } from '../../../platform/call-context.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { atMost, backoffMs } from '../../../platform/wait.ts';
-import { addressOf, type Caller, isHookError, type ProcessSystem } from '../../../process/index.ts';
+import {
+  addressOf,
+  type Caller,
+  isHookError,
+  isMissingMethod,
+  type ProcessSystem,
+} from '../../../process/index.ts';
 import { COMPOSED_FORMAT } from '../../../storage/appended.ts';
 import { OTHER_SENDS, type StoredSend, taskOfSends } from '../../../storage/stored-sends.ts';
 import { earliest, type StoredTask } from '../../../storage/stored-tasks.ts';
@@ -28,6 +34,7 @@ import type { KeptList } from '../kept-lists.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, textOf, traceOf } from './attempt.ts';
 import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, methodsAt } from './delivery.ts';
+import { ASK } from './permit.ts';
 
 const MAX_SENDS = 10_000;
 /** So many attempts run at a time. */
@@ -127,6 +134,12 @@ export class Outbox implements Part {
     // It must not overtake a send of this commit point.
     if (this.#addedTo.has(to)) this.#laneOf(to).signals.push(number);
     else this.#enqueue(number, signal);
+  }
+
+  /** As `signal`, for a handler that may be undone. */
+  signalWithCommit(to: string, method: string, args: readonly unknown[]): void {
+    this.#added.push([this.#list.next++, { to, method, args, sentMs: this.#state.nowMs }]);
+    this.#addedTo.set(to, (this.#addedTo.get(to) ?? 0) + 1);
   }
 
   // ---- Lanes ----
@@ -253,6 +266,7 @@ export class Outbox implements Part {
     });
     this.#schedule(number);
     this.#releaseSignals(send.to);
+    if (send.method === ASK) this.#logIfNoLimiter(send.to, error);
     if (!isStuck && failures <= 2 * retries) return;
     const what = isStuck
       ? `the send of ${send.method} from ${fullKey} to ${send.to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it`
@@ -263,6 +277,23 @@ export class Outbox implements Part {
     this.#system.telemetry.count(`entity.task_stuck.${life.definition.name}`);
     const event = { key: fullKey, task: taskOfSends(send.to), step: send.method, error: textOf(error) };
     this.#system.calls.pending.listener?.task?.({ ...event, type: 'stuck' });
+  }
+
+  #logIfNoLimiter(to: string, error: unknown): void {
+    const { router, logger } = this.#system;
+    const address = addressOf(to);
+    const { entity } = address;
+    const why = router!.lacksHost(address)
+      ? `no connected node hosts it. Add ${entity} to the option entities of a node`
+      : error instanceof ExitError &&
+        isMissingMethod(error.reason) &&
+        `${entity} is no limiter there. Define it with limiter()`;
+    if (why)
+      logger.oncePerMinute(
+        'process',
+        `limiter ${entity}`,
+        `a step of ${this.#state.fullKey} waits for the limiter ${to}, but ${why}`,
+      );
   }
 
   #findDue(): void {

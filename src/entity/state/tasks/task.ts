@@ -16,6 +16,7 @@ import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancelChild } from './children.ts';
 import { remember } from './history.ts';
 import { OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
+import { type Grant, type Holder, RELEASE, withdrawalOf } from './permit.ts';
 import { Run } from './run.ts';
 
 export const DEFAULT_KEEP = 10;
@@ -214,9 +215,32 @@ export class Task implements RunOwner, StepsTask {
         ...(value !== undefined && { value }),
       });
     if (run.head.step === labelOf(step)) this.#resume();
-    // Without a body, no commit point would see that the run can go on.
-    if (this.#isActive) run.change({ status: 'running', wakeMs: run.head.startedMs });
+    this.#goesOn();
     return true;
+  }
+
+  /** Returns false if no step has asked for this grant last. */
+  granted(holder: Holder, grant: Grant): boolean {
+    const { run } = this;
+    if (run?.head.run !== holder.run || !run.open.has(holder.index)) return false;
+    const { isQueued, ...step } = run.steps[holder.index]!;
+    if (step.permits !== holder.count) return false;
+    if (!isQueued) return true;
+    if (this.#steps === undefined) this.#leaveQueue(run.steps[holder.index]!);
+    else this.#steps.granted(holder, grant);
+    run.record(step);
+    this.#goesOn();
+    return true;
+  }
+
+  #leaveQueue(step: StepRecord): void {
+    if (step.isQueued)
+      this.#owner.state.outbox.signal(step.limiter!, RELEASE, withdrawalOf(this.run!.head.run, step));
+  }
+
+  /** Without a body, no commit point would see that the run can go on. */
+  #goesOn(): void {
+    if (this.#isActive) this.run!.change({ status: 'running', wakeMs: this.run!.head.startedMs });
   }
 
   #resumeByCommand(): void {
@@ -288,6 +312,7 @@ export class Task implements RunOwner, StepsTask {
     this.#forgetDeaths();
     for (const step of run?.steps ?? [])
       if (step.sinceMs !== undefined) cancelChild(state, run!.head, step, false);
+    for (const step of run?.openSteps() ?? []) this.#leaveQueue(step);
     if (run?.head.caller !== undefined) state.callers.ended(run.head.caller, outcome);
     state.feeds.clear(feedOf(this.name));
     this.run = undefined;
@@ -305,6 +330,7 @@ export class Task implements RunOwner, StepsTask {
 
   endStep(index: number, result: Result): void {
     const { kind, name } = this.run!.steps[index]!;
+    this.#leaveQueue(this.run!.steps[index]!);
     this.run!.end(index, { atMs: this.#owner.state.nowMs, ...result });
     if (kind === 'step') this.#owner.deaths.clear(workOf(this.run!, index));
     if (this.#body?.waits.has(index)) this.#body.ready(index);

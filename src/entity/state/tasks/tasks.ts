@@ -30,6 +30,7 @@ import type { RunOutcome } from './callers.ts';
 import { TaskChanges } from './changes.ts';
 import type { TaskOptions, Task as UsersTask } from './interface.ts';
 import type { TaskOwner } from './open-steps.ts';
+import type { Grant, Holder } from './permit.ts';
 import { Run } from './run.ts';
 import { DEFAULT_KEEP, Task } from './task.ts';
 
@@ -107,6 +108,10 @@ export class Tasks implements TaskOwner, Part {
     if (keepsContext) this.#owner.usesFormat(CONTEXT_FORMAT);
     this.#all.set(name, task);
     return this.changes.interfaceOf(task);
+  }
+
+  granted(holder: Holder, grant: Grant): boolean {
+    return this.#all.get(holder.task)?.granted(holder, grant) === true;
   }
 
   /** For a handler that cannot fail. */

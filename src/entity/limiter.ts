@@ -1,0 +1,68 @@
+/** `limiter()`. `state/tasks/limiter.ts` tells how it works. */
+import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
+import { entity } from './entity.ts';
+import type { AnyEntity, EntityOptions } from './key/definition.ts';
+import type { LimiterKey } from './state/tasks/interface.ts';
+import { AS_LIMITER, LIMITER_STATE } from './state/tasks/limiter.ts';
+
+/** The limits of each key of a `limiter()`. It needs at least one of the two. */
+export interface LimiterOptions {
+  /** How many attempts may run at a time. @default no limit */
+  readonly concurrency?: number | undefined;
+  /** No period of `per` milliseconds has more than `count` starts. @default no limit */
+  readonly rate?: { readonly count: number; readonly per: number } | undefined;
+}
+
+/** A limiter. Call it with a key to get the option `limiter` of a step: `Model('acme')`. */
+export interface Limiter extends AnyEntity {
+  (key: string): LimiterKey;
+  /** Returns the same limiter with options of an entity, such as its own `storage`. */
+  with(options: Pick<EntityOptions, 'storage' | 'idleTimeout' | 'onPartition' | 'members'>): Limiter;
+}
+
+/**
+ * Defines a concurrency limit and a rate limit for the steps of tasks, in the whole cluster. It is an entity:
+ * list it in the option `entities` of some nodes. Each key counts by itself, by the numbers of its host.
+ *
+ * ```ts
+ * import { entity, limiter, memory, startNode } from 'beamish';
+ *
+ * const Mails = limiter('mails', { concurrency: 10, rate: { count: 50, per: 1_000 } });
+ * const Job = entity('job', { state: {} }, (self, id) => {
+ *   const send = self.task('send', ({ step }) => step('send', () => `sent ${id}`, { limiter: Mails('acme') }));
+ *   return { send: () => send.run() };
+ * });
+ *
+ * const node = await startNode({ entities: [Mails, Job], storage: memory() });
+ * console.log(await node.client(Job('1')).send()); // sent 1
+ * await node.stop();
+ * ```
+ *
+ * Attempts get their permits in the order in which their requests arrive, and a retry queues again. A permit
+ * counts against `rate` until `per` after the limiter has heard that its attempt began, so the real rate is a
+ * few milliseconds per period below the limit.
+ *
+ * A holder renews its permit while its function runs. If the limiter does not answer for 20 s, the attempt is
+ * aborted and repeated, which counts as no failure. After 30 s, the permit goes to the next step. So only a
+ * frozen node, a function that ignores its `signal`, or clocks that disagree exceed a limit. With a storage
+ * backend that allows split brain, each side of a network partition counts by itself.
+ *
+ * The log names a limiter that no node hosts, and the holders of one that grants nothing for ten minutes.
+ *
+ * @throws OptionsError if the name is empty, or an option is wrong
+ */
+export function limiter(name: string, options: LimiterOptions): Limiter {
+  const { concurrency = Infinity, rate: given } = checkOptions('', options, ['concurrency', 'rate']);
+  if (options.concurrency === undefined && given === undefined)
+    throw wrongOption('options', 'a concurrency or a rate, as in { concurrency: 10 }', 'neither');
+  if (concurrency !== Number.POSITIVE_INFINITY)
+    checkInteger('concurrency', concurrency, 1, Number.MAX_SAFE_INTEGER);
+  if (given !== undefined) checkOptions('rate', given, ['count', 'per']);
+  const rate = given && {
+    count: checkInteger('rate.count', given.count, 1, Number.MAX_SAFE_INTEGER),
+    per: checkInteger('rate.per', given.per, 1, 366 * 86_400_000),
+  };
+  return entity(name, { state: LIMITER_STATE }, (self) =>
+    self[AS_LIMITER]({ concurrency, rate }),
+  ) as unknown as Limiter;
+}
