@@ -1,6 +1,8 @@
 /** `beamish tasks` with history, children, queues and the outbox. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { entity, memory, type Node, type Storage } from '../../../src/index.ts';
+import { entity, limiter, memory, type Node, type Storage } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { Metrics } from '../../../src/tools/admin/metrics.ts';
 import type { TaskPage, Timeline } from '../../../src/tools/inspect/tasks.ts';
 import { bankOf } from '../compose-cases.ts';
 import { HOSTILE, SOON } from '../task-cases.ts';
@@ -175,4 +177,29 @@ it('a cancel without TASK ignores sends that are under way', async () => {
   expect(await show('till/1')).toMatchObject([{ task: 'close' }, { task: 'outbox:*', status: 'running' }]);
   expect(await json('tasks', 'cancel', 'till/1')).toMatchObject({ task: 'close' });
   release();
+});
+
+it('a step says for which limiter it waits, and the metrics count it', async () => {
+  const Model = limiter('model', { concurrency: 1 });
+  const Job = entity('job', { state: {} }, (self) => {
+    const ask = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
+    const work = self.task('work', ({ step }) => step('ask', ask, { limiter: Model('acme') }));
+    return { start: () => work.start(), remove: () => self.remove() };
+  });
+  const node = await nodes.start({ name: nodes.name('jobs'), entities: [Model, Job], storage });
+  const metrics = new Metrics(runtimeOf(node));
+  nodes.atEnd(() => metrics.stop());
+  const numbers = async () =>
+    Array.from((await metrics.text()).matchAll(/^beamish_limiter_.*\} (.*)/gm), ([, value]) => Number(value));
+  await node.connect(shop.name);
+  for (const key of 'abc') await node.client(Job(key)).start();
+  const waiting = { status: 'waiting', limiter: 'model/acme' };
+  await expect
+    .poll(async () => (await list('job')).tasks, SOON)
+    .toMatchObject([{ status: 'running' }, waiting, waiting]);
+  expect((await tasks('show', 'job/b')).out.join()).toContain('waits for the limiter model/acme');
+  await expect.poll(async () => (await numbers()).map(Math.sign), SOON).toEqual([1, 1, 1]);
+  await expect.poll(async () => (await numbers())[1], SOON).toBe(2);
+  for (const key of 'cba') await node.client(Job(key)).remove();
+  await expect.poll(numbers, SOON).toEqual([0, 0, 0]);
 });

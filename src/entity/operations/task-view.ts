@@ -79,9 +79,11 @@ export interface TaskRow {
   readonly to?: string;
   /** Set if the step waits for a child there. */
   readonly awaits?: true;
+  /** Set while the step waits for a permit of this limiter. */
+  readonly limiter?: string;
 }
 
-export interface StepRow extends Pick<TaskRow, 'attempts' | 'error' | 'dueAt' | 'to' | 'awaits'> {
+export interface StepRow extends Pick<TaskRow, 'attempts' | 'error' | 'dueAt' | 'to' | 'awaits' | 'limiter'> {
   /** Its position in the run, from 1. */
   readonly number: number;
   readonly step: string;
@@ -291,18 +293,22 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     ...(task.isOutbox && { isOutbox: true }),
     ...(task.queued ? { queued: task.queued } : {}),
     ...receiverOf(step ?? {}),
+    ...limiterOf(step),
   };
 }
 
 const receiverOf = ({ to, awaits }: { readonly to?: string | undefined; readonly awaits?: true }) =>
   to === undefined ? {} : { to: escaped(to), ...(awaits && { awaits }) };
 
+const limiterOf = (step: StepRecord | undefined): Pick<TaskRow, 'limiter'> =>
+  step?.isQueued && step.end === undefined ? { limiter: escaped(step.limiter!) } : {};
+
 const isAttempted = (kind: StepKind): boolean => kind === 'step' || kind === 'call';
 
 /** A step says more than the sleep that it races with. */
 function currentStep({ steps }: StoredTask): StepRecord | undefined {
-  const rank = ({ kind, awaits, failures = 0 }: StepRecord): number =>
-    awaits ? 2 : isAttempted(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
+  const rank = ({ kind, awaits, isQueued, failures = 0 }: StepRecord): number =>
+    awaits || isQueued ? 2 : isAttempted(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
   return steps.filter(({ end }) => end === undefined).sort((one, other) => rank(other) - rank(one))[0];
 }
 
@@ -323,6 +329,7 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     dueAt: status === 'waiting' ? dueMs : undefined,
     result: hasResult ? valueText(end!.value, characters) : undefined,
     ...receiverOf(step),
+    ...limiterOf(step),
   };
 }
 
@@ -361,7 +368,9 @@ function runRowOf(
 
 function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {
   if (task.status === 'stuck') return labelOf(step) === task.step ? 'stuck' : 'stopped';
-  return isAttempted(step.kind) && step.dueMs === undefined && !step.awaits ? 'running' : 'waiting';
+  return isAttempted(step.kind) && step.dueMs === undefined && !step.awaits && !step.isQueued
+    ? 'running'
+    : 'waiting';
 }
 
 function endStatus(kind: StepKind, { outcome, value }: StepEnd): StepRow['status'] {

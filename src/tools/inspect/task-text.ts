@@ -31,10 +31,18 @@ export function durationText(ms: number): string {
 
 /** Says what happens next by itself, such as `attempt in 12 s`. Empty if nothing does. */
 export function nextText(
-  { kind, dueAt, isQueued, awaits, to }: Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to'>,
+  {
+    kind,
+    dueAt,
+    isQueued,
+    awaits,
+    to,
+    limiter,
+  }: Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to' | 'limiter'>,
   nowMs: number,
 ): string {
   if (isQueued) return 'waits for its turn after a crash loop';
+  if (limiter !== undefined) return `waits for the limiter ${limiter}`;
   if (awaits) return `waits for ${to ?? 'its child'}`;
   if (dueAt === undefined || !Number.isFinite(dueAt)) return '';
   const what = kind === 'until' ? 'timeout' : kind === 'sleep' ? 'wake-up' : 'attempt';
