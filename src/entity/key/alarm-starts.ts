@@ -23,6 +23,8 @@ interface Host {
 export interface LostWrites {
   readonly count: number;
   readonly error: unknown;
+  /** The run whose result was in them, if the storage has since taken a write without that result. */
+  readonly probedRun?: string;
 }
 
 /** An alarm that has ended its OS process too often. */

@@ -33,7 +33,7 @@ import type { Run } from './run.ts';
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
 const STARTED_WITHOUT =
   'The task has { context: true }, but this run was started without one, or before the task had the option. Use withContext() around start(), or in the step';
-const NOT_STORED = 'its result could not be stored';
+export const NOT_STORED = 'its result could not be stored';
 
 type Attempted = Extract<Plan, { retry: unknown }>;
 
@@ -43,8 +43,10 @@ export interface TaskOwner extends BodyOwner {
   readonly host: string;
   readonly deaths: DeathCounts;
   readonly deathWatch: DeathWatch;
-  /** Called for each result of a step. */
+  /** Called for each result of a step or a run. */
   succeeded(): void;
+  /** Called when the storage has taken a write that lacks only the result of this run. */
+  probed(run: string): void;
   /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
   whenDurable(begin: () => void): void;
 }
@@ -353,16 +355,14 @@ export class OpenSteps {
       }
       attempt.isFirst = sinceMs === undefined;
       run.record({ ...step, to: plan.to, sinceMs: sinceMs ?? state.nowMs });
-      this.#launches.push(index);
-      return;
-    }
-    if (dueMs !== undefined) run.record(step);
+    } else if (dueMs !== undefined) run.record(step);
     // The storage may refuse this very result. The record of the failure is small, and shows that it works.
     const { steps = 0, count = 0, error } = this.#task.lost ?? {};
     if (dueMs === undefined && index < steps && count > 1) {
       attempt.outcome = { error: new Error(NOT_STORED, { cause: error }), isLost: true };
       this.#finished.add(index);
-    } else this.#admit(step, attempt);
+    } else if (plan.kind === 'call') this.#launches.push(index);
+    else this.#admit(step, attempt);
   }
 
   #admit(step: StepRecord, attempt: Attempt): void {

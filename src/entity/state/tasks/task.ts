@@ -15,7 +15,7 @@ import { Body, cancellation, type Problem, type TaskCode } from './body.ts';
 import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancelChild } from './children.ts';
 import { remember } from './history.ts';
-import { OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
+import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import { type Grant, type Holder, RELEASE, withdrawalOf } from './permit.ts';
 import { Run } from './run.ts';
 
@@ -23,6 +23,8 @@ export const DEFAULT_KEEP = 10;
 /** The feed of a run begins anew when it has this many records for each step, and some more. */
 const RECORDS_PER_STEP = 4;
 const SPARE_RECORDS = 64;
+
+type Played = Problem | { readonly isLast: boolean; readonly apply: () => void };
 
 export class Task implements RunOwner, StepsTask {
   readonly name: string;
@@ -36,6 +38,8 @@ export class Task implements RunOwner, StepsTask {
   #steps: OpenSteps | undefined;
   #queue: KeptList<QueuedRun> | undefined;
   #isNewlyStuck = false;
+  /** Set while the end of the run waits for a write without its result: see `#probe`. */
+  #probing: 'asked' | 'writing' | undefined;
 
   constructor(name: string, owner: TaskOwner, run?: Run) {
     this.name = name;
@@ -71,9 +75,15 @@ export class Task implements RunOwner, StepsTask {
   }
 
   get needsTurn(): boolean {
-    if (!this.#isActive) return false;
+    if (!this.#isActive || this.#probing !== undefined) return false;
     const body = this.#body;
-    return body === undefined || body.canGoOn || body.problem !== undefined || this.#steps!.needsTurn;
+    return (
+      body === undefined ||
+      body.canGoOn ||
+      body.isOver ||
+      body.problem !== undefined ||
+      this.#steps!.needsTurn
+    );
   }
 
   tell(type: TaskEvent['type'], step?: string, error?: string): void {
@@ -286,6 +296,7 @@ export class Task implements RunOwner, StepsTask {
     this.#drop(`the task "${name}" has ended`, outcome);
     this.run = new Run({ name, run, status, startedMs, args: [], steps: [] }, []);
     this.run.change(end);
+    if (outcome.value !== undefined) this.#owner.succeeded();
     this.count(`task_${status}`);
     this.tell(status, step, error);
     const [number, next] = this.#queue?.entries.entries().next().value ?? [];
@@ -375,7 +386,7 @@ export class Task implements RunOwner, StepsTask {
    * The work of a turn. It gives the body results until it has begun something new, so a replay is one turn.
    * @returns what its commit point must do, or the problem
    */
-  async play(): Promise<Problem | { readonly isLast: boolean; readonly apply: () => void }> {
+  async play(): Promise<Played> {
     const { system } = this.#owner;
     const problem = this.#steps?.takeOutcomes();
     if (problem !== undefined) return problem;
@@ -391,15 +402,38 @@ export class Task implements RunOwner, StepsTask {
     }
     body.rest();
     if (body.problem !== undefined) return body.problem;
+    let outcome: RunOutcome | undefined;
     try {
-      const outcome = body.isOver ? this.#outcomeOf(body.end!) : undefined;
-      return {
-        isLast: outcome !== undefined,
-        apply: () => (this.#body === body ? this.#keep(body, outcome) : undefined),
-      };
+      outcome = body.isOver ? this.#outcomeOf(body.end!) : undefined;
     } catch (cause) {
-      return { text: 'its caller cannot get what the body has returned', cause };
+      return this.#withoutResult(body, { text: 'its caller cannot get what the body has returned', cause });
     }
+    const { count = 0, error: cause, probedRun } = (outcome?.value !== undefined && this.lost) || {};
+    if (count > 0 && probedRun === this.run!.head.run) {
+      this.lost = undefined;
+      return this.#withoutResult(body, { text: NOT_STORED, cause });
+    }
+    const apply = count > 1 ? () => this.#probe(body) : () => this.#keep(body, outcome);
+    return { isLast: outcome !== undefined, apply: () => (this.#body === body ? apply() : undefined) };
+  }
+
+  /** The storage may be down, or refuse this very result. A write without the result tells the two apart. */
+  #probe(body: Body): void {
+    this.#keep(body, undefined);
+    this.run!.hasChanged = true;
+    this.#probing = 'asked';
+  }
+
+  /** A cancelled run would meet the same problem again, and never end. */
+  #withoutResult(body: Body, problem: Problem): Played {
+    if (this.run!.head.cancel === undefined) return problem;
+    const outcome = cancelled(`the task "${this.name}" of ${this.#owner.state.fullKey} was cancelled`);
+    const apply = (): void => {
+      if (this.#body !== body) return;
+      this.#keep(body, undefined);
+      this.finish(outcome, { error: cancellation(this.run!).message });
+    };
+    return { isLast: true, apply };
   }
 
   /** Without a caller, the body may return anything. @throws EncodeError */
@@ -473,6 +507,13 @@ export class Task implements RunOwner, StepsTask {
   /** Called when the commit point has its number. */
   launch(): void {
     this.#steps?.launch();
+    if (this.#probing !== 'asked') return;
+    const id = this.run?.head.run ?? '';
+    this.#probing = 'writing';
+    this.#owner.whenDurable(() => {
+      this.#probing = this.lost = undefined;
+      this.#owner.probed(id);
+    });
   }
 
   get hasEnded(): boolean {

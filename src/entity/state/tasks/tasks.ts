@@ -13,7 +13,7 @@ import {
 } from '../../../checks.ts';
 import { OptionsError } from '../../../errors.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
-import { atMost } from '../../../platform/wait.ts';
+import { atMost, backoffMs } from '../../../platform/wait.ts';
 import { COMPOSED_FORMAT, CONTEXT_FORMAT } from '../../../storage/appended.ts';
 import type { Lists } from '../../../storage/envelope.ts';
 import { earliest, type RunStatus, type StoredTask, stepsOf } from '../../../storage/stored-tasks.ts';
@@ -36,6 +36,9 @@ import { DEFAULT_KEEP, Task } from './task.ts';
 
 /** After this many turns in a row, the mailbox and the event loop get theirs. */
 const MAX_TURNS = 100;
+/** The pauses before the first turn of a process whose predecessors could not write. */
+const FIRST_PAUSE_MS = 10;
+const LONGEST_PAUSE_MS = 250;
 const MAX_KEEP = 1_000;
 
 /** Any message makes the process look at its tasks. */
@@ -183,7 +186,13 @@ export class Tasks implements TaskOwner, Part {
   notStored(error: unknown): void {
     const { lostWrites } = this.#owner.alarms;
     const { key } = this.state;
-    if (this.hasHadTurn) lostWrites.set(key, { count: (lostWrites.get(key)?.count ?? 0) + 1, error });
+    const before = lostWrites.get(key);
+    if (this.hasHadTurn) lostWrites.set(key, { ...before, count: (before?.count ?? 0) + 1, error });
+  }
+
+  probed(run: string): void {
+    this.#owner.alarms.lostWrites.set(this.state.key, { count: 0, error: undefined, probedRun: run });
+    this.wake();
   }
 
   succeeded(): void {
@@ -235,6 +244,12 @@ export class Tasks implements TaskOwner, Part {
 
   async #takeTurns(): Promise<void> {
     const life = this.#life;
+    const lost = this.hasHadTurn ? 0 : (this.#owner.alarms.lostWrites.get(this.state.key)?.count ?? 0);
+    // If a write fails before the turns are over, the waiting message starts the next process at once.
+    if (lost > 1)
+      await new Promise<void>((resolve) =>
+        this.system.clock.setTimeout(resolve, backoffMs(lost - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)),
+      );
     this.hasHadTurn = true;
     for (let turns = 0, task = this.#next(); task !== undefined; task = this.#next()) {
       // An exit signal has ended the process, and `onStop` runs.
