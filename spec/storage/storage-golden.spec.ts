@@ -11,6 +11,7 @@ import { contextJob } from '../entity/state/tasks/context-job.ts';
 import { goldenJob } from '../entity/state/tasks/golden-job.ts';
 import { Nodes } from '../support/nodes.ts';
 import { expectGoldenShelf } from './golden-shelf.ts';
+import { expectGoldenShops } from './golden-shop.ts';
 import { expectGoldenRooms } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers } from './storage-backends.ts';
 
@@ -56,7 +57,7 @@ it('copies() answers each message of format 1 as the first release did', () => {
   expect(receiver.answer('drop', decode(dropped.args) as unknown[])).toBeUndefined();
 });
 
-it.each([3, 5])('copies() takes the messages of format %i, and opens their keys whole', async (format) => {
+it.each([3, 5, 6])('copies() takes the messages of format %i, and opens their keys whole', async (format) => {
   const { messages } = JSON.parse(readFileSync(golden(`copies-format-${format}.json`), 'utf8')) as {
     readonly messages: readonly { readonly method: 'open' | 'put' | 'append'; readonly args: string }[];
   };
@@ -66,7 +67,9 @@ it.each([3, 5])('copies() takes the messages of format %i, and opens their keys 
     const answer = keepers[0]!.answer(method, new StateCodec().decode(Buffer.from(args, 'hex')) as unknown[]);
     if (method !== 'open') expect(answer).toBe('stored');
   }
-  await (format === 3 ? expectGoldenRooms : expectGoldenShelf)(copiesInTurn(keepers)());
+  await { 3: expectGoldenRooms, 5: expectGoldenShelf, 6: expectGoldenShops }[format]!(
+    copiesInTurn(keepers)(),
+  );
 });
 
 function folderOf(contents: Record<string, string | null>): string {
@@ -122,4 +125,8 @@ it('a run of format 4 goes on with its context, and with the code of its error',
 
 it('files() opens a folder of format 5 whole', async () => {
   await expectGoldenShelf(files(folderOf(readGolden('files-5.json').files)));
+});
+
+it('files() opens a folder of format 6, and its work goes on', async () => {
+  await expectGoldenShops(files(folderOf(readGolden('files-6.json').files)));
 });
