@@ -43,6 +43,9 @@ import { MonitorWorkload } from './workloads/monitors.ts';
 import { NameWorkload } from './workloads/names.ts';
 import { SupervisorWorkload } from './workloads/supervisors.ts';
 
+/** For the mutants. */
+export { RUN_RULES } from './run-rules.ts';
+
 const CALM_LOSS = 0.05;
 
 /** If many packets are lost, TCP retries for seconds, so a living node can be silent for longer than `TICK_MS`. */

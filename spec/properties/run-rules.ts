@@ -86,12 +86,14 @@ const withTask = (
         self.state.calls += 1;
         return task.run(...args);
       },
+      refuse: () => Promise.reject(new ReplyError('refused')),
       forget: () => void task.run(),
       start: (...args: Any[]) => task.start(...args),
       startMany(count: number) {
         for (let left = count; left > 0; left -= 1) task.start(DAY);
       },
       cancel: () => task.cancel(),
+      remove: () => self.remove(),
       calls: () => self.state.calls,
       status: () => task.status,
       runs: () => task.runs(),
@@ -123,6 +125,36 @@ export const RUN_RULES = {
     using w = await world(seed, [[Sleeper]]);
     assert.match(`${await w.run(w.client(Sleeper('1')).forget())}`, /has not returned it/);
     assert.equal(await w.run(w.client(Sleeper('1')).status()), 'idle');
+  },
+
+  async 'overlap skips, queues or replaces the runs that start during another one'(seed) {
+    const cancelled = 'TaskCancelledError';
+    const wanted = {
+      skip: [3_000, 'TaskBusy', 'TaskBusy'],
+      queue: [3_000, 2_000, 1_000],
+      replace: [cancelled, cancelled, 1_000],
+    };
+    for (const [overlap, outcomes] of Object.entries(wanted)) {
+      // Its step ignores a cancellation, so the later runs find it still open.
+      const body = ({ step, sleep }: Any, ms: number) =>
+        step('work', () => new Promise((resolve) => setTimeout(resolve, ms))).then(() =>
+          sleep('rest', 1).then(() => ms),
+        );
+      const Worker = withTask('worker', body, { overlap });
+      using w = await world(seed, [[Worker]]);
+      const ended: unknown[] = [];
+      for (const ms of [3_000, 2_000, 1_000]) {
+        const note = (outcome: Any) => ended.push([ms, outcome.code ?? outcome]);
+        w.client(Worker('1')).run(ms).then(note, note);
+        await w.cluster.advance(100);
+      }
+      await w.cluster.advance(10_000);
+      const order = { skip: [1, 2, 0], replace: [1, 0, 2] }[overlap] ?? [0, 1, 2];
+      assert.deepEqual(
+        ended,
+        order.map((at) => [3_000 - 1_000 * at, outcomes[at]]),
+      );
+    }
   },
 
   async 'a stuck run fails its caller, and a skip behind it is logged'(seed) {
@@ -170,6 +202,121 @@ export const RUN_RULES = {
     const { nowMs } = w.cluster;
     assert.equal((await w.run(w.client(Hasty('1')).run())).code, 'StepFailedError');
     assert.equal(Math.round((w.cluster.nowMs - nowMs) / MINUTE), 60);
+  },
+
+  async 'a send outlasts a crash of its sender and an outage of its receiver'(seed) {
+    const Bank = bank();
+    const Shop = shop(Bank);
+    using w = await world(seed, [[Shop], [Bank]]);
+    w.cluster.crash(B, { silently: false });
+    w.crashAfterWrite(A, 'shop/1');
+    await w.run(w.client(Shop('1')).send(1, 2));
+    for (const name of [A, B]) {
+      await w.cluster.restart(name);
+      await w.cluster.advance(MINUTE);
+    }
+    assert.deepEqual(await w.run(w.client(Bank('1')).amounts()), [1, 2]);
+  },
+
+  async 'a call whose answer is lost in an outage commits once'(seed) {
+    const Bank = bank();
+    const Payer = withTask('payer', ({ call }) => call('pay', Bank('1')).add(1));
+    using w = await world(seed, [[Payer], [Bank]]);
+    w.crashAfterWrite(B, 'bank/1');
+    const answer = w.client(Payer('1')).run();
+    await w.cluster.advance(MINUTE);
+    await w.cluster.restart(B);
+    assert.deepEqual([await w.run(answer), await w.run(w.client(Bank('1')).amounts())], [undefined, [1]]);
+  },
+
+  async 'the outcome of a child outlasts an outage of its parent'(seed) {
+    const Sleeper = sleeper();
+    const Parent = withTask('parent', ({ call }) => call('child', Sleeper('1')).run(5_000));
+    using w = await world(seed, [[Parent], [Sleeper]]);
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(1_000);
+    w.cluster.crash(A, { silently: false });
+    await w.cluster.advance(MINUTE);
+    await w.cluster.restart(A);
+    await w.cluster.advance(MINUTE);
+    assert.equal(await w.run(w.client(Parent('1')).status()), 'done');
+  },
+
+  async 'a stuck send holds back neither other receivers nor the outcome of a child'(seed) {
+    const Bank = bank();
+    const Child = entity('child', { state: {} }, (self) => {
+      const task = self.task('task', async ({ sleep, update }) => {
+        update('refused', () => (self.outbox(Parent('1')) as Any).refuse());
+        await sleep('rest', 1_000);
+        update('accepted', () => (self.outbox(Bank('1')) as Any).add(1));
+        return 'outcome';
+      });
+      return { run: () => task.run() };
+    });
+    const Parent: Any = withTask('parent', ({ call }) => call('child', Child('1')).run());
+    using w = await world(seed, [[Parent, Child, Bank]]);
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(5_000);
+    w.logs(/the send of refuse from child\/1 to parent\/1 is stuck/);
+    assert.equal(await w.run(w.client(Parent('1')).status()), 'done');
+    assert.deepEqual(await w.run(w.client(Bank('1')).amounts()), [1]);
+  },
+
+  async 'a parent cancels its own child, and no other run of that task'(seed) {
+    const Sleeper = sleeper({ overlap: 'queue' });
+    const Parent = withTask('parent', ({ call }) => call('child', Sleeper('1')).run(5_000));
+    using w = await world(seed, [[Parent], [Sleeper]]);
+    const answers: Promise<unknown>[] = [];
+    for (const key of ['first', 'second']) {
+      answers.push(
+        w
+          .client(Parent(key))
+          .run()
+          .catch(({ code }: Any) => code),
+      );
+      await w.cluster.advance(500);
+    }
+    await w.run(w.client(Parent('second')).cancel());
+    assert.deepEqual(await w.run(Promise.all(answers)), [5_000, 'TaskCancelledError']);
+  },
+
+  async 'a removal cancels the children and the queued runs of its key'(seed) {
+    const Sleeper = sleeper();
+    const Parent = withTask('parent', ({ call }) => call('child', Sleeper('1')).run(DAY), {
+      overlap: 'queue',
+    });
+    using w = await world(seed, [[Parent], [Sleeper]]);
+    const answers = [1, 2].map(() =>
+      w
+        .client(Parent('1'))
+        .run()
+        .catch(({ code }: Any) => code),
+    );
+    await w.cluster.advance(1_000);
+    await w.run(w.client(Parent('1')).remove());
+    assert.deepEqual(await w.cluster.run(Promise.all(answers)), ['TaskCancelledError', 'TaskCancelledError']);
+    await w.cluster.advance(5_000);
+    assert.equal(await w.run(w.client(Sleeper('1')).status()), 'failed');
+  },
+
+  async 'a call that arrives after its cancellation does not run'(seed) {
+    const Bank = bank();
+    const Payer = withTask('payer', ({ call }) => call('pay', Bank('1')).add(1));
+    using w = await world(seed, [[Bank], [Payer], [Payer]], { netTickTime: 2 * MINUTE });
+    const { node } = await w.run(w.cluster.node(C).locate(Payer('1')));
+    const other = node === B ? C : B;
+    const payer = w.client(Payer('1'), {}, other);
+    await w.run(w.client(Bank('1'), {}, node).amounts());
+    w.cluster.hold(node, A);
+    await w.run(payer.start());
+    await w.cluster.advance(100);
+    await w.run(payer.cancel());
+    w.cluster.crash(node, { silently: false });
+    await w.cluster.advance(25_000);
+    assert.equal(await w.run(payer.status()), 'failed');
+    w.cluster.release();
+    await w.cluster.advance(1_000);
+    assert.deepEqual(await w.run(w.client(Bank('1'), {}, other).amounts()), []);
   },
 
   async 'a refused send waits for an operator, whose retry has a new idempotency key'(seed) {

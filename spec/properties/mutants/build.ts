@@ -16,7 +16,7 @@ export function sourceWith({ bug, file, find, replace }: Change): string {
   const parts = readFileSync(join(ROOT, 'src', file), 'utf8').split(find);
   if (parts.length === 2) return parts.join(replace);
   throw new Error(
-    `the mutant "${bug}" needs an update in spec/properties/mutants/list.ts or spec/entity/search/bugs.ts: src/${file} must contain this text once, but has it ${parts.length - 1} times: ${find}`,
+    `the mutant "${bug}" needs an update in spec/properties/mutants/ or spec/entity/search/bugs.ts: src/${file} must contain this text once, but has it ${parts.length - 1} times: ${find}`,
   );
 }
 
@@ -26,7 +26,7 @@ export async function propertiesWith(
   id: string,
 ): Promise<Readonly<Record<string, Property>>> {
   const module = await moduleWith('spec/properties/properties.ts', mutant, id);
-  return module.PROPERTIES as Record<string, Property>;
+  return { ...(module.PROPERTIES as object), ...(module.RUN_RULES as object) };
 }
 
 /** Builds a module together with the source code, and imports it. */

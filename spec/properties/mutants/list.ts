@@ -5,6 +5,8 @@
  * If you change a line that is quoted here, change the entry too: `find` must occur exactly once in `file`.
  */
 import type { PROPERTIES } from '../properties.ts';
+import type { RUN_RULES } from '../run-rules.ts';
+import { RUN_MUTANTS } from './runs.ts';
 
 export interface Mutant {
   readonly bug: string;
@@ -12,7 +14,7 @@ export interface Mutant {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
-  readonly caughtBy: keyof typeof PROPERTIES;
+  readonly caughtBy: keyof typeof PROPERTIES | keyof typeof RUN_RULES;
   /** @default 12 */
   readonly seeds?: number;
   /** A seed that has found the bug before. It is tried first, to save time. */
@@ -596,4 +598,5 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'this.claim()',
     caughtBy: 'arbitratedReadsAreFresh',
   },
+  ...RUN_MUTANTS,
 ];

@@ -80,6 +80,8 @@ export class JobWorkload {
   problem: string | undefined;
   readonly #random: SeededRandom;
   readonly #settings: JobSettings;
+  /** By level. The next job often has the same key and task, so that runs overlap. */
+  readonly #lastJobs: Job[] = [];
   #entries = 0;
 
   constructor(random: SeededRandom, settings: JobSettings) {
@@ -105,17 +107,19 @@ export class JobWorkload {
 
   #job(parent: Job | undefined, level: number, isDoomed: boolean, ownKey?: string): Job {
     const random = this.#random;
+    const rival = ownKey === undefined && random.chance(0.5) ? this.#lastJobs[level] : undefined;
     const job: Job = {
       type: 'job',
       id: `${parent ? `${parent.id}.` : ''}${this.planned.size}`,
-      key: ownKey ?? this.#keyAt(level),
-      task: pick(random, ['queue', 'queue', ...OVERLAPS]),
+      key: ownKey ?? rival?.key ?? this.#keyAt(level),
+      task: rival?.task ?? pick(random, ['queue', ...OVERLAPS]),
       parent,
       actions: [],
       compensation: [],
       end: pick(random, ['value', 'value', 'value', 'value', 'refusal', 'removal']),
     };
     this.planned.set(job.id, job);
+    if (ownKey === undefined) this.#lastJobs[level] = job;
     const ms = (): number => pick(random, [0, 5, 100, 3_000]);
     const children = (areDoomed: boolean): (Job | Message)[] =>
       Array.from({ length: random.between(1, level === 0 ? this.#settings.fanOut : 2) }, () =>
