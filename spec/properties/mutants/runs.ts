@@ -57,7 +57,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     ACTOR,
     'if (open !== undefined)\n      return run({',
     'if (false)\n      return run({',
-    1,
+    3,
   ),
   mutant(
     'the default timeout covers the whole run',
@@ -365,7 +365,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a stale process takes the outcome of a child',
     OWN_METHODS,
-    'parts.callers.confirmUnknown();',
+    'callers.confirmUnknown();',
     ';',
     'without an arbiter, a stale process does not swallow the outcome of a child',
   ),
