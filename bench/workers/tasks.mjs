@@ -1,6 +1,6 @@
 /** Runs of steps that do nothing, so that only their records cost time. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { entity, startNode } from '../../dist/index.js';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
+import { entity, limiter, startNode } from '../../dist/index.js';
 import { postgres } from '../../dist/postgres/index.js';
 import { anyBelow, compare } from './by-size.mjs';
 import { startDatabase } from './database.mjs';
@@ -8,9 +8,10 @@ import { launchDbos } from './durable-peers.mjs';
 import { serve } from './serve.mjs';
 
 const AT_A_TIME = 64;
+const LIMIT = 10;
 const WARM_UP_MS = 2_000;
-/** V8 compiles their code only after thousands of them. */
-const WARM_UP_CHILDREN_MS = 8_000;
+/** V8 compiles the code of children and jobs only after thousands of them. */
+const WARM_UP_KEYS_MS = 8_000;
 const MEASURE_MS = 3_000;
 
 const host = (url, entities) =>
@@ -74,6 +75,44 @@ const PARENTS = {
     }),
 };
 
+/** Each returns a function that adds a job with one step, and resolves when that job is durable. */
+const QUEUES = {
+  async beamish({ url, work }) {
+    const Quota = limiter('quota', { concurrency: LIMIT });
+    const Job = entity('job', { state: {}, idleTimeout: 1_000 }, (self) => {
+      const task = self.task('work', ({ step }) => step('work', work, { limiter: Quota('all') }));
+      return { add: () => task.start() };
+    });
+    const node = await host(url, [Quota, Job]);
+    return (id) => node.client(Job(id), { timeout: 60_000 }).add();
+  },
+  async dbos({ url, peers, work }) {
+    let DBOS;
+    const job = await launchDbos(peers, url, (loaded) => {
+      DBOS = loaded;
+      return () => DBOS.runStep(work, { name: 'work' });
+    });
+    await DBOS.registerQueue('quota', { globalConcurrency: LIMIT, minPollingIntervalMs: 10 });
+    return () => DBOS.startWorkflow(job, { queueName: 'quota' })();
+  },
+};
+
+/** As `ENGINES`. A run ends with the next step of any job, because DBOS would poll for a result. */
+async function limited({ kind, work, ...args }) {
+  const waiting = [];
+  let running = 0;
+  const add = await QUEUES[kind]({
+    ...args,
+    async work() {
+      if (++running > LIMIT) waiting.shift()(Promise.reject(new Error(`${running} steps run at a time`)));
+      await setImmediate();
+      running -= 1;
+      waiting.shift()(await work());
+    },
+  });
+  return async (id) => (await Promise.all([new Promise((resolve) => waiting.push(resolve)), add(id)]))[0];
+}
+
 /** Waits for `width` results at a time. */
 async function sumOf(count, width, resultOf) {
   let sum = 0;
@@ -134,8 +173,8 @@ function heapBytes() {
 
 serve({
   steps: (args) => rate(ENGINES[args.kind], args, args.steps, AT_A_TIME),
-  children: (args) =>
-    rate(PARENTS[args.kind], args, args.children, AT_A_TIME / args.width, WARM_UP_CHILDREN_MS),
+  children: (args) => rate(PARENTS[args.kind], args, args.children, AT_A_TIME / args.width, WARM_UP_KEYS_MS),
+  limited: (args) => rate(limited, args, 1, AT_A_TIME, WARM_UP_KEYS_MS),
 
   /** A random one of the open steps ends, and its branch of the body begins the next. */
   openStep(args) {
