@@ -9,6 +9,8 @@
  * the random faults, single outages with checks of their own take turns (`outages.ts`). In the end all alarms
  * must have rung, all keys must answer, and all nodes must be ready. The exit code is 1 if there was a problem.
  *
+ * Money moves between accounts too, by the outbox, by `call()` and by child tasks. Its total must stay (`money.ts`).
+ *
  * - `--keys N`: the number of cold keys. The default is 100,000 for an hour, and fewer for a shorter run.
  * - `--pools N`: how many of the nodes pass a `Pool` to `postgres()`, instead of the URL. The default is 1.
  * - `--outages NAMES`: instead of random faults, causes these outages, such as `stranger,promotion`, or `all`.
@@ -26,6 +28,7 @@ import { Database } from '../database.ts';
 import { Network } from '../network.ts';
 import { Faults } from './faults.ts';
 import { LATEST_ALARM_MS, Load } from './load.ts';
+import { checkMoney, moveMoney } from './money.ts';
 import { DATABASE_HOST, eventually, HOSTS, Nodes, roleOf, STRANGER_HOST } from './nodes.ts';
 import { Outages, outagesNamed } from './outages.ts';
 import { now } from './protocol.ts';
@@ -71,6 +74,8 @@ const [minutes, seed] = [wholeNumber('minutes', 1)!, wholeNumber('seed', Number.
 const [times, restarts] = [wholeNumber('scenarios', 1), wholeNumber('restarts', 1)];
 const outageNames = outagesNamed(values.outages ?? 'all');
 const isFixed = (times ?? restarts ?? values.outages) !== undefined;
+/** The control run has other tables. */
+const movesMoney = times === undefined && !values.control;
 const keys =
   wholeNumber('keys', 1) ?? (isFixed ? FIXED_KEYS : Math.ceil(KEYS_PER_HOUR * Math.min(1, minutes / 60)));
 
@@ -150,8 +155,9 @@ async function restartDatabase(): Promise<void> {
 
 async function underLoad(run: () => Promise<void>): Promise<void> {
   const stop = load.start('mixed');
+  const stopMoney = movesMoney ? moveMoney(nodes, random.fork('money')) : undefined;
   await run();
-  await stop();
+  await Promise.all([stop(), stopMoney?.()]);
 }
 
 /** Asks the database, because a call would start the key, and so ring an alarm that the hosts have missed. */
@@ -183,6 +189,7 @@ say('the faults are over');
 const lastDueMs = Math.max(firstDueMs + overMs, Date.now() + LATEST_ALARM_MS);
 await recover();
 await awaitAlarms(lastDueMs);
+if (movesMoney) await checkMoney(database, report);
 await load.readAll(report.histories.keys());
 for (const [key, { silentAlarms }] of report.histories)
   if (silentAlarms.length > 0) report.problem(`the alarms of ${silentAlarms.join(', ')} are lost`, key);

@@ -4,7 +4,15 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Network } from '../network.ts';
-import { type FromNode, now, type Request, type Result, type Settings, type ToNode } from './protocol.ts';
+import {
+  type FromNode,
+  now,
+  type Request,
+  type Result,
+  type Settings,
+  type ToNode,
+  type Transfer,
+} from './protocol.ts';
 import type { Report } from './report.ts';
 
 export const HOSTS: readonly number[] = [0, 1, 2];
@@ -118,6 +126,11 @@ export class Nodes {
     const startMs = now();
     const result = (await this.#ask(host, request)) as Result | undefined;
     return result ?? { startMs, endMs: now(), error: 'the calling node has ended', mayHaveRun: true };
+  }
+
+  /** Resolves whether or not it has begun. */
+  async transfer(host: number, transfer: Transfer): Promise<void> {
+    await this.#ask(host, transfer);
   }
 
   async tell(host: number, command: 'exhaust pool' | 'free pool'): Promise<void> {

@@ -9,7 +9,16 @@ import { Pool } from 'pg';
 import { postgres as withoutArbiter } from '../../../examples/postgres/storage.ts';
 import { isRefused } from '../data/plan.ts';
 import { rowsOf } from '../rows.ts';
-import { type FromNode, now, type Request, type Result, type Settings, type ToNode } from './protocol.ts';
+import { accountsWith } from './accounts.ts';
+import {
+  type FromNode,
+  now,
+  type Request,
+  type Result,
+  type Settings,
+  type ToNode,
+  type Transfer,
+} from './protocol.ts';
 
 const IDLE_MS = 10_000;
 const DRAIN_MS = 30_000;
@@ -87,6 +96,8 @@ const Numbers = entity('numbers', { state, idleTimeout: IDLE_MS }, (self, key) =
   };
 });
 
+const Account = accountsWith((key, text) => tell({ type: 'problem', key, text }));
+
 // As in most programs, it has no listener for errors.
 const pool = new Pool({ connectionString: url, max: POOL_SIZE });
 let freePool = (): void => {};
@@ -115,7 +126,7 @@ function clusterOptions(): NodeOptions {
 const node = await startNode({
   ...clusterOptions(),
   cookie,
-  entities: [Numbers],
+  entities: [Numbers, Account],
   admin: {},
   log: 'info',
   stopOnSignals: { drain: DRAIN_MS },
@@ -132,6 +143,11 @@ async function call({ key, add, alarmMs, options }: Request): Promise<Result> {
     const mayHaveRun = !(error instanceof BeamishError) || error.mayHaveRun;
     return { startMs, endMs: now(), error: String(error), mayHaveRun };
   }
+}
+
+/** A transfer that has not begun moves no money, so its failure needs no report. */
+async function transfer({ way, from, to, amount }: Transfer): Promise<void> {
+  await (node.client(Account(from)) as typeof Account)[way](to, amount).catch(() => {});
 }
 
 /** 0 if the server does not answer. */
@@ -154,7 +170,11 @@ createInterface({ input: process.stdin })
     tell({
       type: 'answer',
       id,
-      value: await (typeof request === 'string' ? COMMANDS[request]() : call(request)),
+      value: await (typeof request === 'string'
+        ? COMMANDS[request]()
+        : 'way' in request
+          ? transfer(request)
+          : call(request)),
     });
   })
   .on('close', () => process.exit(0));

@@ -35,6 +35,16 @@ export interface Result {
   readonly mayHaveRun?: boolean;
 }
 
+export const OPENING_BALANCE = 1_000;
+export const WAYS = ['byOutbox', 'byCall', 'byChild'] as const;
+
+export interface Transfer {
+  readonly way: (typeof WAYS)[number];
+  readonly from: string;
+  readonly to: string;
+  readonly amount: number;
+}
+
 export interface HandlerStart {
   readonly key: string;
   /** Unique among all processes of all nodes. */
@@ -46,7 +56,7 @@ export interface HandlerStart {
 /** `ready` asks for the status of `/ready`. `exhaust pool` takes all connections of the `Pool`, until `free pool`. */
 export interface ToNode {
   readonly id: number;
-  readonly request: Request | 'ready' | 'exhaust pool' | 'free pool';
+  readonly request: Request | Transfer | 'ready' | 'exhaust pool' | 'free pool';
 }
 
 export type FromNode =
