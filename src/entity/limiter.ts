@@ -47,7 +47,9 @@ export interface Limiter extends AnyEntity {
  * frozen node, a function that ignores its `signal`, or clocks that disagree exceed a limit. With a storage
  * backend that allows split brain, each side of a network partition counts by itself.
  *
- * The log names a limiter that no node hosts, and the holders of one that grants nothing for ten minutes.
+ * The log names a limiter that no node hosts, and the holders of one whose `concurrency` has let nothing
+ * begin for ten minutes. If a limiter loses its storage, waiting steps ask again after an hour, and whenever
+ * their wait has doubled.
  *
  * @throws OptionsError if the name is empty, or an option is wrong
  */

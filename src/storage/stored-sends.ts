@@ -57,6 +57,8 @@ export interface StoredSend {
   /** As JSON. No tool may show it. */
   readonly context?: string;
   readonly sentMs: number;
+  /** Set for a signal that is given up after a few attempts. */
+  readonly isOptional?: true;
   /** Since when the receiver may have committed it. */
   readonly sinceMs?: number;
   /** How many attempts have failed, the error of the last one, and the time of the next. */

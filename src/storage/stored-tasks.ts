@@ -49,12 +49,11 @@ export interface StepRecord {
   /** Whether the receiver has refused it for good, and how often `beamish tasks retry` has followed that. */
   readonly isRefused?: true;
   readonly refusals?: number;
-  /**
-   * Of a `step` with a limiter: its address, how many permits the step has asked for, and whether it waits.
-   */
+  /** Of a `step` with a limiter: its address, and how many permits the step has asked for. */
   readonly limiter?: string;
   readonly permits?: number;
-  readonly isQueued?: true;
+  /** Set while it waits for a permit: when it asks again. */
+  readonly asksMs?: number;
   /** Absent while it is open. */
   readonly end?: StepEnd;
 }

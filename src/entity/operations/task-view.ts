@@ -289,7 +289,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     kind: step?.kind,
     attempts: step?.failures ?? 0,
     error: isOfStep ? step.error : task.error,
-    dueAt: isActive ? step?.dueMs : undefined,
+    dueAt: isActive && !step?.asksMs ? step?.dueMs : undefined,
     ...(task.isOutbox && { isOutbox: true }),
     ...(task.queued ? { queued: task.queued } : {}),
     ...receiverOf(step ?? {}),
@@ -301,14 +301,14 @@ const receiverOf = ({ to, awaits }: { readonly to?: string | undefined; readonly
   to === undefined ? {} : { to: escaped(to), ...(awaits && { awaits }) };
 
 const limiterOf = (step: StepRecord | undefined): Pick<TaskRow, 'limiter'> =>
-  step?.isQueued && step.end === undefined ? { limiter: escaped(step.limiter!) } : {};
+  step?.asksMs !== undefined ? { limiter: escaped(step.limiter!) } : {};
 
 const isAttempted = (kind: StepKind): boolean => kind === 'step' || kind === 'call';
 
 /** A step says more than the sleep that it races with. */
 function currentStep({ steps }: StoredTask): StepRecord | undefined {
-  const rank = ({ kind, awaits, isQueued, failures = 0 }: StepRecord): number =>
-    awaits || isQueued ? 2 : isAttempted(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
+  const rank = ({ kind, awaits, asksMs, failures = 0 }: StepRecord): number =>
+    awaits || asksMs ? 2 : isAttempted(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
   return steps.filter(({ end }) => end === undefined).sort((one, other) => rank(other) - rank(one))[0];
 }
 
@@ -326,7 +326,7 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     endedAt: end?.atMs,
     attempts: failures,
     error: error && cut(error, ERROR_CHARACTERS),
-    dueAt: status === 'waiting' ? dueMs : undefined,
+    dueAt: status === 'waiting' && !step.asksMs ? dueMs : undefined,
     result: hasResult ? valueText(end!.value, characters) : undefined,
     ...receiverOf(step),
     ...limiterOf(step),
@@ -368,7 +368,7 @@ function runRowOf(
 
 function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {
   if (task.status === 'stuck') return labelOf(step) === task.step ? 'stuck' : 'stopped';
-  return isAttempted(step.kind) && step.dueMs === undefined && !step.awaits && !step.isQueued
+  return isAttempted(step.kind) && step.dueMs === undefined && !step.awaits && !step.asksMs
     ? 'running'
     : 'waiting';
 }

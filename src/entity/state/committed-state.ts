@@ -75,6 +75,7 @@ export class CommittedState
   /** Undefined unless the code or the storage has one. */
   tasks: Tasks | undefined;
   views: Views | undefined;
+  staysWhile: (() => boolean) | undefined;
   repeatsCalls = false;
   readonly #writer: Writer;
   #feeds: Feeds | undefined;
@@ -510,6 +511,7 @@ export class CommittedState
       !this.gate.isOpen ||
       this.tasks?.isWorking === true ||
       this.usedOutbox?.isWorking === true ||
+      this.staysWhile?.() === true ||
       this.alarms.deaths?.isWaiting === true;
     return hasWork && this.gate.phase !== 'failed';
   }

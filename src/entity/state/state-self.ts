@@ -8,9 +8,15 @@ import { EntitySelf, type SelfOwner } from '../key/self.ts';
 import type { KeyParts } from './parts.ts';
 import type { Table } from './table.ts';
 import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from './tasks/interface.ts';
-import { AS_LIMITER, type LimiterSelf, type Limits, startLimiter } from './tasks/limiter.ts';
+import {
+  AS_LIMITER,
+  type LimiterParts,
+  type LimiterSelf,
+  type Limits,
+  startLimiter,
+} from './tasks/limiter.ts';
 
-export interface SelfParts extends KeyParts, SelfOwner {
+export interface SelfParts extends LimiterParts, SelfOwner {
   readonly views: KeyParts['views'];
   latest(select: (state: never) => unknown): AsyncIterableIterator<unknown>;
   table(name: string): unknown;

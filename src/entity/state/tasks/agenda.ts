@@ -4,6 +4,8 @@ import { entriesIn, type SortedMap, without, withValue } from '../../../storage/
 import type { StepRecord } from '../../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
 
+const timeOf = ({ asksMs, dueMs }: StepRecord): number | undefined => asksMs ?? dueMs;
+
 export class Agenda {
   readonly #run: Run;
   readonly #conditions = new Set<number>();
@@ -20,7 +22,7 @@ export class Agenda {
     this.#run.touched.clear();
     this.#conditions.clear();
     for (const { key, value } of entriesIn(this.#timers)) {
-      if (value.dueMs! > nowMs) break;
+      if (timeOf(value)! > nowMs) break;
       indexes.add(value.index);
       this.#timers = without(this.#timers, key);
     }
@@ -29,7 +31,7 @@ export class Agenda {
 
   /** For a step that goes on waiting. */
   keep(step: StepRecord): void {
-    const { kind, index, dueMs } = step;
+    const [{ kind, index }, dueMs] = [step, timeOf(step)];
     if (kind === 'until') this.#conditions.add(index);
     if (dueMs !== undefined)
       this.#timers = withValue(this.#timers, encodePart(dueMs)! + encodePart(index), step);
@@ -37,7 +39,7 @@ export class Agenda {
 
   get dueMs(): number | undefined {
     for (const { key, value } of entriesIn(this.#timers)) {
-      if (this.#run.steps[value.index] === value) return value.dueMs;
+      if (this.#run.steps[value.index] === value) return timeOf(value);
       this.#timers = without(this.#timers, key);
     }
     return undefined;

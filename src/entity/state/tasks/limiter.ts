@@ -1,6 +1,6 @@
 /**
  * The entity that `limiter()` defines. It has tables, an alarm and an outbox, and knows nothing of shards
- * or storages. `permit.ts` is the side of a step.
+ * or storages. `waiters.ts` and `permit.ts` are the side of a step.
  *
  * A step that is due *asks* through its outbox, and needs no process while it waits. The limiter *grants* in
  * order, through its own outbox. The step stores that it has used the grant, so no second attempt runs with
@@ -13,6 +13,7 @@
  * To count grants would not keep a rate, because after a pause many old ones begin together. So a permit
  * counts until `per` after the limiter has heard that its attempt has begun, or has taken it back.
  */
+import type { Clock } from '../../../platform/clock.ts';
 import type { Logger } from '../../../platform/logger.ts';
 import type { ProcessSystem } from '../../../process/index.ts';
 import type { KeyParts } from '../parts.ts';
@@ -40,6 +41,11 @@ export interface LimiterSelf {
   onAlarm(handler: () => unknown): void;
 }
 
+export interface LimiterParts extends KeyParts {
+  /** While it returns true, the process is neither idle nor evicted. */
+  staysWhile: (() => boolean) | undefined;
+}
+
 /** What the metrics show of one key. */
 export interface LimiterLoad {
   readonly name: string;
@@ -53,7 +59,7 @@ interface Waiter {
   readonly sinceMs: number;
 }
 
-/** A permit that is held, or else one that counts against the rate until this time. */
+/** A permit that is held, or else the time since which one counts against the rate. */
 type StoredPermit = Holder | number;
 
 /** So many of the first waiters are in memory. */
@@ -73,14 +79,15 @@ class Limiter {
   readonly #address: string;
   readonly #outbox: Outbox;
   readonly #logger: Logger;
+  readonly #clock: Clock;
   readonly #nowMs: () => number;
   readonly #queue: Table<Waiter, number>;
   /** By ticket, as are the next three: the place in the queue. */
   readonly #places: Table<number>;
   readonly #permits: Table<StoredPermit>;
-  /** The one that was renewed longest ago comes first. */
+  /** The one that was renewed longest ago, by the clock of this node, comes first. */
   readonly #held = new Map<string, { readonly holder: Holder; heardMs: number; hasBegun: boolean }>();
-  /** Until when the permits count whose attempts have begun, in order. */
+  /** Since when the permits count whose attempts have begun, in order. */
   readonly #counting = new Map<string, number>();
   /** How many of the held permits are not known to have begun. They count too. */
   #unbegun = 0;
@@ -96,6 +103,7 @@ class Limiter {
     this.#address = parts.fullKey;
     this.#outbox = parts.outbox;
     this.#logger = parts.life.process.system.logger;
+    this.#clock = parts.life.process.system.clock;
     this.#nowMs = () => parts.nowMs;
     this.#queue = self.table('queue');
     this.#places = self.table('places');
@@ -120,9 +128,9 @@ class Limiter {
 
   // ---- The methods ----
 
-  async ask(holder: Holder): Promise<void> {
+  async ask(holder: Holder, isRepeat: boolean): Promise<void> {
     const [{ state }, ticket] = [this.#self, ticketOf(holder)];
-    if (this.#held.has(ticket)) return;
+    if (this.#held.has(ticket) || (isRepeat && (await this.#places.get(ticket)) !== undefined)) return;
     this.#expire();
     if (state.waiting === 0) state.movedMs = this.#nowMs();
     if (state.waiting === 0 && this.#hasRoom) return this.#grant(holder);
@@ -139,7 +147,7 @@ class Limiter {
     const held = this.#held.get(ticket);
     if (held === undefined) return false;
     this.#held.delete(ticket);
-    this.#held.set(ticket, Object.assign(held, { heardMs: this.#nowMs() }));
+    this.#held.set(ticket, Object.assign(held, { heardMs: this.#clock.nowMs() }));
     if (!hasBegun || held.hasBegun) return true;
     this.#begun(ticket);
     this.#setAlarm();
@@ -167,12 +175,17 @@ class Limiter {
     return this.#held.size < this.#limits.concurrency && !this.#isAtRate;
   }
 
+  /** The clock leaves out fractions of a millisecond. */
+  get #countsForMs(): number {
+    return (this.#limits.rate?.per ?? 0) + 1;
+  }
+
   get #isAtRate(): boolean {
     return this.#unbegun + this.#counting.size >= (this.#limits.rate?.count ?? Infinity);
   }
 
   #hold(ticket: string, holder: Holder): void {
-    this.#held.set(ticket, { holder, heardMs: this.#nowMs(), hasBegun: false });
+    this.#held.set(ticket, { holder, heardMs: this.#clock.nowMs(), hasBegun: false });
     this.#unbegun += 1;
   }
 
@@ -188,11 +201,9 @@ class Limiter {
   }
 
   #begun(ticket: string): void {
-    const { rate } = this.#limits;
     this.#held.get(ticket)!.hasBegun = true;
     this.#unbegun -= 1;
-    // The clock leaves out fractions of a millisecond.
-    if (rate !== undefined) this.#counting.set(ticket, this.#nowMs() + rate.per + 1);
+    if (this.#limits.rate !== undefined) this.#counting.set(ticket, this.#nowMs());
   }
 
   #takeBack(ticket: string, mayHaveBegun: boolean): void {
@@ -200,19 +211,19 @@ class Limiter {
     if (!held.hasBegun && mayHaveBegun) this.#begun(ticket);
     if (!held.hasBegun) this.#unbegun -= 1;
     this.#held.delete(ticket);
-    const untilMs = this.#counting.get(ticket);
-    if (untilMs === undefined) this.#permits.delete(ticket);
-    else this.#permits.set(ticket, untilMs);
+    const sinceMs = this.#counting.get(ticket);
+    if (sinceMs === undefined) this.#permits.delete(ticket);
+    else this.#permits.set(ticket, sinceMs);
   }
 
   #expire(): void {
     const nowMs = this.#nowMs();
     for (const [ticket, { heardMs }] of this.#held) {
-      if (heardMs + RETURNS_MS > nowMs) break;
+      if (heardMs + RETURNS_MS > this.#clock.nowMs()) break;
       this.#takeBack(ticket, true);
     }
-    for (const [ticket, untilMs] of this.#counting) {
-      if (untilMs > nowMs) break;
+    for (const [ticket, sinceMs] of this.#counting) {
+      if (sinceMs + this.#countsForMs > nowMs) break;
       this.#counting.delete(ticket);
       if (!this.#held.has(ticket)) this.#permits.delete(ticket);
     }
@@ -247,8 +258,9 @@ class Limiter {
   /** Only waiters need to know that a permit has returned or counts no more. */
   #setAlarm(): void {
     if (this.#self.state.waiting === 0) return;
-    const returnsMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS;
-    const countsMs = this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) : Infinity;
+    const leftMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS - this.#clock.nowMs();
+    const returnsMs = this.#nowMs() + Math.ceil(leftMs);
+    const countsMs = this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
     const atMs = this.#hasRoom ? this.#nowMs() : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
     if (atMs >= this.#alarmMs) return;
     this.#alarmMs = atMs;
@@ -275,8 +287,10 @@ export const limiterLoads = (system: ProcessSystem): LimiterLoad[] =>
   Array.from(running.get(system) ?? [], ({ load }) => load);
 
 /** The setup of a limiter. Returns its methods. */
-export async function startLimiter(self: LimiterSelf, parts: KeyParts, limits: Limits): Promise<object> {
+export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limits: Limits): Promise<object> {
   const limiter = new Limiter(self, parts, limits);
+  // Each new process would give the permit of a dead holder its full time again.
+  parts.staysWhile = () => limiter.load.permits > 0 && limiter.load.waiters > 0;
   const { system } = parts.life.process;
   const all = running.get(system) ?? new Set();
   running.set(system, all.add(limiter));
@@ -284,7 +298,7 @@ export async function startLimiter(self: LimiterSelf, parts: KeyParts, limits: L
   self.onAlarm(() => limiter.rang());
   await limiter.start();
   return {
-    [ASK]: (holder: Holder) => limiter.ask(holder),
+    [ASK]: (holder: Holder, isRepeat: boolean) => limiter.ask(holder, isRepeat),
     [RENEW]: (ticket: string, hasBegun: boolean) => limiter.renew(ticket, hasBegun),
     [RELEASE]: (ticket: string, mayHaveBegun: boolean) => limiter.release(ticket, mayHaveBegun),
   };

@@ -27,8 +27,9 @@ import {
 } from './body.ts';
 import { attemptOf, cancelChild, STARTED } from './children.ts';
 import { hasNotRun } from './delivery.ts';
-import { ASK, type Grant, type Holder, Permit, RELEASE, ticketOf, withdrawalOf } from './permit.ts';
+import { type Grant, type Holder, Permit, ticketOf } from './permit.ts';
 import type { Run } from './run.ts';
+import { ask, leaveQueue } from './waiters.ts';
 
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
 const STARTED_WITHOUT =
@@ -105,6 +106,10 @@ export class OpenSteps {
 
   get attempts(): ReadonlyMap<number, Attempt> {
     return this.#attempts;
+  }
+
+  get permits(): Iterable<Permit> {
+    return this.#permits.values();
   }
 
   get needsTurn(): boolean {
@@ -227,21 +232,19 @@ export class OpenSteps {
   /** Returns whether the step may begin. A deploy may have changed its limiter. */
   #hasPermit(step: StepRecord, limiter: string | undefined): boolean {
     const { state } = this.#owner;
-    const { dueMs: _, isQueued, ...rest } = step;
-    const { name: task, run } = this.#run.head;
+    const { asksMs, ...rest } = step;
     if (this.#permits.has(step.index)) return true;
-    if (isQueued && step.limiter === limiter) return false;
-    if (isQueued) state.outbox.signal(step.limiter!, RELEASE, withdrawalOf(run, step));
+    const waits = asksMs !== undefined && step.limiter === limiter;
+    if (!waits) leaveQueue(state, this.#run.head.run, step);
     if (limiter === undefined) {
       this.#run.record(rest);
       return true;
     }
-    const count = (step.permits ?? 0) + 1;
-    this.#run.record({ ...rest, limiter, permits: count, isQueued: true });
-    this.#task.needsNewFormat();
-    state.outbox.signal(limiter, ASK, [
-      { address: state.fullKey, task, run, index: step.index, count, label: labelOf(step) } satisfies Holder,
-    ]);
+    if (!waits || asksMs <= state.nowMs) {
+      this.#run.record(ask(state, this.#run.head, rest, limiter, waits));
+      this.#task.needsNewFormat();
+    }
+    this.#agenda.keep(this.#run.steps[step.index]!);
     return false;
   }
 
@@ -257,8 +260,8 @@ export class OpenSteps {
     const { cancel } = run.head;
     if (cancel?.isThrown !== false) return open;
     // The next process repeats a step that was running, because its outcome is not known.
-    const isRunning = ({ kind, index, dueMs, awaits, isQueued }: StepRecord): boolean =>
-      awaits ?? (kind === 'step' && dueMs === undefined && !isQueued && index < cancel.asked);
+    const isRunning = ({ kind, index, dueMs, awaits }: StepRecord): boolean =>
+      awaits ?? (kind === 'step' && dueMs === undefined && index < cancel.asked);
     const running = open.filter(isRunning);
     const children = isBehind ? [] : running.filter(({ awaits }) => awaits);
     this.#child = children[children.length >> 1]?.index;
@@ -278,7 +281,8 @@ export class OpenSteps {
   settle(): void {
     const [run, body] = [this.#run, this.#body];
     const waitsOn = this.#child !== undefined && run.open.has(this.#child) && run.steps[this.#child]!.awaits;
-    if (!waitsOn || body.unvisited !== undefined) this.#lookAtSteps();
+    const hasNews = this.#granted.length > 0 || this.needsTurn || body.unvisited !== undefined;
+    if (!waitsOn || hasNews) this.#lookAtSteps();
     if (this.#isClosed) return;
     const isRunning = body.canGoOn || this.#attempts.size > 0;
     // A constant time spares the storage the update of its index.
@@ -335,7 +339,7 @@ export class OpenSteps {
 
   #due(step: StepRecord, plan: Attempted): void {
     const limiter = plan.kind === 'step' ? plan.limiter : undefined;
-    if ((limiter === undefined && !step.isQueued) || this.#hasPermit(step, limiter))
+    if ((limiter === undefined && step.asksMs === undefined) || this.#hasPermit(step, limiter))
       this.#prepare(this.#run.steps[step.index]!, plan);
   }
 

@@ -43,6 +43,7 @@ const MAX_ATTEMPTS = 1_000;
 const MAX_SHOWN = 20;
 /** A signal fails in each move of its receiver, so its first retries come sooner. */
 const SIGNAL_BACKOFF_MS = 50;
+const OPTIONAL_RETRIES = 2;
 const ARGS_CHARACTERS = 300;
 
 /** The numbers of the messages to one receiver that wait for a send. */
@@ -140,6 +141,12 @@ export class Outbox implements Part {
   signalWithCommit(to: string, method: string, args: readonly unknown[]): void {
     this.#added.push([this.#list.next++, { to, method, args, sentMs: this.#state.nowMs }]);
     this.#addedTo.set(to, (this.#addedTo.get(to) ?? 0) + 1);
+  }
+
+  /** For a commit point. These signals are given up after a few attempts. */
+  makeOptional(isMeant: (signal: StoredSend) => boolean): void {
+    for (const [number, signal] of this.#list.entries)
+      if (isMeant(signal)) this.#set(number, { ...signal, isOptional: true });
   }
 
   // ---- Lanes ----
@@ -244,7 +251,9 @@ export class Outbox implements Part {
   #takeOutcome(number: number): void {
     const { isFirst, outcome } = this.#trials.get(number)!;
     this.#trials.delete(number);
-    if (outcome!.hasFailed) this.#failed(number, outcome!.error, isFirst);
+    const { isOptional, failures = 0 } = this.#get(number);
+    if (outcome!.hasFailed && !(isOptional && failures >= OPTIONAL_RETRIES))
+      this.#failed(number, outcome!.error, isFirst);
     else this.#remove(number);
   }
 
@@ -266,7 +275,7 @@ export class Outbox implements Part {
     });
     this.#schedule(number);
     this.#releaseSignals(send.to);
-    if (send.method === ASK) this.#logIfNoLimiter(send.to, error);
+    if (send.method === ASK && !send.isOptional) this.#logIfNoLimiter(send.to, error);
     if (!isStuck && failures <= 2 * retries) return;
     const what = isStuck
       ? `the send of ${send.method} from ${fullKey} to ${send.to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it`

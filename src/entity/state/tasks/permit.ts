@@ -6,7 +6,6 @@
 import { inContext } from '../../../platform/call-context.ts';
 import type { TimerHandle } from '../../../platform/clock.ts';
 import { addressOf, type Caller, OWN_METHOD, type ProcessSystem } from '../../../process/index.ts';
-import type { StepRecord } from '../../../storage/stored-tasks.ts';
 import { callerOn } from './delivery.ts';
 
 /** The methods of a limiter, and the signal with which it answers `ASK`. */
@@ -43,13 +42,10 @@ export interface Grant {
 export const ticketOf = ({ run, index, count }: Pick<Holder, 'run' | 'index' | 'count'>): string =>
   `${run}-${index}-${count}`;
 
-/** For a step that leaves the queue: the arguments of `RELEASE`. */
-export const withdrawalOf = (run: string, { index, permits }: StepRecord): unknown[] => [
-  ticketOf({ run, index, count: permits! }),
-  false,
-];
-
 export class Permit {
+  /** Resolves when the first attempt to release it has ended. */
+  readonly released: Promise<void>;
+  #onReleased!: () => void;
   readonly #system: ProcessSystem;
   readonly #caller: Caller;
   readonly #ticket: string;
@@ -70,6 +66,9 @@ export class Permit {
     this.#ticket = ticket;
     this.#grant = grant;
     this.#onLost = onLost;
+    this.released = new Promise((resolve) => {
+      this.#onReleased = resolve;
+    });
     const ageMs = system.clock.wallMs() - grant.atMs;
     this.#isConfirmed = Math.abs(ageMs) < FRESH_MS;
     this.#sinceMs = system.clock.nowMs() - (this.#isConfirmed ? Math.max(0, ageMs) : 0);
@@ -115,9 +114,11 @@ export class Permit {
     this.#phase = 'released';
     clock.clearTimeout(this.#timer);
     const send = (): void =>
-      void this.#ask(RELEASE, mayHaveBegun).catch(() => {
-        if (clock.nowMs() < endMs && !this.#system.stopping) clock.setTimeout(send, RENEW_MS / 10);
-      });
+      void this.#ask(RELEASE, mayHaveBegun)
+        .catch(() => {
+          if (clock.nowMs() < endMs && !this.#system.stopping) clock.setTimeout(send, RENEW_MS / 10);
+        })
+        .then(this.#onReleased);
     send();
   }
 

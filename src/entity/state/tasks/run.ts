@@ -98,7 +98,7 @@ export class Run {
   }
 
   end(index: number, end: Omit<StepEnd, 'order'>): void {
-    const { dueMs: _, awaits: __, isQueued: ___, sinceMs, ...open } = this.steps[index]!;
+    const { dueMs: _, awaits: __, asksMs: ___, sinceMs, ...open } = this.steps[index]!;
     // A call that was given up may still have a child.
     const step = {
       ...open,

@@ -16,8 +16,9 @@ import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancelChild } from './children.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
-import { type Grant, type Holder, RELEASE, withdrawalOf } from './permit.ts';
+import type { Grant, Holder, Permit } from './permit.ts';
 import { Run } from './run.ts';
+import { leaveQueue } from './waiters.ts';
 
 export const DEFAULT_KEEP = 10;
 /** The feed of a run begins anew when it has this many records for each step, and some more. */
@@ -60,6 +61,10 @@ export class Task implements RunOwner, StepsTask {
 
   get attempts(): Attempt[] {
     return [...(this.#steps?.attempts.values() ?? [])];
+  }
+
+  get permits(): Permit[] {
+    return [...(this.#steps?.permits ?? [])];
   }
 
   get isWorking(): boolean {
@@ -233,9 +238,10 @@ export class Task implements RunOwner, StepsTask {
   granted(holder: Holder, grant: Grant): boolean {
     const { run } = this;
     if (run?.head.run !== holder.run || !run.open.has(holder.index)) return false;
-    const { isQueued, ...step } = run.steps[holder.index]!;
+    const { asksMs, ...step } = run.steps[holder.index]!;
     if (step.permits !== holder.count) return false;
-    if (!isQueued) return true;
+    // It has come twice, and its attempt runs or is over.
+    if (asksMs === undefined) return step.dueMs === undefined;
     if (this.#steps === undefined) this.#leaveQueue(run.steps[holder.index]!);
     else this.#steps.granted(holder, grant);
     run.record(step);
@@ -244,8 +250,7 @@ export class Task implements RunOwner, StepsTask {
   }
 
   #leaveQueue(step: StepRecord): void {
-    if (step.isQueued)
-      this.#owner.state.outbox.signal(step.limiter!, RELEASE, withdrawalOf(this.run!.head.run, step));
+    leaveQueue(this.#owner.state, this.run!.head.run, step);
   }
 
   /** Without a body, no commit point would see that the run can go on. */

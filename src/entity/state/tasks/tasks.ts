@@ -313,9 +313,12 @@ export class Tasks implements TaskOwner, Part {
     if (attempts.length === 0) return;
     await atMost(this.system.clock, GRACE_MS, ended);
     if (this.#isClosed || this.#life.process.exit !== undefined) return;
+    const releases = [...this.#all.values()].flatMap(({ permits }) => permits.map((one) => one.released));
     await this.state.handlers.run(() => {
       for (const task of this.#all.values()) task.leave(this.state.lostError());
     });
+    // The node may stop next, and an aborted function needs a moment to end.
+    if (releases.length > 0) await atMost(this.system.clock, GRACE_MS, Promise.all(releases));
   }
 
   close(): void {
