@@ -61,6 +61,7 @@ export type { StateSelf } from './entity/state/state-self.ts';
 export type { ListOptions, Table } from './entity/state/table.ts';
 export type {
   AddedOptions,
+  PastRun,
   RetryOptions,
   StepContext,
   Task,

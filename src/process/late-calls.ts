@@ -119,7 +119,7 @@ export class LateCalls {
       ? this.#system.router!.whyWaiting(target)
       : target instanceof Process && target.state === BUSY && call.owner === target
         ? 'its own code has made this call, and it answers only when the running method has ended. Do not await the call in that method'
-        : `${this.#whatRuns(call)}. To wait longer, use client() with a timeout`;
+        : `${this.#whatRuns(call)}. To wait longer, ${call.once?.durable ? 'give call() the option timeout' : 'use client() with a timeout'}`;
     return `call of ${call.method} failed: ${late}; ${why}`;
   }
 

@@ -116,7 +116,7 @@ export class Call implements Handler {
     const run = this.#run?.isUndone === false ? this.#run : undefined;
     if (run !== undefined && (result !== run || this.#ofUser !== undefined))
       throw new TypeError(
-        `the method has called run() of the task "${run.task}", and has not returned it. It is no promise: write return task.run(…), or use start()`,
+        `the method has called run() of the task "${run.task}", and has not returned it. It is no promise: write return task.run(…), or use start(). aroundCall must pass that value on as it is`,
       );
     if (result instanceof StartedRun && result !== run && result.task !== undefined)
       throw new TypeError(
@@ -135,7 +135,9 @@ export class Call implements Handler {
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
-    if (isAnswer && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
+    // A busy task has begun nothing, and tells its caller to try again.
+    const isKept = isAnswer && error.code !== 'TaskBusy';
+    if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
     if (this.#ofUser !== undefined && keyed !== undefined) this.#owner.unanswered.end(keyed.id);
     if (isAnswer && this.#sender === 'parent') this.#cancelCommittedRun();

@@ -187,14 +187,12 @@ async function chosen(
   address: string,
   name: string | undefined,
   command: string,
-): Promise<TaskId> {
+): Promise<TaskId & { readonly queued?: number | undefined }> {
   const all = await cluster.timelines(address, undefined, 0);
   if (name !== undefined) {
     // `outbox:*` may stand for this receiver.
-    const mayExist = all.some(
-      (one) => one.task === name || (isOtherSends(one) && name.startsWith('outbox:')),
-    );
-    return mayExist ? { ...all[0]!, task: name } : (await cluster.timelines(address, name, 0))[0]!;
+    const found = all.find((one) => one.task === name || (isOtherSends(one) && name.startsWith('outbox:')));
+    return found ? { ...found, task: name } : (await cluster.timelines(address, name, 0))[0]!;
   }
   const own = all.filter((one) => !isOtherSends(one));
   const unfinished = own.filter((one) => !hasEnded(one));
@@ -214,7 +212,7 @@ async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Pr
     throw new UsageError(
       `tasks: to retry all stuck tasks of ${address}, add --all. Or name a key: ${address}/42`,
     );
-  const { entity, key, task } = await chosen(cluster, address, name, command);
+  const { entity, key, task, queued } = await chosen(cluster, address, name, command);
   const result = await cluster.command({ entity, key, task }, command);
   const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(task, command, result)}`;
   const mayForce =
@@ -224,7 +222,10 @@ async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Pr
     !result.isAlarm &&
     !result.isOutbox;
   if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
-  print(input, io, { entity, key, task, status: result.status }, () => [line]);
+  const hasNext = queued && command !== 'retry' && !result.isOutbox;
+  const next =
+    'A queued run begins when this one has ended. Look again before the next cancel, which may hit that one';
+  print(input, io, { entity, key, task, status: result.status }, () => (hasNext ? [line, next] : [line]));
 }
 
 async function retryAll({ input, io, cluster, args: [entity = '', task] }: Context): Promise<void> {

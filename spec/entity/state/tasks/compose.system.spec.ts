@@ -386,3 +386,84 @@ it('a replacement behind a compensation that is stuck is logged', async () => {
   }
   expect(w.log.at(-1)).toMatch(/has to wait, because its last run is stuck/);
 });
+
+describe('ordinary mistakes', () => {
+  const refuse = () => Promise.reject(new ReplyError('no funds'));
+  const Bank = entity('bank', { state: {} }, () => ({
+    refuse,
+    slow: () => sleep(1_000),
+    quick: () => 'called',
+  }));
+  async function outcomeOf(body: Any, options?: Any) {
+    const Parent = parentOf(body, options);
+    await using w = await world([Parent, Bank]);
+    const outcome = await w.run(w.client(Parent('1')).run());
+    return [outcome?.message ?? outcome, ...w.log];
+  }
+
+  it('a refusal that nobody awaits makes a call stuck, and is logged for a step', async () => {
+    const forgets = (begin: Any) => async (context: Any) => {
+      begin(context);
+      await context.sleep('rest', 1_000);
+      return 'paid';
+    };
+    expect((await outcomeOf(forgets(({ call }: Any) => call('pay', Bank('1')).refuse())))[0]).toMatch(
+      /stuck.*"pay" has failed, and the body has never awaited it.*no funds/,
+    );
+    expect(await outcomeOf(forgets(({ step }: Any) => step('pay', refuse)))).toEqual([
+      'paid',
+      expect.stringMatching(/is done, but "pay" has failed.*no funds/),
+    ]);
+    const late = async ({ call, sleep: rest }: Any) => {
+      const paid = call('pay', Bank('1')).refuse();
+      await rest('rest', 1_000);
+      return paid.catch(() => 'declined');
+    };
+    expect(await outcomeOf(late)).toEqual(['declined']);
+  });
+
+  it('a call that loses a race is logged', async () => {
+    const body = ({ call, sleep: rest }: Any) =>
+      Promise.race([call('pay', Bank('1')).slow(), rest('rest', 100)]);
+    expect((await outcomeOf(body))[1]).toMatch(/"pay" had no answer, and bank\/1 may have committed it/);
+  });
+
+  it('the refusals of a Promise.any fail the run', async () => {
+    const body = ({ call }: Any) => Promise.any(['1', '2'].map((key) => call('pay', Bank(key)).refuse()));
+    expect((await outcomeOf(body))[0]).toBe('no funds');
+  });
+
+  it('a step that ignores its cancellation is logged', async () => {
+    const Parent = parentOf(({ step }) => step('deaf', () => sleep(HOUR)), { overlap: 'replace' });
+    await using w = await world([Parent]);
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(1_000);
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(100_000);
+    expect(w.log).toEqual([expect.stringMatching(/"deaf".*still runs a minute after its cancellation/)]);
+  });
+
+  it('an idempotency key does not remember that the task was busy', async () => {
+    const Worker = worker();
+    await using w = await world([Worker]);
+    const keyed = w.client(Worker('1'), { idempotencyKey: 'k' });
+    await w.run(w.client(Worker('1')).start('first'));
+    expect(await w.run(keyed.run('second'))).toMatchObject({ code: 'TaskBusy' });
+    await w.cluster.advance(100_000);
+    expect(await w.run(keyed.run('second'))).toBe('second');
+  });
+
+  it.each([true, false])('a deploy replaces an ended step by a call, or the reverse: %s', async (wasStep) => {
+    let isStep = wasStep;
+    const Parent = parentOf(async ({ step, call, sleep: rest }) => {
+      const result = await (isStep ? step('pay', () => 'stepped') : call('pay', Bank('1')).quick());
+      return rest('rest', HOUR).then(() => result);
+    });
+    await using w = await world([Parent, Bank]);
+    const result = w.client(Parent('1')).run();
+    await w.cluster.advance(1_000);
+    isStep = !isStep;
+    await w.cluster.restart('a@a.sim');
+    expect(await w.run(result)).toBe(wasStep ? 'stepped' : 'called');
+  });
+});

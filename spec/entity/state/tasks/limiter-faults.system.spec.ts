@@ -135,7 +135,7 @@ it('a shorter period counts at once', async () => {
     limits: withPeriod(86_400_000),
   });
   await w.call('start', '0', 1_000);
-  await w.cluster.run(w.cluster.node(LIMITS).stop());
+  await w.cluster.stop(LIMITS);
   await w.startLimits(withPeriod(1_000));
   await w.cluster.advance(5_000);
   for (const key of '123456') await w.call('start', key);

@@ -88,6 +88,8 @@ export const refused = (error: ReplyError): Result => ({
   value: storable(partsOfReply(error), 'error'),
 });
 
+const DEAF_MS = 60_000;
+
 export interface Work extends Watched {
   readonly run: (context: StepContext) => unknown;
   readonly trace: string | undefined;
@@ -105,6 +107,7 @@ export class Attempt {
   readonly #scope: AttemptScope;
   readonly #context: CallContext | undefined;
   #timer: TimerHandle | undefined;
+  #warn: Watched['warn'] | undefined;
 
   constructor({ system, pid }: Process, context: CallContext | undefined, ended: () => void) {
     this.#system = system;
@@ -129,6 +132,7 @@ export class Attempt {
     // A query builder runs for each call of its `then`, so only this `await` may get it.
     const call = (): Promise<unknown> => this.#during(async () => await isolated(run, context));
     this.#scope.watch(work);
+    this.#warn = work.warn;
     this.#system.calls.pending.listener?.attempts?.(this.#scope);
     (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
       (value) => this.#encode(() => returned(value)),
@@ -169,6 +173,14 @@ export class Attempt {
   /** Its outcome still counts. The listeners of the signal must not run in the middle of a commit point. */
   abort(reason: Error): void {
     this.#system.clock.setImmediate(() => this.#during(() => this.#controller.abort(reason)));
+  }
+
+  /** The cancellation waits for it, as does the next run. */
+  cancel(reason: Error): void {
+    this.abort(reason);
+    const text = 'still runs a minute after its cancellation. Pass on its signal, or give it a timeout';
+    if (this.hasBegun && this.outcome === undefined)
+      this.#timer ??= this.#system.clock.setTimeout(() => this.#warn!('deaf', text), DEAF_MS);
   }
 
   /** For an attempt without an outcome that has lost its permit. It may not have begun. */

@@ -7,7 +7,7 @@
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
 import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../../checks.ts';
-import { ReplyError, StepFailedError, stackOf, TaskCancelledError } from '../../../errors.ts';
+import { messageOf, ReplyError, StepFailedError, stackOf, TaskCancelledError } from '../../../errors.ts';
 import { inContext } from '../../../platform/call-context.ts';
 import type { RejectionOwner } from '../../../platform/index.ts';
 import { isPromise } from '../../../platform/listeners.ts';
@@ -91,6 +91,16 @@ interface Wait {
 
 const isOutcome = (error: unknown): error is Error =>
   error instanceof ReplyError || error instanceof TaskCancelledError || error instanceof StepFailedError;
+
+/** If all steps of a `Promise.any` fail, that counts as their cancellation, or else as the first error. */
+function outcomeOf(error: unknown): Error | undefined {
+  if (!(error instanceof AggregateError)) return isOutcome(error) ? error : undefined;
+  const all = Array.isArray(error.errors) ? error.errors.map(outcomeOf) : [];
+  return all.includes(undefined)
+    ? undefined
+    : (all.find((one) => one instanceof TaskCancelledError) ?? all[0]);
+}
+
 const ignore = (): void => {};
 const never = (): Promise<never> => new Promise(ignore);
 
@@ -129,6 +139,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #caughtUp = 0;
   /** The highest `order` of the results that it has got, plus one. */
   #given = 0;
+  /** The steps whose errors the body had not asked for when they came. */
+  readonly #unasked: { readonly step: StepRecord; readonly promise: Waiting; readonly error: unknown }[] = [];
+  /** The first such error of an async function. Nothing tells whether the body has asked for it later. */
+  #helpersError: Error | undefined;
   #hasStarted = false;
   /** After the last update. Undefined between turns. */
   #savepoint: Savepoint | undefined;
@@ -199,7 +213,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    * each new process would do it again.
    */
   unhandledRejection(error: unknown): void {
-    if (isOutcome(error)) return;
+    if (outcomeOf(error) !== undefined) {
+      if (!(error instanceof TaskCancelledError)) this.#helpersError ??= error as Error;
+      return;
+    }
     const text = 'a function that the body has not awaited has thrown';
     const { name } = this.#run.head;
     if (this.problem === undefined) this.#fail(text, undefined, error);
@@ -247,8 +264,31 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#fail(CHANGED_ORIGINAL);
     this.#savepoint = undefined;
     if (this.end === undefined && this.waits.size === 0) this.#fail(FOREIGN_AWAIT);
-    const unvisited = this.isOver ? this.unvisited : undefined;
+    if (!this.isOver) return;
+    const { unvisited } = this;
     if (unvisited !== undefined) this.#strayed('ends', unvisited, '');
+    else if (this.end!.error === undefined) this.#reportUnasked();
+  }
+
+  /** The run would count as done. A step only logs, because released programs may ignore its error. */
+  #reportUnasked(): void {
+    const { step, error = this.#helpersError } =
+      this.#unasked.find(({ promise }) => !promise.isAwaited) ?? {};
+    if (error === undefined) return;
+    const { name } = this.#run.head;
+    const text =
+      step === undefined
+        ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
+        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await, or catch()`;
+    const line = `the task "${name}" of ${this.#state.fullKey} is done, but ${text}: ${messageOf(error)}`;
+    if (step?.kind === 'call') this.#fail(text, labelOf(step), error);
+    else
+      this.#system.logger.oncePerHour(
+        'process',
+        `unasked ${this.#state.life.definition.name} ${name}`,
+        line,
+        'warn',
+      );
   }
 
   /** The run has ended, is stuck or has lost its process. */
@@ -292,7 +332,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     inContext(this.#run.context, () => this.run(span ? () => tracing!.within(span, body) : body)).then(
       (value) => end({ value }),
       (error) => {
-        if (isOutcome(error)) end({ error });
+        const outcome = outcomeOf(error);
+        if (outcome !== undefined) end({ error: outcome });
         else this.#fail('the body has thrown', undefined, error);
       },
     );
@@ -356,6 +397,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
         } catch (error) {
           // A step may fail while the body still awaits another one.
           Promise.prototype.then.call(promise, undefined, ignore);
+          if (!promise.isAwaited && !(error instanceof TaskCancelledError))
+            this.#unasked.push({ step, promise, error });
           reject(error);
         }
       };
@@ -425,7 +468,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const count = (this.#counts.get(name) ?? 0) + 1;
     this.#counts.set(name, count);
     const step = this.#run.find(name, count) ?? this.#begin({ kind, name, count }, oldRuns, ms);
-    if (step.kind !== kind)
+    // The result of a step is as good as that of a call.
+    const isAlike =
+      step.end !== undefined && [kind, step.kind].every((one) => one === 'step' || one === 'call');
+    if (step.kind !== kind && !isAlike)
       this.#fail(
         `"${labelOf(step)}" was recorded by ${step.kind}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
         labelOf(step),

@@ -185,7 +185,7 @@ export class Task implements RunOwner, StepsTask {
         run.record({ ...step, awaits: true });
         cancelChild(this.#owner.state, run.head, step, true);
       }
-    for (const attempt of this.attempts) attempt.abort(reason);
+    for (const attempt of this.attempts) attempt.cancel(reason);
     this.tell('cancelled');
     this.#resumeByCommand();
   }
@@ -469,7 +469,17 @@ export class Task implements RunOwner, StepsTask {
     if (outcome === undefined) return;
     const { error } = body.end!;
     if (error !== undefined) this.#logFailed(error, body.thrownBy);
+    this.#logOpenCall();
     this.finish(outcome, error && { error: short(error.message), step: body.thrownBy });
+  }
+
+  /** A child is cancelled, but the change of a plain method stays. */
+  #logOpenCall(): void {
+    const { system, state, entity } = this.#owner;
+    const step = this.run!.openSteps().find(({ sinceMs, awaits }) => sinceMs !== undefined && !awaits);
+    if (step === undefined) return;
+    const line = `the task "${this.name}" of ${state.fullKey} has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
+    system.logger.oncePerMinute('process', `open calls of ${entity} ${this.name}`, line);
   }
 
   #logFailed(error: Error, step: string | undefined): void {
