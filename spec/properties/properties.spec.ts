@@ -28,6 +28,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   onlyDurableStatesShow: 80,
   tablesAreSortedMaps: 40,
   tasksCompose: 40,
+  limitsHold: 8,
   arbitratedReadsAreFresh: 40,
   denseMembership: 10,
   denseNames: 10,

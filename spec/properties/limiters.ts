@@ -1,0 +1,204 @@
+import { hosts, limiter, memory, type Node, type Storage } from '../../src/index.ts';
+import { withAbilities } from '../../src/storage/abilities.ts';
+import type { AppendingStorage } from '../../src/storage/appended.ts';
+import { open } from '../../src/storage/envelope.ts';
+import { hasEnded, type StoredTask } from '../../src/storage/stored-tasks.ts';
+import { Database } from '../../src/testing/explore/database.ts';
+import { converged } from '../../src/testing/index.ts';
+import { pick } from '../storage/keys.ts';
+import { assert, names, randomOf, simulate, TICK_MS } from './common.ts';
+import { type Caller, Provider, type Quota, type Request } from './workloads/provider.ts';
+
+/** It hosts no entity and never crashes. */
+const CLIENT = 'z@z.sim';
+/** Without an arbiter, jobs run on both sides of a split. Then only one node hosts the limiter. */
+const KINDS = ['calm', 'arbiter', 'appending', 'arbiter'] as const;
+const FAULTS = ['crash', 'drain', 'reset', 'hold', 'split', 'split', 'pause'] as const;
+const WRITE_FAULTS = ['crash', 'fail', 'lose answers', 'split'] as const;
+const ROUNDS = 6;
+const MINUTE = 60_000;
+/** Longer than any message takes while nothing fails. */
+const SLACK_MS = 500;
+
+/**
+ * Jobs call a provider under a limiter, with failures, timeouts, cancellations, removals and idle stops, and
+ * under crashes, freezes, splits and drains. The provider never sees more than the limits, except for calls
+ * that were frozen. Each waiter gets its turn, waiting uses no attempt, and in the end all permits are free.
+ * While no node fails, turns come in order, and no permit lies idle.
+ */
+export async function limitsHold(seed: number): Promise<void> {
+  const random = randomOf(seed, 'limiters');
+  using cluster = simulate(seed, { record: false, latencyMs: [1, pick(random, [2, 40])] });
+  const kind = KINDS[seed % KINDS.length]!;
+  const servers = names(random.between(2, 3));
+  const concurrency = random.between(1, 3);
+  const rate = { count: random.between(1, 4), per: pick(random, [1_000, 5_000]) };
+  const quota = pick<Quota>(random, [{ concurrency }, { concurrency }, { rate }, { concurrency, rate }]);
+  const idleTimeouts = [50, 2_000, 10 * MINUTE];
+  const Model = limiter('model', quota).with({ idleTimeout: pick(random, idleTimeouts) });
+  const idleTimeout = pick(random, idleTimeouts);
+  const netTickTime = pick(random, [TICK_MS, TICK_MS, MINUTE]);
+  let writeFaultRate = kind === 'calm' ? 0 : pick(random, [0, 0.01, 0.03]);
+  const provider = new Provider(quota);
+  const database = new Database(cluster.network, memory());
+  const callers = new Map<string, Caller>();
+  /** The tasks of each job, as last written. */
+  const stored = new Map<string, readonly StoredTask[]>();
+  let failedWrites = 0;
+
+  const othersOf = (name: string): string[] => [...servers, CLIENT].filter((other) => other !== name);
+  const split = (name: string): void => {
+    const others = othersOf(name).slice(0, random.between(1, servers.length));
+    cluster.partition(name, others);
+    cluster.clock.setTimeout(() => cluster.heal(), pick(random, [3_000, 15_000, 50_000]));
+  };
+  const atWrite = async (name: string): Promise<void> => {
+    if (!random.chance(writeFaultRate)) return;
+    const fault = pick(random, WRITE_FAULTS);
+    if (fault === 'fail') throw new Error(`the disk has failed ${++failedWrites} times`);
+    if (fault === 'split') return split(name);
+    if (fault === 'lose answers') return cluster.reset(name, pick(random, othersOf(name)));
+    if (cluster.isAlive(name)) cluster.crash(name, { silently: random.chance(0.3) });
+    await new Promise(() => {});
+  };
+  const storageOf = (name: string): Storage => {
+    const storage = database.storageOf(name) as AppendingStorage;
+    const { save, remove } = storage;
+    const write = async (key: string, act: () => Promise<void>, tasks: readonly StoredTask[] = []) => {
+      await atWrite(name);
+      await act();
+      if (key.startsWith('job/')) stored.set(key, tasks);
+      await atWrite(name);
+    };
+    storage.save = (key, value, token, details) =>
+      write(key, () => save(key, value, token, details), open(value)?.lists?.tasks);
+    storage.remove = (key, token) => write(key, () => remove(key, token));
+    return kind === 'appending' ? withAbilities({ ...storage }, { appends: true }) : storage;
+  };
+  const error = (line: unknown): void => {
+    if (/AssertionError|TypeError|is stuck, and /.test(String(line))) provider.problem ??= String(line);
+  };
+  const start = (name: string): Promise<Node> => {
+    const caller: Caller = { isAlive: () => callers.get(name) === caller && cluster.isAlive(name) };
+    const Jobs = provider.jobs(caller, Model('acme'), idleTimeout);
+    const entities = kind === 'appending' && name !== servers[0] ? [Jobs] : [Jobs, Model];
+    callers.set(name, caller);
+    return cluster.start(name, {
+      ...(name !== CLIENT && { entities, storage: storageOf(name) }),
+      discovery: hosts([...servers, CLIENT]),
+      netTickTime,
+      log: { debug: () => {}, info: () => {}, warn: error, error },
+    });
+  };
+  const startAll = async (): Promise<void> => {
+    for (const name of servers) if (!cluster.isAlive(name)) await start(name).catch(() => {});
+  };
+  const cause = async (fault: (typeof FAULTS)[number], name: string): Promise<void> => {
+    if (!cluster.isAlive(name)) return;
+    if (fault === 'crash') cluster.crash(name, { silently: random.chance(0.5) });
+    else if (fault === 'drain') await cluster.stop(name).catch(() => {});
+    else if (fault === 'reset') cluster.reset(name, pick(random, othersOf(name)));
+    else if (fault === 'split') split(name);
+    else {
+      const ms = pick(random, [4_000, 15_000, 45_000]);
+      if (fault === 'hold') cluster.hold(name, othersOf(name));
+      else cluster.pause(name);
+      if (fault === 'pause' && ms > 5_000) provider.excuse(callers.get(name)!);
+      await cluster.advance(ms);
+      cluster.release();
+      if (cluster.isPaused(name)) cluster.resume(name);
+    }
+  };
+
+  const client = await start(CLIENT);
+  const Job = provider.jobs(callers.get(CLIENT)!, Model('acme'), idleTimeout);
+  const jobs: { key: string; requests: Request[]; atMs: number; isEnded?: true }[] = [];
+  let unanswered = 0;
+  const call = (key: string, method: 'start' | 'cancel' | 'remove', requests: Request[] = []): void =>
+    void client.spawn(async (self) => {
+      unanswered += 1;
+      const job = client.client(Job(key), { idempotencyKey: method, timeout: 10 * MINUTE });
+      for (let isDone = false; !isDone; ) {
+        isDone = await job[method](requests).then(
+          () => true,
+          () => false,
+        );
+        self.sendAfter(isDone ? 0 : 1_000, 'next');
+        await self.receive();
+      }
+      unanswered -= 1;
+    });
+  const add = (count: number, request: () => Omit<Request, 'id'>): Request[] => {
+    const key = `${jobs.length}`;
+    const requests = Array.from({ length: count }, (_, at) => ({ id: `${key}.${at}`, ...request() }));
+    jobs.push({ key, requests, atMs: cluster.clock.wallMs() });
+    call(key, 'start', requests);
+    return requests;
+  };
+  const traffic = async (): Promise<void> => {
+    for (let left = random.between(1, 4); left > 0; left -= 1) {
+      add(pick(random, [1, 1, 2]), () => ({
+        ms: pick(random, [0, 100, 100, 3_000, 3_000, 45_000]),
+        failures: pick(random, [0, 0, 0, 1, 2]),
+        hangs: random.chance(0.4),
+        abortMs: pick(random, [0, 3_000]),
+      }));
+      await cluster.advance(pick(random, [0, SLACK_MS]));
+    }
+    const job = pick(random, jobs.slice(-6));
+    if (job.isEnded || random.chance(0.4)) return;
+    job.isEnded = true;
+    call(job.key, pick(random, ['cancel', 'remove'] as const));
+  };
+  const isAtRest = (): true | string => {
+    for (const [key, tasks] of stored)
+      if (!tasks.every(hasEnded)) return `${key} has not ended: ${JSON.stringify(tasks)}`;
+    return (unanswered === 0 && provider.running.length === 0) || 'a call has not ended';
+  };
+
+  cluster.always(() => provider.problem ?? true);
+  await startAll();
+  await cluster.until(converged, { withinMs: MINUTE });
+  await cluster.advance(5_000);
+  for (let round = 0; round < ROUNDS; round += 1) {
+    await traffic();
+    await cluster.advance(random.between(0, pick(random, [100, 4_000])));
+    if (kind !== 'calm' && random.chance(0.7)) await cause(pick(random, FAULTS), pick(random, servers));
+    await cluster.advance(random.between(0, pick(random, [100, 10_000])));
+    await startAll();
+  }
+  writeFaultRate = 0;
+  await cluster.advance(1_000);
+  await startAll();
+  // A waiter that the limiter has forgotten would ask again after an hour.
+  await cluster.until(isAtRest, { withinMs: 40 * MINUTE });
+
+  const callsOf = (id: string) => provider.calls.filter((one) => one.id === id);
+  const perMs = quota.rate?.per ?? 0;
+  for (const { requests, isEnded, atMs } of jobs)
+    for (const { id, failures } of requests) {
+      const calls = callsOf(id);
+      assert(isEnded || provider.succeeded.has(id), () => `${id} has had no turn`);
+      // Failed writes count as failures of a step.
+      const isCounted = failedWrites > 0 || calls.every(({ attempt }, at) => attempt <= at + 1);
+      assert(isCounted, () => `${id} has used an attempt without a call`);
+      if (kind !== 'calm' || calls.length === 0) continue;
+      assert(isEnded || calls.length === failures + 1, () => `${id} has made ${calls.length} calls`);
+      const [first] = calls as [(typeof calls)[number]];
+      const idleMs = Math.min(first.quietMs, first.atMs - atMs);
+      assert(idleMs <= perMs + 2 * SLACK_MS, () => `${id} has waited ${idleMs} ms for a free permit`);
+      for (const later of jobs.filter((one) => one.atMs >= atMs + SLACK_MS).flatMap((one) => one.requests))
+        assert(
+          (callsOf(later.id)[0]?.atMs ?? Infinity) > first.atMs - SLACK_MS,
+          () => `${later.id} has overtaken ${id}`,
+        );
+    }
+
+  // All permits are free. After faults, they may need their time to return.
+  await cluster.advance(perMs + 2 * SLACK_MS);
+  const free = Math.min(quota.concurrency ?? Infinity, quota.rate?.count ?? Infinity);
+  add(free, () => ({ ms: 10 * MINUTE, failures: 0, hangs: false, abortMs: 0 }));
+  await cluster.until(() => provider.running.length === free || 'a permit has leaked', {
+    withinMs: kind === 'calm' ? 2 * SLACK_MS : 4 * MINUTE,
+  });
+}
