@@ -44,9 +44,9 @@ async function cancelChild(parts: OwnParts, ticket: string, parent: Parent | nul
   if (parent !== null) callers.tell(parent, (receipt?.call && outcomeIn(receipt)) || none);
 }
 
-/** An earlier copy of this grant may have been used. */
-function granted(parts: OwnParts, holder: Holder, grant: Grant): void {
-  if (parts.tasks?.granted(holder, grant) !== true)
+/** An attempt may still run with an earlier copy of a grant. Then its end or its expiry frees the permit. */
+function granted(parts: OwnParts, holder: Holder, grant: Grant, isCopy: boolean): void {
+  if (parts.tasks?.granted(holder, grant) !== true && !isCopy)
     parts.outbox.signal(grant.limiter, RELEASE, [ticketOf(holder), true]);
 }
 

@@ -15,7 +15,12 @@ const ONE = limiter('model', { concurrency: 1 });
 /** `a` hosts the entity `job`, `b` the entity `other` with the same code, and `c` the limiters. */
 async function world(limiters: Any[], body?: Any) {
   const cluster = simulate(1, { record: false, latencyMs: 1 });
-  const [storage, { log, lines }] = [memory(), warnings()];
+  const [inner, { log, lines }] = [memory(), warnings()];
+  const hooks = { save: (_key: string, save: () => Promise<void>) => save() };
+  const storage: Any = {
+    ...inner,
+    save: (key: string, ...rest: [Any, Any, Any]) => hooks.save(key, () => inner.save(key, ...rest)),
+  };
   const [began, running] = [[] as string[], new Set<string>()];
   const code = { limiter: limiters[0]('acme') as unknown };
   const work = (id: string, ms: number) => async (context: Any) => {
@@ -50,7 +55,7 @@ async function world(limiters: Any[], body?: Any) {
   const call = (key: string, method: string, ...args: unknown[]): Promise<Any> =>
     cluster.run((cluster.node(OTHER).client((key === 'other' ? Other : Job)(key)) as Any)[method](...args));
   return {
-    ...{ cluster, began, running, code, lines, call, Job, [Symbol.dispose]: cluster[Symbol.dispose] },
+    ...{ cluster, hooks, began, running, code, lines, call, Job, [Symbol.dispose]: cluster[Symbol.dispose] },
     async add(ms: number, ...keys: string[]) {
       for (const key of keys) await call(key, 'start', ms);
       await cluster.advance(100);
@@ -134,6 +139,35 @@ it.each([0, 10 * MINUTE])(
     expect(w.began).toEqual(['1', 'other']);
   },
 );
+
+// https://github.com/d34ndev/sidekiq-limit_fetch/issues/56
+it('a process that could not store its use of a grant leaves the permit to the next process', async () => {
+  using w = await world([ONE]);
+  await w.add(5 * SECOND, '1', '2', '3');
+  let failures = 1;
+  w.hooks.save = (key, save) =>
+    key === 'job/2' && failures-- > 0 ? Promise.reject(new Error('full')) : save();
+  await w.cluster.advance(8 * SECOND);
+  expect([failures < 0, [...w.running]]).toEqual([true, ['2']]);
+});
+
+it('a second copy of a grant does not release the permit of a function that still runs', async () => {
+  const deaf = () => new Promise((resolve) => setTimeout(resolve, MINUTE));
+  using w = await world([ONE], ({ ask, step, key }: Any) =>
+    key === '2' ? step('deaf', deaf, { limiter: ONE('acme'), timeout: 10, backoff: HOUR }) : ask(),
+  );
+  await w.add(SECOND, '1', '2', '3');
+  w.hooks.save = async (key, save) => {
+    await save();
+    if (key !== 'job/2') return;
+    w.hooks.save = (_, save) => save();
+    w.cluster.reset(JOBS, LIMITS);
+  };
+  await w.cluster.advance(50 * SECOND);
+  expect(w.began).toEqual(['1']);
+  await w.cluster.advance(15 * SECOND);
+  expect(w.began).toEqual(['1', '3']);
+});
 
 // https://github.com/rafidahmed870/queue-jobs-worker/issues/25
 it('a stuck task holds no permit and no place', async () => {

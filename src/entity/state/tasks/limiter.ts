@@ -6,9 +6,11 @@
  * order, through its own outbox. The step stores that it has used the grant, so no second attempt runs with
  * it, and then begins. Its node *renews* the permit while the function runs, and *releases* it at the end.
  *
- * Renewals are not stored. A new process of the limiter gives each permit its full time again, and a holder
- * whose renewals go unanswered gives up 10 s before its permit returns. Asks and grants may come twice or
- * late. A step releases a grant that it does not want.
+ * Renewals are not stored. A new process of the limiter gives each permit its full time again, so it is not
+ * idle while one is held. A holder whose renewals go unanswered gives up 10 s before its permit returns.
+ *
+ * Asks and grants may come twice or late. A step releases a grant that it does not want, unless another
+ * attempt may run with it.
  *
  * To count grants would not keep a rate, because after a pause many old ones begin together. So a permit
  * counts until `per` after the limiter has heard that its attempt has begun, or has taken it back.
@@ -72,6 +74,9 @@ const NAMED_HOLDERS = 5;
 
 const firstOf = <T>(map: Map<string, T>): T | undefined => map.values().next().value;
 
+const nameOf = ({ address, task, label }: Holder): string =>
+  `the step "${label}" of the task "${task}" of ${address}`;
+
 class Limiter {
   readonly #self: LimiterSelf;
   readonly #limits: Limits;
@@ -128,12 +133,18 @@ class Limiter {
 
   // ---- The methods ----
 
-  async ask(holder: Holder, isRepeat: boolean): Promise<void> {
+  /** @param isRepeat - whether the step has waited for long. With `isCopy`, this very ask may have come before */
+  async ask(holder: Holder, isRepeat: boolean, isCopy: boolean): Promise<void> {
     const [{ state }, ticket] = [this.#self, ticketOf(holder)];
-    if (this.#held.has(ticket) || (isRepeat && (await this.#places.get(ticket)) !== undefined)) return;
+    if (this.#held.has(ticket)) return;
+    if ((isRepeat || isCopy) && (await this.#places.get(ticket)) !== undefined) return;
+    if (isRepeat) this.#logUnknown(holder);
     this.#expire();
     if (state.waiting === 0) state.movedMs = this.#nowMs();
-    if (state.waiting === 0 && this.#hasRoom) return this.#grant(holder);
+    if (state.waiting === 0 && this.#hasRoom) {
+      this.#grant(holder);
+      return this.#setAlarm();
+    }
     const row = { key: state.next++, value: { holder, sinceMs: this.#nowMs() } };
     if (this.#front.length === state.waiting && state.waiting < FRONT) this.#front.push(row);
     state.waiting += 1;
@@ -255,25 +266,31 @@ class Limiter {
     if (state.waiting > 0 && this.#nowMs() - state.movedMs >= STANDSTILL_MS) this.#logStandstill();
   }
 
-  /** Only waiters need to know that a permit has returned or counts no more. */
+  /** Only waiters need to know that a permit counts no more. */
   #setAlarm(): void {
-    if (this.#self.state.waiting === 0) return;
+    const hasWaiters = this.#self.state.waiting > 0;
+    if (!hasWaiters && this.#held.size === 0) return;
     const leftMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS - this.#clock.nowMs();
     const returnsMs = this.#nowMs() + Math.ceil(leftMs);
-    const countsMs = this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
-    const atMs = this.#hasRoom ? this.#nowMs() : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
+    const countsMs =
+      hasWaiters && this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
+    const atMs =
+      hasWaiters && this.#hasRoom ? this.#nowMs() : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
     if (atMs >= this.#alarmMs) return;
     this.#alarmMs = atMs;
     void this.#self.alarm(new Date(atMs));
+  }
+
+  #logUnknown(holder: Holder): void {
+    const line = `the limiter ${this.#address} does not know ${nameOf(holder)}, which has waited for an hour or more, and queues it now. If the limiter had a host all that time, its stored key was lost: check its storage`;
+    this.#logger.oncePerHour('process', `unknown waiters of ${this.#name}`, line, 'warn');
   }
 
   /** To wait long for a rate is ordinary. */
   #logStandstill(): void {
     if (this.#held.size < this.#limits.concurrency) return;
     const holders = [...this.#held.values()].map(({ holder }) => holder);
-    const named = holders
-      .slice(0, NAMED_HOLDERS)
-      .map(({ address, task, label }) => `the step "${label}" of the task "${task}" of ${address}`);
+    const named = holders.slice(0, NAMED_HOLDERS).map(nameOf);
     const more = holders.length > NAMED_HOLDERS ? `, and ${holders.length - NAMED_HOLDERS} more` : '';
     const line = `the limiter ${this.#address} has granted nothing for ten minutes, and ${this.#waiting} steps wait. Its permits are held by ${named.join(', ')}${more}. Give these steps a timeout, pass on their signal, and let none wait for work that needs the same limiter`;
     this.#logger.oncePerHour('process', `standstill of ${this.#address}`, line, 'warn');
@@ -290,7 +307,7 @@ export const limiterLoads = (system: ProcessSystem): LimiterLoad[] =>
 export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limits: Limits): Promise<object> {
   const limiter = new Limiter(self, parts, limits);
   // Each new process would give the permit of a dead holder its full time again.
-  parts.staysWhile = () => limiter.load.permits > 0 && limiter.load.waiters > 0;
+  parts.staysWhile = () => limiter.load.permits > 0;
   const { system } = parts.life.process;
   const all = running.get(system) ?? new Set();
   running.set(system, all.add(limiter));
@@ -298,7 +315,7 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
   self.onAlarm(() => limiter.rang());
   await limiter.start();
   return {
-    [ASK]: (holder: Holder, isRepeat: boolean) => limiter.ask(holder, isRepeat),
+    [ASK]: (holder: Holder, isRepeat: boolean, isCopy: boolean) => limiter.ask(holder, isRepeat, isCopy),
     [RENEW]: (ticket: string, hasBegun: boolean) => limiter.renew(ticket, hasBegun),
     [RELEASE]: (ticket: string, mayHaveBegun: boolean) => limiter.release(ticket, mayHaveBegun),
   };

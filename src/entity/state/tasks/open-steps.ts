@@ -84,7 +84,7 @@ export class OpenSteps {
   readonly #attempts = new Map<number, Attempt>();
   readonly #permits = new Map<number, Permit>();
   /** The steps that have got a permit since the last commit point. */
-  readonly #granted: number[] = [];
+  readonly #granted = new Map<number, Permit>();
   /** The attempts that have an outcome, and those that this commit point has made. */
   readonly #finished = new Set<number>();
   readonly #launches: number[] = [];
@@ -221,7 +221,7 @@ export class OpenSteps {
       () => new Permit(system, ticketOf(holder), grant, lost),
     );
     this.#permits.set(holder.index, permit);
-    this.#granted.push(holder.index);
+    this.#granted.set(holder.index, permit);
   }
 
   #dropPermit(index: number): void {
@@ -281,7 +281,7 @@ export class OpenSteps {
   settle(): void {
     const [run, body] = [this.#run, this.#body];
     const waitsOn = this.#child !== undefined && run.open.has(this.#child) && run.steps[this.#child]!.awaits;
-    const hasNews = this.#granted.length > 0 || this.needsTurn || body.unvisited !== undefined;
+    const hasNews = this.#granted.size > 0 || this.needsTurn || body.unvisited !== undefined;
     if (!waitsOn || hasNews) this.#lookAtSteps();
     if (this.#isClosed) return;
     const isRunning = body.canGoOn || this.#attempts.size > 0;
@@ -313,7 +313,7 @@ export class OpenSteps {
       else if (!this.#attempts.has(index)) this.#due(step, body.waits.get(index)!.plan as Attempted);
       if (this.#isClosed) return;
     }
-    for (const index of this.#granted.splice(0)) if (!this.#attempts.has(index)) this.#dropPermit(index);
+    for (const index of this.#granted.keys()) if (!this.#attempts.has(index)) this.#dropPermit(index);
     if (isHeld) for (const index of run.open) run.touched.add(index);
     this.dueMs = agenda.dueMs;
   }
@@ -392,6 +392,9 @@ export class OpenSteps {
   /** Called when the commit point has its number. */
   launch(): void {
     const { state, system, entity, deaths, deathWatch } = this.#owner;
+    for (const permit of this.#granted.values())
+      state.gate.pass({ send: () => state.life.process.ownScope.run(() => permit.stored()) });
+    this.#granted.clear();
     for (const index of this.#launches.splice(0)) {
       const [run, attempt] = [this.#run, this.#attempts.get(index)];
       if (attempt === undefined) continue;

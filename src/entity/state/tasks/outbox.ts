@@ -34,7 +34,7 @@ import type { KeptList } from '../kept-lists.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, textOf, traceOf } from './attempt.ts';
 import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, methodsAt } from './delivery.ts';
-import { ASK } from './permit.ts';
+import { ASK, GRANTED } from './permit.ts';
 
 const MAX_SENDS = 10_000;
 /** So many attempts run at a time. */
@@ -83,6 +83,8 @@ export class Outbox implements Part {
   /** The time of the next retry, or an earlier one. */
   #dueMs: number | undefined;
   #timer: TimerHandle;
+  /** A message with a lower number may have arrived before. */
+  #firstUntried: number;
   #hasChanged = false;
   #isAwake = false;
   #phase: 'running' | 'leaving' | 'closed' = 'running';
@@ -92,6 +94,7 @@ export class Outbox implements Part {
     this.#state = state;
     this.#system = state.life.process.system;
     this.#list = list;
+    this.#firstUntried = list.next;
     this.#caller = callerOn(this.#system);
     for (const [number, send] of list.entries) this.#enqueue(number, send);
   }
@@ -262,6 +265,7 @@ export class Outbox implements Part {
     const { nowMs, fullKey, life } = this.#state;
     const { retries, backoff, maxBackoff } = DEFAULT_RETRY;
     const [failures, isSignal] = [(send.failures ?? 0) + 1, send.id === undefined];
+    this.#firstUntried = Math.max(this.#firstUntried, number + 1);
     const isRefused = !isSignal && (isFinal(error) || (error instanceof ReplyError && !isHookError(error)));
     const isStuck = isRefused || (!isSignal && failures > retries);
     this.#set(number, {
@@ -351,9 +355,11 @@ export class Outbox implements Part {
     if (this.#phase === 'closed') return;
     const [system, trial, send] = [this.#system, this.#trials.get(number)!, this.#get(number)];
     const { id, sinceMs, to, method, args, context, trace } = send;
+    // A limiter and its steps must know whether this may be a second copy.
+    const all = method === ASK || method === GRANTED ? [...args, number < this.#firstUntried] : args;
     const call = (): Promise<unknown> =>
       id === undefined
-        ? system.ask(this.#caller, addressOf(to), method, args, { timeout: DELIVERY_MS })
+        ? system.ask(this.#caller, addressOf(to), method, all, { timeout: DELIVERY_MS })
         : inContext(contextFrom(context), () =>
             deliver(system, this.#caller, send, { id, sinceMs: sinceMs! }),
           );

@@ -53,6 +53,9 @@ export class Permit {
   readonly #onLost: (reason: Error) => void;
   #phase: 'granted' | 'running' | 'released' = 'granted';
   #isLost = false;
+  /** Until the storage knows that this process has used the grant, another one may use it. */
+  #isOwn = false;
+  #isAbandoned = false;
   /** Whether the limiter is known to have held it at `#sinceMs`, which is on the clock of this node. */
   #isConfirmed: boolean;
   #sinceMs: number;
@@ -100,10 +103,17 @@ export class Permit {
     }
   }
 
+  /** Called when the storage has the use of the grant. */
+  stored(): void {
+    this.#isOwn = true;
+    if (this.#isAbandoned) this.abandon();
+  }
+
   /** Its attempt is over. A function that still runs keeps the permit, unless the node stops. */
   abandon(): void {
-    if (this.#phase === 'granted') this.release(false);
-    else if (this.#system.stopping) this.#system.clock.clearTimeout(this.#timer);
+    this.#isAbandoned = true;
+    if (this.#phase === 'granted' && this.#isOwn) this.release(false);
+    else if (this.#phase === 'granted' || this.#system.stopping) this.#system.clock.clearTimeout(this.#timer);
   }
 
   /** It is repeated until the permit would have returned by itself. */

@@ -357,6 +357,11 @@ export class Task implements RunOwner, StepsTask {
     const { state, host } = this.#owner;
     const error = short(cause === undefined ? text : `${text}: ${textOf(cause)}`);
     this.close(() => new Error(`the task "${this.name}" is stuck`));
+    for (const { asksMs, ...open } of this.run!.openSteps())
+      if (asksMs !== undefined) {
+        this.#leaveQueue({ ...open, asksMs });
+        this.run!.record(open);
+      }
     this.run!.change({
       status: 'stuck',
       stoppedMs: state.nowMs,
