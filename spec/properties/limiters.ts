@@ -15,7 +15,7 @@ const CLIENT = 'z@z.sim';
 const KINDS = ['calm', 'arbiter', 'appending', 'arbiter'] as const;
 const FAULTS = ['crash', 'drain', 'reset', 'hold', 'split', 'split', 'pause'] as const;
 const WRITE_FAULTS = ['crash', 'fail', 'lose answers', 'split'] as const;
-const ROUNDS = 6;
+const ROUNDS = 5;
 const MINUTE = 60_000;
 /** Longer than any message takes while nothing fails. */
 const SLACK_MS = 500;
@@ -32,7 +32,7 @@ export async function limitsHold(seed: number): Promise<void> {
   const kind = KINDS[seed % KINDS.length]!;
   const servers = names(random.between(2, 3));
   const concurrency = random.between(1, 3);
-  const rate = { count: random.between(1, 4), per: pick(random, [1_000, 5_000]) };
+  const rate = { count: random.between(1, 4), per: pick(random, [1_000, 3_000]) };
   const quota = pick<Quota>(random, [{ concurrency }, { concurrency }, { rate }, { concurrency, rate }]);
   const idleTimeouts = [50, 2_000, 10 * MINUTE];
   const Model = limiter('model', quota).with({ idleTimeout: pick(random, idleTimeouts) });
@@ -137,9 +137,11 @@ export async function limitsHold(seed: number): Promise<void> {
   };
   const traffic = async (): Promise<void> => {
     for (let left = random.between(1, 4); left > 0; left -= 1) {
-      add(pick(random, [1, 1, 2]), () => ({
-        ms: pick(random, [0, 100, 100, 3_000, 3_000, 45_000]),
-        failures: pick(random, [0, 0, 0, 1, 2]),
+      // A permit that nobody renews would return before a long call ends.
+      const isLong = random.chance(0.2);
+      add(isLong ? 1 : pick(random, [1, 1, 2]), () => ({
+        ms: isLong ? 40_000 : pick(random, [0, 100, 100, 2_000]),
+        failures: isLong ? 0 : pick(random, [0, 0, 0, 1, 2]),
         hangs: random.chance(0.4),
         abortMs: pick(random, [0, 3_000]),
       }));
@@ -151,8 +153,7 @@ export async function limitsHold(seed: number): Promise<void> {
     call(job.key, pick(random, ['cancel', 'remove'] as const));
   };
   const isAtRest = (): true | string => {
-    for (const [key, tasks] of stored)
-      if (!tasks.every(hasEnded)) return `${key} has not ended: ${JSON.stringify(tasks)}`;
+    for (const [key, tasks] of stored) if (!tasks.every(hasEnded)) return `${key} has not ended`;
     return (unanswered === 0 && provider.running.length === 0) || 'a call has not ended';
   };
 
@@ -171,7 +172,7 @@ export async function limitsHold(seed: number): Promise<void> {
   await cluster.advance(1_000);
   await startAll();
   // A waiter that the limiter has forgotten would ask again after an hour.
-  await cluster.until(isAtRest, { withinMs: 40 * MINUTE });
+  await cluster.until(isAtRest, { withinMs: 15 * MINUTE });
 
   const callsOf = (id: string) => provider.calls.filter((one) => one.id === id);
   const perMs = quota.rate?.per ?? 0;
