@@ -14,6 +14,8 @@ const CLIENT = 'z@z.sim';
 const KINDS = ['arbiter', 'appending', 'arbiter', 'whole'] as const;
 const FAULTS = ['crash', 'move', 'deploy', 'reset', 'hold', 'split', 'pause'] as const;
 const WRITE_FAULTS = ['crash', 'fail', 'lose answers', 'delay answers'] as const;
+/** For each key. With more, a run may be stuck, because the storage seems to refuse its result. */
+const MAX_FAILED_WRITES = 3;
 const ROUNDS = 8;
 const MINUTE = 60_000;
 
@@ -39,6 +41,7 @@ export async function tasksCompose(seed: number): Promise<void> {
   });
   const history = new JobHistory(workload);
   const database = new Database(cluster.network, history.states);
+  const failedWrites = new Map<string, number>();
   let isOver = false;
 
   const othersOf = (name: string): string[] => [...servers, CLIENT].filter((other) => other !== name);
@@ -46,10 +49,14 @@ export async function tasksCompose(seed: number): Promise<void> {
     cluster.hold(name, others);
     cluster.clock.setTimeout(() => cluster.release(name, others), pick(random, [1_500, 5_000, 25_000]));
   };
-  const atWrite = async (name: string): Promise<void> => {
+  const atWrite = async (name: string, key: string): Promise<void> => {
     if (isOver || !random.chance(writeFaultRate)) return;
     const fault = pick(random, WRITE_FAULTS);
-    if (fault === 'fail') throw new Error('the disk has failed');
+    if (fault === 'fail') {
+      failedWrites.set(key, (failedWrites.get(key) ?? 0) + 1);
+      if (failedWrites.get(key)! > MAX_FAILED_WRITES) return;
+      throw new Error('the disk has failed');
+    }
     if (fault === 'delay answers') return hold(name, [pick(random, othersOf(name))]);
     if (fault === 'lose answers') return cluster.reset(name, pick(random, othersOf(name)));
     if (cluster.isAlive(name)) cluster.crash(name, { silently: random.chance(0.3) });
@@ -60,9 +67,9 @@ export async function tasksCompose(seed: number): Promise<void> {
     const { open, save, remove } = storage;
     const write = async (key: string, token: unknown, act: () => Promise<void>): Promise<void> => {
       history.removals.set(token, workload.removals.get(`${name} ${key}`));
-      await atWrite(name);
+      await atWrite(name, key);
       await act();
-      await atWrite(name);
+      await atWrite(name, key);
       if (slowestMs > 0) await new Promise((resolve) => setTimeout(resolve, random.between(0, slowestMs)));
     };
     storage.open = (key, ...rest) => {

@@ -17,10 +17,14 @@ const DAY = 24 * HOUR;
 async function world(seed: number, lists: Any[][], options: Any = {}) {
   const cluster = simulate(seed, { record: false });
   const [inner, log] = [memory(), [] as string[]];
-  const hooks = { saved: (_key: string): void => {} };
+  const hooks = { saves: (_value: Any): void => {}, saved: (_key: string): void => {} };
   const storage: Any = {
     ...inner,
-    save: (key: string, ...rest: [Any, Any, Any]) => inner.save(key, ...rest).then(() => hooks.saved(key)),
+    async save(key: string, ...rest: [Any, Any, Any]) {
+      hooks.saves(rest[0]);
+      await inner.save(key, ...rest);
+      hooks.saved(key);
+    },
   };
   const write = (line: unknown) => void log.push(String(line));
   for (const [at, name] of [A, B, C].entries())
@@ -460,6 +464,26 @@ export const RUN_RULES = {
       answer = w.client(Sleeper('1')).run().catch(String);
     });
     assert.equal(await w.run(answer), 1);
+  },
+
+  async 'a run gives its result although the writes of its end fail, also if it removes its key'(seed) {
+    const Worker = entity('worker', { state: {} }, (self, key) => {
+      const task = self.task('task', async ({ sleep, update }) => {
+        await sleep('rest', 1_000);
+        if (key === 'removed') update('remove', () => void self.remove());
+        return 'the result';
+      });
+      return { run: () => task.run() };
+    });
+    using w = await world(seed, [[Worker]]);
+    for (const [key, count] of Object.entries({ removed: 2, kept: 3 })) {
+      let failures = count;
+      w.hooks.saves = (value) => {
+        if (JSON.stringify(value).includes('the result') && failures-- > 0)
+          throw new Error('the disk has failed');
+      };
+      assert.equal(await w.run(w.client(Worker(key)).run()), 'the result');
+    }
   },
 
   async 'a send from onStop of a removed key is an error'(seed) {

@@ -25,7 +25,7 @@ export const DEFAULT_KEEP = 10;
 const RECORDS_PER_STEP = 4;
 const SPARE_RECORDS = 64;
 
-type Played = Problem | { readonly isLast: boolean; readonly apply: () => void };
+type Played = Problem | { readonly isLast: boolean; readonly apply: () => void; readonly isUndone?: true };
 
 export class Task implements RunOwner, StepsTask {
   readonly name: string;
@@ -419,17 +419,23 @@ export class Task implements RunOwner, StepsTask {
       return this.#withoutResult(body, { text: 'its caller cannot get what the body has returned', cause });
     }
     const { count = 0, error: cause, probedRun } = (outcome?.value !== undefined && this.lost) || {};
-    if (count > 0 && probedRun === this.run!.head.run) {
+    if (count > 1 && probedRun === this.run!.head.run) {
       this.lost = undefined;
       return this.#withoutResult(body, { text: NOT_STORED, cause });
     }
-    const apply = count > 1 ? () => this.#probe(body) : () => this.#keep(body, outcome);
-    return { isLast: outcome !== undefined, apply: () => (this.#body === body ? apply() : undefined) };
+    if (count > 1) return { isLast: false, isUndone: true, apply: () => this.#probe() };
+    const apply = (): void => (this.#body === body ? this.#keep(body, outcome) : undefined);
+    return { isLast: outcome !== undefined, apply };
   }
 
-  /** The storage may be down, or refuse this very result. A write without the result tells the two apart. */
-  #probe(body: Body): void {
-    this.#keep(body, undefined);
+  /**
+   * The storage may be down, or refuse this very result. A write without the last turn tells the two apart.
+   * That turn may remove the key, so none of it commits without the result.
+   */
+  #probe(): void {
+    if (!this.#isActive) return;
+    this.close(() => new Error(`the task "${this.name}" has ended`));
+    this.run!.change({ status: 'running', wakeMs: this.run!.head.startedMs });
     this.run!.hasChanged = true;
     this.#probing = 'asked';
   }

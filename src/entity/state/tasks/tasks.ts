@@ -280,7 +280,9 @@ export class Tasks implements TaskOwner, Part {
       kind: 'turn',
       returned: (value) => {
         const result = value as Awaited<ReturnType<Task['play']>>;
-        return 'apply' in result ? commit(result.apply, result.isLast) : stick(result);
+        if (!('apply' in result)) return stick(result);
+        if (result.isUndone) state.transaction.undo();
+        commit(result.apply, result.isLast);
       },
       thrown: (cause) => stick({ text: 'its changes cannot be stored', cause }),
     });
