@@ -1,4 +1,5 @@
 import { it } from 'vitest';
+import { variants } from '../support/seeds.ts';
 import { RUN_RULES } from './run-rules.ts';
 
-for (const [title, rule] of Object.entries(RUN_RULES)) it(title, () => rule(1));
+for (const [title, rule] of variants(Object.entries(RUN_RULES), 2)) it(title, () => rule(1));

@@ -182,8 +182,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a send that has failed is dropped',
     OUTBOX,
-    'if (outcome!.hasFailed) this.#failed(',
-    'if (outcome!.hasFailed && (this.#get(number).id === undefined || outcome!.error instanceof ReplyError)) this.#failed(',
+    'if (outcome!.hasFailed && ',
+    'if (outcome!.hasFailed && (this.#get(number).id === undefined || outcome!.error instanceof ReplyError) && ',
     'a send outlasts a crash of its sender and an outage of its receiver',
   ),
   mutant(
@@ -260,8 +260,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'the outcome of a child is sent only once',
     OUTBOX,
-    'if (outcome!.hasFailed) this.#failed(',
-    'if (outcome!.hasFailed && this.#get(number).id !== undefined) this.#failed(',
+    'if (outcome!.hasFailed && ',
+    'if (outcome!.hasFailed && this.#get(number).id !== undefined && ',
     'the outcome of a child outlasts an outage of its parent',
   ),
   mutant(
