@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { serve } from './serve.mjs';
 
-const HEAP_MB = 256;
+/** NOTES.md says why the young generation is small too. */
+const HEAP = ['--max-old-space-size=256', '--max-semi-space-size=16'];
 /** With 10, the run would take several times as long. */
 const CONCURRENCY = 100;
 const FEW = 100;
@@ -70,8 +71,9 @@ async function backlog({ waiting, steps, nodes, folder }, fail) {
   const boot = (role) => {
     const peer = nodes[role === 'jobs' ? 'limiter' : 'jobs'].name;
     const args = { role, options: nodes[role], peer, file: join(folder, role), concurrency: CONCURRENCY };
-    const execArgv = [`--max-old-space-size=${HEAP_MB}`];
-    const host = fork(new URL('limiter-host.mjs', import.meta.url), [JSON.stringify(args)], { execArgv });
+    const host = fork(new URL('limiter-host.mjs', import.meta.url), [JSON.stringify(args)], {
+      execArgv: HEAP,
+    });
     running[role] = host;
     host.on('message', ({ job, us }) =>
       job === undefined ? host.emit('us', us) : provider.request(host, job),
