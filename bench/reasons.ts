@@ -77,6 +77,14 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'A child is a new key and five writes, three of its own and two of its parent. They share commits, but the server spends more CPU time on their rows than the node on the rest.',
   ],
   [
+    /^tasks, steps under a limiter/,
+    'Two commits lie between a release and the next start. A busy machine delays each of their round trips.',
+  ],
+  [
+    /^tasks, a limiter of 100 .* CPU per step/,
+    'Among 100,000, a job loses its process while it waits, and is opened and replayed. Among 100, it keeps it.',
+  ],
+  [
     /^entity calls, on this node/,
     'Each handler runs in an async context of its own, which takes a quarter of the time.',
   ],
