@@ -180,9 +180,6 @@ export async function limitsHold(seed: number): Promise<void> {
     for (const { id, failures } of requests) {
       const calls = callsOf(id);
       assert(isEnded || provider.succeeded.has(id), () => `${id} has had no turn`);
-      // Failed writes count as failures of a step.
-      const isCounted = failedWrites > 0 || calls.every(({ attempt }, at) => attempt <= at + 1);
-      assert(isCounted, () => `${id} has used an attempt without a call`);
       if (kind !== 'calm' || calls.length === 0) continue;
       assert(isEnded || calls.length === failures + 1, () => `${id} has made ${calls.length} calls`);
       const [first] = calls as [(typeof calls)[number]];
@@ -202,4 +199,39 @@ export async function limitsHold(seed: number): Promise<void> {
   await cluster.until(() => provider.running.length === free || 'a permit has leaked', {
     withinMs: kind === 'calm' ? 2 * SLACK_MS : 4 * MINUTE,
   });
+
+  // Failed writes count as failures of a step.
+  if (failedWrites === 0) provider.checkAttempts();
+}
+
+/**
+ * A split cuts a holder and a waiter off from their limiter, and their processes go on. Random splits seldom
+ * do that. The holder gives up in time, uncounted, and the waiter does not use its expired grant.
+ */
+export async function lostPermitsEnd(seed: number): Promise<void> {
+  using cluster = simulate(seed, { record: false, latencyMs: [1, 20] });
+  const [cutOff, other] = names(2) as [string, string];
+  const provider = new Provider({ concurrency: 1 });
+  const Model = limiter('model', { concurrency: 1 });
+  const jobsOf = (name: string) => provider.jobs({ isAlive: () => true }, Model('acme'), MINUTE, name);
+  const [Far, Near] = [jobsOf('far'), jobsOf('near')];
+  const shared = { storage: memory(), discovery: hosts([cutOff, other]), netTickTime: TICK_MS };
+  const log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
+  const node = await cluster.start(cutOff, { ...shared, log, entities: [Far] });
+  await cluster.start(other, { ...shared, log, entities: [Near, Model] });
+  cluster.always(() => provider.problem ?? true);
+  await cluster.advance(3_000);
+  for (const [Job, id, ms] of [
+    [Far, 'holder', 70_000],
+    [Far, 'waiter', 100],
+    [Near, 'next', 80_000],
+  ] as const) {
+    await cluster.run(node.client(Job(id)).start([{ id, ms, failures: 0, hangs: false, abortMs: 3_000 }]));
+    await cluster.advance(SLACK_MS);
+  }
+  cluster.partition(cutOff, other);
+  await cluster.advance(65_000);
+  cluster.heal();
+  await cluster.until(() => provider.succeeded.size === 3, { withinMs: 10 * MINUTE });
+  provider.checkAttempts();
 }

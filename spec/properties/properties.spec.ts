@@ -28,7 +28,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   onlyDurableStatesShow: 80,
   tablesAreSortedMaps: 40,
   tasksCompose: 40,
-  limitsHold: 8,
+  limitsHold: 40,
   arbitratedReadsAreFresh: 40,
   denseMembership: 10,
   denseNames: 10,
@@ -62,8 +62,8 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
-    // Outside of `deep`, plans with dense faults run only with the last seed that has found a bug.
-    const isLeftOut = name.startsWith('dense') && !isDeep;
+    // Outside of `deep`, the costly properties run only with the last seed that has found a bug.
+    const isLeftOut = (name.startsWith('dense') || name === 'limitsHold') && !isDeep;
     const seeds = isLeftOut ? (FOUND[name] ?? []).slice(-1) : seedsFor(SEEDS[name] ?? 6, FOUND[name]);
     if (seeds.length > 0) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
   }

@@ -34,7 +34,7 @@ import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf,
 import { tasksCompose } from './compose.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { densePlan, type Planner } from './dense.ts';
-import { limitsHold } from './limiters.ts';
+import { limitsHold, lostPermitsEnd } from './limiters.ts';
 import { locksAreFreed } from './locks.ts';
 import { onlyDurableStatesShow } from './states.ts';
 import { tablesAreSortedMaps } from './tables.ts';
@@ -511,6 +511,7 @@ export const PROPERTIES = {
   tablesAreSortedMaps,
   tasksCompose,
   limitsHold,
+  lostPermitsEnd,
   arbitratedReadsAreFresh,
   // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.
   denseMembership: (seed) => membershipConverges(seed, densePlan),

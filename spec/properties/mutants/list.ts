@@ -6,6 +6,7 @@
  */
 import type { PROPERTIES } from '../properties.ts';
 import type { RUN_RULES } from '../run-rules.ts';
+import { LIMITER_MUTANTS } from './limiters.ts';
 import { RUN_MUTANTS } from './runs.ts';
 
 export interface Mutant {
@@ -599,4 +600,5 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 'arbitratedReadsAreFresh',
   },
   ...RUN_MUTANTS,
+  ...LIMITER_MUTANTS,
 ];

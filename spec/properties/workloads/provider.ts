@@ -1,6 +1,7 @@
 /** Jobs whose steps call a fake provider under a limiter. The provider knows what really runs. */
 import type { LimiterKey } from '../../../src/entity/state/tasks/interface.ts';
 import { entity } from '../../../src/index.ts';
+import { assert } from '../common.ts';
 
 export interface Quota {
   readonly concurrency?: number;
@@ -27,6 +28,9 @@ interface Call {
   readonly caller: Caller;
   readonly atMs: number;
   readonly attempt: number;
+  /** How many calls of this step had thrown or timed out before. */
+  readonly failedBefore: number;
+  hasFailed: boolean;
   /** How long before it the last call began or ended. */
   readonly quietMs: number;
 }
@@ -54,10 +58,16 @@ export class Provider {
     for (const call of this.#running) if (call.caller === caller) this.#running.delete(call);
   }
 
+  checkAttempts(): void {
+    for (const { id, attempt, failedBefore } of this.calls)
+      assert(attempt <= failedBefore + 1, () => `${id} has used an attempt without a failure`);
+  }
+
   #begin(id: string, caller: Caller, attempt: number): Call {
     const { concurrency = Infinity, rate } = this.#quota;
     const atMs = Date.now();
-    const call = { id, caller, atMs, attempt, quietMs: atMs - this.#lastMs };
+    const failedBefore = this.calls.filter((one) => one.id === id && one.hasFailed).length;
+    const call = { id, caller, atMs, attempt, failedBefore, hasFailed: false, quietMs: atMs - this.#lastMs };
     const earlier = rate && this.calls.at(-rate.count);
     if (earlier && atMs - earlier.atMs < rate.per)
       this.problem ??= `${id} began ${atMs - earlier.atMs} ms after ${earlier.id}, above the rate`;
@@ -78,6 +88,8 @@ export class Provider {
         signal.addEventListener('abort', resolve);
         if (!(fails && request.hangs)) setTimeout(resolve, request.ms);
       });
+      // An aborted call counts only if its time was over.
+      call.hasFailed = signal.aborted ? Date.now() - call.atMs >= request.ms : fails;
       if (signal.aborted) {
         await sleep(request.abortMs);
         throw signal.reason;
@@ -91,8 +103,8 @@ export class Provider {
   }
 
   /** The entity, for one start of a node. A job makes its requests in parallel. */
-  jobs(caller: Caller, limiter: LimiterKey, idleTimeout: number) {
-    return entity('job', { state: {}, idleTimeout }, (self) => {
+  jobs(caller: Caller, limiter: LimiterKey, idleTimeout: number, name = 'job') {
+    return entity(name, { state: {}, idleTimeout }, (self) => {
       const task = self.task('work', async ({ step }, requests: Request[]) => {
         const ask = (one: Request) =>
           step(one.id, ({ attempt, signal }) => this.#serve(one, caller, attempt, signal), {
