@@ -120,6 +120,8 @@ export class ProcessSystem {
    */
   readonly outside: Caller;
   stopping = false;
+  /** Ends what has outlasted the processes, such as the timer of a permit. */
+  readonly atStop = new Set<() => void>();
   /** Why the program is not ready for work, by the name of the supervisor whose children do not run. */
   readonly notReady = new Map<string, string>();
   /**
@@ -501,6 +503,7 @@ export class ProcessSystem {
     await stopAll(this);
     this.calls.pending.rejectAllOf(this.outside, stoppedError(this.node));
     this.calls.pending.stop();
+    for (const end of this.atStop) end();
   }
 
   // ---- Other nodes ----

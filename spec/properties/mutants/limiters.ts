@@ -73,7 +73,7 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
     bug: 'a permit is not released when its function ends',
     file: PERMIT,
     find: 'this.release(true);',
-    replace: "this.#phase = 'released'; this.#system.clock.clearTimeout(this.#timer);",
+    replace: "this.#phase = 'released'; this.#clearTimer();",
     caughtBy: 'limitsHold',
     likelySeed: 16,
   },

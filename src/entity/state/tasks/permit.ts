@@ -113,7 +113,7 @@ export class Permit {
   abandon(): void {
     this.#isAbandoned = true;
     if (this.#phase === 'granted' && this.#isOwn) this.release(false);
-    else if (this.#phase === 'granted' || this.#system.stopping) this.#system.clock.clearTimeout(this.#timer);
+    else if (this.#phase === 'granted' || this.#system.stopping) this.#clearTimer();
   }
 
   /** It is repeated until the permit would have returned by itself. */
@@ -122,15 +122,29 @@ export class Permit {
     const { clock } = this.#system;
     const endMs = clock.nowMs() + RETURNS_MS;
     this.#phase = 'released';
-    clock.clearTimeout(this.#timer);
+    this.#clearTimer();
     const send = (): void =>
       void this.#ask(RELEASE, mayHaveBegun)
         .catch(() => {
-          if (clock.nowMs() < endMs && !this.#system.stopping) clock.setTimeout(send, RENEW_MS / 10);
+          if (clock.nowMs() < endMs && !this.#system.stopping) this.#setTimer(send, RENEW_MS / 10);
         })
         .then(this.#onReleased);
     send();
   }
+
+  /** It must not keep the program alive after the node has stopped. */
+  #setTimer(ring: () => void, ms: number): void {
+    this.#system.atStop.add(this.#clearTimer);
+    this.#timer = this.#system.clock.setTimeout(() => {
+      this.#clearTimer();
+      ring();
+    }, ms);
+  }
+
+  readonly #clearTimer = (): void => {
+    this.#system.atStop.delete(this.#clearTimer);
+    this.#system.clock.clearTimeout(this.#timer);
+  };
 
   #ask(method: string, hasBegun: boolean): Promise<unknown> {
     const [system, to] = [this.#system, addressOf(this.#grant.limiter)];
@@ -157,13 +171,13 @@ export class Permit {
       this.#renew();
       this.#tickLater();
     };
-    this.#timer = this.#system.clock.setTimeout(tick, Math.min(RENEW_MS, Math.ceil(this.#leftMs)));
+    this.#setTimer(tick, Math.min(RENEW_MS, Math.ceil(this.#leftMs)));
   }
 
   #lose(what: string): void {
     if (this.#isLost || this.#phase === 'released') return;
     this.#isLost = true;
-    this.#system.clock.clearTimeout(this.#timer);
+    this.#clearTimer();
     this.#onLost(new Error(`the limiter ${this.#grant.limiter} ${what}, so this attempt is repeated`));
   }
 }
