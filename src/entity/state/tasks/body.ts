@@ -7,7 +7,7 @@
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
 import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../../checks.ts';
-import { messageOf, ReplyError, StepFailedError, stackOf, TaskCancelledError } from '../../../errors.ts';
+import { ReplyError, StepFailedError, stackOf, TaskCancelledError } from '../../../errors.ts';
 import { inContext } from '../../../platform/call-context.ts';
 import type { RejectionOwner } from '../../../platform/index.ts';
 import { isPromise } from '../../../platform/listeners.ts';
@@ -29,6 +29,7 @@ import type {
   TaskContext,
   TaskOptions,
 } from './interface.ts';
+import { outcomeOf, Unasked, Waiting } from './outcomes.ts';
 import type { Run } from './run.ts';
 import { UpdateCopies } from './update-copies.ts';
 
@@ -67,38 +68,10 @@ export type Plan =
   | { readonly kind: 'until'; readonly condition: (state: object) => unknown }
   | { readonly kind: 'sleep' };
 
-/** The promise of a wait. It knows whether the body has ever asked for its result. */
-class Waiting extends Promise<unknown> {
-  /** Next.js with webpack compiles a field to an assignment, which the getter of `Promise` refuses. */
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
-  isAwaited = false;
-
-  // biome-ignore lint/suspicious/noThenProperty: it is a promise
-  override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
-    this.isAwaited = true;
-    return super.then(...handlers) as Promise<A | B>;
-  }
-}
-
 interface Wait {
   readonly plan: Plan;
   readonly promise: Waiting;
   readonly give: (result: () => unknown) => void;
-}
-
-const isOutcome = (error: unknown): error is Error =>
-  error instanceof ReplyError || error instanceof TaskCancelledError || error instanceof StepFailedError;
-
-/** If all steps of a `Promise.any` fail, that counts as their cancellation, or else as the first error. */
-function outcomeOf(error: unknown): Error | undefined {
-  if (!(error instanceof AggregateError)) return isOutcome(error) ? error : undefined;
-  const all = Array.isArray(error.errors) ? error.errors.map(outcomeOf) : [];
-  return all.includes(undefined)
-    ? undefined
-    : (all.find((one) => one instanceof TaskCancelledError) ?? all[0]);
 }
 
 const ignore = (): void => {};
@@ -139,10 +112,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #caughtUp = 0;
   /** The highest `order` of the results that it has got, plus one. */
   #given = 0;
-  /** The steps whose errors the body had not asked for when they came. */
-  readonly #unasked: { readonly step: StepRecord; readonly promise: Waiting; readonly error: unknown }[] = [];
-  /** The first such error of an async function. Nothing tells whether the body has asked for it later. */
-  #helpersError: Error | undefined;
+  readonly #unasked = new Unasked();
   #hasStarted = false;
   /** After the last update. Undefined between turns. */
   #savepoint: Savepoint | undefined;
@@ -213,10 +183,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    * each new process would do it again.
    */
   unhandledRejection(error: unknown): void {
-    if (outcomeOf(error) !== undefined) {
-      if (!(error instanceof TaskCancelledError)) this.#helpersError ??= error as Error;
-      return;
-    }
+    if (outcomeOf(error) !== undefined) return void this.#unasked.ofHelper(error);
     const text = 'a function that the body has not awaited has thrown';
     const { name } = this.#run.head;
     if (this.problem === undefined) this.#fail(text, undefined, error);
@@ -267,28 +234,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (!this.isOver) return;
     const { unvisited } = this;
     if (unvisited !== undefined) this.#strayed('ends', unvisited, '');
-    else if (this.end!.error === undefined) this.#reportUnasked();
-  }
-
-  /** The run would count as done. A step only logs, because released programs may ignore its error. */
-  #reportUnasked(): void {
-    const { step, error = this.#helpersError } =
-      this.#unasked.find(({ promise }) => !promise.isAwaited) ?? {};
-    if (error === undefined) return;
-    const { name } = this.#run.head;
-    const text =
-      step === undefined
-        ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
-        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await, or catch()`;
-    const line = `the task "${name}" of ${this.#state.fullKey} is done, but ${text}: ${messageOf(error)}`;
-    if (step?.kind === 'call') this.#fail(text, labelOf(step), error);
-    else
-      this.#system.logger.oncePerHour(
-        'process',
-        `unasked ${this.#state.life.definition.name} ${name}`,
-        line,
-        'warn',
-      );
+    if (this.problem !== undefined || this.end!.error !== undefined) return;
+    const lost = this.#unasked.check(this.#state, this.#run.head.name);
+    if (lost !== undefined) this.#fail(lost.text, lost.step, lost.cause);
   }
 
   /** The run has ended, is stuck or has lost its process. */
@@ -397,8 +345,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
         } catch (error) {
           // A step may fail while the body still awaits another one.
           Promise.prototype.then.call(promise, undefined, ignore);
-          if (!promise.isAwaited && !(error instanceof TaskCancelledError))
-            this.#unasked.push({ step, promise, error });
+          this.#unasked.ofStep(step, promise, error);
           reject(error);
         }
       };

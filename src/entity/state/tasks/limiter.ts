@@ -133,7 +133,9 @@ class Limiter {
 
   // ---- The methods ----
 
-  /** @param isRepeat - whether the step has waited for long. With `isCopy`, this very ask may have come before */
+  /**
+   * @param isRepeat - whether the step has waited for long. With `isCopy`, this very ask may have come before
+   */
   async ask(holder: Holder, isRepeat: boolean, isCopy: boolean): Promise<void> {
     const [{ state }, ticket] = [this.#self, ticketOf(holder)];
     if (this.#held.has(ticket)) return;

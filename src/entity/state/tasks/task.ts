@@ -3,7 +3,7 @@
  * `open-steps.ts` has what happens in between, and `index.ts` the story.
  */
 import { strict as assert } from 'node:assert';
-import { messageOf, ReplyError, StepFailedError } from '../../../errors.ts';
+import { ReplyError, StepFailedError } from '../../../errors.ts';
 import { describeThrown, methodError, partsOfReply, type TaskEvent } from '../../../process/index.ts';
 import { COMPOSED_FORMAT } from '../../../storage/appended.ts';
 import { type QueuedRun, queueOf } from '../../../storage/stored-sends.ts';
@@ -14,6 +14,7 @@ import { type Attempt, type Result, refused, returned, short, textOf } from './a
 import { Body, cancellation, type Problem, type TaskCode } from './body.ts';
 import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancelChild } from './children.ts';
+import { logFailed, logOpenCall } from './end-log.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import type { Grant, Holder, Permit } from './permit.ts';
@@ -479,31 +480,9 @@ export class Task implements RunOwner, StepsTask {
     }
     if (outcome === undefined) return;
     const { error } = body.end!;
-    if (error !== undefined) this.#logFailed(error, body.thrownBy);
-    this.#logOpenCall();
+    if (error !== undefined) logFailed(this.#owner, this.run!, error, body.thrownBy);
+    logOpenCall(this.#owner, this.run!);
     this.finish(outcome, error && { error: short(error.message), step: body.thrownBy });
-  }
-
-  /** A child is cancelled, but the change of a plain method stays. */
-  #logOpenCall(): void {
-    const { system, state, entity } = this.#owner;
-    const step = this.run!.openSteps().find(({ sinceMs, awaits }) => sinceMs !== undefined && !awaits);
-    if (step === undefined) return;
-    const line = `the task "${this.name}" of ${state.fullKey} has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
-    system.logger.oncePerMinute('process', `open calls of ${entity} ${this.name}`, line);
-  }
-
-  #logFailed(error: Error, step: string | undefined): void {
-    const { system, state } = this.#owner;
-    const task = `the task "${this.name}" of ${state.fullKey}`;
-    if (error instanceof ReplyError || error instanceof StepFailedError) {
-      const after = step === undefined ? '' : ` after an error of "${step}"`;
-      const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
-      const line = `${task} has failed${after}: ${short(messageOf(error))}${code}`;
-      // A caller gets the error, which may be an everyday refusal.
-      if (this.run!.head.caller === undefined) system.logger.warn('process', line);
-      else system.logger.oncePerMinute('process', `refusals of ${this.#owner.entity} ${this.name}`, line);
-    } else system.logger.info('process', `${task} has ended by cancel()`);
   }
 
   // ---- Each commit point ----

@@ -1,0 +1,73 @@
+/** Which errors of a body end its run, and which ones it has never asked for. */
+import { messageOf, ReplyError, StepFailedError, TaskCancelledError } from '../../../errors.ts';
+import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
+import type { KeyParts } from '../parts.ts';
+
+/** The promise of a wait. It knows whether the body has ever asked for its result. */
+export class Waiting extends Promise<unknown> {
+  /** Next.js with webpack compiles a field to an assignment, which the getter of `Promise` refuses. */
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  isAwaited = false;
+
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise
+  override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
+    this.isAwaited = true;
+    return super.then(...handlers) as Promise<A | B>;
+  }
+}
+
+const isOutcome = (error: unknown): error is Error =>
+  error instanceof ReplyError || error instanceof TaskCancelledError || error instanceof StepFailedError;
+
+/** If all steps of a `Promise.any` fail, that counts as their cancellation, or else as the first error. */
+export function outcomeOf(error: unknown): Error | undefined {
+  if (!(error instanceof AggregateError)) return isOutcome(error) ? error : undefined;
+  const all = Array.isArray(error.errors) ? error.errors.map(outcomeOf) : [];
+  return all.includes(undefined)
+    ? undefined
+    : (all.find((one) => one instanceof TaskCancelledError) ?? all[0]);
+}
+
+/** The errors that came while nothing awaited them. */
+export class Unasked {
+  readonly #steps: { readonly step: StepRecord; readonly promise: Waiting; readonly error: unknown }[] = [];
+  /** Of an async function. Nothing tells whether the body has asked for it later. */
+  #ofHelper: unknown;
+
+  ofStep(step: StepRecord, promise: Waiting, error: unknown): void {
+    if (!promise.isAwaited && !(error instanceof TaskCancelledError))
+      this.#steps.push({ step, promise, error });
+  }
+
+  ofHelper(error: unknown): void {
+    if (!(outcomeOf(error) instanceof TaskCancelledError)) this.#ofHelper ??= error;
+  }
+
+  /**
+   * For a run that would count as done. Returns why it is stuck, if a `call()` has failed. The error of a
+   * step is only logged, because programs for 0.1.0 may ignore it.
+   */
+  check(
+    { life, fullKey }: KeyParts,
+    task: string,
+  ): { readonly text: string; readonly step: string; readonly cause: unknown } | undefined {
+    const { step, error = this.#ofHelper } = this.#steps.find(({ promise }) => !promise.isAwaited) ?? {};
+    if (error === undefined) return undefined;
+    const text =
+      step === undefined
+        ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
+        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await, or catch()`;
+    if (step?.kind === 'call') return { text, step: labelOf(step), cause: error };
+    const line = `the task "${task}" of ${fullKey} is done, but ${text}: ${messageOf(error)}`;
+    life.process.system.logger.oncePerHour(
+      'process',
+      `unasked ${life.definition.name} ${task}`,
+      line,
+      'warn',
+    );
+    return undefined;
+  }
+}
