@@ -8,8 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { serve } from './serve.mjs';
 
-/** NOTES.md says why the young generation is small too. */
-const HEAP = ['--max-old-space-size=256', '--max-semi-space-size=16'];
+const HEAP = ['--max-old-space-size=256'];
 /** With 10, the run would take several times as long. */
 const CONCURRENCY = 100;
 const FEW = 100;

@@ -57,7 +57,7 @@ import { commandTask } from './tasks/command.ts';
 import { Tasks } from './tasks/index.ts';
 import { Outbox } from './tasks/outbox.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
-import { ALARMS_BYTES, KEY_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
+import { ALARMS_BYTES, KEY_BYTES, OUTBOX_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
 import { Writer, type Written } from './writer.ts';
 
 export class CommittedState
@@ -381,7 +381,7 @@ export class CommittedState
 
   weigh(): void {
     const tasks = this.tasks === undefined ? 0 : TASKS_BYTES + (this.tasks.hasHadTurn ? RUN_BYTES : 0);
-    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks;
+    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks + (this.usedOutbox ? OUTBOX_BYTES : 0);
     const lists =
       (this.#feeds?.weight ?? 0) +
       (this.#rows?.weight ?? 0) +

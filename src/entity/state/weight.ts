@@ -1,11 +1,14 @@
 /** Estimates the heap that a key with `state` takes, for the budget of its OS process. */
 import { isPlain } from '../../checks.ts';
 
-/** Measured on Node.js 24, in bytes: an idle counter, and what alarms, tasks and a run of one add to it. */
+/**
+ * Measured on Node.js 24, in bytes: an idle counter, and what alarms, tasks, a run and an outbox add to it.
+ */
 export const KEY_BYTES = 3_000;
 export const ALARMS_BYTES = 1_500;
 export const TASKS_BYTES = 1_500;
-export const RUN_BYTES = 7_000;
+export const RUN_BYTES = 9_000;
+export const OUTBOX_BYTES = 2_000;
 
 const OBJECT_BYTES = 40;
 const SLOT_BYTES = 12;
