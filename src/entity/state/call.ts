@@ -48,6 +48,8 @@ const isOfAncestor = (error: unknown): boolean =>
 
 export class Call implements Handler {
   readonly begun: Handler['begun'];
+  /** What `task.run()` has thrown because its task was busy. */
+  busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
   readonly #keyed: Keyed | undefined;
@@ -135,8 +137,8 @@ export class Call implements Handler {
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
-    // A busy task has begun nothing, and tells its caller to try again.
-    const isKept = isAnswer && error.code !== 'TaskBusy';
+    // A client is told to try again. But a late copy of a `call()` must start no child.
+    const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);
     if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
     if (this.#ofUser !== undefined && keyed !== undefined) this.#owner.unanswered.end(keyed.id);

@@ -422,6 +422,23 @@ describe('ordinary mistakes', () => {
     expect(await outcomeOf(late)).toEqual(['declined']);
   });
 
+  it('a body that has caught one refusal may leave the next, and cancel() ends one that has not', async () => {
+    const both = async ({ call }: Any) => {
+      const [one, other] = ['1', '2'].map((key) => call('pay', Bank(key)).refuse());
+      return one.then(() => other).catch(() => 'declined');
+    };
+    expect((await outcomeOf(both))[0]).toBe('declined');
+    const Parent = parentOf(({ step, call }) => void [step('note', refuse), call('pay', Bank('1')).refuse()]);
+    await using w = await world([Parent, Bank]);
+    const statuses: string[] = [];
+    for (const method of ['start', 'cancel']) {
+      await w.run(w.client(Parent('1'))[method]());
+      await w.cluster.advance(1_000);
+      statuses.push((await w.run(w.client(Parent('1')).peek()))[0]);
+    }
+    expect(statuses).toEqual(['stuck', 'failed']);
+  });
+
   it('a call that loses a race is logged', async () => {
     const body = ({ call, sleep: rest }: Any) =>
       Promise.race([call('pay', Bank('1')).slow(), rest('rest', 100)]);

@@ -236,7 +236,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (unvisited !== undefined) this.#strayed('ends', unvisited, '');
     if (this.problem !== undefined || this.end!.error !== undefined) return;
     const lost = this.#unasked.check(this.#state, this.#run.head.name);
-    if (lost !== undefined) this.#fail(lost.text, lost.step, lost.cause);
+    if (lost === undefined) return;
+    // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
+    if (this.#run.head.cancel?.isThrown === false) this.end = { error: cancellation(this.#run), given: 0 };
+    else this.#fail(lost.text, lost.step, lost.cause);
   }
 
   /** The run has ended, is stuck or has lost its process. */

@@ -151,7 +151,8 @@ export class TaskChanges {
       );
     if (task.code!.overlap === 'skip' && this.#isOpen(task)) {
       this.#logSkip(task);
-      throw busyError(task.name, fullKey);
+      call.busyError = busyError(task.name, fullKey);
+      throw call.busyError;
     }
     return start(call);
   }

@@ -34,7 +34,7 @@ import type { KeptList } from '../kept-lists.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, textOf, traceOf } from './attempt.ts';
 import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, methodsAt } from './delivery.ts';
-import { ASK, GRANTED } from './permit.ts';
+import { ASK, GRANTED, type Holder, RELEASE, ticketOf } from './permit.ts';
 
 const MAX_SENDS = 10_000;
 /** So many attempts run at a time. */
@@ -85,6 +85,8 @@ export class Outbox implements Part {
   #timer: TimerHandle;
   /** A message with a lower number may have arrived before. */
   #firstUntried: number;
+  /** The tickets of `makeOptional` since the last commit point. */
+  readonly #optional = new Set<string>();
   #hasChanged = false;
   #isAwake = false;
   #phase: 'running' | 'leaving' | 'closed' = 'running';
@@ -146,10 +148,19 @@ export class Outbox implements Part {
     this.#addedTo.set(to, (this.#addedTo.get(to) ?? 0) + 1);
   }
 
-  /** For a commit point. These signals are given up after a few attempts. */
-  makeOptional(isMeant: (signal: StoredSend) => boolean): void {
-    for (const [number, signal] of this.#list.entries)
-      if (isMeant(signal)) this.#set(number, { ...signal, isOptional: true });
+  /** For a commit point. The signals about this ticket are given up after a few attempts. */
+  makeOptional(ticket: string): void {
+    this.#optional.add(ticket);
+  }
+
+  /** One pass for all tickets, because a run may have thousands. */
+  #markOptional(): void {
+    for (const [number, signal] of this.#list.entries) {
+      const { method, args } = signal;
+      const ticket = method === ASK ? ticketOf(args[0] as Holder) : method === RELEASE && args[0];
+      if (this.#optional.has(ticket as string)) this.#set(number, { ...signal, isOptional: true });
+    }
+    this.#optional.clear();
   }
 
   // ---- Lanes ----
@@ -245,6 +256,7 @@ export class Outbox implements Part {
     }
     for (const to of this.#addedTo.keys()) this.#releaseSignals(to);
     this.#addedTo.clear();
+    if (this.#optional.size > 0) this.#markOptional();
     for (const number of this.#ended.splice(0)) this.#takeOutcome(number);
     if ((this.#dueMs ?? Infinity) <= this.#state.nowMs) this.#findDue();
     this.#plan();

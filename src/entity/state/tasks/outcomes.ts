@@ -36,10 +36,11 @@ export class Unasked {
   readonly #steps: { readonly step: StepRecord; readonly promise: Waiting; readonly error: unknown }[] = [];
   /** Of an async function. Nothing tells whether the body has asked for it later. */
   #ofHelper: unknown;
+  #hasAskedInTime = false;
 
   ofStep(step: StepRecord, promise: Waiting, error: unknown): void {
-    if (!promise.isAwaited && !(error instanceof TaskCancelledError))
-      this.#steps.push({ step, promise, error });
+    if (promise.isAwaited) this.#hasAskedInTime = true;
+    else if (!(error instanceof TaskCancelledError)) this.#steps.push({ step, promise, error });
   }
 
   ofHelper(error: unknown): void {
@@ -54,13 +55,16 @@ export class Unasked {
     { life, fullKey }: KeyParts,
     task: string,
   ): { readonly text: string; readonly step: string; readonly cause: unknown } | undefined {
-    const { step, error = this.#ofHelper } = this.#steps.find(({ promise }) => !promise.isAwaited) ?? {};
+    const all = this.#steps.filter(({ promise }) => !promise.isAwaited);
+    const { step, error = this.#ofHelper } = all.find(({ step }) => step.kind === 'call') ?? all[0] ?? {};
     if (error === undefined) return undefined;
     const text =
       step === undefined
         ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
-        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await, or catch()`;
-    if (step?.kind === 'call') return { text, step: labelOf(step), cause: error };
+        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
+    // After it has caught one error, a body rightly skips the `await` of other branches.
+    const hasCaught = this.#hasAskedInTime || all.length < this.#steps.length;
+    if (step?.kind === 'call' && !hasCaught) return { text, step: labelOf(step), cause: error };
     const line = `the task "${task}" of ${fullKey} is done, but ${text}: ${messageOf(error)}`;
     life.process.system.logger.oncePerHour(
       'process',

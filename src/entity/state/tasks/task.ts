@@ -419,8 +419,11 @@ export class Task implements RunOwner, StepsTask {
     } catch (cause) {
       return this.#withoutResult(body, { text: 'its caller cannot get what the body has returned', cause });
     }
-    const { count = 0, error: cause, probedRun } = (outcome?.value !== undefined && this.lost) || {};
+    const lost = outcome?.value === undefined ? undefined : this.lost;
+    const { count = 0, error: cause, probedRun } = lost ?? {};
     if (count > 1 && probedRun === this.run!.head.run) {
+      // A retry must try the write again, also in a later process.
+      this.#owner.succeeded();
       this.lost = undefined;
       return this.#withoutResult(body, { text: NOT_STORED, cause });
     }

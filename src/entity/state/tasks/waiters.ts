@@ -31,7 +31,5 @@ export function leaveQueue({ outbox }: KeyParts, run: string, step: StepRecord):
   if (step.asksMs === undefined) return;
   const ticket = ticketOf({ run, index: step.index, count: step.permits! });
   outbox.signal(step.limiter!, RELEASE, [ticket, false]);
-  outbox.makeOptional(({ method, args: [first] }) =>
-    method === ASK ? ticketOf(first as Holder) === ticket : method === RELEASE && first === ticket,
-  );
+  outbox.makeOptional(ticket);
 }
