@@ -114,19 +114,25 @@ it('the permit of a dead holder returns, also with a short idleTimeout', async (
   expect(await w.call('status')).toBe('done');
 });
 
-it('a graceful stop returns the permit of a step that takes a moment to abort', async () => {
-  let runs = 0;
-  const work = async ({ signal }: Any) => {
-    if (++runs === 1) await new Promise((resolve) => signal.addEventListener('abort', resolve));
-    await sleep(20);
-  };
-  await using w = await world(({ step }: Any) => step('work', work, options));
-  await w.call('start', '1', 500);
-  await w.cluster.run(w.cluster.node(JOBS).stop());
-  await w.cluster.restart(JOBS);
-  await w.cluster.advance(15_000);
-  expect(runs).toBe(2);
-});
+it.each(['another', 'the same'])(
+  'a graceful stop returns its permits to a limiter on %s node',
+  async (which) => {
+    let runs = 0;
+    const work = async ({ signal }: Any) => {
+      if (++runs === 1) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+      await sleep(20);
+    };
+    await using w = await world(
+      ({ step }: Any) => step('work', work, options),
+      which === 'another' ? {} : { limits: [], more: [One] },
+    );
+    await w.call('start', '1', 500);
+    await w.cluster.run(w.cluster.node(JOBS).stop());
+    await w.cluster.restart(JOBS);
+    await w.cluster.advance(15_000);
+    expect(runs).toBe(2);
+  },
+);
 
 it('a shorter period counts at once', async () => {
   let runs = 0;

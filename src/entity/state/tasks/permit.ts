@@ -45,6 +45,8 @@ export const ticketOf = ({ run, index, count }: Pick<Holder, 'run' | 'index' | '
 export class Permit {
   /** Resolves when the first attempt to release it has ended. */
   readonly released: Promise<void>;
+  /** Its release, until the limiter has answered that. */
+  unheard: readonly [to: string, method: string, args: readonly unknown[]] | undefined;
   #onReleased!: () => void;
   readonly #system: ProcessSystem;
   readonly #caller: Caller;
@@ -122,9 +124,13 @@ export class Permit {
     const { clock } = this.#system;
     const endMs = clock.nowMs() + RETURNS_MS;
     this.#phase = 'released';
+    this.unheard = [this.#grant.limiter, RELEASE, [this.#ticket, mayHaveBegun]];
     this.#clearTimer();
     const send = (): void =>
       void this.#ask(RELEASE, mayHaveBegun)
+        .then(() => {
+          this.unheard = undefined;
+        })
         .catch(() => {
           if (clock.nowMs() < endMs && !this.#system.stopping) this.#setTimer(send, RENEW_MS / 10);
         })

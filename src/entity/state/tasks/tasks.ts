@@ -315,12 +315,18 @@ export class Tasks implements TaskOwner, Part {
     if (attempts.length === 0) return;
     await atMost(this.system.clock, GRACE_MS, ended);
     if (this.#isClosed || this.#life.process.exit !== undefined) return;
-    const releases = [...this.#all.values()].flatMap(({ permits }) => permits.map((one) => one.released));
+    const permits = [...this.#all.values()].flatMap((task) => task.permits);
     await this.state.handlers.run(() => {
       for (const task of this.#all.values()) task.leave(this.state.lostError());
     });
+    if (permits.length === 0) return;
     // The node may stop next, and an aborted function needs a moment to end.
-    if (releases.length > 0) await atMost(this.system.clock, GRACE_MS, Promise.all(releases));
+    await atMost(this.system.clock, GRACE_MS, Promise.all(permits.map(({ released }) => released)));
+    if (this.#isClosed || this.#life.process.exit !== undefined) return;
+    // The limiter may have stopped too.
+    await this.state.handlers.run(() => {
+      for (const { unheard } of permits) if (unheard) this.state.outbox.signal(...unheard);
+    });
   }
 
   close(): void {

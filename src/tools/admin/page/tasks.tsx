@@ -217,7 +217,7 @@ function Rows({ list, choose }: { readonly list: TaskList; readonly choose: Choo
               </td>
               <td class="wide">{row.step}</td>
               <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
-              <td class={row.awaits ? 'wider wrap' : 'wider'}>
+              <td class={row.awaits || row.limiter ? 'wider wrap' : 'wider'}>
                 {row.awaits ? (
                   <>
                     waits for <TaskLink to={{ address: row.to! }} choose={choose} />
