@@ -27,8 +27,10 @@ export function ask(
 }
 
 /** For a commit point. If the limiter does not hear of it, the step releases the grant that comes. */
-export function leaveQueue({ outbox }: KeyParts, run: string, step: StepRecord): void {
+export function leaveQueue(parts: KeyParts, run: string, step: StepRecord): void {
   if (step.asksMs === undefined) return;
+  // Its first use makes it, and keeps the entity from hosts with 0.1.0.
+  const { outbox } = parts;
   const ticket = ticketOf({ run, index: step.index, count: step.permits! });
   outbox.signal(step.limiter!, RELEASE, [ticket, false]);
   outbox.makeOptional(ticket);
