@@ -40,10 +40,19 @@ export async function limitsHold(seed: number): Promise<void> {
   const netTickTime = pick(random, [TICK_MS, TICK_MS, MINUTE]);
   let writeFaultRate = kind === 'calm' ? 0 : pick(random, [0, 0.01, 0.03]);
   const provider = new Provider(quota);
-  const database = new Database(cluster.network, memory());
   const callers = new Map<string, Caller>();
   /** The tasks of each job, as last written. */
   const stored = new Map<string, readonly StoredTask[]>();
+  // A node that crashes does not learn that its write has arrived, so the database takes the notes.
+  const states = memory() as AppendingStorage;
+  const inner = { ...states };
+  const note = (key: string, tasks: readonly StoredTask[] = []): void => {
+    if (key.startsWith('job/')) stored.set(key, tasks);
+  };
+  states.save = (key, value, ...rest) =>
+    inner.save(key, value, ...rest).then(() => note(key, open(value)?.lists?.tasks));
+  states.remove = (key, token) => inner.remove(key, token).then(() => note(key));
+  const database = new Database(cluster.network, states);
   let failedWrites = 0;
 
   const othersOf = (name: string): string[] => [...servers, CLIENT].filter((other) => other !== name);
@@ -64,15 +73,13 @@ export async function limitsHold(seed: number): Promise<void> {
   const storageOf = (name: string): Storage => {
     const storage = database.storageOf(name) as AppendingStorage;
     const { save, remove } = storage;
-    const write = async (key: string, act: () => Promise<void>, tasks: readonly StoredTask[] = []) => {
+    const write = async (act: () => Promise<void>) => {
       await atWrite(name);
       await act();
-      if (key.startsWith('job/')) stored.set(key, tasks);
       await atWrite(name);
     };
-    storage.save = (key, value, token, details) =>
-      write(key, () => save(key, value, token, details), open(value)?.lists?.tasks);
-    storage.remove = (key, token) => write(key, () => remove(key, token));
+    storage.save = (key, value, token, details) => write(() => save(key, value, token, details));
+    storage.remove = (key, token) => write(() => remove(key, token));
     return kind === 'appending' ? withAbilities({ ...storage }, { appends: true }) : storage;
   };
   const error = (line: unknown): void => {
