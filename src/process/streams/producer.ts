@@ -231,7 +231,8 @@ export class Producer implements OpenStream {
     else
       gate.pass(
         () => this.#finish(what, content),
-        (reason) => this.#finish(ERROR, reason),
+        // The error may never have been stored, so a reader that resumes asks the next process.
+        (reason) => (this.resumes && what === ERROR ? this.#exit(reason) : this.#finish(ERROR, reason)),
       );
   }
 
