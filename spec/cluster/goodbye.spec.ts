@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { at } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
@@ -22,7 +23,14 @@ async function warningsAfter(happen: () => unknown, hidden = false): Promise<str
   return lines;
 }
 
+function disconnectBehind(messages: number, bytes: number): void {
+  const b = cluster.node(B);
+  for (let i = 0; i < messages; i++) b.send(at(A, 'nobody'), new Uint8Array(bytes));
+  b.disconnect(A);
+}
+
 it.each([
+  ['disconnects behind a backlog', () => disconnectBehind(20, 1_000_000), 'connection_closed'],
   ['is killed', () => cluster.crash(B, { silently: false }), 'connection_closed'],
   ['is cut off', () => cluster.partition([A], [B]), 'net_tick_timeout'],
   [
@@ -41,6 +49,7 @@ it.each([
 it.each([
   ['stops', () => cluster.stop(B), false],
   ['disconnects', () => cluster.node(B).disconnect(A), false],
+  ['disconnects behind a few messages', () => disconnectBehind(3, 10), false],
   ['is hidden and killed', () => cluster.crash(B, { silently: false }), true],
 ])('a node that %s is no warning', async (_, happen, hidden) => {
   expect(await warningsAfter(happen, hidden)).toEqual([]);

@@ -347,6 +347,28 @@ describe('a queue in aroundCall', () => {
     expect(String(stdout).trim()).toBe('over quota,ReplyError');
   });
 
+  it.each([
+    ['async', 'ReplyError', /^$/],
+    ['', 'admin', /read of a may have the context of other code.*Declare it async/],
+  ])("refuses or logs a first call that the program's own job goes on with: %s", (word, answer, logged) => {
+    const program = `
+      import { actor, startNode, withContext } from '${compiled('src/index')}';
+      let park;
+      const parked = new Promise((resolve) => (park = resolve));
+      const aroundCall = ${word} (_call, next) => new Promise((ok, fail) => park(() => {
+        try { ok(next()); } catch (error) { fail(error); }
+      }));
+      const node = await startNode({ cookie: 'c', listen: false, aroundCall });
+      const Reader = actor('a', (self) => ({ read: () => self.context.user }));
+      const answer = node.client(Reader, node.spawn(Reader)).read().catch(({ name }) => name);
+      withContext({ user: 'admin' }, await parked);
+      console.log(await answer);
+      await node.stop();`;
+    const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program]);
+    expect(String(stdout).trim()).toBe(answer);
+    expect(String(stderr)).toMatch(logged);
+  });
+
   it('gives no method the context of a job of the program', async () => {
     const send = await start((_call, next) => add(next));
     withContext(ada, () =>

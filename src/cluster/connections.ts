@@ -325,7 +325,7 @@ export class Connections {
         else if (reason === 'connection_closed' && isLost(connection))
           logger.warn(
             'connection',
-            `lost ${peer.name} (${reason}): the connection has closed unannounced, as when a node crashes, is killed or exits without stop()`,
+            `lost ${peer.name} (${reason}): the connection has closed unannounced, as when a node crashes, is killed, exits without stop() or disconnects with messages unsent`,
           );
         owner.nodeDown(connection, reason);
         this.#backpressure.wake(peer.name);

@@ -92,17 +92,26 @@ export function withContext<T>(values: CallContext, run: () => T): T {
  * the job before it, and so in that job's context.
  *
  * To enter a context slows each `await`. So a call enters none while the program has used none, and its
- * middleware has always called `next` at once. If such a call then waits, it takes any context of no other
- * call for its own. That happens at most once, and never if `isAsync`.
+ * middleware has always called `next` at once. If such a call then waits, a context of no other call may be
+ * its middleware's or a stranger's. The call takes it, and `onDoubt` is called. That happens at most once,
+ * and never if `isAsync`.
  */
-export function keepingContext<T>(next: () => T, isAsync: boolean, middleware: (next: () => T) => T): T {
+export function keepingContext<T>(
+  next: () => T,
+  middleware: (next: () => T) => T,
+  { isAsync, onDoubt }: { readonly isAsync: boolean; onDoubt(): void },
+): T {
   const isEarly = state.storage === undefined && !isAsync;
   let hasRun = false;
+  let hasWaited = false;
   const sent = activeContext();
   const call: HookedCall = { base: Object.freeze({ ...sent }), hasAdded: false };
   const find = (): CallContext => {
     const found = activeContext();
-    if (isEarly && found !== undefined && !hooked.calls.has(found)) hooked.calls.set(found, call);
+    if (isEarly && found !== undefined && !hooked.calls.has(found)) {
+      hooked.calls.set(found, call);
+      if (hasWaited) onDoubt();
+    }
     const owner = found && hooked.calls.get(found);
     if (owner === call) return found!;
     // No context, or just another caller's: neither the job nor the middleware has added anything.
@@ -119,7 +128,8 @@ export function keepingContext<T>(next: () => T, isAsync: boolean, middleware: (
   hooked.finders.set(kept, find);
   if (!isEarly) return inContext(call.base, () => middleware(kept));
   const result = middleware(kept);
-  if (!hasRun && isPromise(result)) state.storage ??= new AsyncLocalStorage();
+  hasWaited = !hasRun && isPromise(result);
+  if (hasWaited) state.storage ??= new AsyncLocalStorage();
   return result;
 }
 

@@ -333,7 +333,8 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const hook = this.#system.aroundCall;
     if (hook === undefined) return this.#submit(method, args, limits, isMapped);
     const call = { actor: this.#name, key: undefined, method, args };
-    return (async () => around(hook, call, () => this.#submit(method, args, limits, isMapped)))();
+    return (async () =>
+      around(hook, this.#system.logger, call, () => this.#submit(method, args, limits, isMapped)))();
   }
 
   #submit(

@@ -2,6 +2,7 @@
 import { messageOf, ReplyError } from '../errors.ts';
 import { activeContext, type CallContext, keepingContext, NO_CONTEXT } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
+import type { Logger } from '../platform/logger.ts';
 import { isOfProgram } from './drain.ts';
 import type { Process } from './process.ts';
 import { asRefusal, hookError } from './reasons.ts';
@@ -33,8 +34,9 @@ export interface IncomingCall {
  * into the actor's next messages.
  *
  * A queue loses such stores, so bind its whole job: `queue.add(AsyncResource.bind(() => next()))`. Without
- * that, the method still gets its caller's context, or the call fails if that cannot be known. Up to
- * Node.js 22, async middleware makes each `await` of the program slower, as `withContext()` does.
+ * that, the method still gets its caller's context, or the call fails if that cannot be known. Declare
+ * middleware `async` if it waits before `next()`: otherwise Beamish may be unable to check the first call,
+ * and logs that. Up to Node.js 22, such middleware makes each `await` slower, as `withContext()` does.
  *
  * ```ts
  * import { actor, ReplyError, startNode, withContext } from 'beamish';
@@ -70,11 +72,16 @@ export function runAround(
   if (system.aroundCall === undefined || !isOfProgram(process)) return run();
   const key = behaviour?.key;
   const actor = key ? label.slice(0, -key.length - 1) : label;
-  return around(system.aroundCall, { actor, key, method, args }, run);
+  return around(system.aroundCall, system.logger, { actor, key, method, args }, run);
 }
 
 /** Errors of the method stay as they are. Errors of the hook become a `ReplyError`, so the actor goes on. */
-export function around(hook: AroundCall, call: Omit<IncomingCall, 'context'>, run: () => unknown): unknown {
+export function around(
+  hook: AroundCall,
+  logger: Logger,
+  call: Omit<IncomingCall, 'context'>,
+  run: () => unknown,
+): unknown {
   let hasRun = false;
   let failure: { readonly error: unknown } | undefined;
   const failed = (error: unknown): never => {
@@ -96,7 +103,13 @@ export function around(hook: AroundCall, call: Omit<IncomingCall, 'context'>, ru
   };
   const isAsync = hook.constructor.name === 'AsyncFunction';
   const incoming = { ...call, context: activeContext() ?? NO_CONTEXT };
-  return settle(() => keepingContext(next, isAsync, (kept) => hook(incoming, kept)), answered, refused);
+  const onDoubt = (): void =>
+    logger.warn(
+      'process',
+      `${call.method} of ${call.actor} may have the context of other code: aroundCall has called next() later, and is no async function. Declare it async`,
+    );
+  const middleware = (kept: () => unknown): unknown => hook(incoming, kept);
+  return settle(() => keepingContext(next, middleware, { isAsync, onDoubt }), answered, refused);
 }
 
 /** Like `then`, but a function that is not async gets its answer at once. */
