@@ -278,3 +278,11 @@ describe('a host whose first lookup fails', () => {
     expect(await cluster.run(addAll(old))).toEqual(KEYS.map(() => 3));
   });
 });
+
+it('a strategy whose start hangs holds back no other, and the node for 30 s', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const old = await cluster.start('a@a.sim');
+  const discovery = { hangs: { kind: 'mine', start: never }, list: hosts([old.name]) };
+  const starting = cluster.start('b@b.sim', { discovery });
+  expect((await starting).nodes()).toEqual([old.name]);
+});

@@ -15,10 +15,11 @@ import type { Telemetry } from '../platform/events.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
+import { atMost } from '../platform/wait.ts';
 import { AWAY_BACKOFF_MS, ConnectQueue, type MissingNode } from './connect-queue.ts';
 import { isAway, isOtherName, kindOf, OTHER_COOKIE, UNRESOLVED } from './failures.ts';
 import { watchOwnHost } from './own-host.ts';
-import { Settling } from './settling.ts';
+import { GIVE_UP_MS, Settling } from './settling.ts';
 import type { SelfNode, Strategy, StrategyContext, Topology, Whereabouts } from './strategy.ts';
 import { SupervisedStrategy } from './supervised-strategy.ts';
 
@@ -142,8 +143,10 @@ export class Discovery {
     const { self, env, logger } = this.#options;
     const strategies = [...this.#topologies.values()].map(({ strategy }) => strategy);
     this.#unwatch = watchOwnHost(self.name, strategies, env, logger);
+    const started = Promise.all(this.#strategies.map((strategy) => strategy.start()));
     try {
-      for (const strategy of this.#strategies) await strategy.start();
+      // A strategy may await a lookup that never ends.
+      await Promise.race([started, atMost(env.clock, GIVE_UP_MS, started)]);
     } catch (error) {
       await this.stop();
       throw error;

@@ -13,7 +13,7 @@ import type { FirstLookup } from './strategy.ts';
 
 /** How long a node that has found nobody listens for others. */
 export const QUIET_MS = 2_000;
-const GIVE_UP_MS = 30_000;
+export const GIVE_UP_MS = 30_000;
 const CHECK_MS = 500;
 const NOBODY = 'discovery has found no node yet';
 

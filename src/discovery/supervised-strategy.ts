@@ -2,7 +2,7 @@ import { messageOf, OptionsError } from '../errors.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { backoffMs } from '../platform/wait.ts';
 import { FIRST_RETRY_MS } from './polling.ts';
-import type { FirstSearch } from './settling.ts';
+import { type FirstSearch, GIVE_UP_MS } from './settling.ts';
 import type { Strategy, StrategyContext, StrategyHandle } from './strategy.ts';
 import { StrategyScope } from './strategy-scope.ts';
 
@@ -77,7 +77,8 @@ export class SupervisedStrategy {
         this.#search.started();
       }
     } catch (error) {
-      if (error instanceof OptionsError && this.#failures === 0) {
+      const isAwaited = this.#failures === 0 && this.#env.clock.nowMs() - this.#startedAtMs < GIVE_UP_MS;
+      if (error instanceof OptionsError && isAwaited) {
         scope.end();
         throw error;
       }

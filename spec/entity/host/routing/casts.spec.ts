@@ -63,6 +63,43 @@ it('a call stays behind the cast of its sender while their key waits for a resta
   expect((await cluster.run(Promise.all([read, ...local])))[0]).toBe('second');
 });
 
+it('a cast stays behind the repeated call of its sender while their key waits for a restart', async () => {
+  using cluster = simulate(1, { record: false });
+  const [saving, opening] = [gate(), gate()];
+  const inner = memory();
+  let fails = false;
+  const open = async (key) => {
+    if (key.startsWith('note/other')) await opening.passed;
+    return await inner.open(key);
+  };
+  const save = async (key, ...rest) => {
+    if (!fails || key !== 'note/1') return await inner.save(key, ...rest);
+    fails = false;
+    await saving.passed;
+    throw new Error('the disk is full');
+  };
+  const Note = entity('note', { state: { lines: [] } }, (self) => ({
+    get: () => self.state.lines,
+    add: async (line) => {
+      self.state.lines.push(line);
+      await self.save();
+    },
+  }));
+  const host = await cluster.start('a@one.sim', { entities: [Note], storage: { ...inner, open, save } });
+  await cluster.run(host.client(Note('1')).get());
+  fails = true;
+  const called = host.client(Note('1'), { retry: true, timeout: 30_000 }).add('call');
+  await cluster.advance(20);
+  host.cast(Note('1'), 'add', 'cast');
+  for (let at = 0; at < 200; at += 1) host.cast(Note(`other ${at}`), 'get');
+  for (const one of [saving, opening]) {
+    await cluster.advance(100);
+    one.open();
+  }
+  await cluster.run(called);
+  expect(await cluster.run(host.client(Note('1')).get())).toEqual(['call', 'cast']);
+});
+
 function gate() {
   let open = () => {};
   const passed = new Promise<void>((resolve) => {

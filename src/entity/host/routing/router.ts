@@ -139,13 +139,10 @@ export class Router implements AddressRouter {
     else this.#inOrder(to, this.#heldCall(call, to));
   }
 
-  /**
-   * `hops` counts the nodes that have passed the message on. `order` is its place among all messages to
-   * entities.
-   */
-  send(to: EntityAddress, message: unknown, hops = 0, order = ++this.#made): void {
+  /** @param hops - how many nodes have passed the message on */
+  send(to: EntityAddress, message: unknown, hops = 0): void {
     const held: Held = {
-      order,
+      order: ++this.#made,
       call: undefined,
       sinceMs: this.#system.clock.nowMs(),
       send: () => this.#routeMessage(to, message, hops, held),
@@ -483,7 +480,10 @@ export class Router implements AddressRouter {
     const refusedBy = (call.target as At).node;
     this.#system.telemetry.count(`entity.resent.${address.entity}`);
     this.#core.routes.setKey(address.entity, address.key, to);
-    this.#queueOf(address).wasRefusedBy(refusedBy);
+    const queue = this.#queueOf(address);
+    queue.wasRefusedBy(refusedBy);
+    // So that `settled` flushes the queue, if this call is the last.
+    queue.awaits(call);
     this.#open.visit(address, (one) => this.#awaitIfRerouted(one));
     this.dispatch(call, address);
     this.settled(call);
@@ -510,8 +510,7 @@ export class Router implements AddressRouter {
   settled(call: PendingCall): void {
     if (this.#queues.size === 0 || call.routed === undefined) return;
     const queue = this.#queues.get(fullKey(call.routed.entity, call.routed.key));
-    queue?.inFlight.delete(call);
-    if (queue !== undefined) this.#flush(queue);
+    if (queue?.inFlight.delete(call)) this.#flush(queue);
   }
 
   /** Sends the messages that have waited for an owner. */
@@ -531,16 +530,16 @@ export class Router implements AddressRouter {
     return true;
   }
 
+  /**
+   * Routes the rest of a mailbox anew. Nothing later has been routed while its process lived, and the calls
+   * that the process had begun are repeated before. So these messages come last.
+   */
   redeliver(to: EntityAddress, messages: readonly unknown[]): void {
-    // A call without a number gets the highest one, so those behind it in the mailbox need that too.
-    let [order, floor] = [0, 0];
     for (const message of messages)
       if (message instanceof PendingCall) {
-        if (message.order === 0) floor = ++this.#made;
-        order = Math.max(message.order, floor);
-        message.order = order;
+        message.order = ++this.#made;
         this.dispatch(message, to);
-      } else this.send(to, message, 0, order);
+      } else this.send(to, message);
   }
 }
 
