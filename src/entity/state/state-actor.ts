@@ -215,6 +215,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     const { handlers } = this.parts;
     const returned = (value: unknown): unknown => {
       if (keyed !== undefined) keyed.outcome = { value };
+      if (value instanceof StartedRun) value.onAwait = undefined;
       return value;
     };
     const thrown = (error: unknown): never => {

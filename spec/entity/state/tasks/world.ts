@@ -34,7 +34,10 @@ export function warnings() {
 }
 
 /** One node with the entity `job`, whose task `main` runs the program. A deploy replaces the program. */
-export async function world(first: Program, { state = {}, options = {}, storage, nodeOptions }: Any = {}) {
+export async function world(
+  first: Program,
+  { state = {}, options = {}, storage, nodeOptions, more: others = [] }: Any = {},
+) {
   const { log, lines } = warnings();
   const more = nodeOptions && { log, ...nodeOptions };
   const cluster = simulate(SEED, { latencyMs: 1, record: false });
@@ -66,7 +69,10 @@ export async function world(first: Program, { state = {}, options = {}, storage,
     });
   const handlers: Any[] = [];
   let Job = define(first);
-  let node = await cluster.start('a@a.sim', { entities: [Job], ...more });
+  let node = await cluster.start('a@a.sim', {
+    entities: [Job, ...others.map((one: Any) => one.with({ storage: disk.storage }))],
+    ...more,
+  });
   const call = (method: string, ...args: unknown[]): Promise<Any> =>
     (node.client(Job('1'), { retry: true, timeout: MINUTE }) as Any)[method](...args);
   return {
@@ -99,7 +105,10 @@ export async function world(first: Program, { state = {}, options = {}, storage,
       else await cluster.stop(node.name);
       await cluster.advance(downMs);
       Job = define(program);
-      node = await cluster.start('a@a.sim', { entities: [Job], ...more });
+      node = await cluster.start('a@a.sim', {
+        entities: [Job, ...others.map((one: Any) => one.with({ storage: disk.storage }))],
+        ...more,
+      });
     },
     [Symbol.dispose]: () => cluster[Symbol.dispose](),
   };

@@ -133,6 +133,8 @@ export class Attempt {
     const call = (): Promise<unknown> => this.#during(async () => await isolated(run, context));
     this.#scope.watch(work);
     this.#warn = work.warn;
+    if (context.signal.aborted)
+      this.#warnIfDeaf('Its signal was aborted before it began, so call signal.throwIfAborted() first');
     this.#system.calls.pending.listener?.attempts?.(this.#scope);
     (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
       (value) => this.#encode(() => returned(value)),
@@ -178,8 +180,12 @@ export class Attempt {
   /** The cancellation waits for it, as does the next run. */
   cancel(reason: Error): void {
     this.abort(reason);
-    const text = 'still runs a minute after its cancellation. Pass on its signal, or give it a timeout';
-    if (this.hasBegun && this.outcome === undefined)
+    if (this.hasBegun) this.#warnIfDeaf('Pass on its signal');
+  }
+
+  #warnIfDeaf(cure: string): void {
+    const text = `still runs a minute after its cancellation. ${cure}, or give it a timeout`;
+    if (this.outcome === undefined)
       this.#timer ??= this.#system.clock.setTimeout(() => this.#warn!('deaf', text), DEAF_MS);
   }
 

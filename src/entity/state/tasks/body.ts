@@ -7,7 +7,7 @@
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
 import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../../checks.ts';
-import { ReplyError, StepFailedError, stackOf, TaskCancelledError } from '../../../errors.ts';
+import { ReplyError, StepFailedError, stackOf } from '../../../errors.ts';
 import { inContext } from '../../../platform/call-context.ts';
 import type { RejectionOwner } from '../../../platform/index.ts';
 import { isPromise } from '../../../platform/listeners.ts';
@@ -20,6 +20,7 @@ import { storable } from '../shadow.ts';
 import type { Savepoint } from '../transaction.ts';
 import { RETRY_OPTIONS, type Result, refused, retryOf, returned } from './attempt.ts';
 import type { Retry } from './attempt-scope.ts';
+import { Cancelled, cancellation } from './cancellation.ts';
 import { addressIn, DELIVERY_MS, type Message, methodsAt } from './delivery.ts';
 import type {
   AddedOptions,
@@ -93,6 +94,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   end: { readonly error?: Error; readonly value?: unknown; readonly given: number } | undefined;
   /** The label of the last step that has thrown. */
   thrownBy: string | undefined;
+  readonly cancelled = new Cancelled();
   readonly #run: Run;
   readonly #code: TaskCode;
   readonly #state: KeyParts;
@@ -114,6 +116,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #given = 0;
   readonly #unasked = new Unasked();
   #hasStarted = false;
+  #isDone = false;
   /** After the last update. Undefined between turns. */
   #savepoint: Savepoint | undefined;
   #updating: string | undefined;
@@ -183,10 +186,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    * each new process would do it again.
    */
   unhandledRejection(error: unknown): void {
-    if (outcomeOf(error) !== undefined) return void this.#unasked.ofHelper(error);
     const text = 'a function that the body has not awaited has thrown';
     const { name } = this.#run.head;
-    if (this.problem === undefined) this.#fail(text, undefined, error);
+    if (outcomeOf(error) !== undefined) {
+      this.#unasked.ofHelper(error);
+      // Node.js reports the rejections of the last turn only after its commit point.
+      if (this.#isDone) this.#unasked.check(this.#state, name);
+    } else if (this.problem === undefined) this.#fail(text, undefined, error);
     else if (this.end !== undefined)
       this.#system.logger.oncePerMinute(
         'process',
@@ -237,6 +243,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (unvisited !== undefined) this.#strayed('ends', unvisited, '');
     if (this.problem !== undefined || this.end!.error !== undefined) return;
     const lost = this.#unasked.check(this.#state, this.#run.head.name);
+    this.#isDone = lost === undefined;
     if (lost === undefined) return;
     // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
     if (this.#run.head.cancel?.isThrown === false) this.end = { error: cancellation(this.#run), given: 0 };
@@ -295,7 +302,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (outcome === 'value') return copyOf(value);
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
-    if (outcome === 'cancelled') throw cancellation(this.#run);
+    if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
     if (outcome === 'exhausted')
       throw new StepFailedError(`${exhaustionOf(step)}: ${step.error}`, labelOf(step), step.failures!);
     throw replyFrom(copyOf(value as ReplyParts));
@@ -484,6 +491,3 @@ const asynchronous = (): Error =>
 
 export const exhaustionOf = (step: StepRecord): string =>
   `the step "${labelOf(step)}" has failed in attempt ${step.failures}`;
-
-export const cancellation = (run: Run): Error =>
-  new TaskCancelledError(`the task "${run.head.name}" was cancelled`);

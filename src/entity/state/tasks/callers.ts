@@ -49,19 +49,34 @@ export const cancelled = (message: string): RunOutcome => ({
 export const outcomeIn = ({ outcome, value }: Receipt): RunOutcome | undefined =>
   outcome === 'begun' ? undefined : { outcome: outcome === 'answer' ? 'value' : 'error', value };
 
-/** What `task.run()` returns. A method that returns it gives its caller the outcome of that run. */
-export class StartedRun {
+/**
+ * What `task.run()` returns. A method that returns it gives its caller the outcome of that run.
+ *
+ * It has no `then`, so it passes `await` and `return` unchanged. To the engine it is a promise, because
+ * `await` reads the `constructor` of a promise, and the `return` of an async function does not.
+ */
+export class StartedRun extends (Promise as new (executor: () => void) => object) {
   /** Undefined if nobody waits, as in a cast. */
   readonly ticket: string | undefined;
   /** The task. Undefined for a run that an earlier call has started. */
   readonly task: string | undefined;
   isUndone = false;
+  /** Until its method has returned. Middleware may await it. */
+  onAwait: (() => void) | undefined;
 
   constructor(ticket: string | undefined, task?: string) {
+    super(() => {});
     this.ticket = ticket;
     this.task = task;
   }
 }
+
+Object.defineProperty(Object.setPrototypeOf(StartedRun.prototype, Object.prototype), 'constructor', {
+  get(this: StartedRun): unknown {
+    this.onAwait?.();
+    return StartedRun;
+  },
+});
 
 /** The task that has the run of a ticket. */
 export interface RunOwner {

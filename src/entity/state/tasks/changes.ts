@@ -141,7 +141,7 @@ export class TaskChanges {
     return isOpen && caller?.parent?.ancestors.includes(markOf(task.run!.head.run)) === true;
   }
 
-  #run(task: Task, start: (call: Call) => unknown): unknown {
+  #run(task: Task, start: (call: Call) => StartedRun | undefined): StartedRun {
     const { access, handlers, fullKey, views } = this.#state;
     const call = handlers.running;
     views?.refuseInSelect();
@@ -154,7 +154,14 @@ export class TaskChanges {
       call.busyError = busyError(task.name, fullKey);
       throw call.busyError;
     }
-    return start(call);
+    const started = start(call)!;
+    started.onAwait = () => {
+      if (handlers.running !== call) return;
+      const what = `awaits run() of the task "${task.name}", which does not wait`;
+      const cure = 'Write return task.run(…), and move the code that needs its outcome into the task';
+      warn(this.#state.life, { what, cure, site: here() });
+    };
+    return started;
   }
 
   /** Called when the running method returns a stream that resumes. */

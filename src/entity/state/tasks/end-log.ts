@@ -1,12 +1,67 @@
-/** What the log says about a run that ends. */
+/** What the log says about a run that ends, or should have ended. */
 import { messageOf, ReplyError, StepFailedError } from '../../../errors.ts';
-import { labelOf } from '../../../storage/stored-tasks.ts';
+import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
 import { short } from './attempt.ts';
-import type { TaskOwner } from './open-steps.ts';
+import type { Body, BodyOwner } from './body.ts';
+import { hidingOf } from './cancellation.ts';
 import type { Run } from './run.ts';
 
+type Owner = BodyOwner & { readonly entity: string };
+
+/** @param text - continues the name of the task */
+export function warnOfRun(
+  { system, state, entity }: Owner,
+  { head }: Run,
+  topic: string,
+  text: string,
+): void {
+  const line = `the task "${head.name}" of ${state.fullKey} ${text}`;
+  system.logger.oncePerHour('process', `${topic} of ${entity} ${head.name}`, line, 'warn');
+}
+
+export function logEnd(owner: Owner, run: Run, body: Body): void {
+  const { error } = body.end!;
+  if (error === undefined) logDone(owner, run, body);
+  else if (error instanceof ReplyError || error instanceof StepFailedError)
+    logFailed(owner, run, error, body.thrownBy);
+  else logCancelled(owner, run, body);
+  logOpenCall(owner, run);
+}
+
+/** For each new step. A body that returns to a wait from before its cancellation may never end. */
+export function logLoop(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
+  const { hiddenAt } = cancelled;
+  if (hiddenAt === undefined || (step.kind !== 'sleep' && step.kind !== 'until')) return;
+  if (run.find(step.name, 1)!.index <= hiddenAt.index)
+    warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
+}
+
+function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt } }: Body): void {
+  if (hiddenAt !== undefined) warnOfRun(owner, run, 'hidden cancellations', `is done ${hidingOf(hiddenAt)}`);
+  // Nothing tells the loser of a race from the step of an async function that nobody awaits.
+  const step = run.openSteps().find(({ kind }) => kind === 'step');
+  if (step === undefined) return;
+  const text = `is done, and has aborted its step "${labelOf(step)}". Unless that has lost a race, await it: write await Promise.all(items.map(…)) instead of forEach(async …)`;
+  warnOfRun(owner, run, 'open steps', text);
+}
+
+/** Nothing tells whether a step is in a `finally`. But after an error, it may well compensate. */
+function logCancelled(owner: Owner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
+  const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
+  const isBefore = ({ end }: StepRecord): boolean =>
+    (end?.outcome === 'error' || end?.outcome === 'exhausted') && end.order < hiddenAt!.given;
+  const failed =
+    hiddenAt?.kind === 'step' || hiddenAt?.kind === 'call' ? run.steps.findLast(isBefore) : undefined;
+  if (failed === undefined) {
+    owner.system.logger.info('process', `the task "${run.head.name}" of ${owner.state.fullKey} ${ended}`);
+    return;
+  }
+  const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done: catch the TaskCancelledError there, and repeat the step`;
+  warnOfRun(owner, run, 'cancelled compensations', text);
+}
+
 /** A child is cancelled, but the change of a plain method stays. */
-export function logOpenCall(owner: TaskOwner, run: Run): void {
+function logOpenCall(owner: Owner, run: Run): void {
   const { system, state, entity } = owner;
   const step = run.openSteps().find(({ sinceMs, awaits }) => sinceMs !== undefined && !awaits);
   if (step === undefined) return;
@@ -14,15 +69,17 @@ export function logOpenCall(owner: TaskOwner, run: Run): void {
   system.logger.oncePerMinute('process', `open calls of ${entity} ${run.head.name}`, line);
 }
 
-export function logFailed(owner: TaskOwner, run: Run, error: Error, step: string | undefined): void {
+function logFailed(
+  owner: Owner,
+  run: Run,
+  error: ReplyError | StepFailedError,
+  step: string | undefined,
+): void {
   const { system, state } = owner;
-  const task = `the task "${run.head.name}" of ${state.fullKey}`;
-  if (error instanceof ReplyError || error instanceof StepFailedError) {
-    const after = step === undefined ? '' : ` after an error of "${step}"`;
-    const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
-    const line = `${task} has failed${after}: ${short(messageOf(error))}${code}`;
-    // A caller gets the error, which may be an everyday refusal.
-    if (run.head.caller === undefined) system.logger.warn('process', line, error);
-    else system.logger.oncePerMinute('process', `refusals of ${owner.entity} ${run.head.name}`, line, error);
-  } else system.logger.info('process', `${task} has ended by cancel()`);
+  const after = step === undefined ? '' : ` after an error of "${step}"`;
+  const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
+  const line = `the task "${run.head.name}" of ${state.fullKey} has failed${after}: ${short(messageOf(error))}${code}`;
+  // A caller gets the error, which may be an everyday refusal.
+  if (run.head.caller === undefined) system.logger.warn('process', line, error);
+  else system.logger.oncePerMinute('process', `refusals of ${owner.entity} ${run.head.name}`, line, error);
 }

@@ -101,7 +101,7 @@ export interface StepContext {
   readonly attempt: number;
   /**
    * Is aborted by `cancel()`, at the `timeout`, and when the process or the run ends. At a move or a graceful
-   * shutdown, running steps get one second first.
+   * shutdown, running steps get one second first. After `cancel()`, it may be aborted from the start.
    */
   readonly signal: AbortSignal;
   /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */

@@ -16,17 +16,11 @@ import type { DeathWatch } from '../../key/deaths/watch.ts';
 import { type Work, whyStuck } from '../../key/deaths/work.ts';
 import { Agenda } from './agenda.ts';
 import { Attempt, type Failure, type Result, short, textOf } from './attempt.ts';
-import {
-  type Body,
-  type BodyOwner,
-  cancellation,
-  exhaustionOf,
-  type Plan,
-  type Problem,
-  type TaskCode,
-} from './body.ts';
+import { type Body, type BodyOwner, exhaustionOf, type Plan, type Problem, type TaskCode } from './body.ts';
+import { cancellation } from './cancellation.ts';
 import { attemptOf, cancelChild, STARTED } from './children.ts';
 import { hasNotRun } from './delivery.ts';
+import { warnOfRun } from './end-log.ts';
 import { type Grant, type Holder, Permit, ticketOf } from './permit.ts';
 import type { Run } from './run.ts';
 import { ask, leaveQueue } from './waiters.ts';
@@ -243,6 +237,10 @@ export class OpenSteps {
     if (!waits || asksMs <= state.nowMs) {
       this.#run.record(ask(state, this.#run.head, rest, limiter, waits));
       this.#task.needsNewFormat();
+    }
+    if (this.#run.head.cancel?.isThrown === false) {
+      const text = `is cancelled, but first waits for a permit of ${limiter}, to repeat its interrupted step "${labelOf(step)}". To end it at once, without compensation, use \`beamish tasks cancel --force\``;
+      warnOfRun(this.#owner, this.#run, 'held cancellations', text);
     }
     this.#agenda.keep(this.#run.steps[step.index]!);
     return false;

@@ -1,7 +1,8 @@
 /** Which errors of a body end its run, and which ones it has never asked for. */
-import { messageOf, ReplyError, StepFailedError, TaskCancelledError } from '../../../errors.ts';
+import { messageOf, ReplyError, StepFailedError } from '../../../errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
 import type { KeyParts } from '../parts.ts';
+import { isCancellation } from './cancellation.ts';
 
 /** The promise of a wait. It knows whether the body has ever asked for its result. */
 export class Waiting extends Promise<unknown> {
@@ -20,15 +21,13 @@ export class Waiting extends Promise<unknown> {
 }
 
 const isOutcome = (error: unknown): error is Error =>
-  error instanceof ReplyError || error instanceof TaskCancelledError || error instanceof StepFailedError;
+  error instanceof ReplyError || isCancellation(error) || error instanceof StepFailedError;
 
 /** If all steps of a `Promise.any` fail, that counts as their cancellation, or else as the first error. */
 export function outcomeOf(error: unknown): Error | undefined {
   if (!(error instanceof AggregateError)) return isOutcome(error) ? error : undefined;
   const all = Array.isArray(error.errors) ? error.errors.map(outcomeOf) : [];
-  return all.includes(undefined)
-    ? undefined
-    : (all.find((one) => one instanceof TaskCancelledError) ?? all[0]);
+  return all.includes(undefined) ? undefined : (all.find(isCancellation) ?? all[0]);
 }
 
 /** The errors that came while nothing awaited them. */
@@ -40,11 +39,11 @@ export class Unasked {
 
   ofStep(step: StepRecord, promise: Waiting, error: unknown): void {
     if (promise.isAwaited) this.#hasAskedInTime = true;
-    else if (!(error instanceof TaskCancelledError)) this.#steps.push({ step, promise, error });
+    else if (!isCancellation(error)) this.#steps.push({ step, promise, error });
   }
 
   ofHelper(error: unknown): void {
-    if (!(outcomeOf(error) instanceof TaskCancelledError)) this.#ofHelper ??= error;
+    if (!isCancellation(outcomeOf(error))) this.#ofHelper ??= error;
   }
 
   /**

@@ -11,10 +11,11 @@ import { feedOf, hasEnded, historyOf, labelOf, type StepRecord } from '../../../
 import { taskIn, type Work, whyStuck } from '../../key/deaths/work.ts';
 import type { KeptList } from '../kept-lists.ts';
 import { type Attempt, type Result, refused, returned, short, textOf } from './attempt.ts';
-import { Body, cancellation, type Problem, type TaskCode } from './body.ts';
+import { Body, type Problem, type TaskCode } from './body.ts';
 import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
+import { cancellation } from './cancellation.ts';
 import { cancelChild } from './children.ts';
-import { logFailed, logOpenCall } from './end-log.ts';
+import { logEnd, logLoop } from './end-log.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import type { Grant, Holder, Permit } from './permit.ts';
@@ -504,13 +505,13 @@ export class Task implements RunOwner, StepsTask {
       const { plan } = body.waits.get(step.index) ?? {};
       this.run!.record(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
       if (step.kind === 'call') this.needsNewFormat();
+      logLoop(this.#owner, this.run!, body, step);
       this.tell('began', step.name);
       if (result !== undefined) this.endStep(step.index, result);
     }
     if (outcome === undefined) return;
     const { error } = body.end!;
-    if (error !== undefined) logFailed(this.#owner, this.run!, error, body.thrownBy);
-    logOpenCall(this.#owner, this.run!);
+    logEnd(this.#owner, this.run!, body);
     this.finish(outcome, error && { error: short(error.message), step: body.thrownBy });
   }
 

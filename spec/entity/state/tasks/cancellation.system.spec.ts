@@ -1,0 +1,127 @@
+/** Cancellations that reach a body at a bad moment, or that it hides. */
+import { describe, expect, it } from 'vitest';
+import { limiter, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
+import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
+
+const LOGGED = { nodeOptions: {} };
+const refuse = () => Promise.reject(new ReplyError('no funds'));
+const untilAborted = ({ signal }: Any) =>
+  new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+
+/** Cancels the run after a second. */
+async function cancel(program: Program) {
+  using w = await world(program, LOGGED);
+  await w.call('start');
+  await w.advance(SECOND);
+  await w.call('cancel');
+  await w.advance(10 * MINUTE);
+  return [(await w.look()).status, ...w.lines];
+}
+
+describe('a cancellation that the body never recognizes', () => {
+  it.each<[string, Program]>([
+    ['Promise.allSettled', ({ step }) => Promise.allSettled([step('row', untilAborted)])],
+    ['a catch for all errors', ({ step }) => step('row', untilAborted).catch(String)],
+    ['forEach(async …)', ({ step }) => [1].forEach(async () => void (await step('row', untilAborted)))],
+  ])('is logged if the run is done: %s', async (_, program) => {
+    expect(await cancel(program)).toEqual([
+      'done',
+      expect.stringMatching(/"main" of job\/1 is done although it was cancelled.*"row".*allSettled.*Rethrow/),
+    ]);
+  });
+
+  it('is logged once if an endless loop goes on', async () => {
+    const program: Program = async ({ step, sleep, pause }) => {
+      for (let round = 0; ; round += 1) {
+        await Promise.allSettled([step(`poll ${round}`, round === 1 ? untilAborted : () => pause(1))]);
+        await sleep('pause', round === 0 ? 1 : MINUTE);
+      }
+    };
+    expect(await cancel(program)).toEqual([
+      'waiting',
+      expect.stringMatching(/waits at "pause#2" although it was cancelled.*"poll 1"/),
+    ]);
+  });
+
+  it('is no mistake if it passes a finally, or a last step has succeeded', async () => {
+    const cleans: Program = ({ step, sleep }) => sleep('a', DAY).finally(() => step('release', () => {}));
+    expect(await cancel(cleans)).toEqual(['failed']);
+    expect(await cancel(({ step, effect }) => step('last', effect('last', 2 * SECOND)))).toEqual(['done']);
+  });
+});
+
+it.each<[string, (error: Any) => boolean]>([
+  ['instanceof', (error) => error instanceof TaskCancelledError],
+  ['its code', (error) => error.code === 'TaskCancelledError'],
+])('a body that recognizes its cancellation by %s may return, also after a replay', async (_, isCancel) => {
+  const program: Program = async ({ sleep, update }) => {
+    const [first] = await Promise.allSettled([sleep('a', DAY), sleep('b', DAY)]);
+    const isStopped = isCancel((first as Any).reason);
+    await sleep('a', MINUTE);
+    update('note', (state: Any) => Object.assign(state, { isStopped }));
+  };
+  using w = await world(program, LOGGED);
+  await w.call('start');
+  await w.call('cancel');
+  await w.deploy(program, 'stop');
+  await w.advance(10 * MINUTE);
+  expect([await w.look(), w.lines]).toMatchObject([{ status: 'done', state: { isStopped: true } }, []]);
+});
+
+describe('a cancellation that hits the cleanup after an error', () => {
+  const saga =
+    (refund: Program): Program =>
+    async (context) => {
+      try {
+        await context.step('ship', refuse);
+      } finally {
+        await context.step('restock', () => {});
+        await refund(context);
+      }
+    };
+
+  it('is logged with the step that it has left undone', async () => {
+    expect(await cancel(saga(({ step }) => step('refund', untilAborted)))).toEqual([
+      'failed',
+      expect.stringMatching(/cancel\(\) at "refund", after an error of "ship".*repeat the step/),
+    ]);
+  });
+
+  it('is not logged if the body repeats that step', async () => {
+    let refunds = 0;
+    const refund: Program = ({ step }) =>
+      step('refund', untilAborted).catch(() => step('refund', () => ++refunds));
+    expect(await cancel(saga(refund))).toEqual(['failed', expect.stringMatching(/has failed.*no funds/)]);
+    expect(refunds).toBe(1);
+  });
+});
+
+describe('a step that is repeated after its cancellation', () => {
+  it('is logged if it waits for an abort that has come before', async () => {
+    let attempts = 0;
+    const program: Program = ({ step, pause }) =>
+      step('listen', (context: Any) => (++attempts === 1 ? pause(DAY) : untilAborted(context)));
+    using w = await world(program, LOGGED);
+    await w.call('start');
+    await w.advance(SECOND);
+    await w.call('cancel');
+    await w.deploy(program, 'stop');
+    await w.advance(10 * MINUTE);
+    expect(w.lines).toEqual([expect.stringMatching(/"listen".*still runs a minute.*throwIfAborted/)]);
+  });
+
+  it('is logged if the cancellation waits for its limiter', async () => {
+    const Rare = limiter('rare', { rate: { count: 1, per: DAY } });
+    const program: Program = ({ step, pause }) => step('ask', () => pause(MINUTE), { limiter: Rare('a') });
+    using w = await world(program, { ...LOGGED, more: [Rare] });
+    await w.call('start');
+    await w.advance(SECOND);
+    await w.deploy(program, 'stop');
+    await w.advance(MINUTE);
+    expect(w.lines).toEqual([]);
+    await w.call('cancel');
+    await w.advance(10 * MINUTE);
+    expect(w.lines).toEqual([expect.stringMatching(/job\/1 is cancelled.*rare\/a.*"ask".*cancel --force/)]);
+    expect(await w.command('end')).toEqual({ isApplied: true, status: 'failed' });
+  });
+});
