@@ -33,6 +33,27 @@ async function startFeed(first: FeedOptions = ALL) {
 }
 
 describe.each([false, true])('feed.read() with paged: %s', (paged) => {
+  it('gives no newer events before a position from before a removal', async () => {
+    using lab = await startFeed({ paged, keep: 300 });
+    await lab.push(1, 5);
+    const { position } = (await lab.entries()).at(-1);
+    await lab.run((self) => self.remove());
+    await lab.push(11, 20);
+    expect(await lab.read({ before: position })).toEqual([]);
+    expect(lab.log).toEqual([expect.stringMatching(/has read a feed before .5@.*begin again/)]);
+  });
+
+  it('logs a gap after a position', async () => {
+    using lab = await startFeed({ paged, keep: 3 });
+    await lab.push(1, 2);
+    const [first, second] = await lab.entries();
+    await lab.push(3, 5);
+    for (const after of [undefined, 0, second.position]) expect(await lab.read({ after })).toEqual([3, 4, 5]);
+    expect(lab.log).toEqual([]);
+    expect(await lab.read({ after: first.position })).toEqual([3, 4, 5]);
+    expect(lab.log).toEqual([expect.stringMatching(/has read a feed after .1@.*has a gap/)]);
+  });
+
   it('gives the kept events between two positions, also in a new process', async () => {
     using lab = await startFeed({ paged, keep: 300 });
     expect(await lab.read()).toEqual([]);
@@ -308,6 +329,11 @@ describe('a reader of a paged feed', () => {
     for (const event of range(11, 10 + processes)) await lab.restart().then(() => lab.push(event));
     const reader = lab.since(position);
     expect([await lab.take(reader, 1), reader.missed]).toEqual([[next], 1]);
-    expect(await lab.read({ after: position, limit: 1 })).toEqual([next]);
+    expect(lab.log).toEqual([]);
+    expect([await lab.read({ after: position, limit: 1 }), await lab.read({ before: position })]).toEqual([
+      [1],
+      [],
+    ]);
+    expect(lab.log).toHaveLength(2);
   });
 });

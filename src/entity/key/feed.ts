@@ -29,6 +29,7 @@ import {
 } from '../../process/streams/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import type { Life, StateOwner } from './life.ts';
+import { warn } from './warnings.ts';
 
 /** What `feed.state()` returns, for the saved state. */
 export interface FeedState<T> {
@@ -116,8 +117,9 @@ export interface Feed<T> {
    * ```
    *
    * An `after` that is undefined or null also asks for the oldest, unless the options have a `before` too.
-   * So does one that the feed does not know, as after a restore. With `state`, it sees what a read of a
-   * table would. With `onSave`, it sees the saved events.
+   * So does one that the feed has dropped, or has lost in a removal or a restore. A lost `before` gives only
+   * the events that are known to precede it. Both are logged. With `state`, it sees what a read of a table
+   * would. With `onSave`, it sees the saved events.
    *
    * @throws ReplyError if `before` or `after` is no position
    */
@@ -298,15 +300,46 @@ export class EventFeed<T> implements Feed<T> {
     const { before, after, ...others } = checkPlain('', options);
     const { limit = Infinity } = checkKeys('', others, ['before', 'after', 'limit']);
     if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
-    let from = Math.max(this.oldest, last - this.keep + 1, this.shared(...parse('after', after ?? 0)) + 1);
-    let to = Math.min(last, parse('before', before ?? last + 1)[0] - 1);
+    const [start, end] = [parse('after', after ?? 0), parse('before', before ?? last + 1)];
+    const oldest = Math.max(this.oldest, last - this.keep + 1);
+    const isEndLost = end[1] !== '' && this.shared(...end) < end[0];
+    let from = Math.max(oldest, this.shared(...start) + 1);
+    let to = Math.min(last, isEndLost ? this.shared(...end) : end[0] - 1);
+    if (isEndLost) this.#warnOfGap('before', before);
+    if (after && (this.shared(...start) < start[0] || start[0] + 1 < oldest)) this.#warnOfGap('after', after);
     const isForward = (after ?? undefined) !== undefined || ('after' in options && !('before' in options));
     if (isForward) to = Math.min(to, from + limit - 1);
     else from = Math.max(from, to - limit + 1);
     const inMemory: FeedEntry<T>[] = [];
     for (let number = Math.max(from, this.first); number <= to; number += 1)
       inMemory.push({ event: this.eventAt(number), position: this.positionOf(number) });
-    return this.load(from, Math.min(to, this.first - 1)).then((older) => older.concat(inMemory));
+    const older = this.load(from, Math.min(to, this.first - 1));
+    return Promise.all([older, this.#hasOtherRow(...start), this.#hasOtherRow(...end)]).then(
+      ([entries, isOtherStart, isOtherEnd]) => {
+        if (!isOtherStart && !isOtherEnd) return entries.concat(inMemory);
+        this.#warnOfGap(isOtherEnd ? 'before' : 'after', isOtherEnd ? before : after);
+        return isOtherEnd ? [] : this.readUpTo(Math.min(last, this.last), { ...options, after: 0 });
+      },
+    );
+  }
+
+  /** A paged feed forgets the writers of old events, so only the event itself shows a lost history. */
+  async #hasOtherRow(number: number, id: string): Promise<boolean> {
+    if (id === '' || number < this.oldest || number >= this.known) return false;
+    const [entry] = await this.load(number, number);
+    return entry !== undefined && entry.position !== `${number}@${id}`;
+  }
+
+  #warnOfGap(option: 'before' | 'after', position: unknown): void {
+    if (this.owner.life === undefined) return;
+    const result = option === 'before' ? 'leaves out the events that may be newer' : 'has a gap';
+    warn(this.owner.life, {
+      what: `has read a feed ${option} ${show(position)}, which the feed has dropped or lost, as in a removal or a restore. So the page ${result}`,
+      cure:
+        option === 'before'
+          ? 'Let the reader begin again without before'
+          : 'Raise keep, or use feed.since(), which tells its reader of a gap in missed',
+    });
   }
 
   /** The events up to this number are saved. */
