@@ -41,6 +41,12 @@ const [NULL, FALSE, TRUE, NUMBER, BIGINT, DATE, STRING, ARRAY] = [1, 2, 3, 4, 5,
 const END = '00';
 const ZERO_LENGTH = 0x8000;
 
+/** Returns a number that is the same for all encoded keys of one type. */
+export function typeIn(key: Ordered): number {
+  const first = Number.parseInt(key.slice(0, 2), 16);
+  return first === TRUE ? FALSE : first;
+}
+
 const float = Buffer.alloc(9);
 
 function flip(bytes: Buffer, from: number): void {

@@ -75,6 +75,12 @@ export const matches = (state: Where, where: Where): boolean =>
 
 export type Order = readonly string[];
 
+/** A value of a field, other than null. In a log line, it follows its `source`. */
+export interface Sample {
+  readonly value: unknown;
+  readonly source: string;
+}
+
 /** It must fit into an index of PostgreSQL. */
 const MAX_SIGNATURE = 2_000;
 
@@ -147,18 +153,22 @@ export class Fields {
     logger.oncePerHour('process', `newer rows of ${name}`, line, 'warn');
   }
 
-  /** Logs the values that are sorted as null, though they are not, or apart from those of the usual type. */
-  checkOrdered(logger: Logger, key: string, state: unknown, fields = this.#ordered): void {
+  /**
+   * Logs the values that are sorted as null, though they are not, or apart from those of the usual type.
+   * @param sample - shows the usual type if the default is null
+   */
+  checkOrdered(logger: Logger, key: string, state: unknown, fields = this.#ordered, sample?: Sample): void {
     const { name } = this.#definition;
     for (const field of fields) {
-      const [value, usual] = [(state as Where | undefined)?.[field], this.#defaults[field]];
+      const [value, byDefault] = [
+        (state as Where | undefined)?.[field] ?? null,
+        this.#defaults[field] ?? null,
+      ];
+      const usual = byDefault === null ? sample : { value: byDefault, source: 'whose default is' };
       let why: string | undefined;
       if (encodeValue(value) === undefined) why = `so queries sort it as null. Store ${ORDERED}`;
-      else if (
-        ![value, usual].some((one) => one === null || one === undefined) &&
-        typeOf(value) !== typeOf(usual)
-      )
-        why = `whose default is ${show(usual)}. Values are sorted by type first, so convert it to that type`;
+      else if (value !== null && usual !== undefined && typeOf(value) !== typeOf(usual.value))
+        why = `${usual.source} ${show(usual.value)}. Values are sorted by type first, so use one type`;
       if (why === undefined) continue;
       const line = `${fullKey(name, key)} has ${show(value)} in its ordered field ${field}, ${why}`;
       logger.oncePerHour('process', `order of ${name}.${field}`, line, 'warn');

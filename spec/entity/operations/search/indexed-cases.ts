@@ -97,7 +97,8 @@ export function indexedCases(make: () => Storage): void {
       'k699',
       'k698',
     ]);
-    expect(await proposed()).toEqual([2]);
+    // The two ends of the order show whether its types are mixed.
+    expect(await proposed()).toEqual([2, 1, 1]);
     const Apart = itemWith(['status', 'owner']);
     const asker = await startWith(storage);
     const rare = await asker.entityStates(Apart, { where: { status: 'open', owner: 99 }, limit: 6 });

@@ -229,6 +229,22 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     expect(await node.entityKeys(Item, { where: { status: 'open', at: null } })).toEqual(['c']);
   });
 
+  it.each<[string, unknown[], object, boolean]>([
+    ['all rows', [1, 'a'], {}, true],
+    ['a limit', [null, 1, 2, 3, '0'], { limit: 1 }, true],
+    ['a range', [1, 'a'], { from: '' }, true],
+    ['a range that finds nothing', [1, 2], { from: '' }, true],
+    ['a range of the only type', [null, 1, 2], { from: 2, limit: 1 }, false],
+    ['booleans', [null, false, true], { limit: 1 }, false],
+  ])('logs only mixed types in a field whose default is null: %s', async (_, values, query, isMixed) => {
+    const node = await startWith(make(), Item);
+    await setItems(node, openAt({ ...values }));
+    const before = log.length;
+    await node.entityStates(Item, { ...OPEN, ...query });
+    const lines = log.slice(before).filter((line) => line.includes('sorted by type first'));
+    expect(lines).toHaveLength(isMixed ? 1 : 0);
+  });
+
   if (!lasts) return;
 
   it('gives states from before the index as a process would see them, as copies', async () => {

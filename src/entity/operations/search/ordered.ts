@@ -7,6 +7,9 @@
  *
  * The index proposes the keys of a range, and all keys whose places cannot be trusted. If these are too many,
  * as on a read-only replica, or if there is no index, the source is the list of all keys.
+ *
+ * Values are sorted by type first, so a bound or a limit can hide all those of a wrong type. To log them, a
+ * first page also looks at the two ends of the order.
  */
 import type { Logger } from '../../../platform/logger.ts';
 import { indexOf } from '../../../storage/abilities.ts';
@@ -19,17 +22,21 @@ import {
   narrowed,
   type Ordered,
   startingWith,
+  typeIn,
 } from '../../../storage/key-order.ts';
-import type { Range } from '../../../storage/term-index.ts';
+import { fullKey } from '../../../storage/shards.ts';
+import type { Range, TermIndex } from '../../../storage/term-index.ts';
 import { copyOf } from '../../../term/copy.ts';
 import type { Definition, StateRow } from '../../key/definition.ts';
 import { checkOrderedQuery, type OrderedQuery, warnOfBounds } from '../../key/index-checks.ts';
 import {
   bytesOfKey,
+  encodeValue,
   fieldIn,
   fieldsOf,
   matches,
   type Order,
+  type Sample,
   sortedAs,
   type Where,
 } from '../../key/indexed-fields.ts';
@@ -56,6 +63,8 @@ const BATCH = 256;
 const MAX_UNTRUSTED = 1_000;
 /** Hosts with older code may write many rows while the index catches up. Each round is shorter. */
 const ROUNDS = 3;
+/** The positions of all values but null. */
+const NOT_NULL: Bounds = { ...ALL, from: startingWith(sortedAs(null)).to };
 
 export class OrderedSearch {
   readonly #definition: Definition;
@@ -68,6 +77,9 @@ export class OrderedSearch {
   readonly #cursors: Cursors;
   readonly #after: Position | undefined;
   readonly #bounds: Bounds;
+  readonly #checksEnds: boolean;
+  /** A bound, or else the first value that was read. */
+  #sample: Sample | undefined;
 
   /** @throws OptionsError */
   constructor(definition: Definition, query: OrderedQuery, logger: Logger) {
@@ -89,6 +101,11 @@ export class OrderedSearch {
     this.#bounds = this.#after
       ? beyond(bounds, this.#after.value + bytesOfKey(this.#after.key), reverse)
       : bounds;
+    const bound = from ?? to ?? null;
+    if (bound !== null) this.#sample = { value: bound, source: 'which a query compares with' };
+    const isTyped = (fieldIn((definition.options.state ?? {}) as Where, orderBy ?? '') ?? null) !== null;
+    const mayHide = bound !== null || (!isTyped && limit < Number.POSITIVE_INFINITY);
+    this.#checksEnds = orderBy !== undefined && !isFixed && after === undefined && mayHide;
     warnOfBounds(definition, query, logger);
   }
 
@@ -119,13 +136,31 @@ export class OrderedSearch {
     const state = fields.loaded(key, envelope);
     fields.checkVersion(this.#logger, key, envelope);
     if (!matches(state, this.#where)) return undefined;
-    if (orderBy !== undefined) fields.checkOrdered(this.#logger, key, state, [orderBy]);
+    if (orderBy !== undefined) this.#checkType(key, state, orderBy);
     const value = orderBy === undefined ? '' : sortedAs(fieldIn(state, orderBy));
     const at = value + bytesOfKey(key);
     return at >= this.#bounds.from && at < this.#bounds.to
       ? { key, state: copyOf(state), value, at }
       : undefined;
   };
+
+  #checkType(key: string, state: Where, field: string): void {
+    fieldsOf(this.#definition).checkOrdered(this.#logger, key, state, [field], this.#sample);
+    const value = fieldIn(state, field) ?? null;
+    if (this.#sample === undefined && value !== null && encodeValue(value) !== undefined)
+      this.#sample = { value, source: `in which ${fullKey(this.#definition.name, key)} has` };
+  }
+
+  /** Returns the keys with the lowest and the highest value, unless both have one type, that of the bound. */
+  async #endsOfOtherTypes(index: TermIndex, start: Ordered, trusted: readonly string[]): Promise<Proposed[]> {
+    const bounds = { from: start + NOT_NULL.from, to: start + NOT_NULL.to };
+    const query = { entity: this.#definition.name, ...bounds, limit: 1, trusted, maxUntrusted: 1 };
+    const ranges = await Promise.all([false, true].map((reverse) => index.range({ ...query, reverse })));
+    const ends = ranges.flatMap(({ placed }) => placed);
+    const types = new Set(ends.map(({ place }) => typeIn(place.slice(start.length))));
+    if (this.#sample !== undefined) types.add(typeIn(sortedAs(this.#sample.value)));
+    return types.size > 1 ? ends.map(proposed) : [];
+  }
 
   async *#byKey(lister: Lister): AsyncGenerator<Batch> {
     const [isInOrder, reverse] = [this.#orderBy === undefined, this.#reverse];
@@ -149,7 +184,7 @@ export class OrderedSearch {
         fieldsOf(definition).startOf(order, (field) => this.#where[field]) +
         (this.#orderBy === undefined ? sortedAs(this.#where[order.at(-1)!]) : ''),
     );
-    let [bounds, limit] = [this.#bounds, Math.min(this.#limit, BATCH)];
+    let [bounds, limit, checksEnds] = [this.#bounds, Math.min(this.#limit, BATCH), this.#checksEnds];
     for (let round = 0; round < ROUNDS; round += 1) {
       const trusted = await indexer.catchUp(definition, [], this.#orders);
       const rangeAt = async (start: Ordered): Promise<Range & Pick<Batch, 'reached'>> => {
@@ -160,7 +195,12 @@ export class OrderedSearch {
       };
       for (; ; limit = Math.min(4 * limit, BATCH)) {
         // Each range has all rows, so the one that gets furthest is enough.
-        const ranges = await Promise.all(starts.map(rangeAt));
+        const [ranges, ends] = await Promise.all([
+          Promise.all(starts.map(rangeAt)),
+          checksEnds ? this.#endsOfOtherTypes(index, starts[0]!, trusted) : [],
+        ]);
+        checksEnds = false;
+        if (ends.length > 0) yield { keys: ends, reached: undefined };
         const { placed, untrusted, reached } =
           ranges.find((range) => range.reached === undefined) ??
           ranges.sort((one, other) => this.#compare(other.reached!, one.reached!))[0]!;
