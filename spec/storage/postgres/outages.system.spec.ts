@@ -193,6 +193,14 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
       await expect(storage.open('room/1')).rejects.toThrow(/row-level security.*BYPASSRLS/);
     });
 
+    it('with no policy for the shards gives the host a problem, so it is not ready', async () => {
+      const db = await prepare('shards', () => '');
+      const session = abilitiesOf(db).arbiter!(HOST, cookiesOf('a'));
+      onTestFinished(() => session.close('a'));
+      const answer = await session.renew({ run: 'a', number: 1, after: 0 });
+      expect(answer).toMatchObject({ problem: expect.stringMatching(/row-level security.*BYPASSRLS/) });
+    });
+
     it('with a policy that shows all rows works, until that policy is dropped', async () => {
       const storage = await prepare('states', (on) => `CREATE POLICY p ${on} TO ${schema} USING (true)`);
       const { state, token } = await storage.open('room/1');

@@ -34,6 +34,8 @@ export class Health {
     this.#probe = [
       `PERFORM FROM ${schema}.open('{}', '{}')`,
       `PERFORM FROM ${schema}.write(${Array(12).fill("'{}'")})`,
+      // A renewal touches this table only to claim or release shards.
+      `PERFORM FROM ${schema}.shards WHERE false`,
       ...['states', 'absent', 'events', 'receipts'].map(
         (table) => `INSERT INTO ${schema}.${table} (id) SELECT NULL WHERE false`,
       ),
