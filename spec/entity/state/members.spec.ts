@@ -24,6 +24,7 @@ const Relay = entity('relay', { state: {} }, (self) => ({ see: () => self.publis
 /** Others see the effect only after the write of its handler, and never if that throws. */
 const GATED: Record<string, Use> = {
   send: (self, { witness }) => self.send(witness, 'hello'),
+  'global.send': (self) => self.global.send('witness', 'hello'),
   cast: (self, { witness }) => self.cast(witness, 'see'),
   publish: (self) => self.publish(News, 1),
   exit: (self, { witness }) => self.exit(witness, 'shutdown'),
@@ -57,7 +58,7 @@ const BYPASSING = {
     'link unlink monitor demonitor groupLeader setGroupLeader',
   'it names a process of this node, and returns or throws the outcome at once': 'register unregister',
   'it is the registry of the node, which knows no entity': `global global.register global.reRegister
-    global.unregister global.send global.sync global.setLock global.delLock global.trans
+    global.unregister global.sync global.setLock global.delLock global.trans
     groups groups.join groups.leave groups.scope`,
   'it is output for a terminal, like console.log': 'io io.write io.print',
   'it subscribes this process, and carries nothing of the state': 'subscribe watch',
@@ -118,6 +119,7 @@ async function start() {
   });
   const node = await cluster.start(NODE, { entities: [Counter, Relay], storage: disk.storage });
   const witness: Pid<typeof Witness> = node.spawn(Witness);
+  await cluster.run(node.global.register('witness', witness));
   const counter = node.client(Counter('a'), { timeout: 600_000 });
   const run = (script: (self: Self) => unknown): Promise<unknown> => counter.run(scripts.push(script) - 1);
   await cluster.run(run((self) => self.state.count++));

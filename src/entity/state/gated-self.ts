@@ -88,6 +88,23 @@ export class GatedSelf extends StateSelf {
     return this.#message(to, () => super.send(to, copy));
   }
 
+  override get global(): StateSelf['global'] {
+    const registry = super.global;
+    const send: typeof registry.send = (name, message) => {
+      const pid = registry.whereis(name);
+      // It throws.
+      if (pid === undefined) return registry.send(name, message);
+      this.send(pid, message);
+      return pid;
+    };
+    return new Proxy(registry, {
+      get: (_, member) => {
+        const value: unknown = Reflect.get(registry, member);
+        return member === 'send' ? send : typeof value === 'function' ? value.bind(registry) : value;
+      },
+    });
+  }
+
   override cast(to: AnyDestination, method: string, ...args: unknown[]): boolean {
     this.#check(to, args);
     const copies = copyArgs(args);
