@@ -36,6 +36,8 @@ export interface Handler {
 /** Is told of each run, in this order. */
 export interface HandlerWatcher {
   beforeHandler(): void;
+  /** Only if it returns a promise. */
+  awaits(): void;
   beforeEnd(hasReturned: boolean): void;
   beforeUndo(): void;
   /** The phase is `idle` or `closed`. */
@@ -113,6 +115,7 @@ export class Handlers {
     if (this.#handler === handler) {
       this.#phase = 'awaiting';
       this.#origin!.hasAwaited = true;
+      this.#watcher?.awaits();
     }
     return result.then(
       (value) => this.#end(handler, true, value),

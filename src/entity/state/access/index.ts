@@ -114,6 +114,7 @@ export class Access implements HandlerWatcher, IndependentParts {
     if (this.refuses('uses self.state')) return this.owner.transaction.committedState();
     if (this.owner.handlers.running?.kind === 'setup') this.visits.setupReads();
     this.#hasRead = true;
+    this.#visits?.endUnread('goes on');
     return this.#rules().state();
   }
 
@@ -183,8 +184,13 @@ export class Access implements HandlerWatcher, IndependentParts {
     this.#hasRead = false;
   }
 
+  awaits(): void {
+    if (!this.#hasRead) this.#visits?.awaitsUnread();
+  }
+
   beforeEnd(hasReturned: boolean): void {
     this.#visits?.close();
+    this.#visits?.endUnread(hasReturned ? 'goes on' : 'fails');
     if (hasReturned) this.#others?.returned();
     const { life, transaction, handlers } = this.owner;
     if (

@@ -10,6 +10,9 @@
  * simulation. Such a change is committed. After a handler that has read the state and failed, it is undone,
  * because `self.state.total += await price()` keeps a reference. If the setup has one too, or another handler
  * has run since, nothing speaks for that.
+ *
+ * While a handler awaits, such a change shares its fate. It is logged if that handler has not used
+ * `self.state` until then. Otherwise it looks like the handler's own `self.state.total += await price()`.
  */
 import { messageOf } from '../../../errors.ts';
 import { undoneReason } from '../../../process/index.ts';
@@ -21,12 +24,15 @@ import type { AccessOwner } from './rules.ts';
 
 type Visit = { readonly origin: Origin | undefined; readonly site: Site } & (
   | { readonly kind: 'between handlers'; readonly isAfterFailure: boolean; readonly outputs: Output[] }
-  // `before` is undefined if the state could not be stored then.
+  // `before` is undefined if the state could not be stored then. Such a visit counts as a change.
   | { readonly kind: 'during a handler'; readonly before: Shadow | undefined; changed(site: Site): void }
 );
 
 const USE_COMMIT = 'Use self.commit(() => …) there';
-const WAIT_OR_COMMIT = `${USE_COMMIT}. If a failed handler has started that work, let it wait, as with Promise.allSettled()`;
+const LET_IT_WAIT = 'If a failed handler has started that work, let it wait, as with Promise.allSettled()';
+const WAIT_OR_COMMIT = `${USE_COMMIT}. ${LET_IT_WAIT}`;
+const KEPT_CURES =
+  "If that code is independent of the handler, use self.commit(() => …) there. If it is the handler's own, write self.state there";
 export const AFTER_FAILURE = 'in work that a failed handler had started';
 export const AFTER_FAILURE_CURES =
   "Let the handler wait for that work, as with Promise.allSettled(). If it is independent of the handler, use self.commit(() => …) there. If it is a later handler's own callback, wrap it in AsyncResource.bind() in that handler";
@@ -41,6 +47,8 @@ export class Visits {
   /** Who may have kept a reference since the last handler began. */
   #keeper: 'visitor' | 'failed handler' | undefined;
   #watchedUntilMs: number | undefined;
+  /** The state at the first `await` of the running handler, until that uses `self.state`. */
+  #unread: { readonly before: Shadow; readonly commits: number } | undefined;
 
   constructor(owner: AccessOwner) {
     this.#owner = owner;
@@ -137,16 +145,20 @@ export class Visits {
    */
   watchDuringHandler(changed: (site: Site) => void): void {
     if (this.#own() !== undefined) return;
-    const { transaction } = this.#owner;
-    let before: Shadow | undefined;
-    try {
-      before = capture(transaction.value, transaction.shadow, 'self.state');
-    } catch {
-      // In the middle of a handler, the state need not be storable. Then each visit counts as a change.
-    }
+    const before = this.#snapshot();
     const visit: Visit = { kind: 'during a handler', origin: currentOrigin(), site: here(), before, changed };
     this.#visit = visit;
     queueMicrotask(() => this.#expire(visit));
+  }
+
+  #snapshot(): Shadow | undefined {
+    const { transaction } = this.#owner;
+    try {
+      return capture(transaction.value, transaction.shadow, 'self.state');
+    } catch {
+      // In the middle of a handler, the state need not be storable.
+      return undefined;
+    }
   }
 
   // ---- The end of a visit ----
@@ -186,6 +198,33 @@ export class Visits {
   readerFailed(hasAwaited: boolean): void {
     this.#keeper = 'failed handler';
     if (hasAwaited) this.#watchedUntilMs = this.#nowMs() + WATCH_AFTER_FAILURE_MS;
+  }
+
+  /** Called when a handler that has not used `self.state` begins to await. */
+  awaitsUnread(): void {
+    const { transaction, handlers } = this.#owner;
+    const { kind } = handlers.running!;
+    if (kind !== undefined || !(this.#hasSetupRead || this.#isWatched)) return;
+    const [before, { commits }] = [this.#snapshot(), transaction];
+    this.#unread = before && { before, commits };
+  }
+
+  /**
+   * Called when that handler first uses `self.state`, or ends. A change since its first `await` came through
+   * a kept reference, which may be its own or that of other code. The log says so where the result differs.
+   */
+  endUnread(how: 'goes on' | 'fails'): void {
+    const { life, transaction } = this.#owner;
+    const unread = this.#unread;
+    this.#unread = undefined;
+    // The listeners of a setup may use its references, and their changes stay unless the handler fails.
+    if (unread === undefined || this.#hasSetupRead !== (how === 'fails')) return;
+    if (transaction.value !== transaction.shadow.object || !transaction.isDirty()) return;
+    if (transaction.commits === unread.commits && !transaction.isDirty(unread.before)) return;
+    const what = `has changed ${this.#changedField()} through a kept reference while a handler awaited`;
+    if (how === 'fails')
+      warn(life, { what: `${what} that then failed, and that is undone`, cure: KEPT_CURES });
+    else warn(life, { what: `${what}, which takes that over`, cure: `${KEPT_CURES}. ${LET_IT_WAIT}` });
   }
 
   get #isWatched(): boolean {
