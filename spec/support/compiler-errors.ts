@@ -112,6 +112,17 @@ export function promises(self: StateSelf<Count>, { update, until }: TaskContext<
   // @ts-expect-error Promise<
   entity('a', { state, upgrade: async (saved) => saved }, () => ({}));
   // @ts-expect-error Promise<
+  entity('a', { state: {}, upgrade: async (saved) => saved }, () => ({}));
+  // @ts-expect-error Promise<
+  entity('a', { state: {} as Any, upgrade: async (saved) => saved }, () => ({}));
+  entity('a', { state: {}, upgrade: (saved) => ({ n: saved.count }) }, () => ({}));
+  entity('a', { state: {} as Any, upgrade: (saved) => ({ n: saved.count }) }, () => ({}));
+  entity(
+    'a',
+    { state: {} as Record<string, unknown>, upgrade: returning<Record<string, unknown>>() },
+    () => ({}),
+  );
+  // @ts-expect-error Promise<
   entity('a', { state, merge: async (mine) => mine }, () => ({}));
 }
 

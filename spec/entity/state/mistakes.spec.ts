@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { entity, memory, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
-import { type Self, start } from './lab.ts';
+import { type Any, refuse, type Self, sleep, start } from './lab.ts';
 
 const job = (self: Self) => (self as never as { job: { start(): boolean } }).job;
 const withJob = (self: Self) =>
@@ -23,6 +23,61 @@ it.each<[string, (self: Self) => unknown]>([
   expect(lab.log).toEqual([]);
   await lab.run(async (self) => [await self.remove(), await use(self)]);
   expect(lab.log).toEqual([expect.stringMatching(/is not removed and keeps its state.*, at .+:\d+/)]);
+});
+
+it.each<[string, (self: Self) => unknown, string[]]>([
+  ['names the tables and feeds that stay', () => {}, ['keeps the feed "f", the table "t", because']],
+  ['names no table that is cleared', (self) => self.table('t').clear(), ['keeps the feed "f", because']],
+])('a removal that is taken back with a new state %s', async (_, use, lines) => {
+  using lab = await start();
+  await lab.run((self) => [self.table('t').set('a', 1), self.feed('f').push(1)]);
+  await lab.run(async (self) => {
+    await self.remove();
+    self.state = { balance: 0 };
+    use(self);
+    self.table('t').set('b', 2);
+    self.table('new').set('b', 2);
+    await self.save();
+  });
+  expect(lab.log).toEqual(lines.map((line) => expect.stringContaining(line)));
+});
+
+it("a step's feed.state() lacks the events of a running handler", async () => {
+  const seen: unknown[] = [];
+  const look = (self: Self) => sleep(200).then(() => seen.push(...self.feed('f').state().events));
+  using lab = await start((self) =>
+    Object.assign(self, { job: self.task('job', ({ step }) => step('look', () => look(self))) }),
+  );
+  await lab.run((self) => [self.feed('f').push(1), job(self).start()]);
+  await lab.cluster.advance(50);
+  await lab.run((self) => Promise.all([self.feed('f').push(2), sleep(500)]));
+  expect(seen).toEqual([1]);
+});
+
+it.each([
+  ['is logged if a listener has made it', 'listener', 1],
+  ['is not logged if the handler has made it before its first await', 'handler', 0],
+])('a change through a reference of the setup that a failed handler undoes %s', async (_, who, lines) => {
+  let items: number[] = [];
+  using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
+  await lab.run(() => {});
+  if (who === 'listener') lab.cluster.clock.setTimeout(() => items.push(1), 100);
+  await lab.run(() => Promise.all([who === 'handler' && items.push(1), sleep(300)]).then(refuse));
+  expect(lab.log).toEqual(
+    Array(lines).fill(expect.stringMatching(/self.state.items through a kept.*undone/)),
+  );
+});
+
+it.each<[string, (self: Self) => unknown]>([
+  ['does not use the state', () => {}],
+  ['uses the state afterwards', (self) => self.state.balance],
+])("a failed handler's += that lands while a later one awaits and %s is logged", async (_, use) => {
+  using lab = await start();
+  const add = async (self: Self) => (self.state.balance += await sleep(200).then(() => 5));
+  await lab.run((self) => Promise.all([add(self), sleep(10).then(refuse)]));
+  await lab.run((self) => sleep(500).then(() => use(self)));
+  await lab.run(async (self) => [await sleep(10), await add(self)]);
+  expect(lab.log).toEqual([expect.stringMatching(/self.state.balance through a kept.*allSettled/)]);
 });
 
 it('a task that is started before a removal is logged', async () => {
@@ -53,6 +108,21 @@ it('an upgrade that leaves out a field with a value is logged', async () => {
   ]);
   await cluster.run(node.client(Order('0')).read());
   expect(warnings()).toEqual([expect.stringContaining('order/0 has lost the values of cents, because')]);
+});
+
+it.each<[string, (saved: Any) => object, boolean]>([
+  ['forgets it', ({ cents }) => ({ cents }), true],
+  ['misspells it', (saved) => ({ cents: saved.cents, city: saved.twon }), true],
+  ['converts it', ({ town, cents }) => ({ cents, city: town.toUpperCase() }), false],
+  ['drops it by name', ({ town: _, ...rest }) => rest, false],
+  ['deletes it', (saved) => (delete saved.town ? saved : {}), false],
+  ['changes a clone', (saved) => ({ ...structuredClone(saved), town: undefined }), false],
+  ['gives all new fields', ({ cents }) => ({ cents, city: '', at: new Date(0) }), false],
+])('a renamed field is logged only if it is lost, with an upgrade that %s', async (_, upgrade, isLost) => {
+  const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ town: 'Ulm', cents: 5 }]);
+  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
+  const line = expect.stringMatching(/order\/0 has lost the values of town, .* none for city/);
+  expect(warnings()).toEqual(isLost ? [line] : []);
 });
 
 it('an upgrade that moves a list to another field is not logged', async () => {

@@ -129,7 +129,8 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    *
    * - A kept reference, such as `const { items } = self.state`, can show changes that are rolled back. A
    *   change through it may count as that of the running, the next or a failed handler, so read through
-   *   `self.state`. `self.state.items.push(await load())` keeps a reference too.
+   *   `self.state`. `self.state.items.push(await load())` keeps a reference too. If no handler awaits that
+   *   code, its change is stored and shown only with the next handler.
    * - A callback of a pool that a running step of the same key has opened counts as that step, until you bind
    *   it.
    * - If work of a failed handler reads `self.state` and changes it while a later handler runs, the log says
@@ -162,8 +163,11 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    * `index`, run `beamish states reindex` after you have changed a function that it calls.
    */
   // biome-ignore lint/suspicious/noExplicitAny: only the older version knows the type
-  readonly upgrade?: (saved: any, version: number) => Partial<NoInfer<State>>;
+  readonly upgrade?: (saved: any, version: number) => Partial<NoInfer<State>> & NoPromise;
 }
+
+/** A promise has this member. Unlike `then`, no index signature of a state matches it. */
+type NoPromise = { readonly [Symbol.toStringTag]?: 'The option upgrade must not be async' };
 
 export interface Definition {
   readonly name: string;

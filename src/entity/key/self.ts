@@ -142,7 +142,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   /**
    * Deletes the state, feeds, tables, alarms and tasks, and ends the process after the running handler. The
    * bodies of the tasks do not run. If the handler then saves, sets an alarm or starts a task, that takes the
-   * removal back: the state, feeds and tables stay, the process continues, and an unchanged state is logged.
+   * removal back: the state, feeds and tables stay, the process continues, and the log names what stays.
    * A timer that the handler started counts as the handler until it returns. Other code, such as `onStop` and
    * earlier timers, stores nothing.
    *

@@ -3,7 +3,6 @@
  * fields, and an object that two keys share and that has changed. It looks only at the objects that a commit
  * point has added or changed. It also finds a state that is too large.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { isPlain } from '../../checks.ts';
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
@@ -80,22 +79,4 @@ export function warnIfLarge({ life, owner }: KeyParts, { bytes }: Shadow): void 
     'process',
     `the state of ${life.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys: see node_modules/beamish/docs/concepts/tables.md`,
   );
-}
-
-/** A field that `upgrade` leaves out gets its default, and the next write makes that final. */
-export function warnOfResets(life: Life, before: object, after: object): void {
-  const defaults = life.definition.options.state as Record<string, unknown>;
-  const reset = Object.entries(before).filter(
-    ([name, value]) =>
-      Object.hasOwn(defaults, name) &&
-      !Object.hasOwn(after, name) &&
-      !isDeepStrictEqual(value, defaults[name]),
-  );
-  const hasMoved = (value: unknown): boolean => Object.values(after).includes(value);
-  const lost = reset.filter(([, value]) => typeof value !== 'object' || !hasMoved(value));
-  if (lost.length === 0) return;
-  warn(life, {
-    what: `has lost the values of ${lost.map(([name]) => name).join(', ')}, because the result of upgrade lacks these fields`,
-    cure: 'Return { ...saved, … }. To reset a field, return its default',
-  });
 }

@@ -43,7 +43,7 @@ import { type Site, warn } from '../key/warnings.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { Access } from './access/index.ts';
 import { AlarmChanges } from './alarm-changes.ts';
-import { audit, warnIfLarge, warnOfGetter, warnOfResets } from './audit.ts';
+import { audit, warnIfLarge, warnOfGetter } from './audit.ts';
 import { Feeds, takeFeed } from './feeds.ts';
 import { Gate } from './gate.ts';
 import { Handlers } from './handlers.ts';
@@ -61,8 +61,12 @@ import { commandTask } from './tasks/command.ts';
 import { Tasks } from './tasks/index.ts';
 import { Outbox } from './tasks/outbox.ts';
 import { Transaction, type TransactionOwner } from './transaction.ts';
+import { Upgrading } from './upgrading.ts';
 import { ALARMS_BYTES, KEY_BYTES, OUTBOX_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from './weight.ts';
 import { Writer, type Written } from './writer.ts';
+
+/** A key can have 1,000 tables, and a log line names so many. */
+const MAX_NAMED = 5;
 
 /** No repetition of a call helps. */
 class InterruptedCopyError extends Error {}
@@ -238,16 +242,16 @@ export class CommittedState
     const loaded = this.#loaded;
     this.#loaded = undefined;
     const isOld = loaded !== undefined && loaded.version !== (options.version ?? 1);
-    // `upgrade` may change its argument.
-    const before = isOld && isPlain(loaded.state) ? { ...loaded.state } : undefined;
-    const saved = upgraded(loaded, options, this.fullKey)?.state;
+    const upgrading = isOld && isPlain(loaded.state) ? new Upgrading(loaded.state as object) : undefined;
+    const given = upgrading ? { ...loaded!, state: upgrading.argument } : loaded;
+    const saved = upgraded(given, options, this.fullKey)?.state;
     if (saved !== undefined && !isPlain(saved))
       throw new Error(
         `the saved state of ${this.fullKey} is ${show(saved)}, and the option state needs an object. Raise the option version, and let upgrade return an object`,
       );
-    if (before !== undefined) warnOfResets(this.life, before, saved as object);
     // `upgrade` and `merge` may have used one object twice, or one of the program.
     const state = withDefaults(copyOf(saved), options, loaded?.deleted);
+    upgrading?.warnOfLosses(this.life, saved as Record<string, unknown>);
     this.transaction.open(state, isOld);
     warnIfLarge(this, this.transaction.shadow);
     if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
@@ -364,10 +368,11 @@ export class CommittedState
     this.life.process.post(WAKE);
   }
 
-  keptAnyway(site: Site): void {
-    const what =
-      'is not removed and keeps its state, because after self.remove() its handler has saved, set an alarm or started a task';
-    const cure = 'Let self.remove() be the last of these: the end of the handler stores it';
+  keptAnyway(site: Site, kept: readonly string[]): void {
+    const some = kept.slice(0, MAX_NAMED).join(', ') + (kept.length > MAX_NAMED ? ' and more' : '');
+    const what = `is not removed and keeps ${some}, because after self.remove() its handler has saved, set an alarm or started a task`;
+    const cure =
+      'Let self.remove() be the last of these: the end of the handler stores it. To begin anew, use the next call';
     warn(this.life, { what, site, cure });
   }
 

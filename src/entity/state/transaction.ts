@@ -17,6 +17,8 @@ export interface Part {
   readonly hasChanges: boolean;
   /** Called for `self.remove()`. This is a change like any other. */
   remove?(): void;
+  /** Names what it still has from before `remove`, which was taken back. */
+  unremoved?(): readonly string[];
   /** Returns a function that takes back the later changes. */
   savepoint(): () => void;
   undo(): void;
@@ -31,8 +33,8 @@ export interface TransactionOwner {
   write(receipt?: Receipt): void;
   stateCommitted(shadow: Shadow, before: Shadow): void;
   removed(): void;
-  /** A removal was taken back at this place, and the state is the one that it was to delete. */
-  keptAnyway(site: Site): void;
+  /** A removal was taken back at this place. @param kept - what it was to delete, and what stays */
+  keptAnyway(site: Site, kept: readonly string[]): void;
 }
 
 /** Returns the receipt of the running call, if it needs one. It must not change anything. */
@@ -157,8 +159,11 @@ export class Transaction {
       this.undo();
       return;
     }
-    if (typeof this.#removal === 'object' && this.existence === 'exists' && isEqual(shadow, before))
-      this.#owner.keptAnyway(this.#removal);
+    if (typeof this.#removal === 'object') {
+      const kept = this.#parts.flatMap((part) => part.unremoved?.() ?? []);
+      if (this.existence === 'exists' && isEqual(shadow, before)) kept.unshift('its state');
+      if (kept.length > 0) this.#owner.keptAnyway(this.#removal, kept);
+    }
     this.#shadow = shadow;
     this.#mustWrite = false;
     this.isCommitting = true;

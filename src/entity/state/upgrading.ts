@@ -1,0 +1,64 @@
+/** Finds the stored values that the option `upgrade` loses. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Life } from '../key/life.ts';
+import { warn } from '../key/warnings.ts';
+
+/** The fields of a stored state, and the argument of `upgrade` that notes which of them it uses. */
+export class Upgrading {
+  readonly argument: Record<string, unknown> = {};
+  readonly #before: Readonly<Record<string, unknown>>;
+  readonly #used = new Set<string>();
+
+  constructor(stored: object) {
+    this.#before = { ...stored };
+    // A proxy could not be given to `structuredClone`.
+    for (const [name, first] of Object.entries(stored)) {
+      let value: unknown = first;
+      const get = (): unknown => {
+        this.#used.add(name);
+        return value;
+      };
+      const set = (next: unknown): void => {
+        this.#used.add(name);
+        value = next;
+      };
+      Object.defineProperty(this.argument, name, { get, set, enumerable: true, configurable: true });
+    }
+  }
+
+  /** A field that `upgrade` leaves out gets its default, and the next write makes that final. */
+  warnOfLosses(life: Life, after: Readonly<Record<string, unknown>>): void {
+    const defaults = life.definition.options.state as Record<string, unknown>;
+    warnOfResets(life, this.#before, after);
+    const isLost = (name: string): boolean =>
+      !this.#used.has(name) && Object.hasOwn(this.argument, name) && !Object.hasOwn(defaults, name);
+    const lost = Object.keys(this.#before).filter(
+      (name) => isLost(name) && !Object.hasOwn(after, name) && (this.#before[name] ?? null) !== null,
+    );
+    const unset = Object.keys(defaults).filter(
+      (name) => !Object.hasOwn(this.#before, name) && after[name] === undefined,
+    );
+    if (lost.length > 0 && unset.length > 0)
+      warn(life, {
+        what: `has lost the values of ${lost.join(', ')}, which upgrade has not read, and has got none for ${unset.join(', ')}`,
+        cure: 'If a field was renamed, let upgrade copy it. Otherwise, return the defaults of the new fields',
+      });
+  }
+}
+
+function warnOfResets(life: Life, before: object, after: object): void {
+  const defaults = life.definition.options.state as Record<string, unknown>;
+  const reset = Object.entries(before).filter(
+    ([name, value]) =>
+      Object.hasOwn(defaults, name) &&
+      !Object.hasOwn(after, name) &&
+      !isDeepStrictEqual(value, defaults[name]),
+  );
+  const hasMoved = (value: unknown): boolean => Object.values(after).includes(value);
+  const lost = reset.filter(([, value]) => typeof value !== 'object' || !hasMoved(value));
+  if (lost.length === 0) return;
+  warn(life, {
+    what: `has lost the values of ${lost.map(([name]) => name).join(', ')}, because the result of upgrade lacks these fields`,
+    cure: 'Return { ...saved, … }. To reset a field, return its default',
+  });
+}
