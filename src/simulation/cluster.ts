@@ -12,7 +12,6 @@ import { EscapeError } from './escapes.ts';
 import {
   enter,
   leave,
-  moving,
   OwnGlobals,
   onStandstill,
   outside,
@@ -138,6 +137,7 @@ export class SimCluster {
       escaped: called,
     };
     network.refused = escaped;
+    network.hasVirtualFunctions = isVirtual;
     let exitCode: typeof process.exitCode;
     this.clock.watch = {
       waiting: () => {
@@ -150,14 +150,7 @@ export class SimCluster {
           if (escapes !== 'record') throw new EscapeError(what, where, node, why);
         };
       },
-      moving: () => {
-        const restore = replaceFunctions();
-        if (isVirtual) moving.add(network.story.guestOf);
-        return () => {
-          moving.delete(network.story.guestOf);
-          restore();
-        };
-      },
+      moving: replaceFunctions,
       begin: () => {
         exitCode = OwnGlobals.sharedExitCode;
         enter(simulation);
@@ -201,13 +194,14 @@ export class SimCluster {
   /**
    * Starts a node and moves time until it is up. By default it uses gossip and the cookie `simulation`. Nodes
    * whose names have the same host part (`a@one.sim`, `b@one.sim`) share one machine and its port mapper, the
-   * program that tells other nodes on which port a node listens.
+   * program that tells other nodes on which port a node listens. `a` is short for `a@a.sim`.
    *
    * You need not await it: the node then starts while other calls move time, and `until` waits for it.
    *
    * @throws OptionsError if a node of this name is running; otherwise what `startNode` throws
    */
-  async start(name: string, options: SimNodeOptions = {}): Promise<Node> {
+  async start(given: string, options: SimNodeOptions = {}): Promise<Node> {
+    const name = fullName(given);
     let member = this.#members.get(name);
     if (member?.node !== undefined && runtimeOf(member.node).stopped !== undefined)
       throw new OptionsError(

@@ -10,7 +10,7 @@ export class EscapeError extends Error {
   readonly what: string;
   /** File, line and column of the call. */
   readonly where: string;
-  /** Name of the node whose code ran last. */
+  /** Name of the node whose code has called it. */
   readonly node: string;
 
   /**

@@ -4,6 +4,7 @@ import { type Node, runtimeOf, startNode } from '../node.ts';
 import { hostOf } from '../node-name.ts';
 import type { NodeOptions } from '../options.ts';
 import type { NodeCondition } from '../tools/admin/dashboard/recorded-run.ts';
+import { type Guest, within } from './functions/index.ts';
 import { disksOf } from './machine.ts';
 import type { SimNetwork } from './network.ts';
 import type { ClockSkew } from './process.ts';
@@ -30,6 +31,8 @@ export class Member {
   protected readonly network: SimNetwork;
   readonly #encodeLocal: boolean;
   env: SimEnv | undefined;
+  /** The context of the node's code. A program has its own. */
+  #guest: Guest | undefined;
   #died: (error: Error) => void = () => {};
 
   constructor(name: string, network: SimNetwork, encodeLocal: boolean) {
@@ -76,13 +79,29 @@ export class Member {
   }
 
   protected makeEnv(): SimEnv {
-    return simEnv(this.network, this.name);
+    const env: SimEnv = simEnv(this.network, this.name, { around: (fn) => within(guest, fn) });
+    const guest = this.network.hasVirtualFunctions ? env.guest : { ...env.guest, isUnsimulated: true };
+    this.#guest = guest;
+    return env;
+  }
+
+  /** Code of a node must not reach the real functions, also while time stands still. */
+  #replaceFunctions(): void {
+    const { clock } = this.network;
+    if (!clock.isMoving) clock.watch?.moving()();
+  }
+
+  #asNode<T>(fn: () => T): T {
+    this.#replaceFunctions();
+    return within(this.#guest!, fn);
   }
 
   /** Starts the code of this member. */
   protected async boot(env: SimEnv): Promise<void> {
     const defaults = { cookie: 'simulation', discovery: gossip(), encodeLocal: this.#encodeLocal };
-    this.nodeStarted(env, await startNode({ ...defaults, ...this.options, name: this.name, env }));
+    const options = { ...defaults, ...this.options, name: this.name, env };
+    // Its processes keep the context of this call.
+    this.nodeStarted(env, await this.#asNode(() => startNode(options)));
   }
 
   protected nodeStarted(env: SimEnv, node: Node): void {
@@ -130,16 +149,14 @@ export class Member {
 
   /** Lets the code of this member stop. */
   protected end(): Promise<void> {
-    return this.node!.stop();
+    return this.#asNode(() => this.node!.stop());
   }
 
   /** With `silently`, the machine of the node does not close the connections. */
   crash(silently: boolean, why = silently ? 'silently' : ''): void {
     this.network.timeline.record(this.name, 'crash', why);
     this.node = undefined;
-    const { clock } = this.network;
-    // Code that the crash still runs must not reach the real functions, also while time stands still.
-    if (!clock.isMoving) clock.watch?.moving()();
+    this.#replaceFunctions();
     this.env?.kill(silently);
     this.#setState('crashed');
     this.#died(new Error(`${this.name} crashed before it was up`));

@@ -5,7 +5,7 @@
 import { checkInteger, checkOptions } from '../checks.ts';
 import type { ServiceRecord } from '../platform/index.ts';
 import type { LinkFault } from '../tools/admin/dashboard/recorded-run.ts';
-import { type Guest, TestFolder } from './functions/index.ts';
+import { type Guest, guestOfCode, TestFolder } from './functions/index.ts';
 import {
   checkLinkSettings,
   type Dial,
@@ -106,10 +106,14 @@ export class SimNetwork {
     this.#defaults = { ...LINK_DEFAULTS, ...checkLinkSettings(settings) };
   }
 
-  /** Name of the node whose code ran last. */
+  /** Name of the node whose code runs. For other code: of the node whose code ran last. */
   get running(): string {
-    return this.#running?.name ?? '';
+    const guest = guestOfCode();
+    return (guest?.sharedClock === this.clock ? guest : this.#running)?.name ?? '';
   }
+
+  /** Whether the code of nodes gets simulated functions of Node.js. @internal */
+  hasVirtualFunctions = false;
 
   /** The program whose code ran last. @internal */
   get guest(): Guest | undefined {

@@ -35,7 +35,7 @@ export class SimProcess {
   readonly #backlog: (() => void)[] = [];
   /** What the functions of Node.js know about the code of this process. @internal */
   guest: Guest | undefined;
-  /** Calls each callback of a program. @internal */
+  /** Calls each callback in the context of the process. @internal */
   around: ((fn: () => void) => void) | undefined;
   /** Whether streams of Node.js wait for turns of the real event loop. @internal */
   usesStreams = false;

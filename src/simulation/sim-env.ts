@@ -56,7 +56,7 @@ export interface SimEnvOptions {
   readonly stopSignals?: StopSignals;
   /** Called with each node that the program has started. @internal */
   readonly started?: (node: unknown) => void;
-  /** Calls each callback of the program. @internal */
+  /** Calls each callback of the process. @internal */
   readonly around?: (fn: () => void) => void;
   /** False for a process that is not a node, such as a separate port mapper. @default true */
   readonly isNode?: boolean;

@@ -22,7 +22,7 @@ import {
 import type { CallListener, CallOrigin, TaskEvent, WritePoint } from '../process/pending-calls.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
-import { type Answer, type Guest, guestsOfNodes } from './functions/guest.ts';
+import type { Answer } from './functions/guest.ts';
 import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
 import type { VirtualClock } from './virtual-clock.ts';
@@ -62,8 +62,6 @@ export class Story implements CallListener {
   readonly #timeline: Timeline;
   readonly #lives = new WeakMap<ProcessSystem, { readonly isAlive: boolean }>();
   readonly #nodes = new Map<string, StoryNode>();
-  /** Of each start of a node. */
-  readonly #clocks = new Map<string, ProcessSystem['clock']>();
   /**
    * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
    */
@@ -89,15 +87,8 @@ export class Story implements CallListener {
   follow(member: string, system: ProcessSystem, life: { readonly isAlive: boolean }): void {
     this.#lives.set(system, life);
     this.#nodes.set(system.node, { member, system });
-    this.#clocks.set(`${system.node} ${system.creation}`, system.clock);
     system.calls.pending.listener = this;
   }
-
-  /** Also finds a node that has crashed, so that its code gets no timers of its successor. */
-  readonly guestOf = ({ node, creation }: Pid): Guest | undefined => {
-    const clock = this.#clocks.get(`${node} ${creation}`);
-    return clock && guestsOfNodes.get(clock);
-  };
 
   began(call: PendingCall): void {
     const { caller, target, method, args, request } = call;

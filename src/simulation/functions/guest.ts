@@ -1,19 +1,16 @@
 /**
  * Finds the simulated program whose code calls a function of Node.js.
  *
- * A callback of the virtual clock belongs to one program, and so does everything that runs until the next
- * callback. Code that waits for other threads, or that shares connections with other programs, continues in
- * callbacks of others. So programs also have a context, which each `await` restores.
+ * Each program and node has a context, which each `await` restores. So its code is known also where it goes
+ * on in a callback of another, or in a turn of the real event loop. Code without a context is the test's.
  *
  * Only the context decides who gets an error, an exit or output. The test also runs between callbacks and in
  * them, for example when a program resolves its promise, and its errors must never go to a program.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { currentOrigin } from '../../entity/key/origins.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Env, Random } from '../../platform/index.ts';
 import { runningProcess } from '../../process/index.ts';
-import type { Pid } from '../../term/identifiers.ts';
 import type { Folder, TestFolder } from './disk/index.ts';
 import { OwnGlobals } from './own-globals.ts';
 import type { RealWork } from './time/real-work.ts';
@@ -62,6 +59,8 @@ export interface Guest {
   readonly process: GuestProcess | undefined;
   /** Whether it has started a node. Its HTTP requests then never end after a crash, as its steps must not. */
   hasNode?: boolean;
+  /** Its context only tells who runs, and its code gets the real functions: see the option `escapes`. */
+  readonly isUnsimulated?: boolean;
   isAlive(): boolean;
   /** Runs a callback now, or after a pause of the program. Drops it if the program has ended. */
   run(fn: () => void): void;
@@ -130,35 +129,24 @@ export function outside<T>(fn: () => T): T {
 export function currentGuest(): Guest | undefined {
   const guest = context.getStore();
   if (guest === 'none') return undefined;
-  if (guest !== undefined) return guest;
-  const ofCallback = currentSimulation()?.guest();
-  // The test may have woken an actor of another node than that of the last callback.
-  const last = ofCallback ? (guestOfActor() ?? ofCallback) : guestOfOrigin();
-  // The code of a program has a context, so this is code of the test.
-  return last?.process === undefined ? last : withoutProgram(last);
+  if (guest !== undefined) return guest.isUnsimulated ? undefined : guest;
+  // The test borrows the machine of the last callback, but must not end with it.
+  const last = currentSimulation()?.guest();
+  return last && (guestOfActor() ?? withoutProgram(last));
 }
 
 /** By the clocks of their nodes. */
 export const guestsOfNodes = new WeakMap<Clock, Guest>();
 
+/** A node that the test has started itself, with `simEnv`, has no context. */
 const guestOfActor = (): Guest | undefined =>
   runningProcess && guestsOfNodes.get(runningProcess.system.clock);
 
-/** The simulations whose clocks move, each with a way to find the node of a pid. */
-export const moving = new Set<(pid: Pid) => Guest | undefined>();
-
-/**
- * After the answer of `fetch`, a handler or step goes on in a turn of the real event loop. A node that runs
- * without a program has no context that would show it.
- */
-function guestOfOrigin(): Guest | undefined {
-  const origin = moving.size === 0 ? undefined : currentOrigin();
-  return origin && Array.from(moving, (find) => find(origin.pid)).find((guest) => guest !== undefined);
+/** Also finds a node whose functions are not simulated. */
+export function guestOfCode(): Guest | undefined {
+  const guest = context.getStore();
+  return guest === 'none' ? undefined : (guest ?? currentGuest() ?? guestOfActor());
 }
-
-/** Also finds an actor that the test has woken, and that runs before the test moves time again. */
-export const guestOfCode = (): Guest | undefined =>
-  currentGuest() ?? (context.getStore() === 'none' ? undefined : guestOfActor());
 
 const unowned = new WeakMap<Guest, Guest>();
 
@@ -195,11 +183,10 @@ function withTurns(clock: SharedClock): Clock {
 /** Returns false if the error belongs to the test. */
 export function reportToGuest(error: unknown, event: string, promise?: unknown): boolean {
   const guest = context.getStore();
-  if (guest === undefined || guest === 'none') return false;
-  // Connections that end with a program may still report this to its code.
-  if (!guest.isAlive()) return true;
-  guest.process?.failed(error, event, promise);
-  return guest.process !== undefined;
+  if (guest === 'none' || guest?.process === undefined) return false;
+  // Connections that end with a program may still report errors to its code.
+  if (guest.isAlive()) guest.process.failed(error, event, promise);
+  return true;
 }
 
 export function currentSimulation(): Simulation | undefined {
