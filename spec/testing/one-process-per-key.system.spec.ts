@@ -54,3 +54,30 @@ it.each<[string, Faults, number]>([
     expect(await complainsAfter(faults)).toBe(seconds);
   },
 );
+
+/** B starts beside A, and both run one key. Returns how many seconds after they connect the check complains. */
+async function afterStart(discovery, latencyMs: number, connectsAfterMs?: number): Promise<number> {
+  await using cluster = new SimCluster({ seed: 1, latencyMs });
+  const check = oneProcessPerKey(Room);
+  const until = (isDone) =>
+    cluster.clock.runUntil(() => check(cluster) !== true || isDone(), { withinMs: 60_000 });
+  const a = await cluster.start(A, { discovery: hosts([A]) });
+  await until(() => cluster.nowMs >= 5_000);
+  const b = await cluster.start(B, { discovery });
+  for (const node of [a, b]) vi.spyOn(runtimeOf(node).entities, 'running').mockReturnValue(['tea']);
+  if (connectsAfterMs !== undefined) cluster.clock.setTimeout(() => void a.connect(B), connectsAfterMs);
+  await until(() => a.nodes().length + b.nodes().length === 2);
+  const connectedMs = cluster.nowMs;
+  while (check(cluster) === true && cluster.nowMs < 60_000) await cluster.advance(500);
+  return Math.floor((cluster.nowMs - connectedMs) / 1_000);
+}
+
+it.each([
+  ['finds no other within 2 s', [hosts([B]), 1, 2_500], 10],
+  ['has no discovery', [{}, 1, 100], 10],
+  ['is found in time', [hosts([B]), 1, 1_500], 0],
+  ['finds the other at once', [hosts([A]), 1], 0],
+  ['finds the other in time, and needs over 2 s to connect', [hosts([A]), 300], 0],
+] as const)('a starting node that %s may run a key twice only as guaranteed', async (_, args, seconds) => {
+  expect(await afterStart(...args)).toBe(seconds);
+});

@@ -5,6 +5,7 @@ import { type Node, runtimeOf } from '../node.ts';
 import type { SimCluster } from '../simulation/cluster.ts';
 import type { Predicate } from '../simulation/predicates.ts';
 import type { SeededRandom } from '../simulation/seeded-random.ts';
+import { abilitiesOf } from '../storage/abilities.ts';
 import type { Opened, SaveDetails, Storage } from '../storage/index.ts';
 import { memory } from '../storage/memory.ts';
 
@@ -14,6 +15,9 @@ const AGREED_MS = 10_000;
 const FAILOVER_MS = 15_000;
 /** Nodes do not lose each other in a shorter pause. */
 const SHORT_PAUSE_MS = 1_000;
+
+/** A starting node with discovery waits this long for a sign of another, on its own clock. */
+const SEARCH_MS = 2_000;
 
 /** How two nodes stand to each other. */
 interface Pair {
@@ -30,10 +34,10 @@ const APART: Pair = { ...TOGETHER, state: 'apart' };
 
 /**
  * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
- * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
- * connected again, or 15 s after one of them has lost another node in these 10 s: it has ended, or was out of
- * reach for a second. The same holds for other nodes that connect in this time, such as a new one. Make a new
- * predicate for each cluster.
+ * simulated network or a pause has kept the two nodes apart, or one has found no other node in the 2 s after
+ * its start, both may run the key, until 10 s after they have connected, or 15 s after one of them has lost
+ * another node in these 10 s: it has ended, or was out of reach for a second. The same holds for other nodes
+ * that connect in this time, such as a new one. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -48,10 +52,11 @@ const APART: Pair = { ...TOGETHER, state: 'apart' };
  * ```
  */
 export function oneProcessPerKey(entity: AnyEntity): Predicate {
-  const { name } = definitionOf(entity)!;
+  const { name, options } = definitionOf(entity)!;
   /** By the names of the nodes, so that nodes that were apart are still apart after a restart. */
   const pairs = new Map<string, Pair>();
   const losses = new Losses();
+  const starts = new Starts();
   /** Returns the pairs of connected nodes, each with the time until which both may run the same key. */
   const connectedPairs = (cluster: SimCluster): [one: string, other: string, excusedUntilMs: number][] => {
     const { nowMs } = cluster;
@@ -60,7 +65,6 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
     const all = nodes.flatMap((one) =>
       nodes.flatMap((other): Two[] => (one.name < other.name ? [[one, other]] : [])),
     );
-    const idOf = ([one, other]: Two): string => `${one.name} ${other.name}`;
     const isCut = ([{ name: one }, { name: other }]: Two): boolean =>
       cluster.isPaused(one) || cluster.isPaused(other) || !cluster.canReach(one, other);
     const reachable = all.filter((two) => !isCut(two));
@@ -80,6 +84,9 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
     });
   };
   const holds: Predicate = (cluster) => {
+    for (const two of starts.missed(cluster.nodes()))
+      if (!abilitiesOf(options.storage ?? runtimeOf(two[0]).options.storage).arbiter)
+        pairs.set(idOf(two), APART);
     const connected = cluster.whileUnchanged(holds, () => connectedPairs(cluster));
     const running = new Map<string, readonly string[]>();
     const keysOf = (node: string): readonly string[] => {
@@ -111,6 +118,52 @@ function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: numb
 
 /** Ordered by name. After a restart, a node is another object. */
 type Two = readonly [Node, Node];
+
+const idOf = ([one, other]: Two): string => `${one.name} ${other.name}`;
+
+/** Which starting nodes have found no other, and so run all keys. */
+class Starts {
+  /** The times of each node's start and first lookup. `over`: it has connected, or given up. */
+  readonly #searches = new WeakMap<
+    Node,
+    { readonly startMs: number; settledMs: number | undefined } | 'over'
+  >();
+
+  /** Returns each node that gives up now, together with each node that may already run keys. */
+  missed(nodes: readonly Node[]): Two[] {
+    const isOver = (node: Node): boolean => this.#searches.get(node) === 'over';
+    const alone = nodes.filter((node) => !isOver(node) && this.#givesUp(node));
+    return alone.flatMap((one) =>
+      nodes
+        .filter((other) => other !== one && isOver(other))
+        .map((other): Two => (one.name < other.name ? [one, other] : [other, one])),
+    );
+  }
+
+  #givesUp(node: Node): boolean {
+    const { connections, discovery, env, options } = runtimeOf(node);
+    if (node.nodes('connected').length > 0) {
+      this.#searches.set(node, 'over');
+      return false;
+    }
+    if (Object.keys(options.discovery).length > 0) {
+      const nowMs = env.clock.nowMs();
+      const search = this.#searches.get(node) ?? { startMs: nowMs, settledMs: undefined };
+      this.#searches.set(node, search);
+      if (search === 'over' || !discovery?.isSettled) return false;
+      search.settledMs ??= nowMs;
+      const missing = discovery.missing();
+      if (nowMs - (missing.length === 0 ? search.startMs : search.settledMs) < SEARCH_MS) return false;
+      // A node that has sent a datagram or begun a handshake is found, however slowly it connects.
+      const isFound = missing.some(
+        ({ name, error, origin }) => connections.isAnswering(name) || (origin.whereabouts?.from && !error),
+      );
+      if (isFound || connections.hasVisitors) return false;
+    }
+    this.#searches.set(node, 'over');
+    return true;
+  }
+}
 
 /** When nodes have lately lost each other. */
 class Losses {
