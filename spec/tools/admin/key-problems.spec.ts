@@ -99,6 +99,5 @@ it('a host remembers ten newer keys, and none that a node with newer code has ta
   expect(newerKeys()).toHaveLength(10);
   await start('b@b.sim', orderOf(2));
   await cluster.advance(15_000);
-  expect(newerKeys().length).toBeLessThan(10);
-  for (const key of newerKeys()) await refused(node, key);
+  expect(node.inspect().entities.hosted.order!.newerKeys).toBeUndefined();
 });

@@ -88,6 +88,7 @@ const report = fields<Report>({
       members: optional(number),
       quorum: optional(fields({ tenure: oneOf('new', 'admitted', 'veteran'), awaited: shards })),
       standing: optional(oneOf('able', 'steady', 'barred', 'lost')),
+      unreadable: optional(shards),
       owned: shards,
       giving: moves,
       given: moves,

@@ -70,7 +70,8 @@ export interface EntityOptions<State = any> {
   /**
    * The schema version of the state. Raise it when the schema changes, and add `upgrade`. Older code cannot
    * read a newer state, so a draining node hands its keys to nodes with the same or newer code. If there are
-   * none, or after a crash, older nodes get upgraded keys, and calls to them fail until newer code runs them.
+   * none, or after a crash, older nodes get upgraded keys, and calls to them fail. A key that has failed so
+   * moves to a node with newer code within seconds, if there is one.
    * @default 1
    */
   readonly version?: number;

@@ -12,6 +12,8 @@ const CHECK_MS = 10_000;
 
 interface Owner {
   readonly definition: Definition;
+  readonly holdings: { readonly unreadable: Set<number>; has(shard: number): boolean };
+  shardOf(key: string): number;
   owns(key: string): boolean;
 }
 
@@ -26,6 +28,7 @@ export class NewerKeys {
   }
 
   add(key: string, error: string): void {
+    this.#owner.holdings.unreadable.add(this.#owner.shardOf(key));
     this.#errors.set(key, error);
     if (this.#errors.size > KEPT_KEYS) this.#errors.delete(this.#errors.keys().next().value!);
   }
@@ -35,6 +38,7 @@ export class NewerKeys {
   }
 
   clear(): void {
+    this.#owner.holdings.unreadable.clear();
     this.#errors.clear();
   }
 
@@ -46,6 +50,8 @@ export class NewerKeys {
   }
 
   tick(nowMs: number): void {
+    const { holdings } = this.#owner;
+    for (const shard of holdings.unreadable) if (!holdings.has(shard)) holdings.unreadable.delete(shard);
     for (const key of this.#errors.keys()) if (!this.#owner.owns(key)) this.forget(key);
     if (this.#errors.size === 0 || nowMs < this.#checkMs) return;
     this.#checkMs = Number.POSITIVE_INFINITY;

@@ -36,6 +36,13 @@ export interface Surroundings {
 /** A silent host could not take over any shard. */
 const isFresh = ({ atMs }: Member, nowMs: number): boolean => nowMs - atMs < 3 * BEAT_MS;
 
+/** Negative if the first host has older code. */
+const compareCode = (one: Report, other: Report, entity: string): number =>
+  compareVersions(
+    decodeVersion(one.entities[entity]!.version),
+    decodeVersion(other.entities[entity]!.version),
+  );
+
 export class Coordinator {
   private readonly id: string;
   private readonly sinceMs: number;
@@ -107,6 +114,7 @@ export class Coordinator {
       if (!mayGain) continue;
       if (mayPlace && (isLeaving || !isBarred(standing))) {
         if (!isLeaving) take[entity] = this.grant(report, entity);
+        this.giveUnreadable(report, entity, nowMs, give);
         this.balance(report, entity, nowMs, give);
         // A silent host counts too: it may take shards soon.
         const hasNewOwner = this.members.takers(entity).members.some((other) => other.report.host !== host);
@@ -199,9 +207,39 @@ export class Coordinator {
     return owners.grant(host, Math.ceil((owners.list.length * weight) / readers.weight) - owners.count(host));
   }
 
+  /** The other hosts to which a host can give shards now. */
+  private takersNear(report: Report, entity: string, nowMs: number): Report[] {
+    const neighbours = new Set(report.neighbours);
+    return this.members
+      .takers(entity)
+      .members.filter((other) => isFresh(other, nowMs))
+      .map((other) => other.report)
+      .filter((other) => other.host !== report.host && !other.isExpired && neighbours.has(other.host));
+  }
+
+  /** Orders a host to give the shards whose keys it cannot read to the newest code, even beyond its share. */
+  private giveUnreadable(report: Report, entity: string, nowMs: number, give: Give[]): void {
+    const { unreadable } = report.entities[entity]!;
+    if (unreadable === undefined) return;
+    const owners = this.entities.get(entity)!;
+    const newer = this.takersNear(report, entity, nowMs).filter(
+      (other) => compareCode(other, report, entity) > 0,
+    );
+    const loadOf = ({ host, weight }: Report): number => owners.count(host) / weight;
+    for (const shard of unreadable) {
+      if (newer.length === 0 || owners.moving.size >= MOVES) return;
+      if (!owners.mayMove(shard, report.host)) continue;
+      const { host: to } = newer.reduce((best, other) =>
+        (compareCode(other, best, entity) || loadOf(best) - loadOf(other)) > 0 ? other : best,
+      );
+      owners.moving.set(shard, to);
+      give.push({ entity, shard, to, isConflict: false });
+    }
+  }
+
   /** Orders a host to give its surplus of shards to other hosts, or all its shards if it leaves. */
   private balance(report: Report, entity: string, nowMs: number, give: Give[]): void {
-    const { host, isLeaving, entities } = report;
+    const { host, isLeaving } = report;
     const owners = this.entities.get(entity)!;
     const { length } = owners.list;
     const takers = this.members.takers(entity);
@@ -209,17 +247,10 @@ export class Coordinator {
     let surplus = owners.count(host) - (isLeaving ? 0 : Math.ceil(shareOf(report)));
     let moves = MOVES - owners.moving.size;
     if (!(surplus > 0 && moves > 0)) return;
-    const neighbours = new Set(report.neighbours);
-    const near = takers.members
-      .filter((other) => isFresh(other, nowMs))
-      .map((other) => other.report)
-      .filter((other) => other.host !== host && !other.isExpired && neighbours.has(other.host));
+    const near = this.takersNear(report, entity, nowMs);
     // Hosts with older code cannot read the states. They get shards only from a host that leaves, and only if
     // no other host can take them.
-    const own = decodeVersion(entities[entity]!.version);
-    const newer = near.filter(
-      (other) => compareVersions(decodeVersion(other.entities[entity]!.version), own) >= 0,
-    );
+    const newer = near.filter((other) => compareCode(other, report, entity) >= 0);
     const others = (newer.length === 0 && isLeaving ? near : newer).map((other) => ({
       name: other.host,
       share: shareOf(other),

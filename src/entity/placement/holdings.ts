@@ -37,6 +37,8 @@ export interface EntityReport {
   readonly quorum?: { readonly tenure: Tenure; readonly awaited: readonly number[] } | undefined;
   /** Only if the storage is an arbiter. */
   readonly standing?: Standing | undefined;
+  /** Shards with a key that newer code has stored. Only after release 0.1.0. */
+  readonly unreadable?: readonly number[] | undefined;
   readonly owned: readonly number[];
   readonly giving: readonly Move[];
   /** Shards that other hosts have taken over since this host last got an answer to a report. */
@@ -66,6 +68,8 @@ export class Holdings {
   readonly giving = new Map<number, string>();
   /** Moves that have ended, and that the coordinator does not know yet. */
   given: Move[] = [];
+  /** Shards of which this host has refused a key, because newer code has stored it. */
+  readonly unreadable = new Set<number>();
   /** When the lease ends, on the clock of this node. */
   leaseMs = Number.NEGATIVE_INFINITY;
   /** The same on the wall clock, which goes on while the machine is suspended. Only an arbiter sets it. */
@@ -115,6 +119,7 @@ export class Holdings {
       members: seat?.members,
       ...(awaited && { quorum: { tenure: seat.tenure, awaited } }),
       ...(this.standing && { standing: this.standing }),
+      ...(this.unreadable.size > 0 && { unreadable: [...this.unreadable] }),
       owned: [...this.owned],
       giving: [...this.giving],
       // A copy, because moves that end while the report is sent belong to the next report.
