@@ -140,15 +140,23 @@ export class Story implements CallListener {
     // A key may run on any node. Other actors of this node answer without a connection, and crash with it.
     if (routed === undefined && nodeOf(target) === node) return;
     const { clock } = this.#nodes.get(node)!.system;
-    const deliver = (): void => void clock.setImmediate(() => resolve(value));
+    const end = (hasFailed: boolean, outcome: unknown): void =>
+      clock.setImmediate(() => {
+        origin.callEnded(call, hasFailed, outcome);
+        (hasFailed ? reject : resolve)(outcome);
+      });
+    const deliver = (): void => end(false, value);
     const fail = (): void => {
       const error = new CallTimeoutError(`call of ${method} failed: explore has lost its answer`, timeoutMs);
-      clock.setImmediate(() => reject(ofCall(error, true)));
+      end(true, ofCall(error, true));
     };
     const isRepeated = call.once !== undefined && (timeoutMs < 0 || timeoutMs > REPEATED_MS);
     const [receiver] = (routed ? describeDestination(routed) : this.#targetText(target)).split(/[/ ]/);
     const answer = { service: `${receiver}.${method}()`, deliver, lose: isRepeated ? deliver : fail };
-    if (this.answers(origin, answer)) call.resolve = () => {};
+    if (!this.answers(origin, answer)) return;
+    // The step must not learn of the answer yet: if it is lost, a second call with its key is a retry.
+    call.origin = undefined;
+    call.resolve = () => {};
   }
 
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void {

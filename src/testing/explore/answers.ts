@@ -9,6 +9,7 @@ import type { VirtualClock } from '../../simulation/virtual-clock.ts';
  * What can happen to an answer:
  * - `lostAnswer`: the call fails, as if its connection had broken.
  * - `lateAnswer`: it comes after the step's timeout and its next attempt, or after 30 s without a timeout.
+ *   If the client still waits after 5 minutes, it comes then.
  * - `lostAfterCancel`, `lateAfterCancel`: it waits until the client has cancelled the task, and is then lost
  *   or comes. So the cancellation meets this step, and the client still does only what the test says.
  */
@@ -34,6 +35,8 @@ export interface StepAnswer {
 }
 
 const LATE_MS = 30_000;
+/** Half of the time that a client of programs has by default, and that the manual gives to a call. */
+const CLIENT_WAITS_MS = 300_000;
 /** Lets the step see its aborted signal first. */
 const AFTER_CANCEL_MS = 100;
 /** The further answers of one service in one attempt share a name, so that a loop does not try each. */
@@ -51,6 +54,7 @@ export class Answers {
   reached: string | undefined;
   /** When the fault has ended. */
   endedMs = Number.NEGATIVE_INFINITY;
+  hasClientEnded = false;
   readonly #point: AnswerPoint | undefined;
   readonly #clock: VirtualClock;
   readonly #tell: (text: string) => void;
@@ -86,6 +90,11 @@ export class Answers {
     this.#hold = { of: one, answers: [answer] };
     if (point.fault === 'lostAnswer') this.#release(0, 'lose');
     else this.#release(waitsMs, 'deliver');
+    if (point.fault === 'lateAnswer' && waitsMs > CLIENT_WAITS_MS)
+      this.#clock.setTimeout(
+        () => void (this.hasClientEnded || this.#release(0, 'deliver')),
+        CLIENT_WAITS_MS,
+      );
     return true;
   }
 
@@ -123,7 +132,9 @@ function outcomeOf(fault: AnswerFault, waitsMs: number): string {
     case 'lostAnswer':
       return 'is lost';
     case 'lateAnswer':
-      return `comes ${seconds} s late`;
+      return waitsMs > CLIENT_WAITS_MS
+        ? `comes ${seconds} s late, or ${CLIENT_WAITS_MS / 1_000} s if the client still waits then`
+        : `comes ${seconds} s late`;
     case 'lostAfterCancel':
       return `is held back until the task is cancelled, and then lost, or comes after ${seconds} s`;
     case 'lateAfterCancel':

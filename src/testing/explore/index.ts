@@ -127,9 +127,9 @@ const ALONE_MS = 3_000;
  * );
  * ```
  *
- * Only answers come late, never requests. Random faults also begin behind long sleeps, and include
- * partitions, pauses and outages of the database of up to 30 seconds. A deploy is tried both node by node and
- * on all nodes at once.
+ * Only answers come late, never requests, and at most 5 minutes late while the client waits. Random faults
+ * also begin behind long sleeps, and include partitions, pauses and outages of the database of up to 30
+ * seconds. A deploy is tried both node by node and on all nodes at once.
  *
  * A task may be stuck on a node that a deploy has not replaced yet, if it goes on within `recoverMs` after
  * the deploy.

@@ -204,6 +204,7 @@ class Run {
     world.client(cluster, withinMs).then(
       (result) => {
         client = { result };
+        this.#answers.hasClientEnded = true;
       },
       (error) => this.#fail(error, hintForClient(error)),
     );
