@@ -65,6 +65,18 @@ describe('node:sqlite in a simulation', needsSqlite, () => {
     expect(await filesAfter(driver, code)).toBe(files);
   });
 
+  it('a `backup` that the test has kept uses the folder of the program', async () => {
+    await sleep(5);
+    const { backup } = process.getBuiltinModule('node:sqlite');
+    realNotes(driver);
+    await using cluster = new SimCluster({ seed: 1 });
+    const isMade = await cluster.as('app', async () => {
+      await backup(new (driver.type())(':memory:'), 'notes.db');
+      return existsSync('notes.db');
+    });
+    expect(isMade).toBe(true);
+  });
+
   it('a class that the test has kept cannot change a real file', async () => {
     await new Promise((resolve) => setTimeout(resolve, 5));
     const Kept = driver.type();

@@ -280,8 +280,8 @@ export class SimCluster {
    *   tools, such as `node_modules`, `.git` and `coverage`, do not count. Changes by other programs do, so
    *   let logs and parallel tests write elsewhere. The check ends after 20,000 files.
    * - Native functions and `node:sqlite` statements that the test has kept from before the simulation reach
-   *   its real files unnoticed, as in `const { backup } = require('node:sqlite')`: use a static `import`. So
-   *   does an addon that only reads, or writes from its own thread.
+   *   its real files unnoticed. For `backup` of `node:sqlite`, import `beamish/testing` first. An addon that
+   *   only reads, or writes from its own thread, goes unnoticed too.
    * - Time waits 2 real seconds for an idle native addon. A later result fails the test.
    *
    * **The process**

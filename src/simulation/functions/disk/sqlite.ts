@@ -131,15 +131,24 @@ const takesTemplate: Simulated = ({ guest, self, args: [parts, ...values], real 
   return real([sql.split(`?${VALUE}`), ...values]);
 };
 
-let sqlite: Native;
+const sqlite: Native = withoutWarning(() => process.getBuiltinModule('node:sqlite'));
 let syncImports: (() => void) | undefined;
 
 const takesNodeSql: Simulated = (call) =>
   syncImports === undefined ? call.guest.refuse('node:sqlite', NO_INSPECTOR) : takesSql(NODE)(call);
 
+// A test may keep this function in a variable before it simulates, and nothing else would show its call. So
+// this lasts. It changes nothing for the code of the test.
+if (sqlite)
+  replaceMethods(sqlite, {
+    backup(call) {
+      const args = call.args.map((arg, at) => (at === 1 ? redirect(call.guest, NODE, arg) : arg));
+      return waitFor({ ...call, real: () => call.real(args) }, 'a backup of SQLite');
+    },
+  });
+
 export function replaceNodeSqlite(): (() => void)[] {
-  if (sqlite === undefined) sqlite = withoutWarning(() => process.getBuiltinModule('node:sqlite')) ?? null;
-  if (sqlite === null) return [];
+  if (!sqlite) return [];
   syncImports ??= findSyncOfImports();
   const { DatabaseSync } = sqlite;
   const restores = [
@@ -157,12 +166,6 @@ export function replaceNodeSqlite(): (() => void)[] {
       applyChangeset({ guest, self, real }) {
         checkOwner(guest, NODE, self);
         return real();
-      },
-    }),
-    ...replaceMethods(sqlite, {
-      backup(call) {
-        const args = call.args.map((arg, at) => (at === 1 ? redirect(call.guest, NODE, arg) : arg));
-        return waitFor({ ...call, real: () => call.real(args) }, 'a backup of SQLite');
       },
     }),
   ];
