@@ -59,6 +59,8 @@ export interface StoredSend {
   readonly sentMs: number;
   /** Set for a signal that is given up after a few attempts. */
   readonly isOptional?: true;
+  /** Of a child's outcome: the parent that has asked for it, and learns if it keeps failing. */
+  readonly asker?: { readonly parent: Parent; readonly ticket: string };
   /** Since when the receiver may have committed it. */
   readonly sinceMs?: number;
   /** How many attempts have failed, the error of the last one, and the time of the next. */

@@ -46,6 +46,8 @@ export interface StepRecord {
   readonly sinceMs?: number;
   /** Whether it waits for a signal of the receiver, and needs no attempt. */
   readonly awaits?: true;
+  /** Set if that signal will never come: the receiver knows no such child, or one that has ended. */
+  readonly lostChild?: 'unknown' | 'ended';
   /** Whether the receiver has refused it for good, and how often `beamish tasks retry` has followed that. */
   readonly isRefused?: true;
   readonly refusals?: number;
@@ -93,6 +95,8 @@ export interface StoredTask {
   /** Set if it needs format 6. */
   readonly format?: 6;
   readonly caller?: StoredCaller;
+  /** Set while it waits for children: when it asks whether they still exist. */
+  readonly asksMs?: number;
   /** How many runs wait for this one. For the outbox: how many messages. */
   readonly queued?: number;
   /** Set if it is no task, but shows a part of the outbox. */

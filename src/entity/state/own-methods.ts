@@ -8,10 +8,13 @@ import type { Parent } from '../../storage/stored-sends.ts';
 import type { KeyParts } from './parts.ts';
 import { DAY_MS } from './receipts.ts';
 import {
+  ASK_CHILD,
   CANCEL_CHILD,
   CHILD_ENDED,
+  CHILD_LOST,
   cancelled,
   HAS_RUN,
+  type Loss,
   outcomeIn,
   type RunOutcome,
 } from './tasks/callers.ts';
@@ -26,6 +29,13 @@ export function isOwnCall(message: unknown): boolean {
   return method !== undefined && Object.hasOwn(OWN_METHODS, method);
 }
 
+/** A parent that has got the outcome meanwhile ignores the answer. */
+async function askChild(parts: OwnParts, ticket: string, parent: Parent): Promise<void> {
+  if (parts.callers.find(ticket) !== undefined || parts.outbox.hurryOutcome(parent, ticket)) return;
+  const child = (await parts.receiptOf(ticket)) === undefined ? 'unknown' : 'ended';
+  parts.outbox.signalLoss(parent, ticket, { child });
+}
+
 /**
  * Cancels the run of a `call()`. If that call has not come yet, a receipt refuses it.
  * @param parent - null if it waits for no outcome
@@ -35,7 +45,8 @@ async function cancelChild(parts: OwnParts, ticket: string, parent: Parent | nul
   const open = callers.find(ticket);
   if (open !== undefined) return open.owner.cancelRunOf(ticket, parent !== null);
   const receipt = await parts.receiptOf(ticket);
-  if (receipt?.value === HAS_RUN && receipt.outcome === 'begun') return;
+  if (receipt?.value === HAS_RUN && receipt.outcome === 'begun')
+    return parent === null ? undefined : await askChild(parts, ticket, parent);
   const none = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
   if (receipt === undefined)
@@ -56,6 +67,9 @@ const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) =
   [CHILD_ENDED]: ({ tasks, callers }, task: string, run: string, index: number, outcome: RunOutcome) => {
     if (!tasks?.childEnded(task, run, index, outcome)) callers.confirmUnknown();
   },
+  [ASK_CHILD]: askChild,
+  [CHILD_LOST]: ({ tasks }, task: string, index: number, ticket: string, loss: Loss) =>
+    tasks?.childLost(task, index, ticket, loss),
   [GRANTED]: granted,
 };
 

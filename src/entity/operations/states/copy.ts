@@ -161,7 +161,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   });
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
   if (missing.length > 0)
-    source.warn(`copied runs wait for ${missing.join(', ')}. Copy these too, or the runs may wait for ever`);
+    source.warn(`copied runs wait for ${missing.join(', ')}. Copy these too, or the runs cannot go on`);
   failed.sort((one, other) => (one.key < other.key ? -1 : 1));
   return { copied: counts.copied, unchanged: counts.unchanged, conflicts: conflicts.sort(), failed };
 }

@@ -64,7 +64,7 @@ export interface States {
   /**
    * Deletes a key with its alarms, tasks, sends, feeds, tables and idempotency keys, also if it cannot be
    * read. Returns how many keys it has deleted. Unlike `self.remove()`, it tells no parent or child: cancel
-   * its tasks first.
+   * its tasks first, or a parent becomes stuck.
    *
    * @param options - `all`: `key` is the name of an entity, and all its keys are deleted
    */

@@ -20,7 +20,8 @@
  * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`), and may wait in the queue
  * of its task. A `call()` is a step that is delivered once (`delivery.ts`). If its method returns a run, that
  * is a child (`children.ts`): its last commit point puts the outcome into its outbox (`outbox.ts`), which
- * also carries cancellations, and the sends of `self.outbox()`. Ended runs go to the history (`history.ts`).
+ * also carries cancellations, the questions of a parent that has waited for long, and the sends of
+ * `self.outbox()`. Ended runs go to the history (`history.ts`).
  *
  * **A limiter** (`limiter.ts`) is an entity. A step asks it through the outbox, and holds a permit
  * (`permit.ts`).

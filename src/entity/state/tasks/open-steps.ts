@@ -9,7 +9,7 @@ import { RetryAfterError } from '../../../errors.ts';
 import { isPromise } from '../../../platform/listeners.ts';
 import { backoffMs } from '../../../platform/wait.ts';
 import type { TaskEvent } from '../../../process/index.ts';
-import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
+import { earliest, labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
 import type { LostWrites } from '../../key/alarm-starts.ts';
 import type { DeathCounts } from '../../key/deaths/counts.ts';
 import type { DeathWatch } from '../../key/deaths/watch.ts';
@@ -18,7 +18,7 @@ import { Agenda } from './agenda.ts';
 import { Attempt, type Failure, type Result, short, textOf } from './attempt.ts';
 import { type Body, type BodyOwner, exhaustionOf, type Plan, type Problem, type TaskCode } from './body.ts';
 import { cancellation } from './cancellation.ts';
-import { attemptOf, cancelChild, STARTED } from './children.ts';
+import { askChildren, attemptOf, cancelChild, STARTED } from './children.ts';
 import { hasNotRun } from './delivery.ts';
 import { warnOfRun } from './end-log.ts';
 import { type Grant, type Holder, Permit, ticketOf } from './permit.ts';
@@ -313,7 +313,7 @@ export class OpenSteps {
     }
     for (const index of this.#granted.keys()) if (!this.#attempts.has(index)) this.#dropPermit(index);
     if (isHeld) for (const index of run.open) run.touched.add(index);
-    this.dueMs = agenda.dueMs;
+    this.dueMs = earliest(agenda.dueMs, askChildren(this.#owner.state, run));
   }
 
   #holds(step: StepRecord): boolean {

@@ -24,7 +24,7 @@ import {
   type ProcessSystem,
 } from '../../../process/index.ts';
 import { COMPOSED_FORMAT } from '../../../storage/appended.ts';
-import { OTHER_SENDS, type StoredSend, taskOfSends } from '../../../storage/stored-sends.ts';
+import { OTHER_SENDS, type Parent, type StoredSend, taskOfSends } from '../../../storage/stored-sends.ts';
 import { earliest, type StoredTask } from '../../../storage/stored-tasks.ts';
 import { valueText } from '../../../term/value-text.ts';
 import type { TaskCommand } from '../../key/key-state.ts';
@@ -33,6 +33,7 @@ import type { BaseParts } from '../base-parts.ts';
 import type { KeptList } from '../kept-lists.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, textOf, traceOf } from './attempt.ts';
+import { ASK_CHILD, CHILD_ENDED, CHILD_LOST, type Loss } from './callers.ts';
 import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, methodsAt } from './delivery.ts';
 import { ASK, GRANTED, type Holder, RELEASE, ticketOf } from './permit.ts';
 
@@ -134,8 +135,9 @@ export class Outbox implements Part {
   }
 
   /** For a commit point, or a handler that cannot fail. The arguments must never change. */
-  signal(to: string, method: string, args: readonly unknown[]): void {
-    const [number, signal] = [this.#list.next, { to, method, args, sentMs: this.#state.nowMs }];
+  signal(to: string, method: string, args: readonly unknown[], isOptional = false): void {
+    const number = this.#list.next;
+    const signal = { to, method, args, sentMs: this.#state.nowMs, ...(isOptional && { isOptional }) };
     this.#set(number, signal);
     // It must not overtake a send of this commit point.
     if (this.#addedTo.has(to)) this.#laneOf(to).signals.push(number);
@@ -161,6 +163,27 @@ export class Outbox implements Part {
       if (this.#optional.has(ticket as string)) this.#set(number, { ...signal, isOptional: true });
     }
     this.#optional.clear();
+  }
+
+  signalLoss({ address, task, index }: Parent, ticket: string, loss: Loss): void {
+    this.signal(address, CHILD_LOST, [task, index, ticket, loss]);
+  }
+
+  /**
+   * For a handler that cannot fail. Returns whether the outcome for this parent is here. Its failures so far
+   * may have been an outage. But the parent has just asked, so it learns if the next attempts all fail too.
+   */
+  hurryOutcome(parent: Parent, ticket: string): boolean {
+    for (const [number, signal] of this.#list.entries) {
+      const { method, args, failures, asker } = signal;
+      if (method !== CHILD_ENDED || args[1] !== parent.run || args[2] !== parent.index) continue;
+      // An outcome that its storage refuses restarts the parent, which then repeats its question.
+      if (failures === undefined || asker !== undefined) return true;
+      this.#set(number, { ...signal, failures: 0, asker: { parent, ticket } });
+      if (this.#failing.delete(number)) this.#ready.add(number);
+      return true;
+    }
+    return false;
   }
 
   // ---- Lanes ----
@@ -266,14 +289,18 @@ export class Outbox implements Part {
   #takeOutcome(number: number): void {
     const { isFirst, outcome } = this.#trials.get(number)!;
     this.#trials.delete(number);
-    const { isOptional, failures = 0 } = this.#get(number);
-    if (outcome!.hasFailed && !(isOptional && failures >= OPTIONAL_RETRIES))
-      this.#failed(number, outcome!.error, isFirst);
+    const { isOptional, failures = 0, method, to } = this.#get(number);
+    const isGivenUp = outcome!.hasFailed && isOptional && failures >= OPTIONAL_RETRIES;
+    if (outcome!.hasFailed && !isGivenUp) this.#failed(number, outcome!.error, isFirst);
     else this.#remove(number);
+    if (!isGivenUp || method !== ASK_CHILD) return;
+    const { fullKey, life } = this.#state;
+    const line = `a task of ${fullKey} waits for a child in ${to}, which it cannot reach: ${textOf(outcome!.error)}`;
+    this.#system.logger.oncePerMinute('process', `children of ${life.definition.name}`, line);
   }
 
   #failed(number: number, error: unknown, isFirst: boolean): void {
-    const { sinceMs, ...send } = this.#get(number);
+    const { sinceMs, asker, ...send } = this.#get(number);
     const { nowMs, fullKey, life } = this.#state;
     const { retries, backoff, maxBackoff } = DEFAULT_RETRY;
     const [failures, isSignal] = [(send.failures ?? 0) + 1, send.id === undefined];
@@ -283,6 +310,7 @@ export class Outbox implements Part {
     this.#set(number, {
       ...send,
       ...(sinceMs !== undefined && !(isFirst && hasNotRun(error)) && { sinceMs }),
+      ...(asker && failures < retries && { asker }),
       failures,
       error: textOf(error),
       ...(isStuck
@@ -291,6 +319,7 @@ export class Outbox implements Part {
     });
     this.#schedule(number);
     this.#releaseSignals(send.to);
+    if (asker && failures >= retries) this.signalLoss(asker.parent, asker.ticket, { error: textOf(error) });
     if (send.method === ASK && !send.isOptional) this.#logIfNoLimiter(send.to, error);
     if (!isStuck && failures <= 2 * retries) return;
     const what = isStuck

@@ -25,6 +25,8 @@ export class Run {
   readonly open = new Set<number>();
   /** Those of them that the next commit point must look at. */
   readonly touched = new Set<number>();
+  /** Those of them that wait for a child. */
+  readonly children = new Set<number>();
   readonly context: CallContext | undefined;
   /** Whether the storage lacks something. */
   hasChanged = false;
@@ -79,6 +81,8 @@ export class Run {
     }
     this.steps[index] = step;
     if (this.#failing?.index === index) this.#failing = undefined;
+    if (step.awaits) this.children.add(index);
+    else this.children.delete(index);
     if (end === undefined) {
       this.open.add(index);
       if (failures > 0 && failures >= (this.#failing?.failures ?? 0)) this.#failing = step;

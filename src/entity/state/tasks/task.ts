@@ -12,10 +12,10 @@ import { taskIn, type Work, whyStuck } from '../../key/deaths/work.ts';
 import type { KeptList } from '../kept-lists.ts';
 import { type Attempt, type Result, refused, returned, short, textOf } from './attempt.ts';
 import { Body, type Problem, type TaskCode } from './body.ts';
-import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
+import { cancelled, type Loss, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancellation } from './cancellation.ts';
-import { cancelChild } from './children.ts';
-import { logEnd, logLoop } from './end-log.ts';
+import { callLostAgain, cancelChild, problemOf, ticketOfCall } from './children.ts';
+import { logEnd, logLoop, warnOfRun } from './end-log.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import type { Grant, Holder, Permit } from './permit.ts';
@@ -244,6 +244,22 @@ export class Task implements RunOwner, StepsTask {
     return true;
   }
 
+  /** Whatever lets the stuck run go on, it then asks its children again. */
+  childLost(index: number, ticket: string, loss: Loss): void {
+    const { run } = this;
+    const step = run?.steps[index];
+    if (run === undefined || !step?.awaits || ticket !== ticketOfCall(run.head, step)) return;
+    if (run.head.cancel?.isThrown === false) {
+      const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work`;
+      warnOfRun(this.#owner, run, 'lost children', text);
+      this.childEnded(run.head.run, index, { outcome: 'cancelled' });
+      return;
+    }
+    if ('child' in loss) run.record({ ...step, lostChild: loss.child });
+    run.change({ asksMs: this.#owner.state.nowMs });
+    if (this.#isActive) this.stick(problemOf(step, loss));
+  }
+
   /** Returns false if no step has asked for this grant last. */
   granted(holder: Holder, grant: Grant): boolean {
     const { run } = this;
@@ -299,6 +315,7 @@ export class Task implements RunOwner, StepsTask {
 
   /** Gives failing steps all their attempts again, the first one now. Steps ask their limiters again. */
   retry(): void {
+    callLostAgain(this.run!, this.#owner.state.nowMs);
     for (const step of this.#atLimiter()) this.run!.record({ ...step, asksMs: this.#owner.state.nowMs });
     for (const step of this.failing()) {
       const { isRefused, sinceMs: _, ...anew } = step;

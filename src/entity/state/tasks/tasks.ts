@@ -26,7 +26,7 @@ import { storable } from '../shadow.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, RETRY_OPTIONS, retryOf } from './attempt.ts';
 import type { Problem, TaskCode } from './body.ts';
-import type { RunOutcome } from './callers.ts';
+import type { Loss, RunOutcome } from './callers.ts';
 import { TaskChanges } from './changes.ts';
 import type { TaskOptions, Task as UsersTask } from './interface.ts';
 import type { TaskOwner } from './open-steps.ts';
@@ -120,6 +120,11 @@ export class Tasks implements TaskOwner, Part {
   /** For a handler that cannot fail. */
   childEnded(task: string, run: string, index: number, outcome: RunOutcome): boolean {
     return this.#all.get(task)?.childEnded(run, index, outcome) === true;
+  }
+
+  /** For a handler that cannot fail. */
+  childLost(task: string, index: number, ticket: string, loss: Loss): void {
+    this.#all.get(task)?.childLost(index, ticket, loss);
   }
 
   statusOf(name: string): RunStatus | 'idle' {
