@@ -82,11 +82,13 @@ const USERS_OF_NODE_JS = [
 /** `node.ts` loads these with `import()`, and only if an option asks for them. */
 const ON_DEMAND = ['tools/admin'];
 
-/**
- * This import of a higher layer is allowed: a worker of a pool loads only the module of its actor, so the
- * code of the worker must come with `actor()`.
- */
-const ALLOWED = 'actor/behaviour.ts imports pool';
+/** These imports of a higher layer are allowed. */
+const ALLOWED = [
+  // A worker of a pool loads only the module of its actor, so the code of the worker must come with `actor()`.
+  'actor/behaviour.ts imports pool',
+  // `states()` works without a node that could give it a clock.
+  'entity/operations/states/access.ts imports platform/node',
+];
 
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */
 const OUTSIDE = [
@@ -243,7 +245,7 @@ describe('the layers of src', () => {
           ((ONLY[folder]?.includes(target) ?? layerOf(target) < layerOf(folder)) &&
             (target !== 'platform/node' || USERS_OF_NODE_JS.includes(folder)));
         const found = `${path} imports ${target}`;
-        if (!allowed && found !== ALLOWED) wrong.push(found);
+        if (!allowed && !ALLOWED.includes(found)) wrong.push(found);
       }
     }
     expect(wrong).toEqual([]);

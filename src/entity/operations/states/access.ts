@@ -2,7 +2,7 @@
 
 import { randomBytes, randomUUID } from 'node:crypto';
 import { messageOf, OptionsError } from '../../../errors.ts';
-import type { Clock } from '../../../platform/clock.ts';
+import { clock } from '../../../platform/node/clock.ts';
 import { abilitiesOf, inspectionOf } from '../../../storage/abilities.ts';
 import { type AppendingStorage, isAppended } from '../../../storage/appended.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
@@ -44,14 +44,6 @@ export interface OpenKey {
 
 /** How many keys are worked on in pages at a time. Each takes memory, and a connection of a database. */
 const LARGE_KEYS = 2;
-
-const clock: Clock = {
-  wallMs: () => Date.now(),
-  nowMs: () => performance.now(),
-  setTimeout: (run, delayMs) => setTimeout(run, delayMs),
-  clearTimeout: (handle) => clearTimeout(handle as NodeJS.Timeout),
-  setImmediate: (run) => void setImmediate(run),
-};
 
 export const nextTurn = (): Promise<void> => new Promise((resolve) => clock.setImmediate(resolve));
 
