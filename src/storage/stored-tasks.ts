@@ -84,6 +84,8 @@ export interface StoredTask {
   readonly error?: string;
   /** The label of the step at which it is stuck, or has failed. */
   readonly step?: string;
+  /** Set if it is stuck because that step has no attempts left. */
+  readonly isExhausted?: true;
   /** The start of the node on which it became stuck. Any other may have new code, and tries again. */
   readonly stuckOn?: string;
   /** `asked`: how many steps had begun at `cancel()`. `isThrown`: the body has got the cancellation. */

@@ -266,7 +266,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
   const isActive = task.status === 'running' || task.status === 'waiting';
   const step = isActive ? currentStep(task) : task.steps.find((one) => labelOf(one) === task.step);
   // The error of the task would repeat the step and its attempts.
-  const isOfStep = step?.error !== undefined && task.error?.includes(step.error.slice(0, 100)) !== false;
+  const isOfStep = task.error === undefined || task.isExhausted;
   return {
     entity,
     key,
@@ -278,7 +278,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     step: step === undefined ? task.step : labelOf(step),
     kind: step?.kind,
     attempts: step?.failures ?? 0,
-    error: isOfStep ? step.error : task.error,
+    error: isOfStep ? step?.error : task.error,
     dueAt: isActive && !step?.asksMs ? step?.dueMs : undefined,
     ...(task.isOutbox && { isOutbox: true }),
     ...(task.queued ? { queued: task.queued } : {}),

@@ -55,6 +55,8 @@ export interface Problem {
   readonly text: string;
   readonly step?: string | undefined;
   readonly cause?: unknown;
+  /** Set if the cause is the error of the step's last attempt. */
+  readonly isExhausted?: true;
 }
 
 /** What the code says about an open step. */

@@ -192,7 +192,7 @@ export class OpenSteps {
     this.#task.tell('failure', step.name, textOf(error));
     if (!isLast || run.head.cancel?.isThrown === false) return undefined;
     if (onExhausted === 'stuck' || isFinal || isLost)
-      return { text: exhaustionOf(failed), step: labelOf(step), cause: error };
+      return { text: exhaustionOf(failed), step: labelOf(step), cause: error, isExhausted: true };
     if (mayHaveChild) cancelChild(state, run.head, failed, false);
     this.#task.needsNewFormat();
     this.#task.endStep(step.index, { outcome: 'exhausted' });

@@ -293,7 +293,7 @@ export class Task implements RunOwner, StepsTask {
     const run = this.run!;
     const cleared = { stoppedMs: undefined, stuckOn: undefined, error: undefined, step: undefined };
     if (run.head.status === 'stuck')
-      run.change({ ...cleared, status: 'running', wakeMs: run.head.startedMs });
+      run.change({ ...cleared, isExhausted: undefined, status: 'running', wakeMs: run.head.startedMs });
   }
 
   /** The open steps that have failed, and do not run now. */
@@ -391,7 +391,7 @@ export class Task implements RunOwner, StepsTask {
     this.tell('ended', name);
   }
 
-  stick({ text, step, cause }: Problem, deadly?: Work): void {
+  stick({ text, step, cause, isExhausted }: Problem, deadly?: Work): void {
     const { state, host } = this.#owner;
     const error = short(cause === undefined ? text : `${text}: ${textOf(cause)}`);
     this.close(() => new Error(`the task "${this.name}" is stuck`));
@@ -407,6 +407,7 @@ export class Task implements RunOwner, StepsTask {
       wakeMs: undefined,
       error,
       step,
+      isExhausted,
     });
     this.#isNewlyStuck = true;
     this.count('task_stuck');
