@@ -239,6 +239,37 @@ describe('call()', () => {
     expect([await w.run(result), got, amount]).toEqual([1, [1], 2]);
   });
 
+  it('stays refused as too old when a deploy raises idempotencyTtl', async () => {
+    let count = 0;
+    const Bank = entity('bank', { state: { paid: 0 }, idempotencyTtl: 600_000 }, (self) => ({
+      async pay() {
+        self.state.paid = ++count;
+        await sleep(1_000);
+      },
+    }));
+    const Parent = parentOf(({ call }) => call('pay', Bank('1')).pay());
+    await using w = await world([Parent], [Bank]);
+    await w.run(w.client(Parent('1')).start());
+    await w.cluster.advance(500);
+    w.cluster.crash('a@a.sim');
+    await w.cluster.advance(HOUR);
+    const afterRestart = async () => {
+      await w.cluster.restart('a@a.sim');
+      await w.cluster.advance(60_000);
+      return [await w.run(w.client(Parent('1')).peek()), count];
+    };
+    const refused = [['stuck', expect.stringMatching(/forgotten/)], 1];
+    expect(await afterRestart()).toEqual(refused);
+    await w.cluster.stop('a@a.sim');
+    await w.cluster.stop('b@b.sim');
+    const entities = [Bank.with({ idempotencyTtl: 100 * HOUR })];
+    await w.cluster.start('b@b.sim', { entities, storage: w.storage, discovery: hosts(NAMES) });
+    expect(await afterRestart()).toEqual(refused);
+    await w.run(runtimeOf(w.cluster.node('a@a.sim')).entities.tasks.command('parent', '1', 'task', 'retry'));
+    await w.cluster.advance(5_000);
+    expect(count).toBe(2);
+  });
+
   it('cancels a child that its method has committed before it refuses', async () => {
     const Child = entity('child', { state: {} }, (self) => {
       const work = self.task('work', ({ sleep }) => sleep('work', HOUR));

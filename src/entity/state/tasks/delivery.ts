@@ -59,6 +59,13 @@ export function isFinal(error: unknown): boolean {
   return error instanceof ExitError && reasons.includes(error.reason);
 }
 
+/**
+ * Returns the `sinceMs` for the next attempt. A receiver that has refused a call as too old must do so again,
+ * also after a deploy that raises its `idempotencyTtl`.
+ */
+export const sinceAfter = (error: unknown, sinceMs: number): number =>
+  error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN ? Number.MIN_SAFE_INTEGER : sinceMs;
+
 export const hasNotRun = (error: unknown): boolean => error instanceof BeamishError && !error.mayHaveRun;
 
 /** Returns its text. @param what - ends the error @throws OptionsError */

@@ -19,7 +19,7 @@ import { Attempt, type Failure, type Result, short, textOf } from './attempt.ts'
 import { type Body, type BodyOwner, exhaustionOf, type Plan, type Problem, type TaskCode } from './body.ts';
 import { cancellation } from './cancellation.ts';
 import { askChildren, attemptOf, cancelChild, STARTED } from './children.ts';
-import { hasNotRun } from './delivery.ts';
+import { hasNotRun, sinceAfter } from './delivery.ts';
 import { warnOfRun } from './end-log.ts';
 import { type Grant, type Holder, Permit, ticketOf } from './permit.ts';
 import type { Run } from './run.ts';
@@ -185,7 +185,7 @@ export class OpenSteps {
       error: textOf(error),
       dueMs: state.nowMs + pauseMs,
       ...(isLost && { wasLost: true }),
-      ...(mayHaveChild && { sinceMs }),
+      ...(mayHaveChild && { sinceMs: sinceAfter(error, sinceMs) }),
       ...(isFinal && step.kind === 'call' && { isRefused: true }),
     };
     run.record(failed);
