@@ -211,8 +211,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a stuck send holds back the sends to all receivers',
     OUTBOX,
-    'if (this.#trials.size >= MAX_ATTEMPTS ||',
-    'if (this.#stuck.size > 0 && this.#get(number).id !== undefined) continue;\n if (this.#trials.size >= MAX_ATTEMPTS ||',
+    'if (queue.running >= MAX_ATTEMPTS ||',
+    'if (this.#stuck.size > 0 && this.#get(number).id !== undefined) continue;\n if (queue.running >= MAX_ATTEMPTS ||',
     'a stuck send holds back neither other receivers nor the outcome of a child',
   ),
   mutant(

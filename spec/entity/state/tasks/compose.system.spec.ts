@@ -368,6 +368,19 @@ describe('the outbox', () => {
     ]);
   });
 
+  it('serves a receiver while it retries more than a thousand others', async () => {
+    const got: unknown[] = [];
+    const Bank = bankOf(got);
+    const Nobody = entity('nobody', { state: {} }, () => ({}));
+    const Shop = shopOf((key: string) => (key === 'a' ? Bank : Nobody)(key));
+    await using w = await world([Shop, Bank]);
+    await w.run(w.client(Shop('1')).send(Array.from({ length: 1_100 }, (_, at) => [`${at}`, at])));
+    await w.cluster.advance(25_000);
+    await w.run(w.client(Shop('1')).send([['a', 1]]));
+    await w.cluster.advance(1_000);
+    expect(got).toEqual([['a', 1]]);
+  });
+
   it('leaves nothing of a removed key when all is delivered', async () => {
     const got: unknown[] = [];
     const Bank = bankOf(got);

@@ -38,7 +38,7 @@ import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, metho
 import { ASK, GRANTED, type Holder, RELEASE, ticketOf } from './permit.ts';
 
 const MAX_SENDS = 10_000;
-/** So many attempts run at a time. */
+/** So many first attempts run at a time, and as many retries, which so hold back no other receiver. */
 const MAX_ATTEMPTS = 1_000;
 /** The head names so many receivers whose messages fail. */
 const MAX_SHOWN = 20;
@@ -53,9 +53,16 @@ interface Lane {
   readonly signals: number[];
 }
 
+/** The messages whose attempts may begin, and how many of its trials have begun. */
+interface Queue {
+  readonly numbers: Set<number>;
+  running: number;
+}
+
 /** An attempt. `isFirst`: no earlier one may have run. */
 interface Trial {
   readonly isFirst: boolean;
+  readonly queue: Queue;
   outcome?: { readonly error?: unknown; readonly hasFailed: boolean };
 }
 
@@ -73,8 +80,9 @@ export class Outbox implements Part {
   /** The sends since the last commit point, and how many each receiver has. */
   readonly #added: (readonly [number, StoredSend])[] = [];
   readonly #addedTo = new Map<string, number>();
-  /** Each message that waits for no send is in one of these four. */
-  readonly #ready = new Set<number>();
+  /** Each message that waits for no send is in one of these five. */
+  readonly #ready: Queue = { numbers: new Set(), running: 0 };
+  readonly #retries: Queue = { numbers: new Set(), running: 0 };
   readonly #trials = new Map<number, Trial>();
   readonly #failing = new Set<number>();
   readonly #stuck = new Set<number>();
@@ -180,7 +188,7 @@ export class Outbox implements Part {
       // An outcome that its storage refuses restarts the parent, which then repeats its question.
       if (failures === undefined || asker !== undefined) return true;
       this.#set(number, { ...signal, failures: 0, asker: { parent, ticket } });
-      if (this.#failing.delete(number)) this.#ready.add(number);
+      if (this.#failing.delete(number)) this.#ready.numbers.add(number);
       return true;
     }
     return false;
@@ -225,7 +233,7 @@ export class Outbox implements Part {
   #schedule(number: number): void {
     const { stuck, dueMs } = this.#get(number);
     if (stuck !== undefined && (stuck.host ?? this.#host) === this.#host) this.#stuck.add(number);
-    else if (dueMs === undefined) this.#ready.add(number);
+    else if (dueMs === undefined) this.#ready.numbers.add(number);
     else {
       this.#failing.add(number);
       this.#dueMs = earliest(this.#dueMs, dueMs);
@@ -282,12 +290,14 @@ export class Outbox implements Part {
     if (this.#optional.size > 0) this.#markOptional();
     for (const number of this.#ended.splice(0)) this.#takeOutcome(number);
     if ((this.#dueMs ?? Infinity) <= this.#state.nowMs) this.#findDue();
-    this.#plan();
+    this.#plan(this.#ready);
+    this.#plan(this.#retries);
     return hasChanges;
   }
 
   #takeOutcome(number: number): void {
-    const { isFirst, outcome } = this.#trials.get(number)!;
+    const { isFirst, outcome, queue } = this.#trials.get(number)!;
+    queue.running -= 1;
     this.#trials.delete(number);
     const { isOptional, failures = 0, method, to } = this.#get(number);
     const isGivenUp = outcome!.hasFailed && isOptional && failures >= OPTIONAL_RETRIES;
@@ -356,19 +366,20 @@ export class Outbox implements Part {
     for (const number of this.#failing) {
       const { dueMs } = this.#get(number);
       if (dueMs! > nowMs) this.#dueMs = earliest(this.#dueMs, dueMs);
-      else if (this.#failing.delete(number)) this.#ready.add(number);
+      else if (this.#failing.delete(number)) this.#retries.numbers.add(number);
     }
   }
 
-  #plan(): void {
-    for (const number of this.#ready) {
-      if (this.#trials.size >= MAX_ATTEMPTS || this.#phase !== 'running') return;
+  #plan(queue: Queue): void {
+    for (const number of queue.numbers) {
+      if (queue.running >= MAX_ATTEMPTS || this.#phase !== 'running') return;
       const { dueMs, stuck, ...send } = this.#get(number);
       const isFirst = send.id !== undefined && send.sinceMs === undefined;
       if (isFirst) this.#set(number, { ...send, sinceMs: this.#state.nowMs });
       else if (dueMs ?? stuck) this.#set(number, send);
-      this.#ready.delete(number);
-      this.#trials.set(number, { isFirst });
+      queue.numbers.delete(number);
+      queue.running += 1;
+      this.#trials.set(number, { isFirst, queue });
       this.#launches.push(number);
     }
   }
@@ -500,7 +511,7 @@ export class Outbox implements Part {
   // ---- The end of the process ----
 
   get isWorking(): boolean {
-    return this.#trials.size + this.#ready.size > 0;
+    return this.#trials.size + this.#ready.numbers.size + this.#retries.numbers.size > 0;
   }
 
   get isStuck(): boolean {
