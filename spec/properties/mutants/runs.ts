@@ -351,7 +351,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a call may queue behind its grandparent',
     CHILDREN,
-    '...(caller?.parent?.ancestors ?? []), ',
+    '...(head.caller?.parent?.ancestors ?? []), ',
     '',
     'a call that would queue behind its grandparent is stuck',
   ),
