@@ -528,3 +528,25 @@ describe('ordinary mistakes', () => {
     expect(await w.run(result)).toBe(wasStep ? 'stepped' : 'called');
   });
 });
+
+it("the tools show why a task is stuck, also if that text contains its step's last error", async () => {
+  let isNew = false;
+  const fail = () => Promise.reject(new Error('pay'));
+  const Parent = parentOf(({ step, sleep }) => (isNew ? sleep('pay', 1) : step('pay', fail)), { retries: 0 });
+  await using w = await world([Parent]);
+  const shown = async () => {
+    await w.cluster.advance(30_000);
+    const { tasks } = runtimeOf(w.cluster.node('a@a.sim')).entities;
+    return (await w.run(tasks.timelines('parent', '1', 1)))[0];
+  };
+  await w.run(w.client(Parent('1')).start());
+  expect(await shown()).toMatchObject({ status: 'stuck', step: 'pay', error: 'pay' });
+  isNew = true;
+  await w.cluster.stop('a@a.sim');
+  await w.cluster.restart('a@a.sim');
+  expect(await shown()).toMatchObject({
+    status: 'stuck',
+    step: 'pay',
+    error: expect.stringMatching(/sleep/),
+  });
+});
