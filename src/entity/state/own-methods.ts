@@ -7,17 +7,8 @@ import { AWAIT_RUN, methodOf, PendingCall } from '../../process/index.ts';
 import type { Parent } from '../../storage/stored-sends.ts';
 import type { KeyParts } from './parts.ts';
 import { DAY_MS } from './receipts.ts';
-import {
-  ASK_CHILD,
-  CANCEL_CHILD,
-  CHILD_ENDED,
-  CHILD_LOST,
-  cancelled,
-  HAS_RUN,
-  type Loss,
-  outcomeIn,
-  type RunOutcome,
-} from './tasks/callers.ts';
+import { cancelled, HAS_RUN, outcomeIn, type RunOutcome } from './tasks/callers.ts';
+import { ASK_CHILD, CANCEL_CHILD, CHILD_ENDED, CHILD_LOST, type Loss } from './tasks/delivery.ts';
 import type { Tasks } from './tasks/index.ts';
 import { GRANTED, type Grant, type Holder, RELEASE, ticketOf } from './tasks/permit.ts';
 

@@ -23,16 +23,8 @@ import type { Parent, StoredCaller } from '../../../storage/stored-sends.ts';
 import { copyOf } from '../../../term/copy.ts';
 import { tuple } from '../../../term/tuple.ts';
 import type { BaseParts } from '../base-parts.ts';
+import { CHILD_ENDED } from './delivery.ts';
 import type { Outbox } from './outbox.ts';
-
-/** The signals between a parent and its child. `../own-methods.ts` takes them. */
-export const CHILD_ENDED = `${OWN_METHOD}ended`;
-export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
-export const ASK_CHILD = `${OWN_METHOD}child`;
-export const CHILD_LOST = `${OWN_METHOD}lost`;
-
-/** Why a parent gets no outcome. With an `error`, the child has one, and goes on trying to deliver it. */
-export type Loss = { readonly child: 'unknown' | 'ended' } | { readonly error: string };
 
 /** The value of the receipt of a parent whose run has ended. Its outcome is in the outbox, or has arrived. */
 export const HAS_RUN = 'run';

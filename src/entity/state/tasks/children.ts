@@ -16,8 +16,7 @@ import { atom } from '../../../term/atom.ts';
 import type { KeyParts } from '../parts.ts';
 import { Undelivered } from './attempt.ts';
 import type { Problem } from './body.ts';
-import { ASK_CHILD, CANCEL_CHILD, type Loss } from './callers.ts';
-import { callerOn, deliver, isFinal, type Message } from './delivery.ts';
+import { ASK_CHILD, CANCEL_CHILD, callerOn, deliver, isFinal, type Loss, type Message } from './delivery.ts';
 import type { Head, Run } from './run.ts';
 
 /** The answer to a `call()` whose method has returned a run. */

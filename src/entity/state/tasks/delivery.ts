@@ -22,6 +22,15 @@ import { storable } from '../shadow.ts';
 /** Longer than a failover. */
 export const DELIVERY_MS = 20_000;
 
+/** The signals between a parent and its child. `../own-methods.ts` takes them. */
+export const CHILD_ENDED = `${OWN_METHOD}ended`;
+export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
+export const ASK_CHILD = `${OWN_METHOD}child`;
+export const CHILD_LOST = `${OWN_METHOD}lost`;
+
+/** Why a parent gets no outcome. With an `error`, the child has one, and goes on trying to deliver it. */
+export type Loss = { readonly child: 'unknown' | 'ended' } | { readonly error: string };
+
 export interface Message {
   readonly to: string;
   readonly method: string;

@@ -33,8 +33,19 @@ import type { BaseParts } from '../base-parts.ts';
 import type { KeptList } from '../kept-lists.ts';
 import type { Part } from '../transaction.ts';
 import { DEFAULT_RETRY, GRACE_MS, textOf, traceOf } from './attempt.ts';
-import { ASK_CHILD, CHILD_ENDED, CHILD_LOST, type Loss } from './callers.ts';
-import { callerOn, DELIVERY_MS, deliver, hasNotRun, isFinal, type Message, methodsAt } from './delivery.ts';
+import {
+  ASK_CHILD,
+  CHILD_ENDED,
+  CHILD_LOST,
+  callerOn,
+  DELIVERY_MS,
+  deliver,
+  hasNotRun,
+  isFinal,
+  type Loss,
+  type Message,
+  methodsAt,
+} from './delivery.ts';
 import { ASK, GRANTED, type Holder, RELEASE, ticketOf } from './permit.ts';
 
 const MAX_SENDS = 10_000;
