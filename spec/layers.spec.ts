@@ -84,7 +84,7 @@ const ON_DEMAND = ['tools/admin'];
 
 /** These imports of a higher layer are allowed. */
 const ALLOWED = [
-  // A worker of a pool loads only the module of its actor, so the code of the worker must come with `actor()`.
+  // A worker of a pool loads only the module of its actor, so its own code must come with `actor()`.
   'actor/behaviour.ts imports pool',
   // `states()` works without a node that could give it a clock.
   'entity/operations/states/access.ts imports platform/node',
