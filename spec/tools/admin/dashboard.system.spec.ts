@@ -704,7 +704,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     node.spawn(Shop);
     const { page, errors } = await open(node.adminUrl!, 390);
     await page.getByRole('link', { name: 'Calls' }).click();
-    await page.getByText('No method of an actor was called yet.').waitFor();
+    await page.getByText('No call of an actor has ended in this time.').waitFor();
     await expect(node.client(Stock, 'stock').sell()).rejects.toThrow('sold out');
     const row = page.getByRole('row', { name: 'stock sell' });
     await row.getByText('1 failed').waitFor();
@@ -720,7 +720,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     const node = await nodes.start({ admin: {}, entities: [Room] });
     const { page, errors } = await open(node.adminUrl!, 390);
     await page.getByRole('link', { name: 'Calls' }).click();
-    await page.getByText('No method of an actor was called yet.').waitFor();
+    await page.getByText('No call of an actor has ended in this time.').waitFor();
     for (const key of ['x'.repeat(500), 'hot', 'hot']) await node.call(Room(key), 'get');
     const first = page.getByRole('region', { name: 'Busiest keys' }).getByRole('row').nth(1);
     await first.getByText('room/hot').waitFor();

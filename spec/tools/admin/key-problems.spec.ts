@@ -80,7 +80,7 @@ it('a key of a newer version is a problem until it starts, or its state is repai
       key: 'order/1',
       text: expect.stringMatching(/has version 3, and the code here has version 1: update this node/),
     },
-    { key: 'order/2', title: 'order/2 needs newer code' },
+    { key: 'order/2', title: 'order/2 needs newer code', text: expect.stringContaining('More keys may') },
   ]);
   await store('order/1', ofVersion(1));
   await cluster.run(node.call(Order('1'), 'read'));

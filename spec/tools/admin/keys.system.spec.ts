@@ -2,8 +2,8 @@ import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { copies, entity, memory, type Node, states, withContext } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import type {
-  EntryList,
-  IndexList,
+  EntryPage,
+  IndexPage,
   KeyDetails,
   KeyTasks,
 } from '../../../src/tools/admin/dashboard/messages.ts';
@@ -31,7 +31,7 @@ async function start(storage: object = memory()) {
 async function allEntries(node: Node, key: string, kind: string, name = '') {
   const all = [];
   for (let after: string | undefined = ''; after !== undefined; ) {
-    const page: EntryList = await ask(node, 'entries', { key, kind, name, after });
+    const page: EntryPage = await ask(node, 'entries', { key, kind, name, after });
     expect(page.entries.length).toBeLessThanOrEqual(20);
     all.push(...page.entries);
     after = page.next;
@@ -106,7 +106,7 @@ describe.each([
     });
     expect(await allEntries(node, key, 'table', 'beamish.kept/outbox')).toEqual([]);
     expect(JSON.stringify([stored, sends])).not.toContain('secret');
-    const from = await ask<EntryList>(node, 'entries', { key, kind: 'table', name: 'lines', from: '44' });
+    const from = await ask<EntryPage>(node, 'entries', { key, kind: 'table', name: 'lines', from: '44' });
     expect(from.entries.map(({ title }) => title)).toEqual(['44', '45']);
 
     expect(await ask(node, 'key', { key: 'order/unknown' })).toMatchObject({ lists: [], alarmCount: 0 });
@@ -127,7 +127,7 @@ describe.each([
         after: '',
       };
       const text = JSON.stringify({ ...whole, ...query });
-      const page = await ask<IndexList>(node, 'indexed-keys', { entity: 'order', query: text });
+      const page = await ask<IndexPage>(node, 'indexed-keys', { entity: 'order', query: text });
       return { ...page, keys: page.rows.map(({ key }) => key) };
     };
     const first = await list({ values: ['sent'], reverse: true });

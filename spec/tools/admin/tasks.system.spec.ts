@@ -5,7 +5,7 @@ import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/browser/index.ts';
 import { idOf } from '../../../src/entity/key/deaths/work.ts';
-import { entity, memory, type Node } from '../../../src/index.ts';
+import { entity, limiter, memory, type Node } from '../../../src/index.ts';
 import { pack } from '../../../src/storage/envelope.ts';
 import { serve } from '../../../src/web/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
@@ -168,6 +168,27 @@ it('the timeline shows only the beginning of long names', needs('Chromium'), asy
   await page.getByRole('list', { name: 'Steps' }).getByText('until').waitFor();
   const words = (await page.getByRole('dialog').innerText()).match(/T{100,}/g)!;
   expect(words.map(({ length }) => length <= 1_000)).toEqual([true, true, true]);
+});
+
+it('a step shows only the beginning of the long key of its limiter', needs('Chromium'), async () => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const Model = limiter('model', { rate: { count: 1, per: 3_600_000 } });
+  const Job = entity('job', { state: {} }, (self) => {
+    const task = self.task('ask', async ({ step }) => {
+      for (const name of ['one', 'two']) await step(name, () => {}, { limiter: Model('T'.repeat(3_000)) });
+    });
+    return { start: () => task.start() };
+  });
+  const node = await nodes.start({ admin: {}, entities: [Job, Model], storage: memory() });
+  await node.client(Job('1')).start();
+  const { page } = await openPage(browser, nodes, `${node.adminUrl}#tasks?key=job/1`);
+  await page
+    .locator('.timeline li')
+    .filter({ hasText: /two.*waits for the limiter/ })
+    .waitFor();
+  await page.locator('.tasks td.wider', { hasText: 'waits for the limiter' }).waitFor();
+  expect(await page.locator('body').innerText()).not.toMatch(/T{1001}/);
 });
 
 it(

@@ -14,10 +14,10 @@ import { Evaluator, QUESTIONS } from './erlang.ts';
 import { withoutBrackets } from './pid-text.ts';
 
 export type { ChartEvent, ChartState } from '../../actor/statechart-states.ts';
-export type { MeasuredMethods } from '../../process/index.ts';
 export {
   type CallNumbers,
   type KeyNumbers,
+  type MeasuredMethods,
   type MethodNumbers,
   sumMethods,
   topKeys,
@@ -243,7 +243,7 @@ export class Inspector {
 
   /**
    * Returns how often methods were called, and how long they took. A node measures this only while somebody
-   * asks at least every ten seconds. Returns undefined on Erlang nodes.
+   * asks at least once a minute. Returns undefined on Erlang nodes.
    */
   methods(peer: string): Promise<MeasuredMethods | undefined> {
     return this.ask(peer, 'methods');

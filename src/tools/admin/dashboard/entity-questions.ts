@@ -1,28 +1,19 @@
 import { checkOneOf } from '../../../checks.ts';
 import type { KeysPage } from '../../../entity/operations/entity-view.ts';
-import type { EntitiesSnapshot, EntityPlace } from '../../../index.ts';
+import type { EntityPlace } from '../../../index.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { addressOf } from '../../inspect/actions.ts';
 import {
   askStored,
   type EntryPage,
-  type IndexPage,
-  type IndexQuery,
   type Question,
   type StoredKey,
+  snapshotsAt,
 } from '../../inspect/hosts.ts';
 import type { Inspector } from '../../inspect/index.ts';
 import { ClusterTasks } from '../../inspect/tasks.ts';
-import { entityList } from './lists.ts';
-import type {
-  EntityList,
-  EntryList,
-  FoundKey,
-  FoundKeys,
-  IndexList,
-  KeyDetails,
-  KeyList,
-} from './messages.ts';
+import { entityList, problemOf } from './lists.ts';
+import type { EntityList, FoundKey, FoundKeys, KeyDetails, KeyList } from './messages.ts';
 
 const KEYS = 100;
 /**
@@ -47,7 +38,8 @@ export class EntityQuestions {
   }
 
   async list(): Promise<EntityList> {
-    return entityList(await this.#ask<{ node: string; answer: EntitiesSnapshot | undefined }[]>('entities'));
+    const answers = await snapshotsAt(this.#inspector, await this.#peer());
+    return { ...entityList(answers), problem: problemOf('Entities and running keys', answers) };
   }
 
   keys(entity: string, after: string): Promise<KeyList> {
@@ -56,7 +48,7 @@ export class EntityQuestions {
 
   async #keys(entity: string, after: string, limit: number, search: string): Promise<KeyList> {
     const { failed, ...page } = await this.#ask<KeysPage>('entityKeys', entity, after, limit, search);
-    return { ...page, problem: failed[0] && `Keys may be missing. ${failed[0].node}: ${failed[0].error}` };
+    return { ...page, problem: problemOf('Keys', failed) };
   }
 
   /** @param text - an entity and a key: `room/42` */
@@ -146,20 +138,14 @@ export class EntityQuestions {
         ]);
         return typeof stored === 'string' ? stored : { ...stored, failingAlarms, atMs: clock.wallMs() };
       },
-      entries: async (query): Promise<EntryList> => {
+      entries: async (query): Promise<EntryPage> => {
         const [name, from, after] = [text(query, 'name'), text(query, 'from'), text(query, 'after')];
         const kind = checkOneOf('kind', text(query, 'kind'), ['outbox', 'queue', 'table', 'feed']);
-        return {
-          ...(await ask<EntryPage>(text(query, 'key'), 'keyEntries', { kind, name, from, after })),
-          after,
-        };
+        return await ask(text(query, 'key'), 'keyEntries', { kind, name, from, after });
       },
       indexes: (query) => ask({ entity: text(query, 'entity') }, 'indexes'),
-      'indexed-keys': async (query): Promise<IndexList> => {
-        const wanted = JSON.parse(text(query, 'query')) as IndexQuery;
-        const page = await ask<IndexPage>({ entity: text(query, 'entity') }, 'indexedKeys', wanted);
-        return { ...page, after: wanted.after };
-      },
+      'indexed-keys': async (query) =>
+        await ask({ entity: text(query, 'entity') }, 'indexedKeys', JSON.parse(text(query, 'query'))),
     };
   }
 

@@ -13,18 +13,12 @@ import type { Node } from '../../../node.ts';
 import type { Env } from '../../../platform/index.ts';
 import type { CheckingProgram, MissingNodes, NodeFinding } from '../../doctor/index.ts';
 import { type ClusterProcess, clusterOf, processesOf, SORTS } from '../../inspect/cluster.ts';
-import {
-  type GroupRow,
-  Inspector,
-  type NameRow,
-  type Place,
-  sumMethods,
-  topKeys,
-} from '../../inspect/index.ts';
+import { type GroupRow, Inspector, type NameRow, type Place } from '../../inspect/index.ts';
 import { withoutBrackets } from '../../inspect/pid-text.ts';
 import { dashboardPage } from '../page-file.ts';
 import { type Answer, bodyOf, type HttpServer, type Page } from '../server.ts';
 import { actionsOf, type Wish } from './actions.ts';
+import { callList } from './calls.ts';
 import { ClusterWatch } from './cluster-watch.ts';
 import { elixirText } from './elixir-text.ts';
 import { EntityQuestions } from './entity-questions.ts';
@@ -376,18 +370,14 @@ export class Dashboard {
     return { record: this.#watch.recordOf(node) ?? (await this.#inspector.record(node)) };
   }
 
-  /** Adds up the numbers of all nodes. They begin with the first question, so nearly at the same time. */
   async #methods(): Promise<MeasuredCalls> {
     const nodes = await this.#watch.members();
     const failed: string[] = [];
     const answers = await Promise.all(
       nodes.map((node) => this.#inspector.methods(node).catch(() => void failed.push(node))),
     );
-    const measured = answers.filter((answer) => answer !== undefined);
     return {
-      forMs: Math.max(0, ...measured.map(({ forMs }) => forMs)),
-      methods: sumMethods(measured.flatMap(({ methods }) => methods)).slice(0, MAX_ROWS),
-      keys: topKeys(measured.flatMap(({ keys = [] }) => keys)),
+      ...callList(answers.filter((answer) => answer !== undefined)),
       failed: failed.sort(),
       older: nodes.filter((_, at) => answers[at] !== undefined && answers[at].keys === undefined),
     };

@@ -55,6 +55,15 @@ export function groupList(
   return { total: found.length, groups: found.slice(0, MAX_ROWS) };
 }
 
+/** Returns undefined if all nodes have answered. */
+export function problemOf(
+  what: string,
+  answers: readonly { readonly node: string; readonly error?: string | undefined }[],
+): string | undefined {
+  const failed = answers.find(({ error }) => error !== undefined);
+  return failed && `${what} may be missing. ${failed.node}: ${failed.error}`;
+}
+
 export function entityList(
   answers: readonly { readonly node: string; readonly answer: EntitiesSnapshot | undefined }[],
 ): EntityList {

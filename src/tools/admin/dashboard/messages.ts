@@ -8,7 +8,6 @@ import type {
   CallNumbers,
   GroupRow,
   KeyNumbers,
-  MeasuredMethods,
   MethodNumbers,
   NameRow,
   NodeRecord,
@@ -281,9 +280,18 @@ export interface RestartAnswer {
   readonly pid: string;
 }
 
-export type { CallNumbers, KeyNumbers, MethodNumbers };
+export type { CallNumbers };
 
-export interface MeasuredCalls extends Required<MeasuredMethods> {
+export type Rated<T> = T & { readonly perSecond: number };
+
+export interface CallList {
+  /** The longest time for which a node has counted. */
+  readonly forMs: number;
+  readonly methods: readonly Rated<MethodNumbers>[];
+  readonly keys: readonly Rated<KeyNumbers>[];
+}
+
+export interface MeasuredCalls extends CallList {
   /** The nodes that have not answered. */
   readonly failed: readonly string[];
   /** The nodes whose release measures only the time in methods. */
@@ -347,7 +355,12 @@ export interface RecordView {
   readonly record: NodeRecord | ErlangRecord | undefined;
 }
 
-export interface EntityList {
+interface Partly {
+  /** Set if a node or its storage has not answered. */
+  readonly problem?: string | undefined;
+}
+
+export interface EntityList extends Partly {
   /** Of the nodes that run keys with `state`. */
   readonly memory?: readonly ({ readonly node: string } & NonNullable<EntitiesSnapshot['memory']>)[];
   readonly coordinators: readonly string[];
@@ -358,30 +371,24 @@ export interface EntityList {
 
 export type { RetryReport, StepRow, TaskCounts, TaskId, TaskRow };
 
-export interface TaskList extends TaskPage {
+export interface TaskList extends TaskPage, Partly {
   /** The time of the server, because the clock of the browser may differ. */
   readonly atMs: number;
-  /** Where this page begins. */
-  readonly after: string;
   /** All that can have tasks. */
   readonly entities: readonly string[];
 }
 
-export interface KeyTasks {
+export interface KeyTasks extends Partly {
   readonly tasks: readonly Timeline[];
   readonly atMs: number;
 }
 
-export type { Entry, IndexQuery, ListId };
+export type { Entry, EntryPage, IndexPage, IndexQuery, ListId };
 
 export interface KeyDetails extends StoredKey {
   readonly failingAlarms: NonNullable<EntityNumbers['failingAlarms']>;
   readonly atMs: number;
 }
-
-/** `after` is where the page begins. */
-export type EntryList = EntryPage & { readonly after: string };
-export type IndexList = IndexPage & { readonly after: string };
 
 export interface TaskAnswer {
   readonly outcome: string;
@@ -397,15 +404,12 @@ export interface FoundKey {
   readonly problem?: string | undefined;
 }
 
-export interface FoundKeys {
+export interface FoundKeys extends Partly {
   readonly keys: readonly FoundKey[];
   readonly hasMore: boolean;
-  readonly problem?: string | undefined;
 }
 
-export interface KeyList {
+export interface KeyList extends Partly {
   readonly keys: readonly { readonly key: string; readonly node?: string | undefined }[];
   readonly hasMore: boolean;
-  /** Set if a host or its storage has not answered. */
-  readonly problem?: string | undefined;
 }

@@ -182,7 +182,7 @@ function newerProblems({ name: node, entities }: Host): readonly Problem[] {
       const short = cut(whole, KEY_CHARACTERS);
       return {
         title: `${short} needs newer code`,
-        text: `Its calls fail on ${node}: ${error.replace(whole, () => short)}. If the newer code is gone for good, repair the state with beamish states put.`,
+        text: `Its calls fail on ${node}: ${error.replace(whole, () => short)}. If the newer code is gone for good, repair the state with beamish states put. More keys may need it: a host names only the latest ten that it has refused.`,
         key: whole,
       };
     }),

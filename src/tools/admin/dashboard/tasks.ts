@@ -6,6 +6,7 @@ import { addressOf } from '../../inspect/actions.ts';
 import { addressText, outcomeText } from '../../inspect/task-text.ts';
 import { type ClusterTasks, STATUSES, type TaskCommand, UNFINISHED } from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
+import { problemOf } from './lists.ts';
 import type { KeyTasks, TaskAnswer, TaskCounts, TaskList } from './messages.ts';
 
 const PAGE_KEYS = 50;
@@ -16,23 +17,27 @@ const VERBS = { retry: 'retries', cancel: 'cancels', end: 'ends' } as const;
 const quoted = (text: string): string => JSON.stringify(cut(text, 200));
 
 export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) {
+  const aboutAnswer = ({ silent }: ClusterTasks) => ({
+    atMs: clock.wallMs(),
+    problem: problemOf('Tasks', silent),
+  });
   return {
     tasks: async (query: URLSearchParams): Promise<TaskList> => {
-      const [status, after] = [query.get('status'), query.get('after') ?? ''];
+      const status = query.get('status');
       const cluster = await tasks();
       const page = await cluster.list({
         entity: query.get('entity') || undefined,
         statuses: status ? [checkOneOf('status', status, STATUSES)] : UNFINISHED,
-        after: after || undefined,
+        after: query.get('after') || undefined,
         limit: PAGE_KEYS,
       });
-      return { ...page, after, entities: cluster.entities, atMs: clock.wallMs() };
+      return { ...page, entities: cluster.entities, ...aboutAnswer(cluster) };
     },
     'key-tasks': async (query: URLSearchParams): Promise<KeyTasks> => {
       const limit = checkInteger('limit', Number(query.get('limit')), 0, MAX_STEPS);
       const [address, cluster] = [query.get('key') ?? '', await tasks()];
       const canHave = cluster.entities.includes(addressOf(address).entity);
-      return { tasks: canHave ? await cluster.allTimelines(address, limit) : [], atMs: clock.wallMs() };
+      return { tasks: canHave ? await cluster.allTimelines(address, limit) : [], ...aboutAnswer(cluster) };
     },
   };
 }

@@ -9,8 +9,6 @@ export interface Change {
   readonly label: string;
   /** Says what will happen. */
   readonly warning: string;
-  /** The button that changes nothing. @default "Cancel" */
-  readonly refusal?: string;
   /** Returns what has happened. */
   readonly run: () => Promise<string>;
 }
@@ -34,8 +32,14 @@ const tried = async (work: () => Promise<string>): Promise<Result> => {
  */
 const focus = (button: HTMLButtonElement | null): void => button?.focus();
 
+interface ChangesProps {
+  readonly changes: readonly Change[];
+  /** The button that changes nothing. */
+  readonly refusal?: string;
+}
+
 /** A button for each change. Before a change begins, the user must confirm it. */
-export function Changes({ changes }: { readonly changes: readonly Change[] }) {
+export function Changes({ changes, refusal = 'Cancel' }: ChangesProps) {
   const [asked, ask] = useState<Change | undefined>();
   const [result, setResult] = useState<Result | undefined>();
   const [isRunning, setRunning] = useState(false);
@@ -69,7 +73,7 @@ export function Changes({ changes }: { readonly changes: readonly Change[] }) {
             Yes, {asked.label.toLowerCase()}
           </button>
           <button ref={focus} type="button" class="button" onClick={() => ask(undefined)}>
-            {asked.refusal ?? 'Cancel'}
+            {refusal}
           </button>
         </fieldset>
       )}

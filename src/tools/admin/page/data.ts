@@ -114,6 +114,15 @@ async function statusOf(path: string): Promise<number | undefined> {
 export interface Polled<T> {
   readonly data: T | undefined;
   readonly error: string | undefined;
+  /** Whether `data` is the answer to an earlier query. */
+  readonly isOld: boolean;
+}
+
+interface Answer<T> {
+  readonly data?: T | undefined;
+  /** The address that `data` is from. */
+  readonly from?: string;
+  readonly failure?: { readonly from: string; readonly error: string | undefined };
 }
 
 const PAUSE_MS = 2_000;
@@ -128,11 +137,13 @@ const PAUSE_FACTOR = 10;
  * stays.
  */
 export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
-  const [polled, setPolled] = useState<Polled<T>>({ data: undefined, error: undefined });
+  const [{ data, from, failure }, setAnswer] = useState<Answer<T>>({});
   const address = addressOf(path, query);
   useEffect(() => {
     if (source !== undefined)
-      return source.watch(path, query, (data, error) => setPolled({ data: data as T | undefined, error }));
+      return source.watch(path, query, (data, error) =>
+        setAnswer({ data: data as T | undefined, from: address, failure: { from: address, error } }),
+      );
     const stop = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     const ask = async (): Promise<void> => {
@@ -142,13 +153,12 @@ export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
         try {
           const response = await fetch(address, { signal: stop.signal });
           if (!response.ok) throw new Error(await response.text());
-          const data = (await response.json()) as T;
-          setPolled({ data, error: undefined });
+          setAnswer({ data: (await response.json()) as T, from: address });
         } catch (error) {
           if (stop.signal.aborted) return;
           // Or the error of a timeout would stay for a minute after its cause.
           factor = 1;
-          setPolled(({ data }) => ({ data, error: errorText(error) }));
+          setAnswer((old) => ({ ...old, failure: { from: address, error: errorText(error) } }));
         }
       }
       timer = setTimeout(ask, Math.max(PAUSE_MS, (performance.now() - startMs) * factor));
@@ -159,7 +169,11 @@ export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
       clearTimeout(timer);
     };
   }, [address]);
-  return polled;
+  return {
+    data,
+    error: failure?.from === address ? failure.error : undefined,
+    isOld: data !== undefined && from !== address,
+  };
 }
 
 /** `fetch` throws a `TypeError` if it gets no answer. */

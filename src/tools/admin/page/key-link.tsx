@@ -13,7 +13,12 @@ interface Props {
 /** The panel also finds the process after it has moved to another node, so the link names no node. */
 export function KeyLink({ address, task, text = address, open }: Props) {
   return (
-    <button type="button" class="link" onClick={() => open({ node: '', pid: address, task })}>
+    <button
+      type="button"
+      class="link"
+      title={clipped(text)}
+      onClick={() => open({ node: '', pid: address, task })}
+    >
       {clipped(text)}
     </button>
   );

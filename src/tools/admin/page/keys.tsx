@@ -1,6 +1,6 @@
 /** Lists the keys of an entity, by name or by one of its indexes. */
 import { useState } from 'preact/hooks';
-import type { IndexList, IndexQuery, KeyList } from '../dashboard/messages.ts';
+import type { IndexPage, IndexQuery, KeyList } from '../dashboard/messages.ts';
 import { usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
 import { Pager } from './pager.tsx';
@@ -35,7 +35,7 @@ export function Keys({ entity, open }: Props) {
         </div>
       )}
       {fields === undefined ? (
-        <ByName entity={entity} open={open} />
+        <ByName entity={entity} after="" open={open} />
       ) : (
         <ByIndex key={chosen} entity={entity} fields={fields} open={open} />
       )}
@@ -43,45 +43,35 @@ export function Keys({ entity, open }: Props) {
   );
 }
 
-function ByName({ entity, open }: Props) {
-  const [pages, setPages] = useState<readonly string[]>(['']);
+/** Each page begins where the one before ends now, because keys come and go. */
+function ByName({ entity, after, open }: Props & { readonly after: string }) {
+  const { data, error } = usePolled<KeyList>('keys', { entity, after });
+  const [showsNext, showNext] = useState(false);
+  const last = data?.hasMore ? data.keys.at(-1)?.key : undefined;
   return (
     <>
-      {pages.map((after, index) => (
-        <NamePage
-          key={after}
-          {...{ entity, after, open }}
-          more={index === pages.length - 1 ? (last) => setPages([...pages, last]) : undefined}
-        />
-      ))}
-    </>
-  );
-}
-
-function NamePage(
-  props: Props & { readonly after: string; readonly more: ((last: string) => void) | undefined },
-) {
-  const { entity, after, open, more } = props;
-  const { data, error } = usePolled<KeyList>('keys', { entity, after });
-  if (error !== undefined) return <p class="error">{error}</p>;
-  const last = data?.keys.at(-1);
-  return (
-    <ul class="keys" aria-label="Keys">
-      {data?.problem !== undefined && <li class="bad">{data.problem}</li>}
-      {data?.keys.map(({ key, node }) => (
-        <li key={key}>
-          <KeyLink address={`${entity}/${key}`} text={key} open={open} />{' '}
-          <span class="soft">{node === undefined ? 'inactive' : partsOf(node)[0]}</span>
-        </li>
-      ))}
-      {data?.hasMore && last !== undefined && more !== undefined && (
-        <li>
-          <button type="button" class="link" onClick={() => more(last.key)}>
-            More keys
-          </button>
-        </li>
+      {error !== undefined ? (
+        <p class="error">{error}</p>
+      ) : (
+        <ul class="keys" aria-label="Keys">
+          {data?.problem !== undefined && <li class="bad">{data.problem}</li>}
+          {data?.keys.map(({ key, node }) => (
+            <li key={key}>
+              <KeyLink address={`${entity}/${key}`} text={key} open={open} />{' '}
+              <span class="soft">{node === undefined ? 'inactive' : partsOf(node)[0]}</span>
+            </li>
+          ))}
+          {last !== undefined && !showsNext && (
+            <li>
+              <button type="button" class="link" onClick={() => showNext(true)}>
+                More keys
+              </button>
+            </li>
+          )}
+        </ul>
       )}
-    </ul>
+      {last !== undefined && showsNext && <ByName entity={entity} after={last} open={open} />}
+    </>
   );
 }
 
@@ -91,7 +81,10 @@ function ByIndex({ entity, fields, open }: Props & { readonly fields: readonly s
   const [filter, setFilter] = useState<Filter>({ values: [], from: '', to: '', reverse: false });
   const [pages, turn] = useState<readonly string[]>(['']);
   const query: IndexQuery = { fields, ...filter, after: pages.at(-1)! };
-  const { data, error } = usePolled<IndexList>('indexed-keys', { entity, query: JSON.stringify(query) });
+  const { data, error, isOld } = usePolled<IndexPage>('indexed-keys', {
+    entity,
+    query: JSON.stringify(query),
+  });
   const apply = (next: Filter): void => {
     setFilter(next);
     turn(['']);
@@ -106,7 +99,7 @@ function ByIndex({ entity, fields, open }: Props & { readonly fields: readonly s
             {data.rows.length === 0 ? 'No keys' : 'Keys'} for <code>{data.options}</code>
           </p>
           {data.rows.length > 0 && <Rows {...{ entity, fields, open }} rows={data.rows} />}
-          <Pager pages={pages} shown={data} turn={turn} />
+          <Pager pages={pages} next={data.next} isOld={isOld} turn={turn} />
         </>
       )}
     </>
@@ -163,7 +156,7 @@ function FilterForm(props: { readonly fields: readonly string[]; readonly apply:
   );
 }
 
-function Rows(props: Props & Pick<IndexList, 'rows'> & Pick<IndexQuery, 'fields'>) {
+function Rows(props: Props & Pick<IndexPage, 'rows'> & Pick<IndexQuery, 'fields'>) {
   const { entity, fields, rows, open } = props;
   return (
     <div class="scroll">

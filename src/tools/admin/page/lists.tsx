@@ -167,10 +167,12 @@ export function Groups({ search, open }: ListProps) {
  * saved keys may take a while, so a second question finds a whole key at once.
  */
 export function FoundKeys({ search, open }: ListProps) {
-  const exact = usePolled<KeySearch>('exact-keys', { search }).data?.keys ?? [];
-  const { data, error = data?.problem } = usePolled<KeySearch>('found-keys', { search });
+  const exact = usePolled<KeySearch>('exact-keys', { search });
+  const all = usePolled<KeySearch>('found-keys', { search });
+  const data = all.isOld ? undefined : all.data;
+  const error = all.error ?? data?.problem;
   const found = (data?.keys ?? []).map(addressOf);
-  const unused = exact
+  const unused = (exact.isOld ? [] : (exact.data?.keys ?? []))
     .filter(({ isRunning }) => !isRunning)
     .map(addressOf)
     .filter((address) => !found.includes(address));
@@ -215,7 +217,8 @@ const addressOf = ({ entity, key }: FoundKey): string => `${entity}/${key}`;
 export function Entities({ open }: { readonly open: OpenProcess }) {
   const { data, error } = usePolled<EntityList>('entities');
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
-  if (data.entities.length === 0)
+  const problem = error ?? data.problem;
+  if (data.entities.length === 0 && problem === undefined)
     return (
       <p class="card empty">
         No node of this cluster has entities. Define one with entity(), and give it to the option entities of
@@ -224,6 +227,7 @@ export function Entities({ open }: { readonly open: OpenProcess }) {
     );
   return (
     <>
+      {problem !== undefined && <p class="card error">{problem}</p>}
       {data.entities.map((entity) => (
         <Entity key={entity.name} entity={entity} open={open} />
       ))}

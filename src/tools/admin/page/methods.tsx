@@ -1,22 +1,23 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import type { CallNumbers, MeasuredCalls } from '../dashboard/messages.ts';
+import type { CallNumbers, MeasuredCalls, Rated } from '../dashboard/messages.ts';
 import { ColumnHeads } from './column-heads.tsx';
 import { usePolled } from './data.ts';
-import type { ProcessId } from './process.tsx';
-import { clipped, countText, timeText } from './text.ts';
+import { KeyLink } from './key-link.tsx';
+import type { OpenProcess } from './process.tsx';
+import { countText, timeText } from './text.ts';
 
 const SHOWN_KEYS = 5;
 const ALL_KEYS = 20;
 /** If calls take this long on average, the largest part of their time is marked. */
 const SLOW_MS = 10;
 
-type Row = CallNumbers & { readonly missed?: number };
+type Row = Rated<CallNumbers> & { readonly missed?: number };
 
 interface Column {
   readonly title: string;
   /** Returns undefined if the number is unknown. */
-  readonly read: (row: Row, seconds: number) => number | undefined;
+  readonly read: (row: Row) => number | undefined;
   readonly text: (value: number, row: Row) => string;
   /** `wide` and `wider`: narrow screens have no space for it. */
   readonly width: string;
@@ -34,7 +35,7 @@ const average = (title: string, sum: keyof CallNumbers, count: keyof CallNumbers
 
 const RATE: Column = {
   title: 'Calls',
-  read: ({ calls }, seconds) => calls / seconds,
+  read: ({ perSecond }) => perSecond,
   text: rateText,
   width: '',
 };
@@ -56,7 +57,7 @@ const COLUMNS: readonly Column[] = [
 function markOf(column: Column, row: Row, value: number | undefined): string {
   if (!value) return 'soft';
   if (column === FAILED) return 'bad';
-  const isLargest = PARTS.includes(column) && PARTS.every(({ read }) => (read(row, 1) ?? 0) <= value);
+  const isLargest = PARTS.includes(column) && PARTS.every(({ read }) => (read(row) ?? 0) <= value);
   return isLargest && row.totalMs / row.calls >= SLOW_MS ? 'warn' : '';
 }
 
@@ -64,18 +65,17 @@ interface TableProps<R extends Row> {
   readonly title: string;
   readonly head: string;
   readonly rows: readonly R[];
-  readonly seconds: number;
   /** Chooses the rows of a table of keys. Without it, all rows are shown, in their order. */
   readonly top?: Column;
   readonly idOf: (row: R) => string;
   readonly name: (row: R) => ComponentChildren;
 }
 
-function Table<R extends Row>({ title, head, rows, seconds, top, idOf, name }: TableProps<R>) {
+function Table<R extends Row>({ title, head, rows, top, idOf, name }: TableProps<R>) {
   const [order, setOrder] = useState(top);
   const [isWhole, setWhole] = useState(false);
   const sorted = (all: readonly R[], by: Column | undefined): readonly R[] =>
-    by === undefined ? all : [...all].sort((a, b) => (by.read(b, seconds) ?? 0) - (by.read(a, seconds) ?? 0));
+    by === undefined ? all : [...all].sort((a, b) => (by.read(b) ?? 0) - (by.read(a) ?? 0));
   const chosen = top === undefined ? rows : sorted(rows, top).slice(0, isWhole ? ALL_KEYS : SHOWN_KEYS);
   return (
     <section class="card calls" aria-label={title}>
@@ -103,7 +103,7 @@ function Table<R extends Row>({ title, head, rows, seconds, top, idOf, name }: T
                   {row.failed > 0 && <span class="failed">{countText(row.failed)} failed</span>}
                 </td>
                 {COLUMNS.map((column) => {
-                  const value = column.read(row, seconds);
+                  const value = column.read(row);
                   return (
                     <td key={column.title} class={`number ${column.width} ${markOf(column, row, value)}`}>
                       {value === undefined ? '–' : column.text(value, row)}
@@ -122,7 +122,7 @@ function Table<R extends Row>({ title, head, rows, seconds, top, idOf, name }: T
 interface MethodsProps {
   /** Searches for the processes of an actor. */
   readonly find: (text: string) => void;
-  readonly open: (process: ProcessId) => void;
+  readonly open: OpenProcess;
 }
 
 /** Shows which keys and methods are called most, and where their calls spend their time. */
@@ -130,20 +130,14 @@ export function Methods({ find, open }: MethodsProps) {
   const { data, error } = usePolled<MeasuredCalls>('methods');
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
   const { forMs, methods, keys, failed, older } = data;
-  const seconds = Math.max(1, forMs / 1_000);
   const keyTable = (title: string, top: Column) => (
     <Table
       title={title}
       head="Key"
       rows={keys}
-      seconds={seconds}
       top={top}
       idOf={({ key }) => key}
-      name={({ key }) => (
-        <button type="button" class="link" title={clipped(key)} onClick={() => open({ node: '', pid: key })}>
-          {clipped(key)}
-        </button>
-      )}
+      name={({ key }) => <KeyLink address={key} open={open} />}
     />
   );
   return (
@@ -157,10 +151,12 @@ export function Methods({ find, open }: MethodsProps) {
           <p>
             <b>Queued:</b> behind other calls, or the setup. <b>Method:</b> your code, and what else it
             awaits. <b>Storage:</b> the database loads, reads or saves the key, also while the call is queued
-            behind that. All three are averages. A call counts when it has its answer or its timeout, or has
-            begun its run. Casts to keys are not divided.
+            behind that, or goes on without awaiting its save(). All three are averages. A call counts when it
+            has its answer or its timeout, or has begun its run, so one that still hangs is in no number.
+            Casts to keys are not divided.
             {keys.some(({ missed }) => missed > 0) && ' ≥: with so many keys, some calls are not counted.'}
           </p>
+          {error !== undefined && <p class="warn">These numbers are old: {error}</p>}
           {failed.length > 0 && <p class="warn">Without the calls on {failed.join(', ')}: no answer.</p>}
           {older.length > 0 && (
             <p class="warn">
@@ -173,13 +169,12 @@ export function Methods({ find, open }: MethodsProps) {
       {keys.length > 0 && keyTable('Busiest keys', RATE)}
       {keys.length > 0 && keyTable('Slowest keys', AVERAGE)}
       {methods.length === 0 ? (
-        <p class="card empty">No method of an actor was called yet.</p>
+        <p class="card empty">No call of an actor has ended in this time.</p>
       ) : (
         <Table
           title="Methods"
           head="Name"
           rows={methods}
-          seconds={seconds}
           idOf={({ actor, method }) => `${actor} ${method}`}
           name={({ actor, method }) => (
             <>

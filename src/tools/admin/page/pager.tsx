@@ -3,12 +3,13 @@ import { countText } from './text.ts';
 interface Props {
   /** Where each page so far begins. The last one is shown. */
   readonly pages: readonly string[];
-  /** The answer that is shown. Until the next one arrives, it is that of the page before. */
-  readonly shown: { readonly after: string; readonly next?: string | undefined };
+  readonly next: string | undefined;
+  /** Whether the answer for this page is still missing. Then `next` belongs to another page or filter. */
+  readonly isOld: boolean;
   readonly turn: (pages: readonly string[]) => void;
 }
 
-export function Pager({ pages, shown: { after, next }, turn }: Props) {
+export function Pager({ pages, next, isOld, turn }: Props) {
   if (pages.length === 1 && next === undefined) return null;
   return (
     <nav class="pages" aria-label="Pages">
@@ -20,11 +21,11 @@ export function Pager({ pages, shown: { after, next }, turn }: Props) {
       >
         Previous
       </button>
-      <span class="soft">Page {countText(pages.length)}</span>
+      <span class="soft">{isOld ? 'Asking…' : `Page ${countText(pages.length)}`}</span>
       <button
         type="button"
         class="button"
-        disabled={next === undefined || after !== pages.at(-1)}
+        disabled={next === undefined || isOld}
         onClick={() => turn([...pages, next!])}
       >
         Next

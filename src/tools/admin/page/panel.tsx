@@ -12,7 +12,7 @@ interface Props {
   readonly children: ComponentChildren;
 }
 
-/** A dialog at the side of the page, for the details of a process or a task. */
+/** A dialog at the side of the page, for the details of a process or a key. */
 export function Panel({ id, title, subtitle, error, closed, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   // In the report of a simulation, the dialog is not modal, so that the timeline can still be used.

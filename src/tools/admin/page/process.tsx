@@ -32,13 +32,8 @@ interface PanelProps {
 }
 
 export function ProcessPanel({ id, open, canWrite }: PanelProps) {
-  const { data, error } = usePolled<ProcessView>('process', { node: id.node, pid: id.pid });
-  const process =
-    data !== undefined &&
-    (id.node === '' || data.node === id.node) &&
-    [data.pid, data.name, data.actor].includes(id.pid)
-      ? data
-      : undefined;
+  const { data, error, isOld } = usePolled<ProcessView>('process', { node: id.node, pid: id.pid });
+  const process = isOld ? undefined : data;
   const place = [process?.pid ?? id.pid, process?.node ?? id.node];
   return (
     <Panel

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { durationText } from '../../inspect/task-text.ts';
-import type { Entry, EntryList, KeyDetails, ListId } from '../dashboard/messages.ts';
+import type { Entry, EntryPage, KeyDetails, ListId } from '../dashboard/messages.ts';
 import { usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
 import { Pager } from './pager.tsx';
@@ -123,7 +123,7 @@ function List({ list, ...props }: Props & { readonly list: ListId }) {
 function Entries({ address, list, open }: Props & { readonly list: ListId }) {
   const [{ from, pages }, go] = useState({ from: '', pages: [''] as readonly string[] });
   const query = { key: address, ...list, from, after: pages.at(-1)! };
-  const { data, error } = usePolled<EntryList>('entries', query);
+  const { data, error, isOld } = usePolled<EntryPage>('entries', query);
   return (
     <section>
       {list.kind === 'table' && (
@@ -150,7 +150,7 @@ function Entries({ address, list, open }: Props & { readonly list: ListId }) {
               <EntryItem key={`${at} ${entry.title}`} entry={entry} open={open} />
             ))}
           </ul>
-          <Pager pages={pages} shown={data} turn={(pages) => go({ from, pages })} />
+          <Pager pages={pages} next={data.next} isOld={isOld} turn={(pages) => go({ from, pages })} />
         </>
       )}
     </section>

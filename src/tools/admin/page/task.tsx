@@ -41,12 +41,14 @@ export function TasksOfKey({ address, chosen, ...props }: Props) {
   return (
     <>
       {error !== undefined && <p class="bad">Cannot show the tasks: {error}</p>}
+      {data?.problem !== undefined && <p class="bad">{data.problem}</p>}
       {tasks.map((task) => (
         <Task
           key={task.task}
           task={task}
           nowMs={data!.atMs}
           isGone={!data!.tasks.includes(task)}
+          isPartial={data!.problem !== undefined}
           isWanted={
             chosen === undefined ? tasks.length === 1 || task.status !== 'done' : task.task === chosen
           }
@@ -62,11 +64,13 @@ interface TaskProps extends Pick<Props, 'open' | 'canWrite'> {
   readonly task: Timeline;
   readonly nowMs: number;
   readonly isGone: boolean;
+  /** Whether a node has not answered, so a task that is gone may still exist. */
+  readonly isPartial: boolean;
   readonly isWanted: boolean;
   readonly showMore: (() => void) | undefined;
 }
 
-function Task({ task, nowMs, isGone, isWanted, showMore, open, canWrite }: TaskProps) {
+function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, open, canWrite }: TaskProps) {
   const [isOpen, setOpen] = useState(isWanted);
   const { status, parent } = task;
   return (
@@ -80,13 +84,17 @@ function Task({ task, nowMs, isGone, isWanted, showMore, open, canWrite }: TaskP
       </summary>
       {isOpen && (
         <section>
-          {isGone ? <p class="soft">It is no longer stored.</p> : <Facts task={task} atMs={nowMs} />}
+          {isGone ? (
+            <p class="soft">{isPartial ? 'Its status is unknown.' : 'It is no longer stored.'}</p>
+          ) : (
+            <Facts task={task} atMs={nowMs} />
+          )}
           {parent !== undefined && !hasEnded(task) && (
             <p>
               A child of <KeyLink {...parent} open={open} />
             </p>
           )}
-          {canWrite && <Changes changes={isGone ? [] : changesOf(task)} />}
+          {canWrite && <Changes changes={isGone ? [] : changesOf(task)} refusal="No" />}
           {!isGone && <Runs {...{ task, nowMs, showMore, open }} />}
         </section>
       )}
@@ -209,7 +217,7 @@ function Step({ step: { to, ...step }, nowMs, open }: StepProps & { readonly ste
   const notes = [
     step.awaits ? '' : took === '' ? status : `${status} after ${took}`,
     attempts > 0 ? plural(attempts, 'failed attempt') : '',
-    nextText(step, nowMs),
+    clipped(nextText(step, nowMs)),
   ];
   return (
     <li class={`is-${status}`}>
@@ -245,7 +253,7 @@ function changesOf(details: Timeline): readonly Change[] {
         warning: 'Its handler does not run. A cron schedule goes on at its next time.',
         run: send('cancel-task', { force: false }),
       },
-    ].map((one) => ({ ...one, refusal: 'No' }));
+    ];
   const canRetry = status === 'stuck' || ((kind === 'step' || kind === 'call') && dueAt !== undefined);
   if (details.isOutbox) {
     const warning = isOtherSends(details)
@@ -259,7 +267,7 @@ function changesOf(details: Timeline): readonly Change[] {
     return [
       ...(canRetry ? [{ label: 'Retry', warning, run: send('retry-task') }] : []),
       ...(isOtherSends(details) ? [] : [drop]),
-    ].map((one) => ({ ...one, refusal: 'No' }));
+    ];
   }
   const retry: Change = {
     label: 'Retry',
@@ -276,8 +284,5 @@ function changesOf(details: Timeline): readonly Change[] {
     warning: 'The run fails at once. No more of its code runs, so it cannot compensate for its steps.',
     run: send('cancel-task', { force: true }),
   };
-  return [...(canRetry ? [retry] : []), ...(isCancelled ? [] : [cancel]), end].map((one) => ({
-    ...one,
-    refusal: 'No',
-  }));
+  return [...(canRetry ? [retry] : []), ...(isCancelled ? [] : [cancel]), end];
 }

@@ -14,7 +14,7 @@ const STATUSES = {
   stuck: 'Stuck',
   running: 'Running',
   waiting: 'Waiting',
-  failed: 'Failed',
+  failed: 'Last run failed',
 } as const;
 const COUNTED = ['stuck', 'running', 'waiting'] as const;
 
@@ -35,16 +35,17 @@ export function Tasks({ counts, canWrite, open }: Props) {
   const [{ entity, status, pages }, setFilter] = useState<Filter>({ entity: '', status: '', pages: [''] });
   const filter = (entity: string, status: string): void => setFilter({ entity, status, pages: [''] });
   const turn = (pages: readonly string[]): void => setFilter({ entity, status, pages });
-  const { data, error } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
+  const { data, error, isOld } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
-  if (data.entities.length === 0)
+  const problem = error ?? data.problem;
+  if (data.entities.length === 0 && problem === undefined)
     return (
       <p class="card empty">
         No entity of this cluster can have tasks. Give one the option state, and define a task with
         self.task().
       </p>
     );
-  const { tasks, failed } = data;
+  const { tasks, failed } = isOld ? { tasks: [], failed: [] } : data;
   return (
     <>
       {counts.length > 0 && <Counts counts={counts} filter={filter} />}
@@ -86,7 +87,7 @@ export function Tasks({ counts, canWrite, open }: Props) {
             <Changes key={entity} changes={[retryAll(entity)]} />
           )}
         </div>
-        {error !== undefined && <p class="error">{error}</p>}
+        {problem !== undefined && <p class="error">{problem}</p>}
         {failed.map((one) => (
           <p key={one.entity} class="error">
             Cannot list the tasks of {one.entity}: {one.error}
@@ -94,12 +95,15 @@ export function Tasks({ counts, canWrite, open }: Props) {
         ))}
         {status === 'failed' && (
           <p class="note">
-            These tasks have failed in their last run. The page of a key also has its earlier runs.
+            Only the last run of each task counts here, so a new run hides a failed one. The page of a key
+            also has its earlier runs.
           </p>
         )}
         {tasks.length > 0 && <Rows list={data} open={open} />}
-        {tasks.length + failed.length === 0 && <p class="empty">No such tasks.</p>}
-        <Pager pages={pages} shown={data} turn={turn} />
+        {tasks.length + failed.length === 0 && problem === undefined && (
+          <p class="empty">{isOld ? 'Asking the nodes…' : 'No such tasks.'}</p>
+        )}
+        <Pager pages={pages} next={data.next} isOld={isOld} turn={turn} />
       </section>
     </>
   );
@@ -201,7 +205,7 @@ function Rows({ list, open }: { readonly list: TaskList; readonly open: OpenProc
                     waits for <KeyLink address={row.to!} open={open} />
                   </>
                 ) : (
-                  nextText(row, list.atMs)
+                  clipped(nextText(row, list.atMs))
                 )}
               </td>
               <td class="wide">
