@@ -696,10 +696,15 @@ export class Runtime {
         await new Promise<void>((resolve) => clock.setTimeout(resolve, Math.min(HELD_CHECK_MS, leftMs())));
         router.retry();
       }
-    // Not awaited, because a strategy may take long to stop. The process `discovery` waits for it later.
-    void this.discovery?.stop();
+    const { departure } = this.entities;
+    // Not before the keys have left: a new host that finds only clients would run them too.
+    const stopDiscovery = (): void => {
+      // Not awaited, because a strategy may take long to stop. The process `discovery` waits for it later.
+      if (!departure.hasShards) void this.discovery?.stop();
+    };
+    stopDiscovery();
     await Promise.all([
-      this.entities.departure.leave(leftMs()),
+      departure.leave(leftMs()).then(stopDiscovery),
       ...Array.from(this.pages, (pages) => pages.drain(leftMs())),
     ]);
     await Promise.all([

@@ -38,6 +38,10 @@ export class Departure {
     this.#hosted = core.hosted;
   }
 
+  get hasShards(): boolean {
+    return [...this.#hosted.values()].some(({ holdings }) => holdings.owned.size > 0);
+  }
+
   /**
    * Resolves when all keys have moved, when no other host can take them, or when `limitMs` is over. Keys with
    * open streams or deferred replies move last, at the latest then.
