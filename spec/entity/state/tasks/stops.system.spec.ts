@@ -80,11 +80,14 @@ it.each(Object.entries(ENDS))(
       ] as const) {
         await using cluster = new SimCluster({ record: false });
         const inner: Any = memory();
-        let starts = 0;
+        let [starts, isEnding] = [0, false];
+        let touch = () => {};
         writes = 0;
         const save = async (...args: unknown[]) => {
           const fails = ++writes === failing;
-          await sleep(5);
+          if (isEnding) touch();
+          isEnding = false;
+          await sleep(50);
           const token = fails && !isStored ? undefined : await inner.save(...args);
           if (fails) throw new Error('down');
           return token;
@@ -92,30 +95,24 @@ it.each(Object.entries(ENDS))(
         const Job = entity(
           'job',
           {
-            state: {},
+            state: { touches: 0 },
             storage: { open: inner.open, remove: inner.remove, due: inner.due, keys: inner.keys, save },
           },
           (self) => {
-            const task = self.task(
-              'work',
-              async ({ step, sleep: rest, update }) => {
-                await step('work', () => sleep(100));
-                if (end === 'cancel') update('cancel', () => task.cancel());
-                await rest('rest', 100);
-                if (end === 'refusal') throw new ReplyError('no funds');
-                if (end === 'bug') throw new Error('a bug');
-                return 'result';
-              },
-              { overlap: 'queue' },
-            );
+            const task = self.task('work', async ({ step, sleep: rest, update }) => {
+              await step('work', () => sleep(100));
+              if (end === 'cancel') update('cancel', () => task.cancel());
+              await rest('rest', 100).finally(() => (isEnding = true));
+              if (end === 'refusal') throw new ReplyError('no funds');
+              if (end === 'bug') throw new Error('a bug');
+              return 'result';
+            });
             return {
               run(): unknown {
                 starts += 1;
-                const run = task.run();
-                // The outcome then waits behind a write of the next run.
-                task.start();
-                return run;
+                return task.run();
               },
+              touch: () => (self.state.touches += 1),
             };
           },
         );
@@ -123,6 +120,13 @@ it.each(Object.entries(ENDS))(
         if (from !== 'a@a.sim') await cluster.start(from);
         await cluster.advance(3_000);
         const answer = cluster.node(from).client(Job('1')).run();
+        // So the outcome waits behind another write.
+        touch = () =>
+          void cluster
+            .node(from)
+            .client(Job('1'))
+            .touch()
+            .catch(() => {});
         const outcome = await cluster.run(answer.catch((error) => error.message));
         await cluster.advance(1_000);
         expect([outcome, starts], `write ${failing}, stored: ${isStored}, from ${from}`).toEqual([
