@@ -155,3 +155,22 @@ it('a cursor is refused after its field has got another type', async () => {
     'cursor',
   );
 });
+
+const CRON = { cron: '0 3 1 * *' };
+const many = (self, count) => Array.from({ length: count }, (_, at) => self.alarm({ in: 9e6 }, `a${at}`));
+
+it.each([
+  [
+    'one time in place of a schedule',
+    (self) => [self.alarm(CRON), self.alarm({ in: 9e6 })],
+    'repeats no more',
+  ],
+  ['one time beside a schedule', (self) => [self.alarm(CRON), self.alarm({ in: 9e6 }, 'other')]],
+  ['one time after a schedule', (self) => [CRON, undefined, { in: 9e6 }].map((at) => self.alarm(at))],
+  ['seconds since 1970', (self) => self.alarm(1_798_596_372), 'multiply it by 1000'],
+  ['1,001 times', (self) => many(self, 1_001), 'more than 1000 alarms'],
+])('alarms with %s', async (_, use, line) => {
+  using lab = await start();
+  await lab.run((self) => void use(self));
+  expect(lab.log).toEqual(line ? [expect.stringContaining(line)] : []);
+});

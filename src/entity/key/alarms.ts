@@ -86,6 +86,10 @@ export class Alarms {
     return toSaved([...this.#next, ...this.#due], schedules);
   }
 
+  repeats(name: string): boolean {
+    return this.#schedules.has(name);
+  }
+
   /** Whether the alarm already has this schedule. */
   follows(name: string, at: AlarmTime | undefined): boolean {
     const own = this.#schedules.get(name);

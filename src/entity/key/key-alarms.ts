@@ -16,6 +16,10 @@ import { alarmIn, describeWork, whyStuck } from './deaths/work.ts';
 import type { Leave } from './key-machine.ts';
 import { type Life, mayHaveRival, type StateOwner } from './life.ts';
 import { Due } from './own-messages.ts';
+import { warn } from './warnings.ts';
+
+/** To fire this many takes seconds, and twice as many four times as long. */
+const MANY_ALARMS = 1_000;
 
 export type AlarmHandler = (name: string, details: { readonly attempt: number }) => unknown;
 
@@ -225,6 +229,16 @@ export class KeyAlarms {
     // The setup and the handler run again after a failure. They must not shorten the pause.
     if (!isSetup && name !== alarms.attempted)
       this.#owner.alarms.failing.forget(this.#life.key, (one) => one === name);
+    if (typeof at === 'number' && alarms.repeats(name))
+      warn(this.#life, {
+        what: `has replaced the cron schedule of its alarm "${name}" with one time, so it repeats no more`,
+        cure: 'Give each alarm its own name, as in self.alarm(at, name). To end a schedule, set undefined first',
+      });
+    if (alarms.size === MANY_ALARMS && !this.has(name) && at !== undefined)
+      warn(this.#life, {
+        what: `has more than ${MANY_ALARMS} alarms, and each write of the key stores all of them`,
+        cure: 'Keep the times in a table, and set one alarm for the earliest',
+      });
     alarms.set(name, at, isSetup);
     // A postponed alarm must not keep its turn or its mark.
     if (this.deaths?.has({ alarm: name }) && !this.#isDue(name)) {

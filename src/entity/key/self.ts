@@ -11,6 +11,7 @@ import type { Life, StateOwner } from './life.ts';
 import { type Presence, type Viewing, Visitors } from './presence.ts';
 
 const YEAR_MS = 365 * 86_400_000;
+const SECONDS_OF_2001 = 1e9;
 
 /** What `self` needs from the state of its key. */
 export interface SelfOwner extends Viewing {
@@ -147,7 +148,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * earlier timers, stores nothing.
    *
    * Idempotency keys and their replies stay until they expire. A built-in backend then deletes them within
-   * minutes, `files()` with many keys within a day, unless you wrap the backend. The backends also retain:
+   * minutes, `files()` with many keys within a day, unless you wrap the backend. The rows of tables and paged
+   * feeds may stay as long. The backends also retain:
    *
    * - `files()`: the key's name, for 30 days. That lets the removal reach a backup that you copy over an
    *   older one.
@@ -226,7 +228,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
     const { clock, logger } = this.#process.system;
     if (atMs <= 1 || atMs >= YEAR_MS || clock.wallMs() < 10 * YEAR_MS) return;
     const { fullKey, definition } = this.#entity.life;
-    const line = `${fullKey} has set an alarm for ${new Date(atMs).toJSON()}, so it fires at once: ${atMs} means milliseconds since 1970. For a delay, write self.alarm({ in: ${atMs} })`;
+    const seconds = atMs < SECONDS_OF_2001 ? '' : 'For seconds since 1970, multiply it by 1000. ';
+    const line = `${fullKey} has set an alarm for ${new Date(atMs).toJSON()}, so it fires at once: ${atMs} means milliseconds since 1970. ${seconds}For a delay, write self.alarm({ in: ${atMs} })`;
     logger.oncePerHour('process', `alarm in 1970 of ${definition.name}`, line, 'warn');
   }
 

@@ -154,11 +154,12 @@ class AppendedFeed<T> extends EventFeed<T> {
   }
 
   setKeep(keep: number): void {
+    const given = (count: number): number => (count === Number.MAX_SAFE_INTEGER ? Infinity : count);
     if (this.isDeclared && keep !== this.keep)
       throw wrongOption(
         'keep',
-        `${this.keep === Number.MAX_SAFE_INTEGER ? Infinity : this.keep}, as in the first call for the feed "${this.name}"`,
-        keep,
+        `${given(this.keep)}, as in the first call for the feed "${this.name}"`,
+        given(keep),
       );
     this.isDeclared = true;
     this.keep = keep;

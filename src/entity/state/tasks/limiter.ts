@@ -39,7 +39,7 @@ export interface LimiterSelf {
   readonly state: typeof LIMITER_STATE;
   readonly signal: AbortSignal;
   table<Value, Key extends string | number>(name: string): Table<Value, Key>;
-  alarm(at: Date): Promise<void>;
+  alarm(at: Date, name: string): Promise<void>;
   onAlarm(handler: () => unknown): void;
 }
 
@@ -280,7 +280,7 @@ class Limiter {
       hasWaiters && this.#hasRoom ? this.#nowMs() : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
     if (atMs >= this.#alarmMs) return;
     this.#alarmMs = atMs;
-    void this.#self.alarm(new Date(atMs));
+    void this.#self.alarm(new Date(atMs), 'limiter');
   }
 
   #logUnknown(holder: Holder): void {
