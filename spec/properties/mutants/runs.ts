@@ -146,7 +146,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a failed run is not logged',
     TASK,
-    'if (error !== undefined) logFailed(this.#owner, this.run!, error, body.thrownBy);',
+    'logEnd(this.#owner, this.run!, body);',
     '',
     'the history has the last runs, and a failed run is logged',
   ),

@@ -71,7 +71,8 @@ const ENDS = { value: 'result', refusal: 'no funds', cancel: /was cancelled/, bu
 it.each(Object.entries(ENDS))(
   'the caller of a run gets its %s, whichever write fails',
   async (end, wanted) => {
-    for (let writes = 0, failing = 2; failing === 2 || failing <= writes; failing += 1)
+    // The first write starts the run.
+    for (let failing = 2, most = 2; failing <= most; failing += 1)
       for (const [isStored, from] of [
         [false, 'a@a.sim'],
         [true, 'a@a.sim'],
@@ -80,9 +81,8 @@ it.each(Object.entries(ENDS))(
       ] as const) {
         await using cluster = new SimCluster({ record: false });
         const inner: Any = memory();
-        let [starts, isEnding] = [0, false];
+        let [starts, writes, isEnding] = [0, 0, false];
         let touch = () => {};
-        writes = 0;
         const save = async (...args: unknown[]) => {
           const fails = ++writes === failing;
           if (isEnding) touch();
@@ -129,6 +129,7 @@ it.each(Object.entries(ENDS))(
             .catch(() => {});
         const outcome = await cluster.run(answer.catch((error) => error.message));
         await cluster.advance(1_000);
+        if (failing === 2) most = writes;
         expect([outcome, starts], `write ${failing}, stored: ${isStored}, from ${from}`).toEqual([
           expect.stringMatching(wanted),
           1,
