@@ -76,10 +76,10 @@ export const log: string[] = [];
 
 /** Starts a node without peers. */
 export async function startWith(storage: Storage, ...entities: AnyEntity[]): Promise<Node> {
-  const env = {
-    ...platformEnv(),
-    log: { write: ({ message }: { message: string }) => void log.push(message) },
-  };
+  // A timer logs the moves of shards, seconds after the start, so that line can follow any other.
+  const write = ({ message }: { message: string }) =>
+    void (/ moved from /.test(message) || log.push(message));
+  const env = { ...platformEnv(), log: { write } };
   const node = await startNode({ entities, storage, epmd: { mode: 'off' }, env });
   onTestFinished(() => node.stop());
   return node;
