@@ -1,6 +1,7 @@
 /** After a commit, a restart loads what memory holds, or the log says why not. */
 import { describe, expect, it } from 'vitest';
-import type { TaskContext } from '../../../src/index.ts';
+import { entity, memory, states, type TaskContext } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 import { type Any, type Self, set, start } from './lab.ts';
 
 describe('a deleted field of the option state', () => {
@@ -30,6 +31,27 @@ describe('a deleted field of the option state', () => {
     const find = (coupon: unknown) =>
       lab.cluster.run(lab.cluster.node('a@a.sim').entityKeys(lab.Account, { where: { coupon } as never }));
     expect([await find('WELCOME'), await find(null)]).toEqual([['bob'], ['ada']]);
+  });
+
+  it.each(['upgrade', 'put'])('gets its default if %s leaves it out, also in queries', async (how) => {
+    const cluster = new SimCluster({ record: false });
+    using _ = { [Symbol.dispose]: () => cluster.dispose() };
+    const storage = memory();
+    const cartWith = (options: object): Any =>
+      entity('cart', { state, index: ['coupon'], ...options }, (self: Self) => ({
+        use: () => delete self.state.coupon,
+        get: () => self.state,
+      }));
+    const Old = cartWith({});
+    const old = await cluster.start('a@a.sim', { entities: [Old], storage });
+    await cluster.run(old.call(Old('ada'), 'use'));
+    await cluster.run(old.stop());
+    if (how === 'put') await states(storage).put('cart/ada', { note: 'none' });
+    const Cart = how === 'put' ? Old : cartWith({ version: 2, upgrade: ({ note }: Any) => ({ note }) });
+    const node = await cluster.start('b@b.sim', { entities: [Cart], storage });
+    const rows = await cluster.run(node.entityStates(Cart, { where: { coupon: 'WELCOME' } } as never));
+    expect(rows).toMatchObject([{ key: 'ada', state }]);
+    expect(await cluster.run(node.call(Cart('ada'), 'get'))).toEqual(state);
   });
 });
 

@@ -128,22 +128,22 @@ export class Fields {
   }
 
   /** A state of a newer version, as in a rolling deploy, counts as it is. @throws Error if `upgrade` fails */
-  #stored(key: string, envelope: Envelope): Where | undefined {
+  #stored(key: string, envelope: Envelope): Envelope & { readonly state: Where | undefined } {
     const { name, options } = this.#definition;
-    const { state } =
+    const current =
       envelope.version >= this.#version
         ? envelope
         : upgraded({ ...envelope, state: copyOf(envelope.state) }, options, fullKey(name, key))!;
-    if (state === undefined || options.state === undefined || isPlain(state)) return state as Where;
+    const { state } = current;
+    if (state === undefined || options.state === undefined || isPlain(state))
+      return current as Envelope & { state: Where };
     throw new Error(`its state is ${show(state)}, and the option state needs an object`);
   }
 
   /** Returns the whole state, which must not be changed. @throws Error if `upgrade` fails */
   loaded(key: string, envelope: Envelope): Where {
-    const [state, { options }] = [this.#stored(key, envelope), this.#definition];
-    return options.state === undefined
-      ? state!
-      : withDefaults(state && { ...state }, options, envelope.deleted);
+    const [{ state, deleted }, { options }] = [this.#stored(key, envelope), this.#definition];
+    return options.state === undefined ? state! : withDefaults(state && { ...state }, options, deleted);
   }
 
   checkVersion(logger: Logger, key: string, { version }: Envelope): void {
@@ -187,8 +187,9 @@ export class Fields {
 
   entryOf(key: string, envelope: Envelope | undefined): IndexEntry {
     if (!exists(envelope)) return { signature: NO_STATE, terms: [] };
-    const state = this.#stored(key, envelope) ?? {};
-    const isStored = (field: string) => Object.hasOwn(state, field) || envelope.deleted?.includes(field);
+    const { state: own, deleted } = this.#stored(key, envelope);
+    const state = own ?? {};
+    const isStored = (field: string) => Object.hasOwn(state, field) || deleted?.includes(field);
     const valueIn = (field: string): unknown => fieldIn(isStored(field) ? state : this.#defaults, field);
     let signature = this.#versionTag(envelope.version);
     const terms: Term[] = [];

@@ -37,7 +37,8 @@ export function upgraded(
   if (saved.version < version && upgrade !== undefined) {
     const state: unknown = upgrade(saved.state, saved.version);
     const problem = saved.state === undefined ? undefined : noState(state);
-    if (problem === undefined) return { ...saved, version, state };
+    // Each field that `upgrade` leaves out gets its default, also one that older code has deleted.
+    if (problem === undefined) return { ...saved, version, state, deleted: [] };
     throw new Error(
       `the option upgrade ${problem} for ${key}, so the saved state stays as it is. Return the new state`,
     );

@@ -244,13 +244,13 @@ export class CommittedState
     const isOld = loaded !== undefined && loaded.version !== (options.version ?? 1);
     const upgrading = isOld && isPlain(loaded.state) ? new Upgrading(loaded.state as object) : undefined;
     const given = upgrading ? { ...loaded!, state: upgrading.argument } : loaded;
-    const saved = upgraded(given, options, this.fullKey)?.state;
+    const { state: saved, deleted } = upgraded(given, options, this.fullKey) ?? {};
     if (saved !== undefined && !isPlain(saved))
       throw new Error(
         `the saved state of ${this.fullKey} is ${show(saved)}, and the option state needs an object. Raise the option version, and let upgrade return an object`,
       );
     // `upgrade` and `merge` may have used one object twice, or one of the program.
-    const state = withDefaults(copyOf(saved), options, loaded?.deleted);
+    const state = withDefaults(copyOf(saved), options, deleted);
     upgrading?.warnOfLosses(this.life, saved as Record<string, unknown>);
     this.transaction.open(state, isOld);
     warnIfLarge(this, this.transaction.shadow);

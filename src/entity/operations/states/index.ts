@@ -198,6 +198,7 @@ async function put(
     alarms: {},
     ...old,
     state,
+    deleted: [],
     version: version ?? old?.version ?? 1,
     ...(old?.lists && { lists: { ...old.lists, isAbsent: false } }),
   };
