@@ -1,7 +1,7 @@
 /** Whose code is it? What timers, listeners, callbacks and steps do to a key, and what the log says. */
 import { AsyncResource } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
-import { pool, refuse, type Self, sleep, start } from './lab.ts';
+import { type Any, pool, refuse, type Self, sleep, start } from './lab.ts';
 
 const naming = (text: string) => expect.stringMatching(new RegExp(`${text}.*, at .+:\\d+:\\d+`));
 const BOTH_CURES = /self\.commit\(.*AsyncResource\.bind\(/;
@@ -274,7 +274,7 @@ describe('a change between handlers', () => {
     await lab.cluster.advance(1_000);
     expect([await lab.keys(), lab.log]).toEqual([
       [],
-      [naming('a failed handler had started, so that is undone')],
+      [naming('a failed handler had started, so that is undone, like all later changes of that work')],
     ]);
   });
 
@@ -485,32 +485,86 @@ it('a method that middleware runs from a queue is still the handler', async () =
   expect([lab.rung, lab.log]).toEqual([[], []]);
 });
 
-it.each<[string, (self: Self) => unknown]>([
-  ['has saved', (self) => self.save()],
-  ['has set an alarm', (self) => self.alarm({ in: 60_000 })],
-  ['has started the task', (self) => (self as never as { job: { start(): void } }).job.start()],
-])('a timer that %s does not take back the removal of a running method', async (what, use) => {
-  using lab = await start((self) => {
-    Object.assign(self, { job: self.task('job', ({ sleep }) => sleep('long', 60_000)) });
-    inTimer(use)(self);
+describe('while a method removes its key,', () => {
+  it.each<[string, (self: Self) => unknown]>([
+    ['has saved', (self) => self.save()],
+    ['has set an alarm', (self) => self.alarm({ in: 60_000 })],
+  ])('a timer that only %s has no effect, whatever came before the removal', async (what, use) => {
+    using lab = await start((self) => {
+      inTimer(() => self.state.balance, 100)(self);
+      inTimer(use)(self);
+    });
+    await lab.run((self) => self.state.balance++);
+    await lab.run(async (self) => {
+      self.state.balance = 0;
+      await sleep(300);
+      await self.remove();
+      await sleep(1_000);
+    });
+    expect(await lab.keys()).toEqual([]);
+    expect(lab.log).toEqual([naming(`${what} while a running handler removes the key.*no effect`)]);
   });
-  await lab.run((self) => self.state.balance++);
-  await lab.run((self) => self.remove().then(() => sleep(1_000)));
-  expect(await lab.keys()).toEqual([]);
-  expect(lab.log).toEqual([naming(`${what}.* while a running handler removes the key`)]);
-});
 
-it("the callback of a pool that saves a new state after its method's removal keeps it, and is logged", async () => {
-  using lab = await start();
-  const query = pool();
-  await lab.outside(() => query(() => {}));
-  await lab.run((self) => self.state.balance++);
-  const save = (self: Self) => {
-    self.state.balance = 7;
+  const saving = (change: (self: Self) => unknown) => (self: Self) => {
+    change(self);
     return self.save();
   };
-  await lab.run((self) => self.remove().then(() => query(() => save(self))));
-  expect([await lab.stored(), lab.log]).toEqual([{ balance: 7 }, [naming('has saved.*so the key stays')]]);
+  let job: { start(): unknown; status: string };
+  it.each<[string, (self: Self) => unknown, (self: Self) => unknown, unknown]>([
+    ['saves a state', saving((self) => (self.state.balance = 7)), (self) => self.state.balance, 7],
+    [
+      'saves an event',
+      saving((self) => self.feed('f').push(7)),
+      (self) => self.feed('f').state().events,
+      [7],
+    ],
+    ['saves a row', saving((self) => self.table('t').set('a', 7)), (self) => self.table('t').get('a'), 7],
+    ['starts a task', () => job.start(), () => job.status, 'waiting'],
+  ])('its callback in a pool that %s keeps the key, and is logged', async (_, use, read, expected) => {
+    using lab = await start((self) => {
+      job = self.task('job', ({ sleep }) => sleep('long', 60_000));
+    });
+    const query = pool();
+    await lab.outside(() => query(() => {}));
+    await lab.run((self) => self.state.balance++);
+    await lab.run((self) => self.remove().then(() => query(() => use(self))));
+    await lab.stored();
+    expect(await lab.run(read)).toEqual(expected);
+    expect(lab.log).toContainEqual(naming('while a running handler removes the key, so the key stays'));
+  });
+});
+
+describe.each<[string, (self: Self, job: Any) => unknown, (self: Self, job: Any) => unknown]>([
+  ['the status of a task', (_, job) => job.status, (_, job) => job.start()],
+  ['the position of a feed', (self) => self.feed('f').position, (self) => self.feed('f').push(1)],
+])('a timer that sends %s, while a method awaits and then throws,', (_, read, change) => {
+  it.each([false, true])('shares its fate only if the method has changed that: %s', async (changes) => {
+    let job: unknown;
+    using lab = await start((self) => {
+      job = self.task('job', () => {});
+      inTimer(() => lab.mail(self, read(self, job)))(self);
+    });
+    await lab.run((self) => {
+      if (changes) change(self, job);
+      return failSlowly(self);
+    });
+    await lab.cluster.advance(100);
+    expect(lab.mails).toHaveLength(changes ? 0 : 1);
+    expect(lab.log).toEqual([naming(changes ? 'is undone with it' : 'stays in effect')]);
+  });
+});
+
+it('a timer that a failed method has started needs self.commit() for good, and the log says so', async () => {
+  using lab = await start();
+  await lab.run((self) => {
+    setInterval(() => self.feed('f').push('plain'), 1_000);
+    setInterval(() => self.commit(() => self.feed('f').push('committed')), 1_000);
+    refuse();
+  });
+  await lab.run((self) => self.state.balance++);
+  await lab.cluster.advance(2_500);
+  expect(await lab.run((self) => self.feed('f').state().events)).toEqual(['committed', 'committed']);
+  expect(lab.log).toEqual([expect.stringMatching(/like all later changes of that work.*self\.commit\(/)]);
 });
 
 it("a commit that cannot store its method's changes yet leaves them to the method", async () => {

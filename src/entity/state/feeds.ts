@@ -123,7 +123,7 @@ class AppendedFeed<T> extends EventFeed<T> {
   /** Returns the last event that the running code sees. A view gets only the durable ones. */
   #seen(): number {
     if (this.#access.owner.views?.selecting === undefined)
-      return this.#access.reads() ? this.last : this.committed;
+      return this.last > this.committed && this.#access.reads() ? this.last : this.committed;
     this.#isViewed = true;
     return this.saved;
   }

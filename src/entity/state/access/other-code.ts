@@ -4,8 +4,9 @@
  * or a listener is. Nothing tells which one is true, so nothing here may wait for the handler.
  *
  * The choice follows from what the code does. Once it has used the state, a feed, a task or `save()`, it has
- * *joined*, and counts as the handler. Until then, it counts as independent. If the handler commits, both
- * readings agree, unless the key is removed. If it throws, they may not, and the log names each such line.
+ * *joined*, and counts as the handler. Until then, it counts as independent. A task's status and a feed's
+ * position count only if the handler has changed that task or feed. If the handler commits, both readings
+ * agree, unless the key is removed. If it throws, they may not, and the log names each such line.
  */
 import type { AlarmTime } from '../../key/alarms.ts';
 import { currentOrigin, type Origin } from '../../key/origins.ts';
@@ -45,6 +46,7 @@ export class OtherCode implements Rules {
   #removal: { readonly origin: Origin | undefined; readonly site: Site; readonly keeps: number } | undefined;
   /** The origins of other code that has removed the key as a part of the handler. */
   readonly #removers = new Set<Origin | undefined>();
+  readonly #joinedSinceRemoval = new Set<Origin | undefined>();
 
   constructor(owner: AccessOwner, handler: HandlerCode, visits: Visits) {
     this.#owner = owner;
@@ -58,6 +60,7 @@ export class OtherCode implements Rules {
 
   reads(): void {
     this.#joined.add(currentOrigin());
+    if (this.#owner.transaction.isRemoving) this.#joinedSinceRemoval.add(currentOrigin());
   }
 
   state(): object {
@@ -72,15 +75,12 @@ export class OtherCode implements Rules {
   }
 
   change(what: string, change: () => void): void {
-    const { transaction } = this.#owner;
-    const [meetsRemoval, hasData] = [this.#meetsRemoval, this.#hasData];
+    const meetsRemoval = this.#meetsRemoval;
     this.reads();
     this.#warnOnFailure(`${what} ${UNDONE}`);
     change();
     // The start of a task takes a removal back.
-    if (!meetsRemoval || transaction.isRemoving) return;
-    this.#warnOfRemoval(what, hasData);
-    if (!hasData) transaction.remove();
+    if (meetsRemoval && !this.#owner.transaction.isRemoving) this.#warnOfRemoval(what, true);
   }
 
   output(output: Output): void {
@@ -169,26 +169,22 @@ export class OtherCode implements Rules {
   }
 
   /**
-   * Nor must a timer take back the removal of the handler, whose caller is told that the key is gone. But the
-   * handler's own callback may, and must lose no data. So the removal stands unless data is at stake.
+   * Code that has joined since the removal counts as the handler, so it takes the removal back, and loses no
+   * data. A mere `save()` or alarm counts as independent, and comes too late. Both are logged.
    */
   #yieldsToRemoval(what: string): boolean {
     if (!this.#meetsRemoval) return false;
-    const hasData = this.#hasData;
-    this.#warnOfRemoval(what, hasData);
-    return !hasData;
+    const isKept = this.#joinedSinceRemoval.has(currentOrigin());
+    this.#warnOfRemoval(what, isKept);
+    return !isKept;
   }
 
   get #meetsRemoval(): boolean {
     return this.#owner.transaction.isRemoving && !this.#removers.has(currentOrigin());
   }
 
-  get #hasData(): boolean {
-    return this.#meetsRemoval && this.#owner.transaction.isDirty();
-  }
-
   #warnOfRemoval(what: string, isKept: boolean): void {
-    const outcome = isKept ? 'so the key stays, with its changed state' : 'and that has no effect';
+    const outcome = isKept ? 'so the key stays' : 'and that has no effect';
     const text = `${what} while a running handler removes the key, ${outcome}`;
     warn(this.#owner.life, { what: text, site: here(), cure: BOTH_CURES });
   }

@@ -104,7 +104,7 @@ export class Visits {
   report(what: string, site: Site | undefined, isKept: boolean): void {
     const [how, cure] = isKept
       ? ['outside of a handler', this.#isWatched && !site ? WAIT_OR_COMMIT : USE_COMMIT]
-      : [`${AFTER_FAILURE}, so that is undone`, AFTER_FAILURE_CURES];
+      : [`${AFTER_FAILURE}, so that is undone, like all later changes of that work`, AFTER_FAILURE_CURES];
     warn(this.#owner.life, { what: `${what} ${how}`, cure, site, isFault: true });
   }
 

@@ -51,7 +51,8 @@ export class TaskChanges {
     const read = (): Pick<UsersTask, 'status' | 'error'> => {
       const { views } = this.#state;
       if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
-      if (!access.refuses(`reads the status of the task "${name}"`)) access.reads();
+      const isRefused = access.refuses(`reads the status of the task "${name}"`);
+      if (!isRefused && this.#changes.some((one) => one.task === task)) access.reads();
       if (this.#isOpen(task))
         this.#state.life.waits.polls({ what: `a new status of its own task "${name}"`, cure: TWO_METHODS });
       const status = this.#statusOf(task);
