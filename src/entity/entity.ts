@@ -92,10 +92,11 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * timers that an earlier handler has started. If a handler awaits a call that other code has made, such as
  * the callback of a queue, a deadlock lasts until the timeout.
  *
- * If a handler waits for its own feed or `self.latest()`, the read throws a `ReplyError` just before the
- * caller's timeout, or when the caller cancels. Without a timeout, as in a setup, an alarm or a cast, it
- * throws after 30 seconds, but never with `onSave`. A loop that a handler starts and does not await gets the
- * error too if that handler lasts so long, so give it a `catch`: an unhandled rejection can end Node.js.
+ * If a handler waits for its own feed or `self.latest()`, the caller's `CallTimeoutError` names that. The
+ * read then throws a `ReplyError`, at the earliest after 5 seconds. Without a timeout, as in a setup, an
+ * alarm or a cast, it throws after 30 seconds, but never with `onSave`. A loop that a handler starts and does
+ * not await gets the error too if that handler lasts so long, so give it a `catch`: an unhandled rejection
+ * can end Node.js.
  *
  * Any other handler that still runs is logged 5 seconds after that timeout, or after those 30 seconds. That
  * includes one that polls `task.status` or `self.state`, which blocks its key until the process ends.

@@ -6,8 +6,8 @@ import { type Any, sleep } from '../state/lab.ts';
 
 type Code = (room: Any) => unknown;
 const KINDS = ['state', 'onSave'] as const;
-const FEED = /room\/tea waits for the next event of its own feed.*Return feed\.since\(\)/;
-const VIEW = /room\/tea waits for the next value of its own self\.latest\(\).*self\.deferReply\(\)/;
+const FEED = /room\/tea.* waits for the next event of its own feed.*Return feed\.since\(\)/;
+const VIEW = /room\/tea.* waits for the next value of its own self\.latest\(\).*self\.deferReply\(\)/;
 
 async function collect(items: AsyncIterable<unknown>, into: unknown[] = []) {
   for await (const item of items) into.push(item);
@@ -55,7 +55,7 @@ async function start(kind: (typeof KINDS)[number], define: (room: Any) => Any, o
   return { cluster, host, caller, Room, log, call, [Symbol.dispose]: () => cluster.dispose() };
 }
 
-describe('with state, a method fails before its timeout', () => {
+describe('with state, a method fails after its timeout, which names the cause,', () => {
   const readers: [string, Code, RegExp][] = [
     ['its feed', ({ feed }) => feed.since(), FEED],
     ['its filtered feed', ({ feed }) => feed.since().filter(async () => false), FEED],
@@ -77,9 +77,9 @@ describe('with state, a method fails before its timeout', () => {
         },
       });
       using lab = await start('state', define, { node });
-      for (const _ of [1, 2])
-        expect(await lab.call('page', [], 500)).toMatchObject({
-          name: 'ReplyError',
+      for (const timeout of [5_000, 500])
+        expect(await lab.call('page', [], timeout)).toMatchObject({
+          name: 'CallTimeoutError',
           message: expect.stringMatching(text),
         });
       expect(await lab.call('say', ['b'])).toBeUndefined();
@@ -199,20 +199,32 @@ describe.each(KINDS)('with %s', (kind) => {
     }));
     for (const method of ['helper', 'wrapped', 'shared'])
       expect(await lab.call(method)).toMatchObject({
-        name: 'ReplyError',
+        name: 'CallTimeoutError',
         message: expect.stringMatching(FEED),
       });
     expect(await lab.call('say', ['a'])).toBeUndefined();
   });
 
-  it('a cancellation frees the key', async () => {
-    using lab = await start(kind, ({ feed }) => ({ page: () => collect(feed.since()) }));
+  it.each([
+    ['cancels', 60_000, 8_000, 'AbortError'],
+    ['has a short timeout', 100, 4_000, 'CallTimeoutError'],
+    ['gets its answer at the last moment', 8_000, 7_900, undefined],
+  ])('a loop that a method only starts goes on if the caller %s', async (_, timeout, workMs, error) => {
+    const seen: unknown[] = [];
+    using lab = await start(kind, ({ feed }) => ({
+      async follow() {
+        collect(feed.since(), seen).catch((error) => seen.push(error));
+        await sleep(workMs);
+      },
+    }));
     const controller = new AbortController();
-    const client: Any = lab.caller.client(lab.Room('tea'), { timeout: Infinity, signal: controller.signal });
-    client.page().catch(() => {});
-    await lab.cluster.advance(2_000);
-    controller.abort();
-    expect(await lab.call('say', ['a'], 1_000)).toBeUndefined();
+    const client: Any = lab.caller.client(lab.Room('tea'), { timeout, signal: controller.signal });
+    const outcome = client.follow().catch(({ name }: Error) => name);
+    await lab.cluster.advance(50);
+    if (error === 'AbortError') controller.abort();
+    await lab.cluster.advance(10_000);
+    await lab.call('say', ['a']);
+    expect([await outcome, seen]).toEqual([error, ['a']]);
   });
 
   it('a setup that waits for its feed is named in the error of its caller', async () => {

@@ -2,13 +2,14 @@
  * A handler that waits for its own feed, view or task, which usually only a later handler could change.
  *
  * A read counts if it has the origin of the running handler. Whether the handler awaits it is unknown, and a
- * timer, a signal or a race may still end it. So it fails only just before the caller's timeout, or after
- * `PATIENCE_MS` without one. A read of a task's status never fails, because a batch or a timer may read it
- * too. Errors and the log only name it.
+ * timer, a signal or a race may still end it. If nobody awaits it, its failure ends Node.js. So it fails only
+ * after the caller's timeout, whose error names it, or after `PATIENCE_MS` without one. No caller can bring
+ * that below the default timeout. A read of a task's status never fails, because a batch or a timer may read
+ * it too. Errors and the log only name it.
  */
 import { ReplyError } from '../../errors.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
-import { type Follower, methodOf, type PendingCall } from '../../process/index.ts';
+import { DEFAULT_CALL_TIMEOUT_MS, type Follower, methodOf, type PendingCall } from '../../process/index.ts';
 import type { KeyState } from './key-state.ts';
 import type { Life, Waits, Wanted } from './life.ts';
 import type { Origin } from './origins.ts';
@@ -22,10 +23,7 @@ export interface WaitingKey extends Life {
 
 /** Takes the place of the caller's timeout if there is none, or if it is unknown. */
 export const PATIENCE_MS = 30_000;
-/** The time for the error to reach its caller: a part of the timeout, up to a limit. */
-const MARGIN_PART = 0.2;
-const MAX_MARGIN_MS = 250;
-/** How soon a cancellation is noticed. */
+/** How often it looks whether a read must fail. */
 const LOOK_MS = 250;
 
 interface Read {
@@ -104,10 +102,9 @@ export class OwnWaits implements Waits {
   /** Until a wait fails. With `onSave`, any timer may push, so only a caller sets a limit. */
   get #leftMs(): number {
     const { call, definition } = this.#key;
-    if (call?.isCancelled) return 0;
     const deadline = call?.deadline;
     if (deadline !== undefined)
-      return deadline.deadlineMs - Math.min(deadline.timeoutMs * MARGIN_PART, MAX_MARGIN_MS) - this.#nowMs;
+      return Math.max(deadline.deadlineMs, this.#firstMs + DEFAULT_CALL_TIMEOUT_MS) - this.#nowMs;
     if (definition.options.state === undefined) return Number.POSITIVE_INFINITY;
     return this.#firstMs + PATIENCE_MS - this.#nowMs;
   }
@@ -120,7 +117,7 @@ export class OwnWaits implements Waits {
   #lookLater(): void {
     if (this.#timer !== undefined) return;
     const leftMs = this.#leftMs;
-    if (leftMs === Number.POSITIVE_INFINITY && this.#key.call === undefined) return;
+    if (leftMs === Number.POSITIVE_INFINITY) return;
     const afterMs = leftMs > 0 ? Math.min(Math.ceil(leftMs), LOOK_MS) : LOOK_MS;
     this.#timer = this.#key.process.system.clock.setTimeout(() => this.#look(), afterMs);
   }
@@ -135,7 +132,7 @@ export class OwnWaits implements Waits {
     if (this.#reads.size > 0) this.#lookLater();
   }
 
-  /** A `ReplyError` reaches the caller, and ends no process. */
+  /** A `ReplyError` does not end the process of the key. */
   #refusal(wanted: Wanted): ReplyError {
     const call = this.#key.call;
     const method = call && (call.method ?? methodOf(call.request));
