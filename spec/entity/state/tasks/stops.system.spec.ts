@@ -81,12 +81,11 @@ it.each(Object.entries(ENDS))(
       ] as const) {
         await using cluster = new SimCluster({ record: false });
         const inner: Any = memory();
-        let [starts, writes, isEnding] = [0, 0, false];
+        let [starts, writes, touches] = [0, 0, 0];
         let touch = () => {};
         const save = async (...args: unknown[]) => {
           const fails = ++writes === failing;
-          if (isEnding) touch();
-          isEnding = false;
+          if (touches-- > 0) touch();
           await sleep(50);
           const token = fails && !isStored ? undefined : await inner.save(...args);
           if (fails) throw new Error('down');
@@ -102,7 +101,7 @@ it.each(Object.entries(ENDS))(
             const task = self.task('work', async ({ step, sleep: rest, update }) => {
               await step('work', () => sleep(100));
               if (end === 'cancel') update('cancel', () => task.cancel());
-              await rest('rest', 100).finally(() => (isEnding = true));
+              await rest('rest', 100).finally(() => (touches = 3));
               if (end === 'refusal') throw new ReplyError('no funds');
               if (end === 'bug') throw new Error('a bug');
               return 'result';
