@@ -26,6 +26,9 @@ export function withDefaults<T>(
 export const deletedFrom = (state: object, options: Definition['options']): Pick<Envelope, 'deleted'> =>
   deletedIn({ deleted: Object.keys(options.state!).filter((name) => !Object.hasOwn(state, name)) });
 
+/** For a state that is replaced as a whole: each field that the new one lacks gets its default. */
+export const withoutDeleted = ({ deleted: _, ...envelope }: Envelope): Envelope => envelope;
+
 export function upgraded(
   saved: Envelope | undefined,
   { version = 1, upgrade }: EntityOptions,
@@ -37,8 +40,7 @@ export function upgraded(
   if (saved.version < version && upgrade !== undefined) {
     const state: unknown = upgrade(saved.state, saved.version);
     const problem = saved.state === undefined ? undefined : noState(state);
-    // Each field that `upgrade` leaves out gets its default, also one that older code has deleted.
-    if (problem === undefined) return { ...saved, version, state, deleted: [] };
+    if (problem === undefined) return { ...withoutDeleted(saved), version, state };
     throw new Error(
       `the option upgrade ${problem} for ${key}, so the saved state stays as it is. Return the new state`,
     );

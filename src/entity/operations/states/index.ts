@@ -27,6 +27,7 @@ import { checkStorage } from '../../../storage/index.ts';
 import { entityOf } from '../../../storage/reader.ts';
 import { StateCodec } from '../../../storage/state-codec.ts';
 import type { TermIndex } from '../../../storage/term-index.ts';
+import { withoutDeleted } from '../../key/upgrade.ts';
 import { Access, forEachKey, type Hooks } from './access.ts';
 import { type CopyOptions, type CopyReport, copy } from './copy.ts';
 import { lacksRows } from './rows.ts';
@@ -196,9 +197,8 @@ async function put(
   const old = opened.envelope;
   const envelope: Envelope = {
     alarms: {},
-    ...old,
+    ...(old && withoutDeleted(old)),
     state,
-    deleted: [],
     version: version ?? old?.version ?? 1,
     ...(old?.lists && { lists: { ...old.lists, isAbsent: false } }),
   };
