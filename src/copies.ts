@@ -26,6 +26,7 @@ export function recognise(type: abstract new (...args: never[]) => object, name:
   if (first === type.prototype) return;
   Object.setPrototypeOf(type.prototype, first);
   Object.defineProperty(type, Symbol.hasInstance, {
+    configurable: true,
     // Subclasses inherit this method. For them the usual rule of `instanceof` applies.
     value(this: unknown, value: unknown): boolean {
       return this === type ? isBelow.call(first, value as object) : isInstance.call(this as never, value);

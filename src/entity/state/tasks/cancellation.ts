@@ -7,18 +7,21 @@ import { TaskCancelledError } from '../../../errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
 
-const onRecognized = new WeakMap<object, () => void>();
+/** The body may use the class of another copy of the package. */
+const RECOGNIZE = Symbol.for('beamish.recognizeCancellation');
+const hasInstance = TaskCancelledError[Symbol.hasInstance];
 
 Object.defineProperty(TaskCancelledError, Symbol.hasInstance, {
-  value(this: typeof TaskCancelledError, value: object): boolean {
-    onRecognized.get(value)?.();
-    return Function.prototype[Symbol.hasInstance].call(this, value);
+  value(this: typeof TaskCancelledError, value: { [RECOGNIZE]?(): void }): boolean {
+    const isInstance = hasInstance.call(this, value);
+    if (isInstance) value[RECOGNIZE]?.();
+    return isInstance;
   },
 });
 
 /** Unlike `instanceof`, it does not count for the body. */
 export const isCancellation = (error: unknown): error is TaskCancelledError =>
-  Function.prototype[Symbol.hasInstance].call(TaskCancelledError, error);
+  hasInstance.call(TaskCancelledError, error);
 
 export const cancellation = (run: Run): TaskCancelledError =>
   new TaskCancelledError(`the task "${run.head.name}" was cancelled`);
@@ -40,7 +43,7 @@ export class Cancelled {
       this.#isRecognized = true;
     };
     this.#first ??= step;
-    onRecognized.set(error, recognize);
+    Object.defineProperty(error, RECOGNIZE, { value: recognize });
     return Object.defineProperty(error, 'code', {
       get() {
         recognize();
