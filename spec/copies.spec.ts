@@ -2,6 +2,7 @@ import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { sendTo, setup } from 'xstate';
 import * as first from '../src/index.ts';
+import { world } from './entity/state/tasks/world.ts';
 import { Nodes } from './support/nodes.ts';
 
 let second: typeof first;
@@ -160,4 +161,12 @@ describe('a second copy of the package', () => {
     expect(error).toBeInstanceOf(first.LimitError);
     expect(error).not.toBeInstanceOf(first.EncodeError);
   });
+});
+
+it('a task may recognize its cancellation by the class of the second copy', async () => {
+  const isCancelled = (error: unknown) => error instanceof second.TaskCancelledError;
+  using w = await world(({ sleep }) => sleep('long', 60_000).catch(isCancelled), { nodeOptions: {} });
+  await w.call('start');
+  await w.call('cancel');
+  expect([(await w.look()).status, w.lines]).toEqual(['done', []]);
 });

@@ -1,10 +1,7 @@
 /** Cancellations that reach a body at a bad moment, or that it hides. */
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { limiter, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
-
-vi.resetModules();
-const second = await import('../../../../src/index.ts');
 
 const LOGGED = { nodeOptions: {} };
 const refuse = () => Promise.reject(new ReplyError('no funds'));
@@ -55,7 +52,6 @@ describe('a cancellation that the body never recognizes', () => {
 
 it.each<[string, (error: Any) => boolean]>([
   ['instanceof', (error) => error instanceof TaskCancelledError],
-  ['the class of a second copy', (error) => error instanceof second.TaskCancelledError],
   ['its code', (error) => error.code === 'TaskCancelledError'],
 ])('a body that recognizes its cancellation by %s may return, also after a replay', async (_, isCancel) => {
   const program: Program = async ({ sleep, update }) => {
