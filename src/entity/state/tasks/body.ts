@@ -30,6 +30,7 @@ import type {
   TaskContext,
   TaskOptions,
 } from './interface.ts';
+import type { Originals } from './originals.ts';
 import { outcomeOf, Unasked, Waiting } from './outcomes.ts';
 import type { Run } from './run.ts';
 import { UpdateCopies } from './update-copies.ts';
@@ -46,6 +47,7 @@ export interface TaskCode {
 export interface BodyOwner {
   readonly state: KeyParts;
   readonly system: ProcessSystem;
+  readonly originals: Originals;
   /** Asks for a turn. */
   readonly wake: () => void;
 }
@@ -123,9 +125,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #savepoint: Savepoint | undefined;
   #updating: string | undefined;
 
-  constructor(run: Run, code: TaskCode, { state, system, wake }: BodyOwner) {
+  constructor(run: Run, code: TaskCode, { state, system, originals, wake }: BodyOwner) {
     super(state.life.process.pid);
-    this.#copies = new UpdateCopies(state.life);
+    this.#copies = new UpdateCopies(state.life, originals);
     this.#run = run;
     this.#code = code;
     this.#state = state;
@@ -134,6 +136,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   // ---- For `Task` ----
+
+  get isUpdating(): boolean {
+    return this.#updating !== undefined;
+  }
 
   get canGoOn(): boolean {
     return !this.#hasStarted || this.#nextReady() >= 0;
@@ -163,6 +169,11 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     while (this.#visited.has(this.#caughtUp) || steps[this.#caughtUp]?.end?.outcome === 'skipped')
       this.#caughtUp += 1;
     return steps[this.#caughtUp];
+  }
+
+  /** The first `sleep` or `until` whose promise the body has not used. */
+  get unawaited(): StepRecord | undefined {
+    return this.#unasked.wait;
   }
 
   /** Called when the step of a wait has ended. */
@@ -255,6 +266,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** The run has ended, is stuck or has lost its process. */
   close(): void {
     this.problem ??= { text: 'the run is over' };
+    this.#copies.close();
     this.#savepoint = undefined;
   }
 
@@ -304,6 +316,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (outcome === 'value') return copyOf(value);
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
+    this.#unasked.excuseWaits();
     if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
     if (outcome === 'exhausted')
       throw new StepFailedError(`${exhaustionOf(step)}: ${step.error}`, labelOf(step), step.failures!);
@@ -364,6 +377,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       };
     });
     this.waits.set(step.index, { plan, promise, give });
+    if (!('retry' in plan)) this.#unasked.ofWait(step, promise);
     if (step.isInserted) this.#inserted.splice(this.#fresh.at + this.#fresh.count++, 0, step.index);
     if (step.end !== undefined) this.ready(step.index);
     else this.#run.touched.add(step.index);

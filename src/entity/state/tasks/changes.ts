@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { ExitError, LimitError } from '../../../errors.ts';
 import { activeContext, contextText } from '../../../platform/call-context.ts';
 import { QUEUES_BEHIND_ANCESTOR } from '../../../process/index.ts';
@@ -23,12 +24,15 @@ interface Change {
   readonly task: Task | undefined;
   readonly type: 'start' | 'cancel' | 'remove' | 'other';
   readonly apply: () => void;
-  /** Of a start: how many runs of its task will wait, and what `run()` has returned. */
+  /** Of a start: its arguments, how many runs of its task will wait, and what `run()` has returned. */
+  readonly args?: readonly unknown[];
   readonly queued?: number;
   readonly started?: StartedRun | undefined;
 }
 
 const IDLE = { status: 'idle', error: undefined } as const;
+const QUEUE =
+  "To run it afterwards, give the task { overlap: 'queue' }. To drop it, check the task's status first";
 const TWO_METHODS = 'Start it in one method, and return self.latest(() => task.status) from another';
 
 export class TaskChanges {
@@ -36,6 +40,8 @@ export class TaskChanges {
   readonly #all: ReadonlyMap<string, Task>;
   /** Since the last commit point. */
   readonly #changes: Change[] = [];
+  /** The skipped starts that lose work. A handler that throws has noticed, so only a commit point logs them. */
+  readonly #lost: { readonly name: string; readonly why: string }[] = [];
   #lastStart: { readonly name: string; readonly origin: Origin | undefined } | undefined;
 
   constructor(state: KeyParts, all: ReadonlyMap<string, Task>) {
@@ -65,16 +71,17 @@ export class TaskChanges {
       return result;
     };
     return {
-      start: (...args) => {
+      start: (...given) => {
+        const args = storable(given, 'arguments');
         const start = this.#starter(task, args);
         return ask(
           'started',
           () => overlap !== 'skip' || !this.#isOpen(task),
           start,
-          () => this.#logSkip(task),
+          () => this.#logSkip(task) || this.#noteLoss(task, args),
         );
       },
-      run: (...args) => this.#run(task, this.#starter(task, args)) as never,
+      run: (...args) => this.#run(task, this.#starter(task, storable(args, 'arguments'))) as never,
       runs: () =>
         access.read(`the runs of the task "${name}"`, async () => pastRuns(this.#state.feeds, name, keep)),
       cancel: () =>
@@ -92,9 +99,8 @@ export class TaskChanges {
     };
   }
 
-  /** Takes the arguments, the context and the trace now. Returns the function that makes the change. */
-  #starter(task: Task, given: readonly unknown[]): (call?: Call) => StartedRun | undefined {
-    const args = storable(given, 'arguments');
+  /** Takes the context and the trace now. Returns the function that makes the change. */
+  #starter(task: Task, args: readonly unknown[]): (call?: Call) => StartedRun | undefined {
     const { system } = this.#state.life.process;
     const trace = traceOf(system);
     const context = task.code!.keepsContext ? contextText(activeContext()) : undefined;
@@ -120,7 +126,7 @@ export class TaskChanges {
       if (status === 'stuck' && (queued > 0 || cancel !== undefined)) this.#logSkip(task);
       this.#state.transaction.keep();
       this.#lastStart = { name: task.name, origin: this.#state.handlers.origin };
-      this.#changes.push({ task, type: 'start', apply, queued, started });
+      this.#changes.push({ task, type: 'start', apply, args, queued, started });
       return started;
     };
   }
@@ -188,14 +194,26 @@ export class TaskChanges {
     return status !== 'idle' && !hasEnded({ status });
   }
 
-  /** A start during a healthy run is ordinary, as after a double click. */
-  #logSkip(task: Task): void {
+  /** Returns whether the last run is unhealthy. */
+  #logSkip(task: Task): boolean {
     const why = this.#whyBlocked(task);
-    if (why === undefined) return;
     const fate = task.code!.overlap === 'skip' ? 'is skipped' : 'has to wait';
-    const line = `start() of the task "${task.name}" of ${this.#state.fullKey} ${fate}, because ${why}`;
+    if (why !== undefined) this.#log('skips', task.name, `${fate}, because ${why}`);
+    return why !== undefined;
+  }
+
+  /** To repeat the start of a healthy run is ordinary, as after a double click. */
+  #noteLoss(task: Task, args: readonly unknown[]): void {
+    const start = this.#changes.findLast((one) => one.task === task && one.type === 'start');
+    if (task.isUpdating) this.#lost.push({ name: task.name, why: 'it comes from the run itself' });
+    else if (!isDeepStrictEqual(args, (start ?? task.run!.head).args))
+      this.#lost.push({ name: task.name, why: 'a run with other arguments has not ended' });
+  }
+
+  #log(topic: string, name: string, text: string): void {
     const { process, definition } = this.#state.life;
-    process.system.logger.oncePerMinute('process', `skips ${definition.name} ${task.name}`, line);
+    const line = `start() of the task "${name}" of ${this.#state.fullKey} ${text}`;
+    process.system.logger.oncePerMinute('process', `${topic} ${definition.name} ${name}`, line);
   }
 
   #whyBlocked(task: Task): string | undefined {
@@ -265,13 +283,21 @@ export class TaskChanges {
     return this.#changes.length;
   }
 
-  undoAfter(length: number): void {
+  savepoint(): () => void {
+    const [length, lost] = [this.#changes.length, this.#lost.length];
+    return () => this.undoAfter(length, lost);
+  }
+
+  undoAfter(length: number, lost = 0): void {
+    this.#lost.splice(lost);
     for (const { started } of this.#changes.splice(length))
       if (started !== undefined) started.isUndone = true;
   }
 
   /** For a commit point. Returns whether the tasks have been removed. */
   apply(): boolean {
+    for (const { name, why } of this.#lost.splice(0))
+      this.#log('lost starts', name, `is skipped, because ${why}. ${QUEUE}`);
     const changes = this.#changes.splice(0);
     for (const { apply } of changes) apply();
     return changes.some(({ type }) => type === 'remove');

@@ -6,7 +6,11 @@ import type { Body, BodyOwner } from './body.ts';
 import { hidingOf } from './cancellation.ts';
 import type { Run } from './run.ts';
 
+const YEAR_MS = 365.25 * 86_400_000;
+
 type Owner = BodyOwner & { readonly entity: string };
+
+const hasFailed = ({ end }: StepRecord): boolean => end?.outcome === 'error' || end?.outcome === 'exhausted';
 
 /** @param text - continues the name of the task */
 export function warnOfRun(
@@ -26,6 +30,7 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
     logFailed(owner, run, error, body.thrownBy);
   else logCancelled(owner, run, body);
   logOpenCall(owner, run);
+  logOpenChild(owner, run);
 }
 
 /** For each new step. A body that returns to a wait from before its cancellation may never end. */
@@ -36,7 +41,20 @@ export function logLoop(owner: Owner, run: Run, { cancelled }: Body, step: StepR
     warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
 }
 
-function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt } }: Body): void {
+/** For each new step. No wait is meant to last about as long as it is since 1970. */
+export function logTimestamp(owner: Owner, run: Run, step: StepRecord): void {
+  const { kind, beganMs, dueMs = Infinity } = step;
+  const ms = dueMs - beganMs;
+  if (Math.abs(ms - beganMs) > beganMs / 10) return;
+  const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Pass update('left', () => time - Date.now()), and cancel this run`;
+  warnOfRun(owner, run, 'timestamps', text);
+}
+
+function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
+  if (unawaited !== undefined) {
+    const text = `is done, but has never waited for "${labelOf(unawaited)}". Write await ${unawaited.kind}(…), or call it only where it is needed`;
+    warnOfRun(owner, run, 'unawaited waits', text);
+  }
   if (hiddenAt !== undefined) warnOfRun(owner, run, 'hidden cancellations', `is done ${hidingOf(hiddenAt)}`);
   // Nothing tells the loser of a race from the step of an async function that nobody awaits.
   const step = run.openSteps().find(({ kind }) => kind === 'step');
@@ -48,8 +66,7 @@ function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt } }: Body): voi
 /** Nothing tells whether a step is in a `finally`. But after an error, it may well compensate. */
 function logCancelled(owner: Owner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
   const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
-  const isBefore = ({ end }: StepRecord): boolean =>
-    (end?.outcome === 'error' || end?.outcome === 'exhausted') && end.order < hiddenAt!.given;
+  const isBefore = (step: StepRecord): boolean => hasFailed(step) && step.end!.order < hiddenAt!.given;
   const failed =
     hiddenAt?.kind === 'step' || hiddenAt?.kind === 'call' ? run.steps.findLast(isBefore) : undefined;
   if (failed === undefined) {
@@ -67,6 +84,15 @@ function logOpenCall(owner: Owner, run: Run): void {
   if (step === undefined) return;
   const line = `the task "${run.head.name}" of ${state.fullKey} has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
   system.logger.oncePerMinute('process', `open calls of ${entity} ${run.head.name}`, line);
+}
+
+/** Without an error beside it, a child has lost a race, and is meant to be cancelled. */
+function logOpenChild(owner: Owner, run: Run): void {
+  const child = run.openSteps().find(({ awaits }) => awaits);
+  const failed = child && run.steps.find((step) => hasFailed(step) && step.end!.order >= child.given);
+  if (child === undefined || failed === undefined) return;
+  const text = `has ended after an error of "${labelOf(failed)}", and cancels its child "${labelOf(child)}" in ${child.to}, which may be half done. To let all children end, use Promise.allSettled`;
+  warnOfRun(owner, run, 'cancelled children', text);
 }
 
 function logFailed(

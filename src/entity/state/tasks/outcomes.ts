@@ -1,4 +1,4 @@
-/** Which errors of a body end its run, and which ones it has never asked for. */
+/** Which errors of a body end its run, and which errors and waits it has never asked for. */
 import { messageOf, ReplyError, StepFailedError } from '../../../errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
 import type { KeyParts } from '../parts.ts';
@@ -30,12 +30,28 @@ export function outcomeOf(error: unknown): Error | undefined {
   return all.includes(undefined) ? undefined : (all.find(isCancellation) ?? all[0]);
 }
 
-/** The errors that came while nothing awaited them. */
+/** The errors that came while nothing awaited them, and the waits that nothing has awaited. */
 export class Unasked {
   readonly #steps: { readonly step: StepRecord; readonly promise: Waiting; readonly error: unknown }[] = [];
   /** Of an async function. Nothing tells whether the body has asked for it later. */
   #ofHelper: unknown;
   #hasAskedInTime = false;
+  /** Of `sleep` and `until`. The body may await them at any time before its end. */
+  readonly #waits: { readonly step: StepRecord; readonly promise: Waiting }[] = [];
+
+  get wait(): StepRecord | undefined {
+    return this.#waits.find(({ promise }) => !promise.isAwaited)?.step;
+  }
+
+  ofWait(step: StepRecord, promise: Waiting): void {
+    while (this.#waits.at(-1)?.promise.isAwaited) this.#waits.pop();
+    this.#waits.push({ step, promise });
+  }
+
+  /** The body gets an error, which may rightly make it skip an `await`. */
+  excuseWaits(): void {
+    this.#waits.length = 0;
+  }
 
   ofStep(step: StepRecord, promise: Waiting, error: unknown): void {
     if (promise.isAwaited) this.#hasAskedInTime = true;

@@ -16,7 +16,7 @@ import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancellation } from './cancellation.ts';
 import { callLostAgain, cancelChild, problemOf, ticketOfCall } from './children.ts';
 import type { Loss } from './delivery.ts';
-import { logEnd, logLoop, warnOfRun } from './end-log.ts';
+import { logEnd, logLoop, logTimestamp, warnOfRun } from './end-log.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import type { Grant, Holder, Permit } from './permit.ts';
@@ -72,6 +72,11 @@ export class Task implements RunOwner, StepsTask {
 
   get isWorking(): boolean {
     return Boolean(this.#steps?.attempts.size);
+  }
+
+  /** Whether the running code is an update of its body. */
+  get isUpdating(): boolean {
+    return this.#body?.isUpdating === true;
   }
 
   get dueMs(): number | undefined {
@@ -525,6 +530,7 @@ export class Task implements RunOwner, StepsTask {
       this.run!.record(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
       if (step.kind === 'call') this.needsNewFormat();
       logLoop(this.#owner, this.run!, body, step);
+      logTimestamp(this.#owner, this.run!, step);
       this.tell('began', step.name);
       if (result !== undefined) this.endStep(step.index, result);
     }

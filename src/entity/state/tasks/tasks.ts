@@ -31,6 +31,7 @@ import { TaskChanges } from './changes.ts';
 import type { Loss } from './delivery.ts';
 import type { TaskOptions, Task as UsersTask } from './interface.ts';
 import type { TaskOwner } from './open-steps.ts';
+import { Originals } from './originals.ts';
 import type { Grant, Holder } from './permit.ts';
 import { Run } from './run.ts';
 import { DEFAULT_KEEP, Task } from './task.ts';
@@ -53,6 +54,7 @@ export class Tasks implements TaskOwner, Part {
   readonly deaths: DeathCounts;
   readonly deathWatch: DeathWatch;
   readonly changes: TaskChanges;
+  readonly originals: Originals;
   /** Whether the setup has succeeded, and a task has had work. */
   hasHadTurn = false;
   readonly #life: Life;
@@ -71,6 +73,7 @@ export class Tasks implements TaskOwner, Part {
     this.#owner = owner;
     this.state = state;
     this.changes = new TaskChanges(state, this.#all);
+    this.originals = new Originals(state);
     this.system = life.process.system;
     this.entity = owner.definition.name;
     this.deathWatch = owner.deathWatch;
@@ -145,8 +148,7 @@ export class Tasks implements TaskOwner, Part {
   }
 
   savepoint(): () => void {
-    const { length } = this.changes;
-    return () => this.changes.undoAfter(length);
+    return this.changes.savepoint();
   }
 
   undo(): void {
@@ -175,6 +177,7 @@ export class Tasks implements TaskOwner, Part {
       dueMs = earliest(dueMs, task.dueMs);
     }
     if (dueMs !== this.#timer?.atMs) this.#setTimer(dueMs);
+    this.originals.checkSome();
   }
 
   whenDurable(begin: () => void): void {
@@ -339,5 +342,6 @@ export class Tasks implements TaskOwner, Part {
     this.#isClosed = true;
     this.#setTimer(undefined);
     for (const task of this.#all.values()) task.close(() => this.state.lostError());
+    this.originals.checkAll();
   }
 }

@@ -9,29 +9,26 @@ import type { Life } from '../../key/life.ts';
 import { warn } from '../../key/warnings.ts';
 import { getterIn, warnOfGetter } from '../audit.ts';
 import { capture, copyFrom, isSame, restore, type Shadow } from '../shadow.ts';
-
-/** Each shadow is without the shadows of the objects in it. */
-interface Pair {
-  readonly original: Shadow;
-  readonly copy: Shadow;
-}
+import { type Originals, objectsIn, type Pair } from './originals.ts';
 
 const CURE = 'Change the state through the argument of the update, as in update(name, (state) => …)';
 
-function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
-  found.add(object);
-  for (const one of inner ?? []) if (one !== undefined) objectsIn(one, found);
-  return found;
-}
-
 export class UpdateCopies {
   readonly #life: Life;
+  readonly #originals: Originals;
   /** By the original. */
   readonly #pairs = new Map<object, Pair>();
   #changedByBody = new Set<Pair>();
 
-  constructor(life: Life) {
+  constructor(life: Life, originals: Originals) {
     this.#life = life;
+    this.#originals = originals;
+  }
+
+  /** Called when the body is over. */
+  close(): void {
+    for (const pair of this.#pairs.values()) this.#originals.watch(pair);
+    this.#pairs.clear();
   }
 
   /** Called before an update. The body may have changed originals, to store them again. */
