@@ -100,7 +100,19 @@ describe('the client of the port mapper', () => {
   });
 
   it('rejects if the port mapper does not answer within the time limit', async () => {
-    const { client, port } = await scripted(() => {});
+    // The time is over when the request has arrived.
+    let timeOut = () => {};
+    const setTimeout = (fn: () => void) => {
+      timeOut = fn;
+    };
+    const { port } = await scripted(() => timeOut());
+    const client = new EpmdClient({
+      streams,
+      clock: { ...clock, setTimeout },
+      host: LOOPBACK,
+      port,
+      timeoutMs: 5_000,
+    });
     await expect(client.lookup('one', LOOPBACK, { timeoutMs: 30 })).rejects.toThrow(
       `EPMD at 127.0.0.1, port ${port}, did not answer within 30 ms. Its process may be frozen`,
     );

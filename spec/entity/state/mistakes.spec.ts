@@ -1,4 +1,5 @@
 /** Ordinary code that loses data or work, and the log line that says so. */
+import { inspect } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { entity, memory, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
@@ -55,14 +56,14 @@ it("a step's feed.state() lacks the events of a running handler", async () => {
 });
 
 it.each([
-  ['is logged if a listener has made it', 'listener', 1],
-  ['is not logged if the handler has made it before its first await', 'handler', 0],
-])('a change through a reference of the setup that a failed handler undoes %s', async (_, who, lines) => {
+  ['is logged if a handler that awaits undoes it', () => sleep(300).then(refuse), 1],
+  ['is not logged if that handler commits it', () => sleep(300), 0],
+])("a listener's change through a reference of the setup %s", async (_, handler, lines) => {
   let items: number[] = [];
   using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
   await lab.run(() => {});
-  if (who === 'listener') lab.cluster.clock.setTimeout(() => items.push(1), 100);
-  await lab.run(() => Promise.all([who === 'handler' && items.push(1), sleep(300)]).then(refuse));
+  lab.cluster.clock.setTimeout(() => items.push(1), 100);
+  await lab.run(handler);
   expect(lab.log).toEqual(
     Array(lines).fill(expect.stringMatching(/self.state.items through a kept.*undone/)),
   );
@@ -123,6 +124,15 @@ it.each<[string, (saved: Any) => object, boolean]>([
   expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
   const line = expect.stringMatching(/order\/0 has lost the values of town, .* none for city/);
   expect(warnings()).toEqual(isLost ? [line] : []);
+});
+
+it('console.log shows the values that upgrade gets', async () => {
+  const shown = [];
+  const upgrade = (saved) => shown.push(inspect(saved)) && saved;
+  const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ cents: 5 }]);
+  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
+  expect(shown).toContain('{ cents: 5 }');
+  expect(shown.join()).not.toContain('Getter');
 });
 
 it('an upgrade that moves a list to another field is not logged', async () => {

@@ -491,7 +491,7 @@ describe('while a method removes its key,', () => {
     ['has set an alarm', (self) => self.alarm({ in: 60_000 })],
   ])('a timer that only %s has no effect, whatever came before the removal', async (what, use) => {
     using lab = await start((self) => {
-      inTimer(() => self.state.balance, 100)(self);
+      for (const ms of [100, 400]) inTimer(() => self.state.balance, ms)(self);
       inTimer(use)(self);
     });
     await lab.run((self) => self.state.balance++);

@@ -266,7 +266,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
   const isActive = task.status === 'running' || task.status === 'waiting';
   const step = isActive ? currentStep(task) : task.steps.find((one) => labelOf(one) === task.step);
   // The error of the task would repeat the step and its attempts.
-  const isOfStep = task.error === undefined || task.isExhausted;
+  const isOfStep = task.error === undefined || (task.isExhausted && step?.error !== undefined);
   return {
     entity,
     key,

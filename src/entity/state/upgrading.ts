@@ -1,5 +1,5 @@
 /** Finds the stored values that the option `upgrade` loses. */
-import { isDeepStrictEqual } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
 
@@ -11,6 +11,7 @@ export class Upgrading {
 
   constructor(stored: object) {
     this.#before = { ...stored };
+    Object.defineProperty(this.argument, inspect.custom, { value: () => this.#before });
     // A proxy could not be given to `structuredClone`.
     for (const [name, first] of Object.entries(stored)) {
       let value: unknown = first;

@@ -46,7 +46,8 @@ export class OtherCode implements Rules {
   #removal: { readonly origin: Origin | undefined; readonly site: Site; readonly keeps: number } | undefined;
   /** The origins of other code that has removed the key as a part of the handler. */
   readonly #removers = new Set<Origin | undefined>();
-  readonly #joinedSinceRemoval = new Set<Origin | undefined>();
+  /** Whether other code has changed the state, a feed, a table or a task since the handler's removal. */
+  #hasNewData = false;
 
   constructor(owner: AccessOwner, handler: HandlerCode, visits: Visits) {
     this.#owner = owner;
@@ -60,13 +61,14 @@ export class OtherCode implements Rules {
 
   reads(): void {
     this.#joined.add(currentOrigin());
-    if (this.#owner.transaction.isRemoving) this.#joinedSinceRemoval.add(currentOrigin());
   }
 
   state(): object {
     const isAfterFailure = this.#visits.isAfterFailure;
+    const meetsRemoval = this.#meetsRemoval;
     this.reads();
     this.#visits.watchDuringHandler((site) => {
+      this.#hasNewData ||= meetsRemoval;
       const what = `has changed self.state ${AFTER_FAILURE}, and the running handler takes that over`;
       if (isAfterFailure) warn(this.#owner.life, { what, site, cure: AFTER_FAILURE_CURES });
       else this.#warnOnFailure(`has changed self.state ${UNDONE}`, site);
@@ -79,6 +81,7 @@ export class OtherCode implements Rules {
     this.reads();
     this.#warnOnFailure(`${what} ${UNDONE}`);
     change();
+    this.#hasNewData ||= meetsRemoval;
     // The start of a task takes a removal back.
     if (meetsRemoval && !this.#owner.transaction.isRemoving) this.#warnOfRemoval(what, true);
   }
@@ -169,14 +172,14 @@ export class OtherCode implements Rules {
   }
 
   /**
-   * Code that has joined since the removal counts as the handler, so it takes the removal back, and loses no
-   * data. A mere `save()` or alarm counts as independent, and comes too late. Both are logged.
+   * Nor must a timer take back the removal of the handler, whose caller is told that the key is gone. But the
+   * handler's own callback may, and must lose no data. So the removal stands unless there is new data.
    */
   #yieldsToRemoval(what: string): boolean {
     if (!this.#meetsRemoval) return false;
-    const isKept = this.#joinedSinceRemoval.has(currentOrigin());
-    this.#warnOfRemoval(what, isKept);
-    return !isKept;
+    this.#visits.close();
+    this.#warnOfRemoval(what, this.#hasNewData);
+    return !this.#hasNewData;
   }
 
   get #meetsRemoval(): boolean {

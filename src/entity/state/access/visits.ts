@@ -47,8 +47,8 @@ export class Visits {
   /** Who may have kept a reference since the last handler began. */
   #keeper: 'visitor' | 'failed handler' | undefined;
   #watchedUntilMs: number | undefined;
-  /** The state at the first `await` of the running handler, until that uses `self.state`. */
-  #unread: { readonly before: Shadow; readonly commits: number } | undefined;
+  /** Whether the running handler has awaited, and has not used `self.state` so far. */
+  #awaitsUnread = false;
 
   constructor(owner: AccessOwner) {
     this.#owner = owner;
@@ -145,20 +145,16 @@ export class Visits {
    */
   watchDuringHandler(changed: (site: Site) => void): void {
     if (this.#own() !== undefined) return;
-    const before = this.#snapshot();
+    const { transaction } = this.#owner;
+    let before: Shadow | undefined;
+    try {
+      before = capture(transaction.value, transaction.shadow, 'self.state');
+    } catch {
+      // In the middle of a handler, the state need not be storable.
+    }
     const visit: Visit = { kind: 'during a handler', origin: currentOrigin(), site: here(), before, changed };
     this.#visit = visit;
     queueMicrotask(() => this.#expire(visit));
-  }
-
-  #snapshot(): Shadow | undefined {
-    const { transaction } = this.#owner;
-    try {
-      return capture(transaction.value, transaction.shadow, 'self.state');
-    } catch {
-      // In the middle of a handler, the state need not be storable.
-      return undefined;
-    }
   }
 
   // ---- The end of a visit ----
@@ -202,25 +198,21 @@ export class Visits {
 
   /** Called when a handler that has not used `self.state` begins to await. */
   awaitsUnread(): void {
-    const { transaction, handlers } = this.#owner;
-    const { kind } = handlers.running!;
-    if (kind !== undefined || !(this.#hasSetupRead || this.#isWatched)) return;
-    const [before, { commits }] = [this.#snapshot(), transaction];
-    this.#unread = before && { before, commits };
+    const isPlainHandler = this.#owner.handlers.running!.kind === undefined;
+    this.#awaitsUnread = isPlainHandler && (this.#hasSetupRead || this.#isWatched);
   }
 
   /**
-   * Called when that handler first uses `self.state`, or ends. A change since its first `await` came through
-   * a kept reference, which may be its own or that of other code. The log says so where the result differs.
+   * Called when that handler first uses `self.state`, or ends. A change until then came through a kept
+   * reference, which may be its own or that of other code. The log says so where the result differs.
    */
   endUnread(how: 'goes on' | 'fails'): void {
+    if (!this.#awaitsUnread) return;
+    this.#awaitsUnread = false;
     const { life, transaction } = this.#owner;
-    const unread = this.#unread;
-    this.#unread = undefined;
     // The listeners of a setup may use its references, and their changes stay unless the handler fails.
-    if (unread === undefined || this.#hasSetupRead !== (how === 'fails')) return;
+    if (this.#hasSetupRead !== (how === 'fails')) return;
     if (transaction.value !== transaction.shadow.object || !transaction.isDirty()) return;
-    if (transaction.commits === unread.commits && !transaction.isDirty(unread.before)) return;
     const what = `has changed ${this.#changedField()} through a kept reference while a handler awaited`;
     if (how === 'fails')
       warn(life, { what: `${what} that then failed, and that is undone`, cure: KEPT_CURES });
