@@ -81,4 +81,10 @@ describe('steps in forEach(async …)', () => {
       expect.stringMatching(/is done, and has aborted its step "mail ada".*Promise\.all/),
     ]);
   });
+
+  it('are not suspected if the body has caught the error of a Promise.all', async () => {
+    const body = ({ step }: Any) =>
+      Promise.all([step('slow', () => new Promise(() => {})), step('pay', refuse)]).catch(() => 'declined');
+    expect(await outcomeOf(body)).toEqual(['declined']);
+  });
 });

@@ -7,7 +7,13 @@ import type { Any } from '../lab.ts';
 const [PARENTS, CHILDREN] = ['parents@a.sim', 'children@b.sim'];
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
-async function world({ workMs = 10 * MINUTE, result = 'done', keys = ['1'], storage = memory() }: Any = {}) {
+async function world({
+  workMs = 10 * MINUTE,
+  result = 'done',
+  keys = ['1'],
+  storage = memory(),
+  beside = () => {},
+}: Any = {}) {
   const [cluster, log] = [new SimCluster({ record: false }), [] as string[]];
   const seen = { calls: 0, starts: 0, results: [] as unknown[] };
   const Child = entity('child', { state: {} }, (self) => {
@@ -21,8 +27,9 @@ async function world({ workMs = 10 * MINUTE, result = 'done', keys = ['1'], stor
   });
   const Parent = entity('parent', { state: {} }, (self) => {
     seen.starts += 1;
-    const work = self.task('work', async ({ call, update }) => {
-      const results = await Promise.all(keys.map((key: string) => call('child', Child(key)).run()));
+    const work = self.task('work', async ({ call, update, ...context }) => {
+      const children = keys.map((key: string) => call('child', Child(key)).run());
+      const [results] = await Promise.all([Promise.all(children), beside(context)]);
       update('note', () => void seen.results.push(...results));
     });
     return {
@@ -107,6 +114,25 @@ it.each([
     expect([await w.after(20 * MINUTE), w.seen.calls]).toEqual([expect.stringMatching(end), calls]);
   },
 );
+
+it('a retry for another failure runs no lost child again', async () => {
+  let isDown = true;
+  const mail = () => (isDown ? Promise.reject(new Error('smtp is down')) : undefined);
+  const beside = ({ sleep, step }) => sleep('s', 5_000).then(() => step('mail', mail, { retries: 0 }));
+  await using w = await world({ beside });
+  await w.after(10_000);
+  const backup = memory();
+  await w.restart(PARENTS, {}, () => states(w.stored[PARENTS]).copy(backup));
+  await w.after(2 * HOUR);
+  await w.restart(PARENTS, { storage: backup });
+  expect(await w.after(MINUTE)).toMatch(/^stuck.*smtp is down/);
+  isDown = false;
+  await w.retry();
+  expect([await w.after(20 * MINUTE), w.seen.calls]).toEqual([
+    expect.stringMatching(/^stuck.*no longer has its outcome/),
+    1,
+  ]);
+});
 
 it('a cancellation ends although the child is lost before it arrives', async () => {
   await using w = await world();

@@ -95,9 +95,9 @@ export function askChildren(parts: KeyParts, run: Run): number | undefined {
 
 const LOSSES = {
   unknown:
-    'knows nothing of it: that key was removed by a tool, was not copied, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again',
+    'knows nothing of it: that key was removed by a tool, was not copied, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again, like that of each other lost child',
   ended:
-    'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again',
+    'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again, like that of each other lost child',
 };
 
 export function problemOf(step: StepRecord, loss: Loss): Problem {
@@ -110,9 +110,11 @@ export function problemOf(step: StepRecord, loss: Loss): Problem {
 
 /** For `beamish tasks retry`. With the same idempotency key, a call finds a child that was restored since. */
 export function callLostAgain(run: Run, nowMs: number): void {
-  for (const index of run.children) {
-    const { lostChild, awaits: _, sinceMs: __, ...step } = run.steps[index]!;
+  const lost = [...run.children].map((index) => run.steps[index]!).filter(({ lostChild }) => lostChild);
+  // If the run is stuck for another reason, nobody has been told of them. It asks again, and is stuck again.
+  if (!lost.some((step) => labelOf(step) === run.head.step)) return;
+  for (const { lostChild, awaits: _, sinceMs: __, ...step } of lost) {
     const refusals = lostChild === 'ended' && { refusals: (step.refusals ?? 0) + 1 };
-    if (lostChild !== undefined) run.record({ ...step, ...refusals, dueMs: nowMs });
+    run.record({ ...step, ...refusals, dueMs: nowMs });
   }
 }

@@ -12,6 +12,10 @@ type Owner = BodyOwner & { readonly entity: string };
 
 const hasFailed = ({ end }: StepRecord): boolean => end?.outcome === 'error' || end?.outcome === 'exhausted';
 
+/** Returns a step that has failed while this one was open, as in `Promise.all`. */
+const failedBeside = (run: Run, open: StepRecord): StepRecord | undefined =>
+  run.steps.find((step) => hasFailed(step) && step.end!.order >= open.given);
+
 /** @param text - continues the name of the task */
 export function warnOfRun(
   { system, state, entity }: Owner,
@@ -58,7 +62,7 @@ function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt }, unawaited }:
   if (hiddenAt !== undefined) warnOfRun(owner, run, 'hidden cancellations', `is done ${hidingOf(hiddenAt)}`);
   // Nothing tells the loser of a race from the step of an async function that nobody awaits.
   const step = run.openSteps().find(({ kind }) => kind === 'step');
-  if (step === undefined) return;
+  if (step === undefined || failedBeside(run, step) !== undefined) return;
   const text = `is done, and has aborted its step "${labelOf(step)}". Unless that has lost a race, await it: write await Promise.all(items.map(…)) instead of forEach(async …)`;
   warnOfRun(owner, run, 'open steps', text);
 }
@@ -89,7 +93,7 @@ function logOpenCall(owner: Owner, run: Run): void {
 /** Without an error beside it, a child has lost a race, and is meant to be cancelled. */
 function logOpenChild(owner: Owner, run: Run): void {
   const child = run.openSteps().find(({ awaits }) => awaits);
-  const failed = child && run.steps.find((step) => hasFailed(step) && step.end!.order >= child.given);
+  const failed = child && failedBeside(run, child);
   if (child === undefined || failed === undefined) return;
   const text = `has ended after an error of "${labelOf(failed)}", and cancels its child "${labelOf(child)}" in ${child.to}, which may be half done. To let all children end, use Promise.allSettled`;
   warnOfRun(owner, run, 'cancelled children', text);
