@@ -69,6 +69,13 @@ it.each([
   );
 });
 
+it("a handler's own change through a reference of the setup is undone without a word", async () => {
+  let items: number[] = [];
+  using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
+  await lab.run(() => Promise.all([items.push(1), sleep(300)]).then(refuse));
+  expect([await lab.run((self) => self.state.items), lab.log]).toEqual([[], []]);
+});
+
 it.each<[string, (self: Self) => unknown]>([
   ['does not use the state', () => {}],
   ['uses the state afterwards', (self) => self.state.balance],
@@ -128,10 +135,10 @@ it.each<[string, (saved: Any) => object, boolean]>([
 
 it('console.log shows the values that upgrade gets', async () => {
   const shown = [];
-  const upgrade = (saved) => shown.push(inspect(saved)) && saved;
+  const upgrade = (saved) => shown.push(inspect(Object.assign(saved, { cents: 6, city: 'Ulm' }))) && saved;
   const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ cents: 5 }]);
-  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
-  expect(shown).toContain('{ cents: 5 }');
+  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 6 });
+  expect(shown).toContain("{ cents: 6, city: 'Ulm' }");
   expect(shown.join()).not.toContain('Getter');
 });
 

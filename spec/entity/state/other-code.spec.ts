@@ -513,6 +513,15 @@ describe('while a method removes its key,', () => {
   it.each<[string, (self: Self) => unknown, (self: Self) => unknown, unknown]>([
     ['saves a state', saving((self) => (self.state.balance = 7)), (self) => self.state.balance, 7],
     [
+      'saves a state that it has awaited',
+      async (self) => {
+        self.state.balance = await sleep(10).then(() => 7);
+        await self.save();
+      },
+      (self) => self.state.balance,
+      7,
+    ],
+    [
       'saves an event',
       saving((self) => self.feed('f').push(7)),
       (self) => self.feed('f').state().events,

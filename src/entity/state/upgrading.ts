@@ -11,17 +11,21 @@ export class Upgrading {
 
   constructor(stored: object) {
     this.#before = { ...stored };
-    Object.defineProperty(this.argument, inspect.custom, { value: () => this.#before });
+    const values: Record<string, unknown> = { ...stored };
+    const current = (name: string): unknown =>
+      Object.hasOwn(values, name) ? values[name] : this.argument[name];
+    const shown = (): object =>
+      Object.fromEntries(Object.keys(this.argument).map((name) => [name, current(name)]));
+    Object.defineProperty(this.argument, inspect.custom, { value: shown });
     // A proxy could not be given to `structuredClone`.
-    for (const [name, first] of Object.entries(stored)) {
-      let value: unknown = first;
+    for (const name of Object.keys(stored)) {
       const get = (): unknown => {
         this.#used.add(name);
-        return value;
+        return values[name];
       };
       const set = (next: unknown): void => {
         this.#used.add(name);
-        value = next;
+        values[name] = next;
       };
       Object.defineProperty(this.argument, name, { get, set, enumerable: true, configurable: true });
     }

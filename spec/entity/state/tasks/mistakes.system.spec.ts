@@ -57,7 +57,7 @@ describe('a timestamp as a duration', () => {
     await w.call('start');
     await w.advance(SECOND);
     expect(w.lines).toEqual([
-      line(RegExp(`\\d\\d years at "wait": ${kind}\\(\\) takes a duration.*Date.now`)),
+      line(RegExp(`\\d\\d years at "wait": ${kind}\\(\\) takes a duration.*Subtract`)),
     ]);
   });
 
@@ -72,26 +72,36 @@ describe('a skipped start beside a healthy run', () => {
   const waits: Program = ({ sleep }) => sleep('long', DAY);
   const OTHER = line(/"main" of job\/1 is skipped.*other arguments.*overlap: 'queue'/);
 
-  it('is logged if its arguments differ, unless its handler throws', async () => {
+  /** Runs a function as the handler of an alarm. */
+  async function inAlarm(w, code) {
+    await w.run((self, task) => {
+      self.onAlarm(() => code(task));
+      self.alarm({ in: 0 });
+    });
+    await w.advance(SECOND / 10);
+  }
+
+  it.each([
+    ['is logged in an alarm if its arguments differ', [{ month: 1 }], [{ month: 2 }], [OTHER]],
+    ['is not logged if they are equal', [{ at: new Date(0), note: undefined }], undefined, []],
+    ['is not logged without arguments', [], undefined, []],
+  ])('%s', async (_, first, second, lines) => {
     using w = await world(waits, LOGGED);
-    const bill = { month: 1, at: new Date(0), note: undefined };
-    await w.call('start', bill);
+    await w.call('start', ...first);
     await w.deploy(waits, 'stop');
-    await w.call('start', bill);
-    const refuses = (_: Any, task: Any) => {
-      if (!task.start({ month: 2 })) throw new ReplyError('busy');
-    };
-    await expect(w.run(refuses)).rejects.toThrow('busy');
-    await w.look();
-    expect(w.lines).toEqual([]);
-    await w.call('start', { month: 2 });
-    expect(w.lines).toEqual([OTHER]);
+    await inAlarm(w, (task) => task.start(...(second ?? first)));
+    expect(w.lines).toEqual(lines);
   });
 
   it('is logged behind a start of the same handler', async () => {
     using w = await world(waits, LOGGED);
-    await w.run((_, task) => [task.start(1), task.start(2)]);
+    await inAlarm(w, (task) => [task.start(1), task.start(2)]);
     expect(w.lines).toEqual([OTHER]);
+  });
+
+  it('is not logged in a method, which can tell its caller', async () => {
+    using w = await world(waits, LOGGED);
+    expect([await w.call('start', 1), await w.call('start', 2), w.lines]).toEqual([true, false, []]);
   });
 
   it('is logged if it comes from the run itself', async () => {
@@ -109,7 +119,7 @@ describe('a skipped start beside a healthy run', () => {
 describe('a child that the end of its parent cancels', () => {
   const Refund = entity('refund', { state: {} }, (self, id) => {
     const refund = self.task('refund', async ({ sleep }) => {
-      await sleep('settle', id === 'bad' ? SECOND : DAY);
+      await sleep('settle', { bad: SECOND, quick: 5 * SECOND }[id] ?? DAY);
       if (id === 'bad') throw new ReplyError('refused');
     });
     return { refund: () => refund.run() };
@@ -131,6 +141,13 @@ describe('a child that the end of its parent cancels', () => {
     const program: Program = async (context) => {
       await child(context, 'bad').catch(() => {});
       await Promise.race([child(context, 'good'), context.sleep('limit', SECOND)]);
+    };
+    expect(await logOf(program)).toEqual(['done']);
+  });
+
+  it('is no mistake after Promise.any', async () => {
+    const program: Program = async (context) => {
+      await Promise.any(['bad', 'quick', 'good'].map((id) => child(context, id)));
     };
     expect(await logOf(program)).toEqual(['done']);
   });
@@ -161,6 +178,18 @@ describe('an object that an update has stored, and that a variable keeps after t
     if (how === 'calls') for (let calls = 0; calls < 25; calls += 1) await lab.w.call('set', 'n', calls);
     else await lab.w.deploy(undefined, 'stop');
     expect(lab.w.lines).toEqual([LOST]);
+  });
+
+  it('does no harm if it was transferred', async () => {
+    const bytes = new Uint8Array([1, 2]);
+    using w = await world(
+      ({ update }) => update('add', (state: Any) => void Object.assign(state, { bytes })),
+      LOGGED,
+    );
+    await w.call('start');
+    await w.advance(SECOND);
+    await w.run(() => void structuredClone(bytes, { transfer: [bytes.buffer] }));
+    expect([[...(await w.look()).state.bytes], w.lines]).toEqual([[1, 2], []]);
   });
 
   it('is no mistake if the state has lost the copy, has the original, or changes itself', async () => {

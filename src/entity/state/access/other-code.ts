@@ -13,6 +13,7 @@ import { currentOrigin, type Origin } from '../../key/origins.ts';
 import { here, type Site, warn } from '../../key/warnings.ts';
 import type { Output } from '../gate.ts';
 import { LONG_WAIT_MS } from '../handlers.ts';
+import type { Shadow } from '../shadow.ts';
 import type { HandlerCode } from './handler-code.ts';
 import { type AccessOwner, durable, type Rules } from './rules.ts';
 import { AFTER_FAILURE, AFTER_FAILURE_CURES, type Visits } from './visits.ts';
@@ -46,8 +47,10 @@ export class OtherCode implements Rules {
   #removal: { readonly origin: Origin | undefined; readonly site: Site; readonly keeps: number } | undefined;
   /** The origins of other code that has removed the key as a part of the handler. */
   readonly #removers = new Set<Origin | undefined>();
-  /** Whether other code has changed the state, a feed, a table or a task since the handler's removal. */
+  /** Whether other code has changed a feed, a table or a task since the handler's removal. */
   #hasNewData = false;
+  /** The state as other code has first got it after that removal. */
+  #removedState: Shadow | undefined;
 
   constructor(owner: AccessOwner, handler: HandlerCode, visits: Visits) {
     this.#owner = owner;
@@ -65,10 +68,9 @@ export class OtherCode implements Rules {
 
   state(): object {
     const isAfterFailure = this.#visits.isAfterFailure;
-    const meetsRemoval = this.#meetsRemoval;
+    if (this.#meetsRemoval) this.#removedState ??= this.#visits.snapshot() ?? this.#owner.transaction.shadow;
     this.reads();
     this.#visits.watchDuringHandler((site) => {
-      this.#hasNewData ||= meetsRemoval;
       const what = `has changed self.state ${AFTER_FAILURE}, and the running handler takes that over`;
       if (isAfterFailure) warn(this.#owner.life, { what, site, cure: AFTER_FAILURE_CURES });
       else this.#warnOnFailure(`has changed self.state ${UNDONE}`, site);
@@ -177,9 +179,10 @@ export class OtherCode implements Rules {
    */
   #yieldsToRemoval(what: string): boolean {
     if (!this.#meetsRemoval) return false;
-    this.#visits.close();
-    this.#warnOfRemoval(what, this.#hasNewData);
-    return !this.#hasNewData;
+    const before = this.#removedState;
+    const isKept = this.#hasNewData || (before !== undefined && this.#owner.transaction.isDirty(before));
+    this.#warnOfRemoval(what, isKept);
+    return !isKept;
   }
 
   get #meetsRemoval(): boolean {

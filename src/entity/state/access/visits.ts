@@ -39,6 +39,8 @@ export const AFTER_FAILURE_CURES =
 
 /** For so long after a handler has awaited and failed, each call pays for a comparison. */
 const WATCH_AFTER_FAILURE_MS = 60_000;
+/** To compare a state of this size takes some microseconds. */
+const QUICK_BYTES = 16_384;
 
 export class Visits {
   readonly #owner: AccessOwner;
@@ -145,16 +147,20 @@ export class Visits {
    */
   watchDuringHandler(changed: (site: Site) => void): void {
     if (this.#own() !== undefined) return;
-    const { transaction } = this.#owner;
-    let before: Shadow | undefined;
-    try {
-      before = capture(transaction.value, transaction.shadow, 'self.state');
-    } catch {
-      // In the middle of a handler, the state need not be storable.
-    }
+    const before = this.snapshot();
     const visit: Visit = { kind: 'during a handler', origin: currentOrigin(), site: here(), before, changed };
     this.#visit = visit;
     queueMicrotask(() => this.#expire(visit));
+  }
+
+  snapshot(): Shadow | undefined {
+    const { transaction } = this.#owner;
+    try {
+      return capture(transaction.value, transaction.shadow, 'self.state');
+    } catch {
+      // In the middle of a handler, the state need not be storable.
+      return undefined;
+    }
   }
 
   // ---- The end of a visit ----
@@ -198,8 +204,10 @@ export class Visits {
 
   /** Called when a handler that has not used `self.state` begins to await. */
   awaitsUnread(): void {
-    const isPlainHandler = this.#owner.handlers.running!.kind === undefined;
-    this.#awaitsUnread = isPlainHandler && (this.#hasSetupRead || this.#isWatched);
+    const { handlers, transaction } = this.#owner;
+    if (handlers.running!.kind !== undefined || !(this.#hasSetupRead || this.#isWatched)) return;
+    // A change until now is the handler's own. For a large state, a needless warning is the lesser cost.
+    this.#awaitsUnread = transaction.shadow.bytes > QUICK_BYTES || !transaction.isDirty();
   }
 
   /**

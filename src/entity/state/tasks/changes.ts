@@ -40,8 +40,6 @@ export class TaskChanges {
   readonly #all: ReadonlyMap<string, Task>;
   /** Since the last commit point. */
   readonly #changes: Change[] = [];
-  /** The skipped starts that lose work. A handler that throws has noticed, so only a commit point logs them. */
-  readonly #lost: { readonly name: string; readonly why: string }[] = [];
   #lastStart: { readonly name: string; readonly origin: Origin | undefined } | undefined;
 
   constructor(state: KeyParts, all: ReadonlyMap<string, Task>) {
@@ -78,7 +76,7 @@ export class TaskChanges {
           'started',
           () => overlap !== 'skip' || !this.#isOpen(task),
           start,
-          () => this.#logSkip(task) || this.#noteLoss(task, args),
+          () => this.#logSkip(task) || this.#logLoss(task, args),
         );
       },
       run: (...args) => this.#run(task, this.#starter(task, storable(args, 'arguments'))) as never,
@@ -202,12 +200,15 @@ export class TaskChanges {
     return why !== undefined;
   }
 
-  /** To repeat the start of a healthy run is ordinary, as after a double click. */
-  #noteLoss(task: Task, args: readonly unknown[]): void {
+  /** To repeat a start is ordinary, as after a double click. A method can tell its caller. */
+  #logLoss(task: Task, args: readonly unknown[]): void {
+    if (this.#state.handlers.running instanceof Call) return;
     const start = this.#changes.findLast((one) => one.task === task && one.type === 'start');
-    if (task.isUpdating) this.#lost.push({ name: task.name, why: 'it comes from the run itself' });
+    const log = (why: string): void =>
+      this.#log('lost starts', task.name, `is skipped, because ${why}. ${QUEUE}`);
+    if (task.isUpdating) log('it comes from the run itself');
     else if (!isDeepStrictEqual(args, (start ?? task.run!.head).args))
-      this.#lost.push({ name: task.name, why: 'a run with other arguments has not ended' });
+      log('a run with other arguments has not ended');
   }
 
   #log(topic: string, name: string, text: string): void {
@@ -283,21 +284,13 @@ export class TaskChanges {
     return this.#changes.length;
   }
 
-  savepoint(): () => void {
-    const [length, lost] = [this.#changes.length, this.#lost.length];
-    return () => this.undoAfter(length, lost);
-  }
-
-  undoAfter(length: number, lost = 0): void {
-    this.#lost.splice(lost);
+  undoAfter(length: number): void {
     for (const { started } of this.#changes.splice(length))
       if (started !== undefined) started.isUndone = true;
   }
 
   /** For a commit point. Returns whether the tasks have been removed. */
   apply(): boolean {
-    for (const { name, why } of this.#lost.splice(0))
-      this.#log('lost starts', name, `is skipped, because ${why}. ${QUEUE}`);
     const changes = this.#changes.splice(0);
     for (const { apply } of changes) apply();
     return changes.some(({ type }) => type === 'remove');

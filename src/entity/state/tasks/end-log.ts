@@ -50,7 +50,7 @@ export function logTimestamp(owner: Owner, run: Run, step: StepRecord): void {
   const { kind, beganMs, dueMs = Infinity } = step;
   const ms = dueMs - beganMs;
   if (Math.abs(ms - beganMs) > beganMs / 10) return;
-  const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Pass update('left', () => time - Date.now()), and cancel this run`;
+  const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Subtract the current time in an update(), pass its result, and cancel this run`;
   warnOfRun(owner, run, 'timestamps', text);
 }
 
@@ -90,11 +90,17 @@ function logOpenCall(owner: Owner, run: Run): void {
   system.logger.oncePerMinute('process', `open calls of ${entity} ${run.head.name}`, line);
 }
 
-/** Without an error beside it, a child has lost a race, and is meant to be cancelled. */
+/**
+ * A child that has lost a race is meant to be cancelled. Then no sibling has failed, or a later one has won.
+ */
 function logOpenChild(owner: Owner, run: Run): void {
   const child = run.openSteps().find(({ awaits }) => awaits);
   const failed = child && failedBeside(run, child);
   if (child === undefined || failed === undefined) return;
+  const { order } = failed.end!;
+  const hasWon = ({ given, end }: StepRecord): boolean =>
+    given <= order && end?.outcome === 'value' && end.order > order;
+  if (run.steps.some(hasWon)) return;
   const text = `has ended after an error of "${labelOf(failed)}", and cancels its child "${labelOf(child)}" in ${child.to}, which may be half done. To let all children end, use Promise.allSettled`;
   warnOfRun(owner, run, 'cancelled children', text);
 }

@@ -23,11 +23,22 @@ export function objectsIn({ object, inner }: Shadow, found = new Set<object>()):
   return found;
 }
 
+const held = (object: object): { deref(): object } => ({ deref: () => object });
+
+/** The program may have made the object unreadable, as by a transfer to a worker. That changes no data. */
+function isUnchanged({ original }: Pair): boolean {
+  try {
+    return isSame(original);
+  } catch {
+    return true;
+  }
+}
+
 export class Originals {
   readonly #state: KeyParts;
   /** By the original. */
   #pairs: WeakMap<object, Pair> | undefined;
-  readonly #watched: WeakRef<object>[] = [];
+  readonly #watched: { deref(): object | undefined }[] = [];
   /** They take turns, from the last one to the first. */
   #at = 0;
   /** How many values the next commit point may compare. New objects pay for the search for dead ones. */
@@ -40,7 +51,9 @@ export class Originals {
   watch(pair: Pair): void {
     const { object, values } = pair.original;
     this.#pairs ??= new WeakMap();
-    if (!this.#pairs.has(object)) this.#watched.push(new WeakRef(object));
+    // The timeline of a simulation must not depend on the garbage collector.
+    const isSimulated = this.#state.life.process.system.calls.pending.listener !== undefined;
+    if (!this.#pairs.has(object)) this.#watched.push(isSimulated ? held(object) : new WeakRef(object));
     this.#pairs.set(object, pair);
     this.#credit += 2 * (values.length + 1);
   }
@@ -64,7 +77,7 @@ export class Originals {
       const object = watched[this.#at]!.deref();
       const pair = object && this.#pairs!.get(object);
       credit -= 1 + (pair?.original.values.length ?? 0);
-      if (pair !== undefined && isSame(pair.original)) continue;
+      if (pair !== undefined && isUnchanged(pair)) continue;
       watched[this.#at] = watched.at(-1)!;
       watched.pop();
       if (pair === undefined) continue;

@@ -148,7 +148,8 @@ export class Tasks implements TaskOwner, Part {
   }
 
   savepoint(): () => void {
-    return this.changes.savepoint();
+    const { length } = this.changes;
+    return () => this.changes.undoAfter(length);
   }
 
   undo(): void {
