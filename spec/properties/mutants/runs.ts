@@ -104,7 +104,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a skip behind a stuck run is not logged',
     CHANGES,
-    '() => this.#logSkip(task) || this.#noteLoss(task, args),',
+    '() => this.#logSkip(task) || this.#logLoss(task, args),',
     '() => {},',
     'a stuck run fails its caller, and a skip behind it is logged',
   ),

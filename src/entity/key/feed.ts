@@ -338,7 +338,7 @@ export class EventFeed<T> implements Feed<T> {
       cure:
         option === 'before'
           ? 'Let the reader begin again without before'
-          : 'Raise keep, or use feed.since(), which tells its reader of a gap in missed',
+          : 'Use feed.since(), which tells its reader of a gap in missed. If the events were dropped, raise keep',
     });
   }
 

@@ -9,6 +9,7 @@ import type { Feed, FeedOptions, FeedState } from './feed.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Life, StateOwner } from './life.ts';
 import { type Presence, type Viewing, Visitors } from './presence.ts';
+import { warn } from './warnings.ts';
 
 const YEAR_MS = 365 * 86_400_000;
 const SECONDS_OF_2001 = 1e9;
@@ -211,6 +212,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
     if (typeof at === 'object' && at !== null && Object.hasOwn(at, 'in')) {
       const { in: delayMs } = checkOptions('at', at as { readonly in: number }, ['in']);
       checkMs('at.in', delayMs);
+      this.#warnOfTimestamp(delayMs);
       return this.#process.system.clock.wallMs() + delayMs;
     }
     if ((at instanceof Date || typeof at === 'number') && Number.isFinite(Number(at))) {
@@ -222,6 +224,16 @@ export class EntitySelf<State = unknown> extends ActorSelf {
       'a valid Date, milliseconds since 1970, { in: milliseconds }, { cron } or undefined',
       show(at),
     );
+  }
+
+  /** No delay is meant to last about as long as it is since 1970. */
+  #warnOfTimestamp(delayMs: number): void {
+    const nowMs = this.#process.system.clock.wallMs();
+    if (nowMs < 10 * YEAR_MS || Math.abs(delayMs - nowMs) > nowMs / 10) return;
+    warn(this.#entity.life, {
+      what: `has set an alarm that fires in ${Math.round(delayMs / YEAR_MS)} years: in takes a delay, and ${delayMs} is a time`,
+      cure: 'For a time, write self.alarm(time)',
+    });
   }
 
   /** 0 and 1 may stand for "now", and the clock of a test may begin in 1970. */

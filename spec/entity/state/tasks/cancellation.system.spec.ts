@@ -22,11 +22,12 @@ describe('a cancellation that the body never recognizes', () => {
   it.each<[string, Program]>([
     ['Promise.allSettled', ({ step }) => Promise.allSettled([step('row', untilAborted)])],
     ['a catch for all errors', ({ step }) => step('row', untilAborted).catch(String)],
+    ['a look at its code', ({ step }) => step('row', untilAborted).catch(({ code }) => code === 'ENOENT')],
     ['forEach(async …)', ({ step }) => [1].forEach(async () => void (await step('row', untilAborted)))],
   ])('is logged if the run is done: %s', async (_, program) => {
     expect(await cancel(program)).toEqual([
       'done',
-      expect.stringMatching(/"main" of job\/1 is done although it was cancelled.*"row".*allSettled.*Rethrow/),
+      expect.stringMatching(/"main" of job\/1 is done although it was cancelled.*"row".*allSettled.*rethrow/),
     ]);
   });
 
@@ -43,6 +44,17 @@ describe('a cancellation that the body never recognizes', () => {
     ]);
   });
 
+  it('is logged at the next long wait', async () => {
+    const program: Program = async ({ step, until }) => {
+      await Promise.allSettled([step('build', untilAborted)]);
+      await until('approval', () => false);
+    };
+    expect(await cancel(program)).toEqual([
+      'waiting',
+      expect.stringMatching(/waits at "approval" although it was cancelled.*"build"/),
+    ]);
+  });
+
   it('is no mistake if it passes a finally, or a last step has succeeded', async () => {
     const cleans: Program = ({ step, sleep }) => sleep('a', DAY).finally(() => step('release', () => {}));
     expect(await cancel(cleans)).toEqual(['failed']);
@@ -50,13 +62,10 @@ describe('a cancellation that the body never recognizes', () => {
   });
 });
 
-it.each<[string, (error: Any) => boolean]>([
-  ['instanceof', (error) => error instanceof TaskCancelledError],
-  ['its code', (error) => error.code === 'TaskCancelledError'],
-])('a body that recognizes its cancellation by %s may return, also after a replay', async (_, isCancel) => {
+it('a body that recognizes its cancellation may return, also after a replay', async () => {
   const program: Program = async ({ sleep, update }) => {
     const [first] = await Promise.allSettled([sleep('a', DAY), sleep('b', DAY)]);
-    const isStopped = isCancel((first as Any).reason);
+    const isStopped = (first as Any).reason instanceof TaskCancelledError;
     await sleep('a', MINUTE);
     update('note', (state: Any) => Object.assign(state, { isStopped }));
   };

@@ -57,7 +57,7 @@ describe('a timestamp as a duration', () => {
     await w.call('start');
     await w.advance(SECOND);
     expect(w.lines).toEqual([
-      line(RegExp(`\\d\\d years at "wait": ${kind}\\(\\) takes a duration.*Subtract`)),
+      line(RegExp(`\\d\\d years at "wait": ${kind}\\(\\) takes a duration.*subtract`)),
     ]);
   });
 

@@ -1,7 +1,7 @@
 /**
  * The errors of a cancellation. A body may catch one and return. But `Promise.allSettled` and a `catch` for
- * all errors swallow it by accident, so we track whether the body has recognized it: by `instanceof`, or by
- * its `code`.
+ * all errors swallow it by accident, so we track whether the body has recognized it by `instanceof`. A
+ * read of its `code` says nothing, because the body may look for another one.
  */
 import { TaskCancelledError } from '../../../errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
@@ -37,24 +37,13 @@ export class Cancelled {
   }
 
   errorOf(run: Run, step: StepRecord): Error {
-    const error = cancellation(run);
-    let { code } = error;
     const recognize = (): void => {
       this.#isRecognized = true;
     };
     this.#first ??= step;
-    Object.defineProperty(error, RECOGNIZE, { value: recognize });
-    return Object.defineProperty(error, 'code', {
-      get() {
-        recognize();
-        return code;
-      },
-      set(value) {
-        code = value;
-      },
-    });
+    return Object.defineProperty(cancellation(run), RECOGNIZE, { value: recognize });
   }
 }
 
 export const hidingOf = (step: StepRecord): string =>
-  `although it was cancelled. The body has swallowed the TaskCancelledError of "${labelOf(step)}", as Promise.allSettled and a catch for all errors do. Rethrow it if error instanceof TaskCancelledError`;
+  `although it was cancelled. The body may have swallowed the error of "${labelOf(step)}", as Promise.allSettled and a catch for all errors do. Test it with instanceof TaskCancelledError, and then rethrow it or return`;

@@ -37,11 +37,10 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
   logOpenChild(owner, run);
 }
 
-/** For each new step. A body that returns to a wait from before its cancellation may never end. */
-export function logLoop(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
+/** For each new step. A body that waits after a hidden cancellation may not end for long. */
+export function logLateWait(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
   const { hiddenAt } = cancelled;
-  if (hiddenAt === undefined || (step.kind !== 'sleep' && step.kind !== 'until')) return;
-  if (run.find(step.name, 1)!.index <= hiddenAt.index)
+  if (hiddenAt !== undefined && (step.kind === 'sleep' || step.kind === 'until'))
     warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
 }
 
@@ -50,7 +49,7 @@ export function logTimestamp(owner: Owner, run: Run, step: StepRecord): void {
   const { kind, beganMs, dueMs = Infinity } = step;
   const ms = dueMs - beganMs;
   if (Math.abs(ms - beganMs) > beganMs / 10) return;
-  const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Subtract the current time in an update(), pass its result, and cancel this run`;
+  const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Cancel this run. Then subtract the current time in an update(), and pass its result`;
   warnOfRun(owner, run, 'timestamps', text);
 }
 
@@ -101,7 +100,7 @@ function logOpenChild(owner: Owner, run: Run): void {
   const hasWon = ({ given, end }: StepRecord): boolean =>
     given <= order && end?.outcome === 'value' && end.order > order;
   if (run.steps.some(hasWon)) return;
-  const text = `has ended after an error of "${labelOf(failed)}", and cancels its child "${labelOf(child)}" in ${child.to}, which may be half done. To let all children end, use Promise.allSettled`;
+  const text = `has ended after an error of "${labelOf(failed)}", and cancels its child "${labelOf(child)}" in ${child.to}, which may be half done. Unless that is meant, let all children end, as with Promise.allSettled`;
   warnOfRun(owner, run, 'cancelled children', text);
 }
 

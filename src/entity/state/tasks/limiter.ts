@@ -294,7 +294,7 @@ class Limiter {
     const holders = [...this.#held.values()].map(({ holder }) => holder);
     const named = holders.slice(0, NAMED_HOLDERS).map(nameOf);
     const more = holders.length > NAMED_HOLDERS ? `, and ${holders.length - NAMED_HOLDERS} more` : '';
-    const line = `the limiter ${this.#address} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. A permit returns only when its function ends, also after a timeout or a removal. Give these steps a timeout, make their functions end when their signal aborts, and let none wait for work that needs the same limiter`;
+    const line = `the limiter ${this.#address} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. Unless they just take that long: a permit returns only when its function ends, also after a timeout or a removal. So give these steps a timeout, make their functions end when their signal aborts, and let none wait for work that needs the same limiter`;
     this.#logger.oncePerHour('process', `standstill of ${this.#address}`, line, 'warn');
   }
 }
