@@ -159,7 +159,8 @@ export class Calls {
       target instanceof Process &&
       isOfProgram(target) &&
       !target.extras?.streams?.size &&
-      target.behaviour?.owesReply !== true
+      target.behaviour?.owesReply !== true &&
+      !(isRouted(to) && system.router!.hasOtherHost(to))
     ) {
       const destination = describeDestination(to);
       throw new ExitError(DRAINING, destination, `call failed: ${drainingText(destination)} (draining)`);
