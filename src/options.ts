@@ -77,8 +77,7 @@ export interface StopOptions {
    *   stops.
    * - New calls, remote spawns and `rpc` to this node fail with an `ExitError` whose `reason` is the atom
    *   `draining`. They have not begun, so the caller can retry them on another node. This includes local
-   *   calls from outside a process. Calls between processes of this node still work, and so do calls to
-   *   keys that move to another host.
+   *   calls from outside a process. Calls between processes of this node still work.
    * - Handlers that run, and calls and messages that have arrived, are finished. A function that runs as a
    *   process counts as finished while it waits in `receive()`.
    *

@@ -312,20 +312,6 @@ describe('a node that drains', () => {
     expect(b!.groups.members('clerks')).toEqual([]);
   });
 
-  it.each([
-    ['answers its own calls to a key that is about to move', [A, B], 'answered'],
-    ['refuses them if it is the only host', [A], atom('draining')],
-  ])('%s', async (_, hosts, outcome) => {
-    const Desk = entity('desk', { state: {} }, () => ({ ask: () => 'answered' })).with({ storage: memory() });
-    for (const name of hosts) await cluster.start(name, { entities: [Desk] });
-    await cluster.advance(5_000);
-    await cluster.run(cluster.node(A).call(Desk('1'), 'ask'));
-    const owner = cluster.node((await cluster.run(cluster.node(A).locate(Desk('1')))).node!);
-    const stopped = owner.stop({ drain: 10_000 });
-    const answer = owner.call(Desk('1'), 'ask').catch(({ reason }) => reason);
-    expect((await cluster.run(Promise.all([answer, stopped])))[0]).toBe(outcome);
-  });
-
   it('lets another node answer a call that arrives too late', async () => {
     let moved: unknown;
     const Desk = entity('desk', (self) => ({

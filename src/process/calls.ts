@@ -159,8 +159,7 @@ export class Calls {
       target instanceof Process &&
       isOfProgram(target) &&
       !target.extras?.streams?.size &&
-      target.behaviour?.owesReply !== true &&
-      !(isRouted(to) && system.router!.hasOtherHost(to))
+      target.behaviour?.owesReply !== true
     ) {
       const destination = describeDestination(to);
       throw new ExitError(DRAINING, destination, `call failed: ${drainingText(destination)} (draining)`);

@@ -134,8 +134,6 @@ export interface AddressRouter {
   readonly awaitsStarts: boolean;
   /** Whether no node is known to host the address. */
   lacksHost(to: RoutedAddress): boolean;
-  /** Whether another node may take the address over when this one drains. */
-  hasOtherHost(to: RoutedAddress): boolean;
   /** What to add to the error of a call whose target has no such method. */
   readonly noMethodAdvice: string;
   /** Resolves with the pid of the process, or with undefined if it does not run. */

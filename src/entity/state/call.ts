@@ -71,6 +71,11 @@ export class Call implements Handler {
     this.begun = keyed && ((hasChanged) => keyed.receipt(hasChanged));
   }
 
+  /** False for a cast or a message. */
+  get hasCaller(): boolean {
+    return this.#caller !== undefined;
+  }
+
   /** Whether it is a send of an outbox, whose answer nobody wants, or a `call()` of a task. */
   get #sender(): 'outbox' | 'parent' | undefined {
     const durable = this.#caller instanceof PendingCall ? this.#caller.once?.durable : undefined;

@@ -56,7 +56,8 @@ describe('a cancellation that the body never recognizes', () => {
   });
 
   it('is no mistake if it passes a finally, or a last step has succeeded', async () => {
-    const cleans: Program = ({ step, sleep }) => sleep('a', DAY).finally(() => step('release', () => {}));
+    const cleans: Program = ({ step, sleep }) =>
+      sleep('a', DAY).finally(() => sleep('settle', 100).then(() => step('release', () => {})));
     expect(await cancel(cleans)).toEqual(['failed']);
     expect(await cancel(({ step, effect }) => step('last', effect('last', 2 * SECOND)))).toEqual(['done']);
   });

@@ -99,6 +99,14 @@ describe('a skipped start beside a healthy run', () => {
     expect(w.lines).toEqual([OTHER]);
   });
 
+  it('is logged in a cast', async () => {
+    using w = await world(waits, LOGGED);
+    await w.call('start', 1);
+    w.node.cast(entity('job', { state: {} }, () => ({ start(_: number) {} }))('1'), 'start', 2);
+    await w.advance(SECOND);
+    expect(w.lines).toEqual([OTHER]);
+  });
+
   it('is not logged in a method, which can tell its caller', async () => {
     using w = await world(waits, LOGGED);
     expect([await w.call('start', 1), await w.call('start', 2), w.lines]).toEqual([true, false, []]);

@@ -404,11 +404,6 @@ export class Router implements AddressRouter {
     return !(hosted.has(entity) || routes.knows(entity) || (routes.version === '' && hasHosts()));
   }
 
-  hasOtherHost({ entity }: EntityAddress): boolean {
-    const { detector, stay } = this.#core.machine;
-    return detector.mutual().length > 0 && !stay.includes(entity);
-  }
-
   async whereis(to: EntityAddress): Promise<Pid | undefined> {
     const process = this.find(to);
     if (process !== undefined) return process.pid;

@@ -6,6 +6,8 @@ import type { Body, BodyOwner } from './body.ts';
 import { hidingOf } from './cancellation.ts';
 import type { Run } from './run.ts';
 
+/** A cleanup may wait so long without a warning. */
+const CLEANUP_MS = 600_000;
 const YEAR_MS = 365.25 * 86_400_000;
 
 type Owner = BodyOwner & { readonly entity: string };
@@ -40,7 +42,9 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
 /** For each new step. A body that waits after a hidden cancellation may not end for long. */
 export function logLateWait(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
   const { hiddenAt } = cancelled;
-  if (hiddenAt !== undefined && (step.kind === 'sleep' || step.kind === 'until'))
+  if (hiddenAt === undefined || (step.kind !== 'sleep' && step.kind !== 'until')) return;
+  const isLoop = run.find(step.name, 1)!.index <= hiddenAt.index;
+  if (isLoop || (step.dueMs ?? Infinity) - step.beganMs > CLEANUP_MS)
     warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
 }
 

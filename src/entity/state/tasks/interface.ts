@@ -253,8 +253,9 @@ export interface PastRun {
 export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
   /**
    * Begins or queues a run, as the option `overlap` says. It returns false if it skips the run. That is
-   * logged if the run is stuck or cancelled, or if its step has failed more than ten times. Outside of a
-   * method, as in an alarm, it is also logged if the arguments differ, or if the run itself calls it.
+   * logged if the run is stuck or cancelled, or if its step has failed more than ten times. Without a
+   * caller, as in an alarm or a cast, it is also logged if the arguments differ, or if the run itself calls
+   * it.
    * @throws EncodeError if an argument is not plain data
    */
   start(...args: Args): boolean;
