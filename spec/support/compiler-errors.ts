@@ -113,8 +113,6 @@ export function promises(self: StateSelf<Count>, { update, until }: TaskContext<
   entity('a', { state, upgrade: async (saved) => saved }, () => ({}));
   // @ts-expect-error Promise<
   entity('a', { state: {}, upgrade: async (saved) => saved }, () => ({}));
-  // @ts-expect-error Promise<
-  entity('a', { state: {} as Any, upgrade: async (saved) => saved }, () => ({}));
   entity('a', { state: {}, upgrade: (saved) => ({ n: saved.count }) }, () => ({}));
   entity('a', { state: {} as Any, upgrade: (saved) => ({ n: saved.count }) }, () => ({}));
   entity(

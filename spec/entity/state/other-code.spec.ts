@@ -446,6 +446,17 @@ describe('a step', () => {
     expect(await lab.stored()).toMatchObject({ balance: 100, ...stored });
   });
 
+  it('that changes a copy and goes on is logged before its end', async () => {
+    let task: { start(): unknown };
+    using lab = await start((self) => {
+      const work = () => sleep(500).then(() => self.state.balance-- && sleep(9e6));
+      task = self.task('t', ({ step }) => step('s', work));
+    });
+    await lab.run(() => task.start());
+    await lab.run(failSlowly);
+    expect(lab.log).toEqual([naming('has changed a copy of self.state')]);
+  });
+
   it('that changes the state while a method has none is logged', async () => {
     using lab = await beside(
       (self) => self.state.balance--,

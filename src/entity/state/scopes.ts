@@ -10,6 +10,7 @@ export class StepScope extends Origin {
   /** Set if it has changed a copy of the state, which stores nothing. */
   lostChange: Error | undefined;
   #open = 0;
+  #looksSoon = false;
   #copy: { readonly source: Shadow; readonly shadow: Shadow; readonly report: () => Error } | undefined;
 
   get lasts(): boolean {
@@ -43,7 +44,15 @@ export class StepScope extends Origin {
     const known = this.#copy?.source === source ? this.#copy.shadow : undefined;
     const shadow = known ?? capture(copyFrom(source) as object, undefined, 'self.state');
     this.#copy = { source, shadow, report };
+    if (!this.#looksSoon) queueMicrotask(() => this.#look());
+    this.#looksSoon = true;
     return shadow.object;
+  }
+
+  /** The scope may last for days, so the log must not wait for its end. */
+  #look(): void {
+    this.#looksSoon = false;
+    if (this.#copy !== undefined && !isSame(this.#copy.shadow)) this.#copy.report();
   }
 
   /** Returns the error if the copy has changed since the last check. */
