@@ -241,7 +241,8 @@ describe('idle time', () => {
           async client() {
             for (let hour = 0; hour < 72; hour += 3) {
               await new Promise((resolve) => setTimeout(resolve, 3 * HOUR));
-              await (await fetch('http://shop.sim/')).text();
+              // The shop may have crashed just now.
+              await fetch('http://shop.sim/').then((response) => response.text(), ignore);
             }
           },
           async check(_result, cluster) {

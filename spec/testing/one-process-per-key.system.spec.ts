@@ -56,7 +56,12 @@ it.each<[string, Faults, number]>([
 );
 
 /** B starts beside A, and both run one key. Returns how many seconds after they connect the check complains. */
-async function afterStart(discovery, latencyMs: number, connectsAfterMs?: number): Promise<number> {
+async function afterStart(
+  discovery,
+  latencyMs: number,
+  connectsAfterMs?: number,
+  loses = true,
+): Promise<number> {
   await using cluster = new SimCluster({ seed: 1, latencyMs });
   const check = oneProcessPerKey(Room);
   const until = (isDone) =>
@@ -65,6 +70,8 @@ async function afterStart(discovery, latencyMs: number, connectsAfterMs?: number
   await until(() => cluster.nowMs >= 5_000);
   const b = await cluster.start(B, { discovery });
   for (const node of [a, b]) vi.spyOn(runtimeOf(node).entities, 'running').mockReturnValue(['tea']);
+  check(cluster);
+  if (loses) cluster.network.spoiledDatagrams += 1;
   if (connectsAfterMs !== undefined) cluster.clock.setTimeout(() => void a.connect(B), connectsAfterMs);
   await until(() => a.nodes().length + b.nodes().length === 2);
   const connectedMs = cluster.nowMs;
@@ -74,7 +81,8 @@ async function afterStart(discovery, latencyMs: number, connectsAfterMs?: number
 
 it.each([
   ['finds no other within 2 s', [hosts([B]), 1, 2_500], 10],
-  ['has no discovery', [{}, 1, 100], 10],
+  ['finds no other although no datagram is lost', [hosts([B]), 1, 2_500, false], 0],
+  ['has no discovery', [{}, 1, 100], 0],
   ['is found in time', [hosts([B]), 1, 1_500], 0],
   ['finds the other at once', [hosts([A]), 1], 0],
   ['finds the other in time, and needs over 2 s to connect', [hosts([A]), 300], 0],

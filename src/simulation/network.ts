@@ -154,6 +154,9 @@ export class SimNetwork {
     this.#version += 1;
   }
 
+  /** How many datagrams the settings `loss` and `garble` have hit. @internal */
+  spoiledDatagrams = 0;
+
   /** Whether all links lose or garble packets, unless they have settings of their own. @internal */
   get isLossy(): boolean {
     return this.#defaults.loss > 0 || this.#defaults.garble > 0;

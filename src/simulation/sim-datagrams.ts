@@ -102,6 +102,7 @@ export class SimUdpSocket implements DatagramSocket {
     const link = this.process === socket.process ? undefined : this.#network.link(sender, receiver);
     const arrivals = link?.datagram(bytes.length, clock.nowMs()) ?? [AT_ONCE];
     if (arrivals.length === 0) timeline.trace(sender, 'lost', () => `datagram to ${receiver}`);
+    if (!link?.isCut && arrivals.every(({ isGarbled }) => isGarbled)) this.#network.spoiledDatagrams += 1;
     for (const { afterMs, isGarbled } of arrivals) {
       const arrive = (): void => {
         // The link may have been cut or held since the datagram left.

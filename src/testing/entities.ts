@@ -34,10 +34,10 @@ const APART: Pair = { ...TOGETHER, state: 'apart' };
 
 /**
  * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
- * simulated network or a pause has kept the two nodes apart, or one has found no other node in the 2 s after
- * its start, both may run the key, until 10 s after they have connected, or 15 s after one of them has lost
- * another node in these 10 s: it has ended, or was out of reach for a second. The same holds for other nodes
- * that connect in this time, such as a new one. Make a new predicate for each cluster.
+ * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
+ * connected, or 15 s after one of them has lost another node in these 10 s: it has ended, or was out of reach
+ * for a second. The same holds for other nodes that connect in this time, such as a new one. Lost datagrams
+ * keep a node apart if it finds no other in the 2 s after its start. Make a new predicate for each cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -84,7 +84,7 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
     });
   };
   const holds: Predicate = (cluster) => {
-    for (const two of starts.missed(cluster.nodes()))
+    for (const two of starts.missed(cluster))
       if (!abilitiesOf(options.storage ?? runtimeOf(two[0]).options.storage).arbiter)
         pairs.set(idOf(two), APART);
     const connected = cluster.whileUnchanged(holds, () => connectedPairs(cluster));
@@ -121,18 +121,24 @@ type Two = readonly [Node, Node];
 
 const idOf = ([one, other]: Two): string => `${one.name} ${other.name}`;
 
-/** Which starting nodes have found no other, and so run all keys. */
+interface Search {
+  readonly startMs: number;
+  /** The network's count at that time. */
+  readonly spoiledDatagrams: number;
+  /** When the first lookup ended. */
+  settledMs?: number;
+}
+
+/** Which starting nodes have found no other while datagrams were lost, and so run all keys. */
 class Starts {
-  /** The times of each node's start and first lookup. `over`: it has connected, or given up. */
-  readonly #searches = new WeakMap<
-    Node,
-    { readonly startMs: number; settledMs: number | undefined } | 'over'
-  >();
+  /** `over`: the node has connected, or given up. */
+  readonly #searches = new WeakMap<Node, Search | 'over'>();
 
   /** Returns each node that gives up now, together with each node that may already run keys. */
-  missed(nodes: readonly Node[]): Two[] {
+  missed(cluster: SimCluster): Two[] {
+    const nodes = cluster.nodes();
     const isOver = (node: Node): boolean => this.#searches.get(node) === 'over';
-    const alone = nodes.filter((node) => !isOver(node) && this.#givesUp(node));
+    const alone = nodes.filter((node) => this.#misses(node, cluster.network.spoiledDatagrams));
     return alone.flatMap((one) =>
       nodes
         .filter((other) => other !== one && isOver(other))
@@ -140,29 +146,31 @@ class Starts {
     );
   }
 
-  #givesUp(node: Node): boolean {
-    const { connections, discovery, env, options } = runtimeOf(node);
-    if (node.nodes('connected').length > 0) {
-      this.#searches.set(node, 'over');
-      return false;
-    }
-    if (Object.keys(options.discovery).length > 0) {
-      const nowMs = env.clock.nowMs();
-      const search = this.#searches.get(node) ?? { startMs: nowMs, settledMs: undefined };
-      this.#searches.set(node, search);
-      if (search === 'over' || !discovery?.isSettled) return false;
-      search.settledMs ??= nowMs;
-      const missing = discovery.missing();
-      if (nowMs - (missing.length === 0 ? search.startMs : search.settledMs) < SEARCH_MS) return false;
-      // A node that has sent a datagram or begun a handshake is found, however slowly it connects.
-      const isFound = missing.some(
-        ({ name, error, origin }) => connections.isAnswering(name) || (origin.whereabouts?.from && !error),
-      );
-      if (isFound || connections.hasVisitors) return false;
-    }
-    this.#searches.set(node, 'over');
-    return true;
+  #misses(node: Node, spoiledDatagrams: number): boolean {
+    const search = this.#searches.get(node) ?? {
+      startMs: runtimeOf(node).env.clock.nowMs(),
+      spoiledDatagrams,
+    };
+    if (search === 'over') return false;
+    const isConnected = node.nodes('connected').length > 0;
+    const givesUp = !isConnected && hasGivenUp(node, search);
+    this.#searches.set(node, isConnected || givesUp ? 'over' : search);
+    return givesUp && spoiledDatagrams > search.spoiledDatagrams;
   }
+}
+
+function hasGivenUp(node: Node, search: Search): boolean {
+  const { connections, discovery, env } = runtimeOf(node);
+  if (!discovery?.isSettled) return false;
+  const nowMs = env.clock.nowMs();
+  search.settledMs ??= nowMs;
+  const missing = discovery.missing();
+  if (nowMs - (missing.length === 0 ? search.startMs : search.settledMs) < SEARCH_MS) return false;
+  // A node that has sent a datagram or begun a handshake is found, however slowly it connects.
+  const isFound = missing.some(
+    ({ name, error, origin }) => connections.isAnswering(name) || (origin.whereabouts?.from && !error),
+  );
+  return !isFound && !connections.hasVisitors;
 }
 
 /** When nodes have lately lost each other. */
