@@ -39,9 +39,9 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await storage.keys('none');
     const take = pool.connect.bind(pool);
     let statements = 0;
-    pool.connect = async () => {
+    pool.connect = async (done) => {
       await work(++statements);
-      return take();
+      take(done);
     };
     return storage;
   }

@@ -26,7 +26,8 @@ await explore(
       if (fails && starts > 1) throw new Error('started again');
     },
   },
-  { seeds: 12, processes: Number(processes), faults: ['crash'] },
+  // In the full search, a new process repeats seed 1, to learn whether the program writes entities.
+  { seeds: 12, processes: Number(processes), faults: ['crash'], search: fails ? 'full' : 'basic' },
 ).catch(({ cause, plan }: ExploreError) => {
   console.log((cause as Error).message, JSON.stringify(plan));
 });
