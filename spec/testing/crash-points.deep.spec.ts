@@ -1,4 +1,4 @@
-/** Crash points of `explore`, with entities that have no tasks. `explore-tasks.spec.ts` has those with tasks. */
+/** Crash points of `explore`, with entities that have no tasks. `explore-tasks.system.spec.ts` has those with tasks. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { entity, memory, startNode } from '../../src/index.ts';
