@@ -66,8 +66,9 @@ describe('the index of postgres() with 100,000 rows', needs('PostgreSQL', 'PgBou
       for (const [length, query] of queries) {
         pages = 0;
         expect(await query()).toHaveLength(length);
-        // Until the first VACUUM, an index still has the entries from before the build.
-        expect(pages).toBeLessThan(statement === 'SELECT' ? 4_000 : 600);
+        // Until the first VACUUM, an index still has the entries from before the build: about 900 pages
+        // for each statement, and the first page of a sorted query takes four.
+        expect(pages).toBeLessThan(statement === 'SELECT' ? 5_000 : 600);
       }
     }
   });
