@@ -9,9 +9,8 @@ import type { Feed, FeedOptions, FeedState } from './feed.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Life, StateOwner } from './life.ts';
 import { type Presence, type Viewing, Visitors } from './presence.ts';
-import { warn } from './warnings.ts';
+import { isTimestamp, warn, YEAR_MS } from './warnings.ts';
 
-const YEAR_MS = 365 * 86_400_000;
 const SECONDS_OF_2001 = 1e9;
 
 /** What `self` needs from the state of its key. */
@@ -226,10 +225,9 @@ export class EntitySelf<State = unknown> extends ActorSelf {
     );
   }
 
-  /** No delay is meant to last about as long as it is since 1970. */
   #warnOfTimestamp(delayMs: number): void {
     const nowMs = this.#process.system.clock.wallMs();
-    if (nowMs < 10 * YEAR_MS || Math.abs(delayMs - nowMs) > nowMs / 10) return;
+    if (nowMs < 10 * YEAR_MS || !isTimestamp(delayMs, nowMs)) return;
     warn(this.#entity.life, {
       what: `has set an alarm that fires in ${Math.round(delayMs / YEAR_MS)} years: in takes a delay, and ${delayMs} is a time`,
       cure: 'For a time, write self.alarm(time)',

@@ -29,6 +29,11 @@ function placeOf({ stack = '' }: Site): { readonly text: string; readonly id: st
   };
 }
 
+export const YEAR_MS = 365 * 86_400_000;
+
+/** No wait is meant to last about as long as it is since 1970. */
+export const isTimestamp = (ms: number, nowMs: number): boolean => Math.abs(ms - nowMs) <= nowMs / 10;
+
 export interface Warning {
   /** Follows the name of the key, as in "has sent a message". */
   readonly what: string;

@@ -1,6 +1,7 @@
 /** What the log says about a run that ends, or should have ended. */
 import { messageOf, ReplyError, StepFailedError } from '../../../errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
+import { isTimestamp, YEAR_MS } from '../../key/warnings.ts';
 import { short } from './attempt.ts';
 import type { Body, BodyOwner } from './body.ts';
 import { hidingOf } from './cancellation.ts';
@@ -8,7 +9,6 @@ import type { Run } from './run.ts';
 
 /** A cleanup may wait so long without a warning. */
 const CLEANUP_MS = 600_000;
-const YEAR_MS = 365.25 * 86_400_000;
 
 type Owner = BodyOwner & { readonly entity: string };
 
@@ -48,11 +48,11 @@ export function logLateWait(owner: Owner, run: Run, { cancelled }: Body, step: S
     warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
 }
 
-/** For each new step. No wait is meant to last about as long as it is since 1970. */
+/** For each new step. */
 export function logTimestamp(owner: Owner, run: Run, step: StepRecord): void {
   const { kind, beganMs, dueMs = Infinity } = step;
   const ms = dueMs - beganMs;
-  if (Math.abs(ms - beganMs) > beganMs / 10) return;
+  if (!isTimestamp(ms, beganMs)) return;
   const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Cancel this run. Then subtract the current time in an update(), and pass its result`;
   warnOfRun(owner, run, 'timestamps', text);
 }
