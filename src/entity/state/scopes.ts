@@ -10,7 +10,8 @@ export class StepScope extends Origin {
   /** Set if it has changed a copy of the state, which stores nothing. */
   lostChange: Error | undefined;
   #open = 0;
-  #looksSoon = false;
+  /** How often the code has asked for this copy. */
+  #reads = 0;
   #copy: { readonly source: Shadow; readonly shadow: Shadow; readonly report: () => Error } | undefined;
 
   get lasts(): boolean {
@@ -44,14 +45,14 @@ export class StepScope extends Origin {
     const known = this.#copy?.source === source ? this.#copy.shadow : undefined;
     const shadow = known ?? capture(copyFrom(source) as object, undefined, 'self.state');
     this.#copy = { source, shadow, report };
-    if (!this.#looksSoon) queueMicrotask(() => this.#look());
-    this.#looksSoon = true;
+    this.#reads = known === undefined ? 1 : this.#reads + 1;
+    // A look compares the whole state, so one after each read would make a loop quadratic.
+    if (Number.isInteger(Math.log2(this.#reads))) queueMicrotask(() => this.#look());
     return shadow.object;
   }
 
   /** The scope may last for days, so the log must not wait for its end. */
   #look(): void {
-    this.#looksSoon = false;
     if (this.#copy !== undefined && !isSame(this.#copy.shadow)) this.#copy.report();
   }
 
