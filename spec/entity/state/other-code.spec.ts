@@ -457,12 +457,49 @@ describe('a step', () => {
     expect(lab.log).toEqual([naming('has changed a copy of self.state')]);
   });
 
+  it('that reads a copy between awaits compares it far less often than it reads', async () => {
+    let task: { start(): unknown };
+    let comparisons = 0;
+    using lab = await start((self) => {
+      const work = async () => {
+        await sleep(500);
+        Object.defineProperty(self.state, 'balance', { get: () => ++comparisons && 100 });
+        for (let read = 0; read < 1_000; read += 1) await self.state;
+      };
+      task = self.task('t', ({ step }) => step('s', work));
+    });
+    await lab.run(() => task.start());
+    await lab.run(failSlowly);
+    expect(comparisons).toBeGreaterThan(0);
+    expect(comparisons).toBeLessThan(20);
+    expect(lab.log).toEqual([]);
+  });
+
   it('that changes the state while a method has none is logged', async () => {
     using lab = await beside(
       (self) => self.state.balance--,
       () => sleep(1_000).then(refuse),
     );
     expect(lab.log).toEqual([naming('has changed self.state outside of a handler')]);
+  });
+});
+
+describe('bytes of the state that are transferred, as to a worker, stay stored', () => {
+  const OPTIONS = { state: { bytes: Uint8Array.of(1, 2) } };
+  const transfer = ({ state: { bytes } }: Self) => void structuredClone(bytes, { transfer: [bytes.buffer] });
+
+  it('and a method that does so fails', async () => {
+    using lab = await start(undefined, OPTIONS);
+    expect(await lab.run(transfer)).toMatch(/has undone its changes.*detached/);
+    expect(await lab.run((self) => self.state)).toMatchObject(OPTIONS.state);
+  });
+
+  it('and a timer that does so is logged', async () => {
+    using lab = await start(inTimer(transfer), OPTIONS);
+    await lab.run(() => {});
+    await lab.cluster.advance(1_000);
+    expect(await lab.run((self) => self.state)).toMatchObject(OPTIONS.state);
+    expect(lab.log.at(-1)).toMatch(/has lost that change.*detached/);
   });
 });
 

@@ -58,13 +58,22 @@ const canChange = (term: object): boolean =>
   isError(term) ||
   isPlain(term);
 
-export function isSame(shadow: Shadow): boolean {
+/** @param ifUnreadable - the answer if the program has made an object so, as by a transfer to a worker */
+export function isSame(shadow: Shadow, ifUnreadable = false): boolean {
+  try {
+    return isDeeplySame(shadow);
+  } catch {
+    return ifUnreadable;
+  }
+}
+
+function isDeeplySame(shadow: Shadow): boolean {
   if (!holdsSame(shadow)) return false;
   const { inner } = shadow;
   if (inner !== undefined)
     for (let at = 0; at < inner.length; at += 1) {
       const one = inner[at];
-      if (one !== undefined && !isSame(one)) return false;
+      if (one !== undefined && !isDeeplySame(one)) return false;
     }
   return true;
 }

@@ -25,14 +25,8 @@ export function objectsIn({ object, inner }: Shadow, found = new Set<object>()):
 
 const held = (object: object): { deref(): object } => ({ deref: () => object });
 
-/** The program may have made the object unreadable, as by a transfer to a worker. That changes no data. */
-function isUnchanged({ original }: Pair): boolean {
-  try {
-    return isSame(original);
-  } catch {
-    return true;
-  }
-}
+/** An original that has become unreadable has changed no data. */
+export const isUnchanged = ({ original }: Pair): boolean => isSame(original, true);
 
 export class Originals {
   readonly #state: KeyParts;

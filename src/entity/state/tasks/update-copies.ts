@@ -9,7 +9,7 @@ import type { Life } from '../../key/life.ts';
 import { warn } from '../../key/warnings.ts';
 import { getterIn, warnOfGetter } from '../audit.ts';
 import { capture, copyFrom, isSame, restore, type Shadow } from '../shadow.ts';
-import { type Originals, objectsIn, type Pair } from './originals.ts';
+import { isUnchanged, type Originals, objectsIn, type Pair } from './originals.ts';
 
 const CURE = 'Change the state through the argument of the update, as in update(name, (state) => …)';
 
@@ -45,7 +45,7 @@ export class UpdateCopies {
   }
 
   #changed(): Pair[] {
-    return [...this.#pairs.values()].filter(({ original }) => !isSame(original));
+    return [...this.#pairs.values()].filter((pair) => !isUnchanged(pair));
   }
 
   /**
