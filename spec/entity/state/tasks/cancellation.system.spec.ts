@@ -14,7 +14,7 @@ async function cancel(program: Program) {
   await w.call('start');
   await w.advance(SECOND);
   await w.call('cancel');
-  await w.advance(10 * MINUTE);
+  await w.advance(12 * MINUTE);
   return [(await w.look()).status, ...w.lines];
 }
 
@@ -40,7 +40,18 @@ describe('a cancellation that the body never recognizes', () => {
     };
     expect(await cancel(program)).toEqual([
       'waiting',
-      expect.stringMatching(/waits at "pause#2" although it was cancelled.*"poll 1"/),
+      expect.stringMatching(/waits at "pause#1\d" although it was cancelled.*"poll 1"/),
+    ]);
+  });
+
+  it('is logged if a loop begins after it', async () => {
+    const program: Program = async ({ sleep }) => {
+      await Promise.allSettled([sleep('first', DAY)]);
+      for (let round = 0; ; round += 1) await sleep(`pause ${round}`, 3 * MINUTE);
+    };
+    expect(await cancel(program)).toEqual([
+      'waiting',
+      expect.stringMatching(/waits at "pause 3" although it was cancelled.*"first"/),
     ]);
   });
 
@@ -57,7 +68,10 @@ describe('a cancellation that the body never recognizes', () => {
 
   it('is no mistake if it passes a finally, or a last step has succeeded', async () => {
     const cleans: Program = ({ step, sleep }) =>
-      sleep('a', DAY).finally(() => sleep('settle', 100).then(() => step('release', () => {})));
+      sleep('a', DAY).finally(async () => {
+        for (const _ of [1, 2, 3]) await sleep('settle', MINUTE);
+        await step('release', () => {});
+      });
     expect(await cancel(cleans)).toEqual(['failed']);
     expect(await cancel(({ step, effect }) => step('last', effect('last', 2 * SECOND)))).toEqual(['done']);
   });

@@ -7,7 +7,7 @@ import type { Body, BodyOwner } from './body.ts';
 import { hidingOf } from './cancellation.ts';
 import type { Run } from './run.ts';
 
-/** A cleanup may wait so long without a warning. */
+/** A cleanup may take so long without a warning. */
 const CLEANUP_MS = 600_000;
 
 type Owner = BodyOwner & { readonly entity: string };
@@ -39,12 +39,13 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
   logOpenChild(owner, run);
 }
 
-/** For each new step. A body that waits after a hidden cancellation may not end for long. */
-export function logLateWait(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
+/** For each new step. A body that goes on after a hidden cancellation may not end for long. */
+export function logLateStep(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
   const { hiddenAt } = cancelled;
-  if (hiddenAt === undefined || (step.kind !== 'sleep' && step.kind !== 'until')) return;
-  const isLoop = run.find(step.name, 1)!.index <= hiddenAt.index;
-  if (isLoop || (step.dueMs ?? Infinity) - step.beganMs > CLEANUP_MS)
+  if (hiddenAt === undefined) return;
+  const isWait = step.kind === 'sleep' || step.kind === 'until';
+  const goesOnMs = isWait ? (step.dueMs ?? Infinity) : step.beganMs;
+  if (goesOnMs - hiddenAt.end!.atMs > CLEANUP_MS)
     warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
 }
 
