@@ -154,7 +154,7 @@ export class SimNetwork {
     this.#version += 1;
   }
 
-  /** How many datagrams the settings `loss` and `garble` have hit. @internal */
+  /** How many datagrams were lost or garbled on all links that were not cut. @internal */
   spoiledDatagrams = 0;
 
   /** Whether all links lose or garble packets, unless they have settings of their own. @internal */

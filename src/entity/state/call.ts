@@ -71,9 +71,9 @@ export class Call implements Handler {
     this.begun = keyed && ((hasChanged) => keyed.receipt(hasChanged));
   }
 
-  /** False for a cast or a message. */
-  get hasCaller(): boolean {
-    return this.#caller !== undefined;
+  /** False for a cast, a message, or a send of an outbox. */
+  get isAwaited(): boolean {
+    return this.#caller !== undefined && this.#sender !== 'outbox';
   }
 
   /** Whether it is a send of an outbox, whose answer nobody wants, or a `call()` of a task. */
@@ -89,8 +89,7 @@ export class Call implements Handler {
         `run() of the task "${task}" follows that of "${this.#run.task}", and a method returns only one run. Use start() for the others`,
       );
     if (this.#sender === 'parent') this.#owner.parts.refuseMerge('runs that a call() waits for');
-    const waits = this.#caller !== undefined && this.#sender !== 'outbox';
-    const caller = waits
+    const caller = this.isAwaited
       ? (this.#keyed?.asCaller() ?? { ticket: id, call: '', keepMs: RESULT_MS })
       : undefined;
     this.#run = new StartedRun(caller?.ticket, task);

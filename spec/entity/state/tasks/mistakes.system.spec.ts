@@ -1,6 +1,6 @@
 /** Mistakes that would lose work in silence, each beside the correct code that looks like it. */
 import { describe, expect, it } from 'vitest';
-import { entity, ReplyError } from '../../../../src/index.ts';
+import { entity, memory, ReplyError } from '../../../../src/index.ts';
 import { explore } from '../../../../src/testing/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
@@ -103,6 +103,18 @@ describe('a skipped start beside a healthy run', () => {
     using w = await world(waits, LOGGED);
     await w.call('start', 1);
     w.node.cast(entity('job', { state: {} }, () => ({ start(_: number) {} }))('1'), 'start', 2);
+    await w.advance(SECOND);
+    expect(w.lines).toEqual([OTHER]);
+  });
+
+  it('is logged in a send of the outbox', async () => {
+    const Job = entity('job', { state: {} }, () => ({ start(_: number) {} }));
+    const Sender = entity('sender', { state: {} }, (self) => ({
+      send: () => void self.outbox(Job('1')).start(2),
+    }));
+    using w = await world(waits, { ...LOGGED, more: [Sender.with({ storage: memory() })] });
+    await w.call('start', 1);
+    await w.cluster.run(w.node.call(Sender('1'), 'send'));
     await w.advance(SECOND);
     expect(w.lines).toEqual([OTHER]);
   });

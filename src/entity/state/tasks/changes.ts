@@ -203,7 +203,7 @@ export class TaskChanges {
   /** To repeat a start is ordinary, as after a double click. A method can tell its caller. */
   #logLoss(task: Task, args: readonly unknown[]): void {
     const { running } = this.#state.handlers;
-    if (running instanceof Call && running.hasCaller) return;
+    if (running instanceof Call && running.isAwaited) return;
     const start = this.#changes.findLast((one) => one.task === task && one.type === 'start');
     const log = (why: string): void =>
       this.#log('lost starts', task.name, `is skipped, because ${why}. ${QUEUE}`);
