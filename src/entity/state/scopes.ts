@@ -51,7 +51,7 @@ export class StepScope extends Origin {
     return shadow.object;
   }
 
-  /** The scope may last for days, so the log must not wait for its end. */
+  /** The scope may last for days, so this logs early. `checkCopy` finds what it has missed. */
   #look(): void {
     if (this.#copy !== undefined && !isSame(this.#copy.shadow)) this.#copy.report();
   }

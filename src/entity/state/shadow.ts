@@ -58,7 +58,7 @@ const canChange = (term: object): boolean =>
   isError(term) ||
   isPlain(term);
 
-/** @param ifUnreadable - the answer if the program has made an object so, as by a transfer to a worker */
+/** @param ifUnreadable - the answer if an object is unreadable, as after a transfer to a worker */
 export function isSame(shadow: Shadow, ifUnreadable = false): boolean {
   try {
     return isDeeplySame(shadow);
