@@ -88,7 +88,8 @@ export class ForeignNode {
   /** A node with `Beamish.Entity`. */
   static startElixirNode(cookie: string, epmdPort: number): ForeignNode {
     const path = (file: string) => fileURLToPath(new URL(file, import.meta.url));
-    const modules = ['stream.ex', 'entity/*.ex', 'entity.ex'].flatMap((file) => [
+    // The other modules need the struct of run.ex. A file is required only once.
+    const modules = ['stream.ex', 'entity/run.ex', 'entity/*.ex', 'entity.ex'].flatMap((file) => [
       '-r',
       path(`../src/elixir/lib/beamish/${file}`),
     ]);

@@ -79,6 +79,16 @@ function row(name: string, load: Load, more: Partial<Row> = {}): Row {
   };
 }
 
+/** A peer's server may fail to start, and a run without the fastest peer would flatter Beamish. */
+function withRetries(one: Row): Row {
+  const measure: Row['measure'] = (fleet) =>
+    one
+      .measure(fleet)
+      .catch(() => one.measure(fleet))
+      .catch(() => one.measure(fleet));
+  return { ...one, measure, limitMs: 600_000 };
+}
+
 function directRows(name: string, keys: number, atLeast: { sqlite: number; postgres: number }): Row[] {
   return DATABASES.flatMap(({ kind, byHand, label }) => {
     const batched = row(`${name}, ${label}`, { kind: byHand, keys });
@@ -98,7 +108,7 @@ function httpRows(name: string, keys: number, peers: string, atLeast: number): R
     return kind === 'rivetkit' && keys > RIVETKIT_KEYS
       ? http(`${label} with only ${RIVETKIT_KEYS} keys`, kind, more, RIVETKIT_KEYS)
       : http(label, kind, more);
-  });
+  }).map(withRetries);
   const ours = DATABASES.flatMap(({ kind, byHand, label }) => {
     const batched = http(label, byHand);
     // With one key, batched SQL on PostgreSQL itself stays below 3 times the best peer.

@@ -41,17 +41,23 @@ function start(name, url, entities) {
   });
 }
 
-/** Counts the written rows of all tables, except those of the leases and the owners. */
+/**
+ * `writes` counts the written rows of all tables, except those of the leases and the owners. `saves` counts
+ * the saves of keys: an open sets `number` to 0, and a mark with which hosts compare storages is no key.
+ */
 const COUNT_WRITES = `
   CREATE SEQUENCE writes;
+  CREATE SEQUENCE saves;
   CREATE FUNCTION counted() RETURNS trigger LANGUAGE plpgsql
-    AS 'BEGIN PERFORM nextval(''public.writes''); RETURN NULL; END';
+    AS 'BEGIN PERFORM nextval(TG_ARGV[0]); RETURN NULL; END';
+  CREATE TRIGGER saved AFTER INSERT OR UPDATE ON beamish.states
+    FOR EACH ROW WHEN (NEW.entity = 'count' AND NEW.number > 0) EXECUTE FUNCTION public.counted('public.saves');
   DO $$ DECLARE name text; BEGIN
     FOR name IN SELECT tablename FROM pg_tables
       WHERE schemaname = 'beamish' AND tablename NOT IN ('hosts', 'shards')
     LOOP
       EXECUTE format('CREATE TRIGGER counted AFTER INSERT OR UPDATE OR DELETE ON beamish.%I
-        FOR EACH ROW EXECUTE FUNCTION public.counted()', name);
+        FOR EACH ROW EXECUTE FUNCTION public.counted(''public.writes'')', name);
     END LOOP;
   END $$`;
 
@@ -72,11 +78,11 @@ async function unchanged({ url, pool, number }) {
   const counts = async () => ({
     starts,
     rows: await number('SELECT last_value FROM writes'),
-    saves: await number("SELECT sum(calls) FROM pg_stat_statements WHERE query ~ '^SELECT .*[.]write[(]'"),
+    saves: await number('SELECT last_value FROM saves'),
   });
   await all(a, 'add', 500);
   const before = await counts();
-  if (before.saves === 0) throw new Error('500 changed keys have made no write');
+  if (before.saves !== 500) throw new Error(`500 changed keys have made ${before.saves} saves`);
 
   await all(a, 'read', 1_000);
   while (running > 0) await sleep(100);
