@@ -19,9 +19,10 @@ A row of \`npm run bench -- --list\` that is missing here has no saved figure fo
 /** The first pattern that matches the name of a row counts. */
 const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
   ['Durable calls', /^durable calls/],
-  ['Tasks', /^tasks/],
-  ['Entities', /^(entit|idle entity|key whose|overload|100,000 alarms)/],
-  ['State and storage', /^(state reads|feed event|unchanged keys|idle node, )/],
+  ['Tasks', /^(tasks|burst)/],
+  ['Entities', /^(entit|idle entity|key whose|keys that|overload|100,000 alarms)/],
+  ['State and storage', /^(state reads|feed event|unchanged keys|first write|idle node, )/],
+  ['Tables and queries', /^(one row of|cold page|a page of|older keys)/],
   ['Streams, browsers and rooms', /^(streamed|10,000 idle browsers|rooms)/],
   ['Calls between nodes', /^(sequential calls|calls by|bare socket, round)/],
   ['Messages between nodes', /^(one-way|bare socket)/],

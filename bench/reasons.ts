@@ -73,6 +73,18 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'A short run also pays for a new key: its open, its first and last write, and its idle stop. The profile is flat.',
   ],
   [
+    /^tasks, steps .* 100 steps each/,
+    'Each step waits for a commit, in which the node and the server take turns. The profile is flat, and the ratio differs much between runs.',
+  ],
+  [
+    /^burst of .* at once/,
+    'The node also keeps thousands of calls waiting, and drops the late ones, which takes 7 % of its time. The rest of the profile is flat, and the ratio differs much between runs.',
+  ],
+  [
+    /^idle entity with state, postgres/,
+    'A key on PostgreSQL also keeps its hashed id and a UUID as its fencing token. It takes 200 bytes more than on SQLite.',
+  ],
+  [
     /^tasks, children/,
     'A child is a new key and five writes, three of its own and two of its parent. They share commits, but the server spends more CPU time on their rows than the node on the rest.',
   ],
