@@ -1,6 +1,6 @@
 /** Checks for tests. They find out whether entities behave as Beamish promises. */
 import { type AnyEntity, definitionOf } from '../entity/key/definition.ts';
-import { LOST_MS } from '../entity/placement/failure-detector.ts';
+import { BEAT_MS, LOST_MS } from '../entity/placement/failure-detector.ts';
 import { type Node, runtimeOf } from '../node.ts';
 import type { SimCluster } from '../simulation/cluster.ts';
 import type { Predicate } from '../simulation/predicates.ts';
@@ -15,6 +15,9 @@ const AGREED_MS = 10_000;
 const FAILOVER_MS = 15_000;
 /** Nodes do not lose each other in a shorter pause. */
 const SHORT_PAUSE_MS = 1_000;
+
+/** A host votes up to a heartbeat after the coordinator's last answer, and both clocks may be slow. */
+const LATE_VOTE_MS = 1.25 * BEAT_MS;
 
 /** A starting node with discovery waits this long for a sign of another, on its own clock. */
 const SEARCH_MS = 2_000;
@@ -201,8 +204,9 @@ class Losses {
 /**
  * Returns a predicate for `cluster.always`, for an entity with `onPartition: 'stop'`: a node runs processes
  * of this entity only while it and the nodes connected to it, also through others, are more than half of
- * `members`, where a node counts for 11 s after it has left: that is a lease on a slow clock. Make a new
- * predicate for each cluster.
+ * `members`, where a node counts for 11 s after it has left: that is a lease on a slow clock. It counts
+ * 1.25 s longer if a one-way partition still lets its last vote through. Make a new predicate for each
+ * cluster.
  *
  * ```ts
  * import { entity } from 'beamish';
@@ -225,8 +229,12 @@ export function onlyInMajority(entity: AnyEntity): Predicate {
   /** When each node was last paused, or first seen. */
   const pausedMs = new Map<string, number>();
   const update = (cluster: SimCluster): void => {
+    const { network, nowMs } = cluster;
     for (const [node, part] of parts)
-      for (const other of part) left.set(node, (left.get(node) ?? new Map()).set(other, cluster.nowMs));
+      for (const other of part) {
+        const mayVote = network.isCut(node, other) && !network.isCut(other, node);
+        left.set(node, (left.get(node) ?? new Map()).set(other, nowMs + (mayVote ? LATE_VOTE_MS : 0)));
+      }
     parts = partsOf(cluster);
   };
   const holds: Predicate = (cluster) => {
