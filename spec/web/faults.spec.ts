@@ -11,21 +11,30 @@ import { overSeeds, seedsFor } from '../support/seeds.ts';
 
 const SERVERS = ['a', 'b', 'c'];
 
+/** In a partition, a reader can reach a stale process. Only then may it get events again, after `missed`. */
+const run = { saved: 0, hasStaleRead: false };
+
 const Log = entity('log', (self, _key, saved?: FeedState<string>) => {
   const events = self.feed(saved);
   self.onSave(() => events.state());
   return {
     add: async (event: string) => {
       events.push(event);
+      const { length } = events.state().events;
       await self.save();
+      run.saved = Math.max(run.saved, length);
     },
-    events: (after?: FeedPosition) => events.since(after),
+    events: (after?: FeedPosition) => {
+      run.hasStaleRead ||= events.state().events.length < run.saved;
+      return events.since(after);
+    },
     all: () => events.state().events,
   };
 });
 const actors = { log: Log };
 
 function programs() {
+  Object.assign(run, { saved: 0, hasStaleRead: false });
   const real = memory();
   // A save takes time, so that crashes also hit between an event and its save.
   const save: typeof real.save = (...args) => sleep(150).then(() => real.save(...args));
@@ -60,10 +69,14 @@ async function read(first: number, reloadAfter: number, got: string[]): Promise<
       .log('1')
       .events(position)
       .catch(() => undefined);
+    let missed = 0;
     try {
       for await (const event of events ?? []) {
-        if (events!.missed > 0) got.push('missed');
         position = events!.position;
+        if (events!.missed > missed)
+          if (run.hasStaleRead) got.splice(Number.parseInt(String(position), 10) - 1);
+          else got.push('missed');
+        missed = events!.missed;
         if (got.push(event) % reloadAfter === 0) break;
       }
     } finally {
@@ -89,7 +102,7 @@ async function client() {
 }
 
 it('no event is lost, doubled or out of order', async () => {
-  const seeds = seedsFor(25);
+  const seeds = seedsFor(25, [240_579_591]);
   let events = 0;
   onTestFinished(() => void vi.unstubAllEnvs());
   await overSeeds(seeds, async (seed) => {
