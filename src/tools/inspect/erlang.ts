@@ -250,7 +250,8 @@ export const QUESTIONS = {
   //
   // `Filter` runs in each process that writes a line, with a copy of all variables that exist when it is
   // defined. So it is defined first, and `Show` is in a table. If there are more than 50 lines before the
-  // next question, it leaves out the others.
+  // next question, it leaves out the others. The count begins anew before the answer, so that no later line
+  // meets the old count.
   keepLog: `
     Filter = fun(Event, Log) ->
       try ets:update_counter(beamish_log, lines, 1) =< 50 andalso (ets:lookup_element(beamish_log, show, 2))(Event, Log) catch _:_ -> ok end,
@@ -314,8 +315,8 @@ export const QUESTIONS = {
       receive
         {line, Line} -> Keep(lists:sublist([Line | Lines], 50), EndMs);
         {lines, Asking, Ref} ->
-          Asking ! {Ref, Lines},
           ets:insert(beamish_log, {lines, 0}),
+          Asking ! {Ref, Lines},
           Keep(Lines, Now() + KeepMs)
       after max(0, EndMs - Now()) -> ok
       end
