@@ -21,6 +21,11 @@ const COOKIE = 'netns';
 /** The `netTickTime` of all nodes. They notice a silent node within 1.25 times this time. */
 const TICK_SECONDS = 2;
 const GOSSIP = { port: 45_893 };
+/**
+ * On a busy machine, an attempt to connect to a new member can fail although the network is whole. Without this undocumented variable of
+ * global.erl, OTP takes that for a lost connection, and two Erlang nodes may then keep the lock on names (see `settled`).
+ */
+const CONNECT_RETRIES = AT_ANY_MOMENT ? [] : ['global_connect_retries', '5'];
 
 interface Member {
   names(): Promise<Names>;
@@ -132,7 +137,14 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
             within: (program) => within(namespace, program),
             listen: '{0,0,0,0}',
             variables: { GLOBAL_HIGH_LEVEL_TRACE: 'TRUE' },
-            flags: ['-kernel', 'net_ticktime', String(TICK_SECONDS), 'net_setuptime', '2'],
+            flags: [
+              '-kernel',
+              'net_ticktime',
+              String(TICK_SECONDS),
+              'net_setuptime',
+              '2',
+              ...CONNECT_RETRIES,
+            ],
           });
         } catch (error) {
           // The port mapper may not be ready yet.

@@ -203,7 +203,8 @@ export type ResolverFunction = (
  * is resolved again at the next connection. So let a loser end.
  *
  * After a partition, two Erlang nodes of OTP 25 occasionally miss each other's names, with or without Beamish
- * in the cluster.
+ * in the cluster. One may also keep the lock on names. Beamish nodes then disconnect again and again, and log
+ * "it takes too long to exchange global names". Restart one of the two Erlang nodes.
  */
 export type Resolve = 'random_exit' | 'random_notify' | 'notify_all' | ResolverFunction;
 
