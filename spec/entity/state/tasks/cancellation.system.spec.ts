@@ -1,12 +1,18 @@
 /** Cancellations that reach a body at a bad moment, or that it hides. */
 import { describe, expect, it } from 'vitest';
-import { limiter, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
+import { entity, limiter, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const LOGGED = { nodeOptions: {} };
 const refuse = () => Promise.reject(new ReplyError('no funds'));
 const untilAborted = ({ signal }: Any) =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+
+const Rare = limiter('rare', { rate: { count: 1, per: DAY } });
+const Child = entity('child', { state: {} }, (self) => {
+  const work = self.task('work', ({ sleep }) => sleep('long', DAY));
+  return { work: () => work.run() };
+});
 
 /** Cancels the run after a second. */
 async function cancel(program: Program) {
@@ -55,15 +61,32 @@ describe('a cancellation that the body never recognizes', () => {
     ]);
   });
 
-  it('is logged at the next long wait', async () => {
-    const program: Program = async ({ step, until }) => {
-      await Promise.allSettled([step('build', untilAborted)]);
-      await until('approval', () => false);
-    };
-    expect(await cancel(program)).toEqual([
-      'waiting',
-      expect.stringMatching(/waits at "approval" although it was cancelled.*"build"/),
-    ]);
+  describe.each<[string, Program]>([
+    ['a sleep', ({ sleep }) => sleep('next', DAY)],
+    ['a condition', ({ until }) => until('next', () => false)],
+    ['a slow step', ({ step, pause }) => step('next', () => pause(DAY), { timeout: 2 * DAY })],
+    ['retries', ({ step }) => step('next', () => Promise.reject(new Error('down')), { retries: Infinity })],
+    ['a child', ({ call }) => call('next', Child('1')).work()],
+    [
+      'a limiter',
+      async ({ step }) => {
+        for (const name of ['early', 'next']) await step(name, () => {}, { limiter: Rare('a') });
+      },
+    ],
+  ])('is logged after ten minutes of waiting for %s', (_, wait) => {
+    it.each(['in the same process', 'after a deploy'])('%s', async (when) => {
+      const program: Program = (context) => context.sleep('first', DAY).catch(() => wait(context));
+      using w = await world(program, { ...LOGGED, more: [Child, Rare] });
+      await w.call('start');
+      await w.call('cancel');
+      await w.advance(MINUTE);
+      if (when === 'after a deploy') await w.deploy(program, 'stop');
+      await w.advance(8 * MINUTE);
+      const logged = () => w.lines.filter((line) => line.includes('cancelled'));
+      expect(logged()).toEqual([]);
+      await w.advance(2 * MINUTE);
+      expect(logged()).toEqual([expect.stringMatching(/waits at "next" although it was cancelled.*"first"/)]);
+    });
   });
 
   it('is no mistake if it passes a finally, or a last step has succeeded', async () => {
@@ -135,7 +158,6 @@ describe('a step that is repeated after its cancellation', () => {
   });
 
   it('is logged if the cancellation waits for its limiter', async () => {
-    const Rare = limiter('rare', { rate: { count: 1, per: DAY } });
     const program: Program = ({ step, pause }) => step('ask', () => pause(MINUTE), { limiter: Rare('a') });
     using w = await world(program, { ...LOGGED, more: [Rare] });
     await w.call('start');

@@ -39,14 +39,16 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
   logOpenChild(owner, run);
 }
 
-/** For each new step. A body that goes on after a hidden cancellation may not end for long. */
-export function logLateStep(owner: Owner, run: Run, { cancelled }: Body, step: StepRecord): void {
+/** For a commit point. Warns if the run has outlasted a hidden cancellation, or returns when that is due. */
+export function watchCancellation(owner: Owner, run: Run, { cancelled }: Body): number | undefined {
   const { hiddenAt } = cancelled;
-  if (hiddenAt === undefined) return;
-  const isWait = step.kind === 'sleep' || step.kind === 'until';
-  const goesOnMs = isWait ? (step.dueMs ?? Infinity) : step.beganMs;
-  if (goesOnMs - hiddenAt.end!.atMs > CLEANUP_MS)
-    warnOfRun(owner, run, 'hidden cancellations', `waits at "${labelOf(step)}" ${hidingOf(hiddenAt)}`);
+  if (hiddenAt === undefined) return undefined;
+  const dueMs = hiddenAt.end!.atMs + CLEANUP_MS;
+  if (dueMs > owner.state.nowMs) return dueMs;
+  const [open] = run.open;
+  const what = open === undefined ? 'goes on' : `waits at "${labelOf(run.steps[open]!)}"`;
+  warnOfRun(owner, run, 'hidden cancellations', `${what} ${hidingOf(hiddenAt)}`);
+  return undefined;
 }
 
 /** For each new step. */

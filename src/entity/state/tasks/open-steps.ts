@@ -20,7 +20,7 @@ import { type Body, type BodyOwner, exhaustionOf, type Plan, type Problem, type 
 import { cancellation } from './cancellation.ts';
 import { askChildren, attemptOf, cancelChild, STARTED } from './children.ts';
 import { hasNotRun, sinceAfter } from './delivery.ts';
-import { warnOfRun } from './end-log.ts';
+import { warnOfRun, watchCancellation } from './end-log.ts';
 import { type Grant, type Holder, Permit, ticketOf } from './permit.ts';
 import type { Run } from './run.ts';
 import { ask, leaveQueue } from './waiters.ts';
@@ -313,7 +313,11 @@ export class OpenSteps {
     }
     for (const index of this.#granted.keys()) if (!this.#attempts.has(index)) this.#dropPermit(index);
     if (isHeld) for (const index of run.open) run.touched.add(index);
-    this.dueMs = earliest(agenda.dueMs, askChildren(this.#owner.state, run));
+    this.dueMs = earliest(
+      agenda.dueMs,
+      askChildren(this.#owner.state, run),
+      watchCancellation(this.#owner, run, body),
+    );
   }
 
   #holds(step: StepRecord): boolean {

@@ -16,7 +16,7 @@ import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancellation } from './cancellation.ts';
 import { callLostAgain, cancelChild, problemOf, ticketOfCall } from './children.ts';
 import type { Loss } from './delivery.ts';
-import { logEnd, logLateStep, logTimestamp, warnOfRun } from './end-log.ts';
+import { logEnd, logTimestamp, warnOfRun } from './end-log.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import type { Grant, Holder, Permit } from './permit.ts';
@@ -529,7 +529,6 @@ export class Task implements RunOwner, StepsTask {
       const { plan } = body.waits.get(step.index) ?? {};
       this.run!.record(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
       if (step.kind === 'call') this.needsNewFormat();
-      logLateStep(this.#owner, this.run!, body, step);
       logTimestamp(this.#owner, this.run!, step);
       this.tell('began', step.name);
       if (result !== undefined) this.endStep(step.index, result);
