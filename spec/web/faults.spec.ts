@@ -16,6 +16,9 @@ const run = { saved: 0, hasStaleRead: false };
 
 const Log = entity('log', (self, _key, saved?: FeedState<string>) => {
   const events = self.feed(saved);
+  const isBehind = () => events.state().events.length < run.saved;
+  // Only a second process of the key can overtake this one. To start with an old state is no excuse.
+  const hasStartedBehind = isBehind();
   self.onSave(() => events.state());
   return {
     add: async (event: string) => {
@@ -25,7 +28,7 @@ const Log = entity('log', (self, _key, saved?: FeedState<string>) => {
       run.saved = Math.max(run.saved, length);
     },
     events: (after?: FeedPosition) => {
-      run.hasStaleRead ||= events.state().events.length < run.saved;
+      run.hasStaleRead ||= isBehind() && !hasStartedBehind;
       return events.since(after);
     },
     all: () => events.state().events,
