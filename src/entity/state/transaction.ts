@@ -132,6 +132,11 @@ export class Transaction {
     return this.#removal === 'wanted';
   }
 
+  /** Whether the next commit point ends all tasks. A removal that was taken back still does. */
+  get endsTasks(): boolean {
+    return this.#removal !== undefined;
+  }
+
   remove(): void {
     this.#removal = 'wanted';
     for (const part of this.#parts) part.remove?.();

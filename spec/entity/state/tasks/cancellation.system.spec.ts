@@ -115,6 +115,39 @@ it('a body that recognizes its cancellation may return, also after a replay', as
   expect([await w.look(), w.lines]).toMatchObject([{ status: 'done', state: { isStopped: true } }, []]);
 });
 
+it.each([
+  ['has not reached its body', 0, false],
+  ['was caught', DAY, false],
+  ['was caught, and the removal is taken back', DAY, true],
+])(
+  'a run that removes its key after a race gives its result, if its cancellation %s',
+  async (_, ms, keeps) => {
+    const Slow = entity('slow', { state: {} }, (self) => {
+      const work = self.task('work', ({ sleep }) => sleep('long', DAY).finally(() => sleep('clean', MINUTE)));
+      return { work: () => work.run(), status: () => work.status };
+    });
+    const program: Program = async ({ call, sleep, step, update, effect, self }) => {
+      await sleep('first', ms).catch((error: unknown) => error instanceof TaskCancelledError);
+      const winner = await Promise.race([
+        call('slow', Slow('1')).work(),
+        step('fast', effect('fast', 2 * SECOND)),
+      ]);
+      update('remove', () => void self.remove());
+      if (keeps) update('keep', () => void self.alarm(DAY));
+      return winner;
+    };
+    using w = await world(program, { more: [Slow] });
+    await w.look();
+    const result = w.send('result').catch(String);
+    await w.advance(SECOND);
+    await w.call('cancel');
+    expect(await w.cluster.run(result)).toBe('fast');
+    await w.advance(2 * MINUTE);
+    expect(await w.cluster.run(w.node.client(Slow('1')).status())).toBe('failed');
+    expect(await w.look()).toMatchObject({ status: 'idle' });
+  },
+);
+
 describe('a cancellation that hits the cleanup after an error', () => {
   const saga =
     (refund: Program): Program =>

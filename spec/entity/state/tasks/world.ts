@@ -60,6 +60,7 @@ export async function world(
       const task = program && self.task('main', body, options);
       return {
         start: (...args: unknown[]) => task.start(...args),
+        result: () => task.run(),
         cancel: () => task.cancel(),
         set: (name: string, value: unknown) => void Object.assign(self.state, { [name]: value }),
         add: (name: string, value: unknown) => void self.state[name].push(value),

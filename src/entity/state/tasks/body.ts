@@ -154,8 +154,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const { end } = this;
     if (end === undefined) return false;
     const steps = [...this.waits].filter(([, { plan }]) => 'retry' in plan);
-    if (this.#run.head.cancel && steps.some(([index]) => this.#run.steps[index]?.awaits)) return false;
-    if (this.#run.head.cancel?.isThrown) return steps.length === 0 && !this.canGoOn;
+    // A removal would cut the waits of a cancelled run short, and its caller would miss the body's outcome.
+    const cancel = this.#state.transaction.endsTasks ? undefined : this.#run.head.cancel;
+    if (cancel && steps.some(([index]) => this.#run.steps[index]?.awaits)) return false;
+    if (cancel?.isThrown) return steps.length === 0 && !this.canGoOn;
     const isLoser = ([index, { promise }]: (typeof steps)[number]): boolean =>
       promise.isAwaited && (this.#run.steps[index]?.given ?? end.given) < end.given;
     return end.error !== undefined || steps.every(isLoser);
