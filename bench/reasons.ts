@@ -17,6 +17,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'The Erlang sender is the limit, as it is towards another Erlang node. So the ratio cannot be much above 1, and is often lower.',
   ],
   [
+    /^calls by 64 callers, Beamish to Beamish: .*moleculer/,
+    'The ratio differs between runs, from 1.6 to 2.1. The cause is not known.',
+  ],
+  [
     /^calls by 64 callers|^local calls|^local sends|^pool, heavy tasks/,
     'The ratio lies near its goal, and differs between runs by more than it misses it.',
   ],
