@@ -10,8 +10,8 @@ const untilAborted = ({ signal }: Any) =>
 
 const Rare = limiter('rare', { rate: { count: 1, per: DAY } });
 const Child = entity('child', { state: {} }, (self) => {
-  const work = self.task('work', ({ sleep }) => sleep('long', DAY));
-  return { work: () => work.run() };
+  const work = self.task('work', ({ sleep }) => sleep('long', DAY).finally(() => sleep('clean', MINUTE)));
+  return { work: () => work.run(), status: () => work.status };
 });
 
 /** Cancels the run after a second. */
@@ -73,7 +73,7 @@ describe('a cancellation that the body never recognizes', () => {
         for (const name of ['early', 'next']) await step(name, () => {}, { limiter: Rare('a') });
       },
     ],
-  ])('is logged after ten minutes of waiting for %s', (_, wait) => {
+  ])('is logged after ten minutes of waiting for %s', (what, wait) => {
     it.each(['in the same process', 'after a deploy'])('%s', async (when) => {
       const program: Program = (context) => context.sleep('first', DAY).catch(() => wait(context));
       using w = await world(program, { ...LOGGED, more: [Child, Rare] });
@@ -86,6 +86,7 @@ describe('a cancellation that the body never recognizes', () => {
       expect(logged()).toEqual([]);
       await w.advance(2 * MINUTE);
       expect(logged()).toEqual([expect.stringMatching(/waits at "next" although it was cancelled.*"first"/)]);
+      expect((await w.look()).status).toBe(what === 'a slow step' ? 'running' : 'waiting');
     });
   });
 
@@ -122,28 +123,24 @@ it.each([
 ])(
   'a run that removes its key after a race gives its result, if its cancellation %s',
   async (_, ms, keeps) => {
-    const Slow = entity('slow', { state: {} }, (self) => {
-      const work = self.task('work', ({ sleep }) => sleep('long', DAY).finally(() => sleep('clean', MINUTE)));
-      return { work: () => work.run(), status: () => work.status };
-    });
     const program: Program = async ({ call, sleep, step, update, effect, self }) => {
       await sleep('first', ms).catch((error: unknown) => error instanceof TaskCancelledError);
       const winner = await Promise.race([
-        call('slow', Slow('1')).work(),
+        call('slow', Child('1')).work(),
         step('fast', effect('fast', 2 * SECOND)),
       ]);
       update('remove', () => void self.remove());
       if (keeps) update('keep', () => void self.alarm(DAY));
       return winner;
     };
-    using w = await world(program, { more: [Slow] });
+    using w = await world(program, { more: [Child] });
     await w.look();
     const result = w.send('result').catch(String);
     await w.advance(SECOND);
     await w.call('cancel');
     expect(await w.cluster.run(result)).toBe('fast');
     await w.advance(2 * MINUTE);
-    expect(await w.cluster.run(w.node.client(Slow('1')).status())).toBe('failed');
+    expect(await w.cluster.run(w.node.client(Child('1')).status())).toBe('failed');
     expect(await w.look()).toMatchObject({ status: 'idle' });
   },
 );
