@@ -148,13 +148,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /**
    * Whether the body has ended, and the open steps may be aborted, as the losers of a race are. Those that it
    * has never awaited, or has begun just before its end, are no losers. Nor is a compensation in another
-   * branch, or a child of a cancelled run.
+   * branch, or a child of a cancelled run, unless the key is being removed.
    */
   get isOver(): boolean {
     const { end } = this;
     if (end === undefined) return false;
     const steps = [...this.waits].filter(([, { plan }]) => 'retry' in plan);
-    // A removal would cut the waits of a cancelled run short, and its caller would miss the body's outcome.
+    // A removal ends these waits anyway. The run ends as an uncancelled one, so its caller gets the outcome.
     const cancel = this.#state.transaction.endsTasks ? undefined : this.#run.head.cancel;
     if (cancel && steps.some(([index]) => this.#run.steps[index]?.awaits)) return false;
     if (cancel?.isThrown) return steps.length === 0 && !this.canGoOn;

@@ -232,7 +232,7 @@ export type Sends<T> = unknown extends T
 export interface PastRun {
   /** The idempotency keys of its steps begin with it. */
   readonly id: string;
-  /** A cancelled run has failed. */
+  /** An uncaught cancellation is a failure. */
   readonly status: 'done' | 'failed';
   /** When it began, which may be after a time in the queue. */
   readonly startedAt: number;
