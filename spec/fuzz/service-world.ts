@@ -7,6 +7,7 @@
 import { expect, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { Outbound } from '../../src/cluster/outbound.ts';
+import { Followers } from '../../src/entity/host/routing/followers.ts';
 import { Exports } from '../../src/erlang/exports.ts';
 import {
   actor,
@@ -172,6 +173,8 @@ export class World {
   #services: Process[] = [];
   #news!: AsyncIterator<unknown>;
   #round = 0;
+  /** How often a reader has left its stream, because an old heartbeat has made the key fail over. */
+  #failovers = 0;
   #mayFail = false;
   /** They change after the recording, because a recorded call that is sent again changes its key. */
   #keys = keys('k');
@@ -214,6 +217,7 @@ export class World {
     const { cluster } = this;
     const recorded = this.#record();
     vi.spyOn(Outbound.prototype, 'isBeam').mockImplementation((node) => node === SENDERS[0]);
+    this.#countFailovers();
     await Promise.all([this.#host(A), this.#host(B)]);
     for (const name of SENDERS) {
       const node = await cluster.start(name, {
@@ -243,6 +247,17 @@ export class World {
         'nodedown',
         (name, reason) => name !== C && this.#lost.push(`the connection to ${name} was lost: ${reason}`),
       );
+  }
+
+  #countFailovers(): void {
+    const { add } = Followers.prototype;
+    const count = () => this.#failovers++;
+    vi.spyOn(Followers.prototype, 'add').mockImplementation(function (this: Followers, to, node, replaced) {
+      return add.call(this, to, node, () => {
+        count();
+        replaced();
+      });
+    });
   }
 
   /** Returns a function that ends the recording, and returns one message of each kind. */
@@ -352,8 +367,13 @@ export class World {
   /** Each process has the pid that it had at the start, and no connection was lost. */
   expectUnharmed(after = () => 'the last messages'): void {
     const ended = this.#services.filter((process) => !process.alive && !hasMoved(process));
+    const left = ended
+      .filter(({ label, exit }) => label === 'stream' && exit!.reason === a('normal'))
+      .slice(0, this.#failovers);
     const harm = [
-      ...ended.map(({ label, exit }) => `${label} has ended: ${describeThrown(exit!.error ?? exit!.reason)}`),
+      ...ended
+        .filter((process) => !left.includes(process))
+        .map(({ label, exit }) => `${label} has ended: ${describeThrown(exit!.error ?? exit!.reason)}`),
       ...this.#lost,
     ];
     if (harm.length > 0) expect.fail(`after ${after()}:\n${harm.join('\n')}`);
