@@ -33,7 +33,7 @@ const STATES: Record<string, string> = {
   'output-error': 'The model has written an invalid mail',
 };
 
-function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDecide: Decide }) {
+function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDecide?: Decide }) {
   return (
     <section className={`tool ${part.state}`}>
       <strong>{STATES[part.state] ?? 'Mail'}</strong>
@@ -45,7 +45,7 @@ function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDe
           <dd>{part.input.text}</dd>
         </dl>
       )}
-      {part.state === 'approval-requested' && (
+      {part.state === 'approval-requested' && onDecide && (
         <div>
           <button type="button" className="primary" onClick={() => onDecide(part.approval.id, true)}>
             Allow
@@ -61,10 +61,12 @@ function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDe
 
 export function Bubble({ message, onDecide }: { message: Message; onDecide: Decide }) {
   const { role, parts, metadata } = message;
+  // A turn that is stopped can leave a request for approval unanswered.
+  const decide = metadata?.outcome === undefined ? onDecide : undefined;
   // Parts have no ids, and keep their places.
   const show = (part: Part, index: number) => {
     if (part.type === 'text') return role === 'user' ? part.text : <Text key={index} text={part.text} />;
-    return part.type === 'tool-sendMail' && <Mail key={index} part={part} onDecide={onDecide} />;
+    return part.type === 'tool-sendMail' && <Mail key={index} part={part} onDecide={decide} />;
   };
   return (
     <article className={role}>
