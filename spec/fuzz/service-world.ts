@@ -36,7 +36,8 @@ import { Messages } from '../../src/process/messages.ts';
 import type { Process } from '../../src/process/process.ts';
 import { describeThrown } from '../../src/process/reasons.ts';
 import { isHandle } from '../../src/process/streams/index.ts';
-import type { ProcessSystem } from '../../src/process/system.ts';
+import { STOP } from '../../src/process/streams/protocol.ts';
+import { ProcessSystem } from '../../src/process/system.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { type Change, kindOf } from './odd-terms.ts';
 
@@ -173,8 +174,8 @@ export class World {
   #services: Process[] = [];
   #news!: AsyncIterator<unknown>;
   #round = 0;
-  /** How often a reader has left its stream, because an old heartbeat has made the key fail over. */
-  #failovers = 0;
+  /** The producers that their readers have told to stop, because the key has failed over. */
+  readonly #replaced = new Set<unknown>();
   #mayFail = false;
   /** They change after the recording, because a recorded call that is sent again changes its key. */
   #keys = keys('k');
@@ -217,7 +218,7 @@ export class World {
     const { cluster } = this;
     const recorded = this.#record();
     vi.spyOn(Outbound.prototype, 'isBeam').mockImplementation((node) => node === SENDERS[0]);
-    this.#countFailovers();
+    this.#watchFailovers();
     await Promise.all([this.#host(A), this.#host(B)]);
     for (const name of SENDERS) {
       const node = await cluster.start(name, {
@@ -249,13 +250,15 @@ export class World {
       );
   }
 
-  #countFailovers(): void {
+  #watchFailovers(): void {
     const { add } = Followers.prototype;
-    const count = () => this.#failovers++;
+    const producers = this.#replaced;
     vi.spyOn(Followers.prototype, 'add').mockImplementation(function (this: Followers, to, node, replaced) {
       return add.call(this, to, node, () => {
-        count();
+        const send = vi.spyOn(ProcessSystem.prototype, 'send');
         replaced();
+        for (const [pid, message] of send.mock.calls) if (message === STOP) producers.add(pid);
+        send.mockRestore();
       });
     });
   }
@@ -366,17 +369,19 @@ export class World {
 
   /** Each process has the pid that it had at the start, and no connection was lost. */
   expectUnharmed(after = () => 'the last messages'): void {
-    const ended = this.#services.filter((process) => !process.alive && !hasMoved(process));
-    const left = ended
-      .filter(({ label, exit }) => label === 'stream' && exit!.reason === a('normal'))
-      .slice(0, this.#failovers);
+    const ended = this.#services.filter(
+      (process) => !process.alive && !hasMoved(process) && !this.#wasLeft(process),
+    );
     const harm = [
-      ...ended
-        .filter((process) => !left.includes(process))
-        .map(({ label, exit }) => `${label} has ended: ${describeThrown(exit!.error ?? exit!.reason)}`),
+      ...ended.map(({ label, exit }) => `${label} has ended: ${describeThrown(exit!.error ?? exit!.reason)}`),
       ...this.#lost,
     ];
     if (harm.length > 0) expect.fail(`after ${after()}:\n${harm.join('\n')}`);
+  }
+
+  /** An old heartbeat can make a key fail over. Its readers then stop their producers, and resume on the new host. */
+  #wasLeft({ pid, exit }: Process): boolean {
+    return this.#replaced.has(pid) && exit!.reason === a('normal');
   }
 
   /** Sends good requests to the services, and checks the answers. */
