@@ -227,6 +227,17 @@ describe('an edit', () => {
       expect(log).toEqual([]);
     }));
 
+  it('asks for a restart if a new entity needs the votes of other nodes', () =>
+    inProgram(async (load, log) => {
+      const lock = (name: string, members: number) =>
+        entity(name, () => ({ ping: () => 'pong' }), { onPartition: 'stop', members });
+      const Alone = lock('alone', 1);
+      const node = await load([counter(1)])();
+      await load([counter(1), Alone, lock('shared', 3)])();
+      expect(await node.call(Alone('a'), 'ping')).toBe('pong');
+      expect(log).toEqual([expect.stringMatching('the entity shared is new.*Restart the server')]);
+    }));
+
   it.each<[string, NodeOptions]>([
     ['the option name has changed', { name: 'other' }],
     ['the option listen has changed', { listen: { port: 4444 } }],

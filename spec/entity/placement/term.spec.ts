@@ -122,6 +122,8 @@ it('no two hosts hold a shard, whichever coordinators they follow', () => {
   const count = runs(2_000, 30);
   // Here the vote of a host from before the restart of another one once made the restarted host count.
   run(1_417);
+  // Here a host votes for a roster that lacks the coordinator, and then gains the shard from another term.
+  run(703_004_531);
   let changes = 0;
   for (let at = 0; at < count; at += 1) changes += run(SEED + at);
   // Otherwise the test would prove little.

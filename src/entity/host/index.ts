@@ -130,11 +130,11 @@ export class Entities {
 
   /**
    * Hosts one more entity. Returns false if that needs a restart: a node becomes a host only at its start,
-   * and names its entities to an arbiter only then.
+   * and only then names its entities to an arbiter, or begins to vote in a quorum.
    */
   add(definition: Definition): boolean {
-    if (!this.#core.machine.isHost || abilitiesOf(definition.options.storage).arbiter !== undefined)
-      return false;
+    const { storage, members = 1 } = definition.options;
+    if (!this.#core.machine.isHost || abilitiesOf(storage).arbiter !== undefined || members > 1) return false;
     this.#core.system.spawn(forwarderOf(definition, this.router), [], {
       name: entranceName(definition.name),
     });

@@ -32,7 +32,7 @@ export interface Report {
 /** The hosts that report to one term of a coordinator (`term.ts`), each with its creation. */
 export interface Roster {
   readonly term: string;
-  /** Grows with each change. */
+  /** Grows with each change, and when a host comes back. */
   readonly number: number;
   readonly hosts: Readonly<Record<string, number>>;
 }

@@ -8,16 +8,20 @@
  * **Votes.** The answers of a term contain its *roster*: the hosts that have reported in the last 11 s. The
  * next report is a vote: "these hosts may have leases for 10 s from now". The voter keeps that *promise* for
  * 11 s, and tells it to each other term that it reports to. That term *closes* the promise when all hosts of
- * it have voted there since, or have ended. The other term is then over, because its own node is one of them.
+ * it have voted there since, or have ended. A report that is no vote is an *arrival*, because the host may have
+ * voted elsewhere. Each arrival makes a new roster.
  *
  * **A lease** for a host needs the votes of a majority, and ends 10 s after the oldest of them. A vote counts
  * if its roster has the host, and each promise to another term is closed or has the host too. So the hosts
  * keep their shards when their coordinator is lost.
  *
  * **A confirmation** also needs that these votes, and the host's own, have only closed promises and no host
- * that has dropped out of the roster; and that no other host of the roster holds the shard.
+ * that has dropped out of the roster; that all hosts have voted for a roster from the last arrival or later;
+ * and that no other host of the roster holds the shard.
  *
- * **Why no two hosts run a shard.** Term T confirms it, and host H has a lease. If H is in T's roster, T
+ * **Why no two hosts run a shard.** Term T confirms it to host G, and host H has a lease. All promises to T are
+ * open: their rosters have G, which has not voted elsewhere since they were made. (T's own node would not do
+ * for that: it may report late, and it counts as ended before its drain is over.) If H is in T's roster, T
  * knows all that H holds: H has voted for T in the last 10 s, and with that promise open, no other term
  * confirms anything to H. If H is not, its lease is from another term U, and some host has voted in both
  * majorities. If it voted for U first, T has closed that promise, so H is in the roster or has ended. If it
@@ -83,6 +87,8 @@ export class Term {
   private number = 0;
   /** The number of the first roster without the last host that has dropped out and may still run. */
   private dropped = 0;
+  /** The number of the roster that the last arrival has made. */
+  private lastArrival = 0;
   /** The runs of hosts that have ended, each with the time when that was noticed. */
   private readonly ended = new Map<string, number>();
   /** The promises to other terms that the votes mention, each with the time of the first mention. */
@@ -125,7 +131,10 @@ export class Term {
     const { host, creation, vote, coordinatorMs } = report;
     const before = this.entries.get(host);
     const isKnown = before?.report.creation === creation;
-    if (!isKnown) this.number += 1;
+    if (!isKnown || (vote !== undefined && vote.cast?.term !== this.id)) {
+      this.number += 1;
+      this.lastArrival = this.number;
+    }
     const joined = isKnown ? before.joined : this.number;
     // A host of an earlier release, or without such entities, supports the coordinator that it hears.
     const { number, atMs } =
@@ -189,8 +198,8 @@ export class Term {
       leaseMs: leaseBy(votes, members, nowMs),
       mayGain:
         this.isClear(entry) &&
-        // A host without a recent vote may have gained shards from another term.
-        [...this.entries.values()].every((one) => isRecent(one, nowMs)) &&
+        // A host without such a vote may have gained shards from another term.
+        [...this.entries.values()].every((one) => one.number >= this.lastArrival && isRecent(one, nowMs)) &&
         // A host stops its processes in the last second of a lease.
         leaseBy(clearVotes, members, nowMs) > BEAT_MS,
     };
