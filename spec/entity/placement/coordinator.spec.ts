@@ -85,3 +85,12 @@ describe('if two hosts run the same keys', () => {
     expect(losers({}, { part: undefined, partSize: 2 })).toEqual([A, A]);
   });
 });
+
+it('a late report from before the restart of a host does not free the shards that it has now', () => {
+  const around = { nowMs: 100_000, heard: [A, B], lostAtMs: -LOST_MS, mayGrow: false };
+  const coordinator = new Coordinator('id', 0);
+  const entities = { room: { shards: 1, version: 1, owned: [], giving: [], given: [] } };
+  coordinator.renew(report(B, 1, { creation: 2, coordinatorMs: 99_500 }), around);
+  coordinator.renew(report(B, 90, { entities, isLeaving: true, coordinatorMs: 97_000 }), around);
+  expect(coordinator.renew(report(A, 1, { entities }), around)!.take).toEqual({ room: [] });
+});

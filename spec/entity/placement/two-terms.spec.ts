@@ -67,3 +67,12 @@ it.each([false, true])('one host gets the shard, in any order of reports (c leav
     expect(holders(), `seed ${seed}`).toHaveLength(1);
   }
 });
+
+it('a host that has left gets no more answers, also if an old report of it has come late', () => {
+  const { a, b, c, report, leave } = world();
+  leave(c);
+  report({ ...c, isLeaving: false }, b);
+  report(a, b);
+  report(c, b);
+  expect(b.term.answer('c', 0)).toBeUndefined();
+});

@@ -54,7 +54,9 @@ export interface EntityOptions<State = any> {
    * more than half of `members` runs keys.
    *
    * With `'stop'`, a restarted node waits up to 11 seconds before it restores a lost quorum, unless all
-   * members are connected. Two processes of a key can still overlap for up to 10 seconds, in three cases. A
+   * members are connected. A silent node can delay the moves of a drain for as long.
+   *
+   * Two processes of a key can still overlap for up to 10 seconds, in three cases. A
    * node restarts and forms a quorum in which no node has been part of one for more than 11 seconds. More
    * than `members` nodes host the entity. Or a firewall rejects connections to a running node, which then
    * seems to have ended.

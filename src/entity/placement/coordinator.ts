@@ -36,6 +36,12 @@ export interface Surroundings {
 /** A silent host could not take over any shard. */
 const isFresh = ({ atMs }: Member, nowMs: number): boolean => nowMs - atMs < 3 * BEAT_MS;
 
+/** Each run of a host numbers its reports anew, but a later run knows a later heartbeat of the coordinator. */
+const isOvertaken = (report: Report, known: Report): boolean =>
+  report.creation === known.creation
+    ? report.number <= known.number
+    : report.coordinatorMs < known.coordinatorMs;
+
 /** Negative if the first host has older code. */
 const compareCode = (one: Report, other: Report, entity: string): number =>
   compareVersions(
@@ -83,7 +89,7 @@ export class Coordinator {
     const names = Object.keys(report.entities);
     if (names.length === 0) return this.reply(report, nowMs, { leases: {}, take: {}, give: [], stay: [] });
     const known = this.members.byName.get(host)?.report;
-    if (known?.creation === report.creation && known.number >= report.number) return undefined;
+    if (known !== undefined && isOvertaken(report, known)) return undefined;
     if (known !== undefined && known.creation !== report.creation) this.free(host);
     this.gone.delete(host);
     this.members.record(report, nowMs);

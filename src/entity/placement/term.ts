@@ -12,16 +12,17 @@
  * voted elsewhere. Each arrival makes a new roster.
  *
  * **A lease** for a host needs the votes of a majority, and ends 10 s after the oldest of them. A vote counts
- * if its roster has the host, and each promise to another term is closed or has the host too. So the hosts
- * keep their shards when their coordinator is lost.
+ * if its roster has the host and the coordinator, and each promise to another term is closed or has the host
+ * too. So the hosts keep their shards when their coordinator is lost.
  *
  * **A confirmation** also needs that these votes, and the host's own, have only closed promises and no host
  * that has dropped out of the roster; that all hosts have voted for a roster from the last arrival or later;
  * and that no other host of the roster holds the shard.
  *
- * **Why no two hosts run a shard.** Term T confirms it to host G, and host H has a lease. All promises to T are
- * open: their rosters have G, which has not voted elsewhere since they were made. (T's own node would not do
- * for that: it may report late, and it counts as ended before its drain is over.) If H is in T's roster, T
+ * **Why no two hosts run a shard.** Term T confirms it to host G, which has not ended. G has not voted elsewhere
+ * since the last arrival, because only the report after an answer is a vote. So no other term has closed the
+ * promises on which T relies: their rosters have G. (T's own node would not do in place of G: it may report
+ * late, and it counts as ended before its drain is over.) Now let host H have a lease. If H is in T's roster, T
  * knows all that H holds: H has voted for T in the last 10 s, and with that promise open, no other term
  * confirms anything to H. If H is not, its lease is from another term U, and some host has voted in both
  * majorities. If it voted for U first, T has closed that promise, so H is in the roster or has ended. If it
@@ -108,6 +109,8 @@ export class Term {
       else if (hasDroppedOut(arrivedMs, nowMs)) this.dropped = this.remove(name);
     for (const [run, atMs] of this.ended) if (nowMs - atMs > LOST_MS) this.ended.delete(run);
     if (!this.isOver(report, nowMs)) this.record(report, nowMs);
+    // Otherwise the host would get the answer to its report before.
+    else if (this.entries.get(report.host)?.report.creation === report.creation) this.remove(report.host);
     this.closePromises(nowMs);
   }
 
@@ -198,7 +201,7 @@ export class Term {
       leaseMs: leaseBy(votes, members, nowMs),
       mayGain:
         this.isClear(entry) &&
-        // A host without such a vote may have gained shards from another term.
+        // The promise of an older vote may be closed or over, so its host may have gained shards elsewhere.
         [...this.entries.values()].every((one) => one.number >= this.lastArrival && isRecent(one, nowMs)) &&
         // A host stops its processes in the last second of a lease.
         leaseBy(clearVotes, members, nowMs) > BEAT_MS,
