@@ -40,8 +40,8 @@ const apps = shared('apps', () => new WeakMap<object, App>());
  *   `'moved'`. Running handlers finish, waiting calls run with the new code, and readers of feeds resume.
  *   The streams of generators end with a `MovedError`. Deferred replies get 5 s, and so does a handler for
  *   which no caller waits.
- * - The node hosts entities that are new in the list, unless they use `postgres()` or several `members`,
- *   or the list was empty.
+ * - The node hosts entities that are new in the list, unless they use `postgres()` or `members` above
+ *   1, or the list was empty.
  * - What the last `setup` has opened with `serve()` finishes its calls and closes, so browsers reconnect. The
  *   last cleanup runs, and then the new `setup`.
  * - All other options and all storages stay, also `memory()` with its states. If one has changed, a warning

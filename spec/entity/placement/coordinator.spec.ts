@@ -91,6 +91,7 @@ it('a late report from before the restart of a host does not free the shards tha
   const coordinator = new Coordinator('id', 0);
   const entities = { room: { shards: 1, version: 1, owned: [], giving: [], given: [] } };
   coordinator.renew(report(B, 1, { creation: 2, coordinatorMs: 99_500 }), around);
-  coordinator.renew(report(B, 90, { entities, isLeaving: true, coordinatorMs: 97_000 }), around);
+  for (const coordinatorMs of [97_000, 99_500])
+    coordinator.renew(report(B, 90, { entities, isLeaving: true, coordinatorMs }), around);
   expect(coordinator.renew(report(A, 1, { entities }), around)!.take).toEqual({ room: [] });
 });

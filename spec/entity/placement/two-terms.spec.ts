@@ -68,7 +68,7 @@ it.each([false, true])('one host gets the shard, in any order of reports (c leav
   }
 });
 
-it('a host that has left gets no more answers, also if an old report of it has come late', () => {
+it('a host that has left does not get the answer to an earlier report that has come late', () => {
   const { a, b, c, report, leave } = world();
   leave(c);
   report({ ...c, isLeaving: false }, b);

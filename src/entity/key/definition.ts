@@ -54,12 +54,13 @@ export interface EntityOptions<State = any> {
    * more than half of `members` runs keys.
    *
    * With `'stop'`, a restarted node waits up to 11 seconds before it restores a lost quorum, unless all
-   * members are connected. A silent node can delay the moves of a drain for as long.
+   * members are connected. Keys can wait as long to move while a node is silent or the quorum is lost.
    *
-   * Two processes of a key can still overlap for up to 10 seconds, in three cases. A
-   * node restarts and forms a quorum in which no node has been part of one for more than 11 seconds. More
-   * than `members` nodes host the entity. Or a firewall rejects connections to a running node, which then
-   * seems to have ended.
+   * Two processes of a key can still overlap for up to 10 seconds, in four cases. A node restarts and forms a
+   * quorum in which no node has been part of one for more than 11 seconds. More than `members` nodes host the
+   * entity. A node restarts within seconds, reaches the coordinator only through another node, and a message
+   * of its previous run arrives late. Or a firewall rejects connections to a running node, which then seems
+   * to have ended.
    *
    * @default 'run'
    */

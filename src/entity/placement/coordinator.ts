@@ -36,11 +36,14 @@ export interface Surroundings {
 /** A silent host could not take over any shard. */
 const isFresh = ({ atMs }: Member, nowMs: number): boolean => nowMs - atMs < 3 * BEAT_MS;
 
-/** Each run of a host numbers its reports anew, but a later run knows a later heartbeat of the coordinator. */
+/**
+ * Each run of a host numbers its reports anew. So the later run is the one that knows a later heartbeat of
+ * the coordinator, which sends one to each node that connects.
+ */
 const isOvertaken = (report: Report, known: Report): boolean =>
   report.creation === known.creation
     ? report.number <= known.number
-    : report.coordinatorMs < known.coordinatorMs;
+    : report.coordinatorMs <= known.coordinatorMs;
 
 /** Negative if the first host has older code. */
 const compareCode = (one: Report, other: Report, entity: string): number =>

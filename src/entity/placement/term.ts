@@ -8,8 +8,8 @@
  * **Votes.** The answers of a term contain its *roster*: the hosts that have reported in the last 11 s. The
  * next report is a vote: "these hosts may have leases for 10 s from now". The voter keeps that *promise* for
  * 11 s, and tells it to each other term that it reports to. That term *closes* the promise when all hosts of
- * it have voted there since, or have ended. A report that is no vote is an *arrival*, because the host may have
- * voted elsewhere. Each arrival makes a new roster.
+ * it have voted there since, or have ended. A voter's report that casts no vote here is an *arrival*, because
+ * it may have voted elsewhere. Each arrival makes a new roster.
  *
  * **A lease** for a host needs the votes of a majority, and ends 10 s after the oldest of them. A vote counts
  * if its roster has the host and the coordinator, and each promise to another term is closed or has the host
@@ -19,14 +19,15 @@
  * that has dropped out of the roster; that all hosts have voted for a roster from the last arrival or later;
  * and that no other host of the roster holds the shard.
  *
- * **Why no two hosts run a shard.** Term T confirms it to host G, which has not ended. G has not voted elsewhere
- * since the last arrival, because only the report after an answer is a vote. So no other term has closed the
- * promises on which T relies: their rosters have G. (T's own node would not do in place of G: it may report
- * late, and it counts as ended before its drain is over.) Now let host H have a lease. If H is in T's roster, T
- * knows all that H holds: H has voted for T in the last 10 s, and with that promise open, no other term
- * confirms anything to H. If H is not, its lease is from another term U, and some host has voted in both
- * majorities. If it voted for U first, T has closed that promise, so H is in the roster or has ended. If it
- * voted for T first, U has counted it only because the promise to T has H, which again puts H in T's roster.
+ * **Why no two hosts run a shard.** Term T confirms it to host G, which has not ended or left, since such a
+ * host takes no shards. G has not voted elsewhere since the last arrival, because only the report after an
+ * answer is a vote. So no other term has closed the promises on which T relies: their rosters have G. (T's
+ * own node would not do in place of G: it may report late, and it counts as ended before its drain is over.)
+ * Now let host H have a lease. If H is in T's roster, T knows all that H holds: H has voted for T in the last
+ * 10 s, and with that promise open, no other term confirms anything to H. If H is not, its lease is from
+ * another term U, and some host has voted in both majorities. If it voted for U first, T has closed that
+ * promise, so H is in the roster or has ended. If it voted for T first, U has counted it only because the
+ * promise to T has H, which again puts H in T's roster.
  *
  * **A host that restarts forgets its promises.** So for 11 s it is `new`, and its votes do not count. That
  * ends earlier when a majority could confirm shards to it, or when all `members` have voted for it. It also
@@ -37,6 +38,8 @@
  *   looks like a starting cluster;
  * - if more than `members` hosts vote, because then two majorities need not have a host in common;
  * - if the port of a running host refuses connections, so that it seems to have ended;
+ * - if a late report from before a host's restart knows a later heartbeat than the restarted host, which
+ *   needs a relay between that host and the coordinator;
  * - while a host or the coordinator has release 0.1.0 or an earlier one, which makes no promises.
  */
 
@@ -109,7 +112,7 @@ export class Term {
       else if (hasDroppedOut(arrivedMs, nowMs)) this.dropped = this.remove(name);
     for (const [run, atMs] of this.ended) if (nowMs - atMs > LOST_MS) this.ended.delete(run);
     if (!this.isOver(report, nowMs)) this.record(report, nowMs);
-    // Otherwise the host would get the answer to its report before.
+    // With its old entry, `answer` would repeat what was meant for an earlier report.
     else if (this.entries.get(report.host)?.report.creation === report.creation) this.remove(report.host);
     this.closePromises(nowMs);
   }
