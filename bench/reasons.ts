@@ -21,7 +21,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'The ratio differs between runs, from 1.6 to 2.1. The cause is not known.',
   ],
   [
-    /^calls by 64 callers|^local calls|^local sends|^pool, heavy tasks/,
+    /^calls by 64 callers|^local calls|^local sends|^pool, heavy tasks|^workloads of actor-ts, ask/,
     'The ratio lies near its goal, and differs between runs by more than it misses it.',
   ],
   [
@@ -102,11 +102,15 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^entity calls, on this node/,
-    'Each handler runs in an async context of its own, which takes a quarter of the time.',
+    'Each handler runs in an async context of its own, which takes a quarter of the time. The ratio differs between runs, from 0.3 to 0.6.',
   ],
   [
     /^entity calls, on another node/,
-    'Both nodes look up the key, and the call passes one more process on its way.',
+    'Both nodes look up the key, and the call passes one more process on its way. The ratio differs between runs, from 0.5 to 0.85.',
+  ],
+  [
+    /^key whose process was stopped/,
+    'Most measurements give 180 bytes. A few give 380, and fall to 180 within five seconds. What holds the rest meanwhile is not known.',
   ],
   [
     /^heartbeats of/,
