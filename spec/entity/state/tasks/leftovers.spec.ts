@@ -74,3 +74,24 @@ it('the log says when a removal drops queued runs', async () => {
   await cluster.run(mail.remove());
   expect(String(cluster.timeline)).toContain('"send" of mail/1 drops 2 queued runs');
 });
+
+it.each([1, 2])(
+  'the log says when the last update of a run removes the key with %i queued',
+  async (count) => {
+    const Mail = entity('mail', { state: {} }, (self) => {
+      const send = self.task(
+        'send',
+        async ({ sleep, update }) => {
+          await sleep('pause', 60_000);
+          update('remove', () => void self.remove());
+        },
+        { overlap: 'queue' },
+      );
+      return { send: () => send.start() };
+    });
+    const mail = (await cluster.start('a@a.sim', { entities: [Mail], storage: memory() })).client(Mail('1'));
+    for (let sent = 0; sent <= count; sent += 1) await cluster.run(mail.send());
+    await cluster.advance(70_000);
+    expect(String(cluster.timeline)).toContain(`"send" of mail/1 drops ${count} queued run`);
+  },
+);

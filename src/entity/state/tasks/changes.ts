@@ -278,7 +278,10 @@ export class TaskChanges {
   /** @param isLast - a run whose last update has removed the key has still ended with its own outcome */
   addTurn(task: Task, apply: () => void, isLast: boolean): void {
     const removal = isLast ? this.#changes.findIndex(({ type }) => type === 'remove') : -1;
-    this.#changes.splice(removal < 0 ? Infinity : removal, 0, { task, type: 'other', apply });
+    const turn = { task, type: 'other', apply } as const;
+    if (removal < 0) this.#changes.push(turn);
+    // The queue goes first, or the end of the run would begin the next one.
+    else this.#changes.splice(removal, 0, { ...turn, apply: () => task.removeQueue() }, turn);
   }
 
   get length(): number {

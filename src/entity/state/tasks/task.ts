@@ -354,10 +354,14 @@ export class Task implements RunOwner, StepsTask {
     this.#begin(next);
   }
 
+  removeQueue(): void {
+    this.#clearQueue('was cancelled, because the key was removed');
+  }
+
   /** For `self.remove()`. */
   remove(): void {
     const { feeds, fullKey } = this.#owner.state;
-    this.#clearQueue('was cancelled, because the key was removed');
+    this.removeQueue();
     this.#drop(
       `${fullKey} was removed`,
       cancelled(`the task "${this.name}" was cancelled, because ${fullKey} was removed`),
