@@ -58,9 +58,9 @@ export interface EntityOptions<State = any> {
    *
    * Two processes of a key can still overlap for up to 10 seconds, in four cases. A node restarts and forms a
    * quorum in which no node has been part of one for more than 11 seconds. More than `members` nodes host the
-   * entity. A node restarts within seconds, reaches the coordinator only through another node, and a message
-   * of its previous run arrives late. Or a firewall rejects connections to a running node, which then seems
-   * to have ended.
+   * entity. A message from before a node's restart arrives late, and the coordinator has restarted too, or
+   * reaches that node only through another one. Or a firewall rejects connections to a running node, which
+   * then seems to have ended.
    *
    * @default 'run'
    */

@@ -38,7 +38,8 @@ const isFresh = ({ atMs }: Member, nowMs: number): boolean => nowMs - atMs < 3 *
 
 /**
  * Each run of a host numbers its reports anew. So the later run is the one that knows a later heartbeat of
- * the coordinator, which sends one to each node that connects.
+ * the coordinator, which sends one to each node that connects. That can fail for a host behind a relay, and
+ * when the coordinator's clock begins anew: see `EntityOptions.onPartition`.
  */
 const isOvertaken = (report: Report, known: Report): boolean =>
   report.creation === known.creation
