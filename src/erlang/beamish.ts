@@ -47,7 +47,7 @@ export interface NodeView {
     stuckSends(entity: string, after: string | undefined, limit: number): unknown;
     queued(entity: string, keys: string[]): unknown;
     timelines(entity: string, key: string, limit: number): Promise<unknown>;
-    command(entity: string, key: string, task: string, command: Command): Promise<unknown>;
+    command(entity: string, key: string, task: string, command: Command, run?: string): Promise<unknown>;
     counts(): Promise<unknown>;
   };
   /** See `KeyView`. */
@@ -124,8 +124,16 @@ function taskFunctions(view: NodeView) {
       view.tasks().queued(text(entity), Array.isArray(keys) ? keys.map(text) : badarg()),
     taskTimelines: (entity: unknown, key: unknown, limit: unknown) =>
       view.tasks().timelines(text(entity), text(key), count(limit)),
-    commandTask: (entity: unknown, key: unknown, task: unknown, command: unknown) =>
-      view.tasks().command(text(entity), text(key), text(task), oneOf(COMMANDS, command)),
+    commandTask: (entity: unknown, key: unknown, task: unknown, command: unknown, run?: unknown) =>
+      view
+        .tasks()
+        .command(
+          text(entity),
+          text(key),
+          text(task),
+          oneOf(COMMANDS, command),
+          run === undefined ? run : text(run),
+        ),
     taskCounts: () => view.tasks().counts(),
   };
 }

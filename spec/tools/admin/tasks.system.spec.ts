@@ -273,3 +273,58 @@ it(
     await panel.getByText('2 ended runs').waitFor();
   },
 );
+
+it(
+  'a confirmation that comes after the end of its run leaves the next run alone',
+  needs('Chromium'),
+  async () => {
+    const browser = await launchBrowser();
+    onTestFinished(() => browser.close());
+    const Job = entity('job', { state: { turn: 0 } }, (self) => {
+      const work = self.task(
+        'work',
+        ({ until }, turn: number) => until(`turn ${turn}`, (state) => state.turn > turn),
+        { overlap: 'queue' },
+      );
+      return {
+        start: (turn: number) => work.start(turn),
+        next: () => (self.state.turn += 1),
+        status: () => work.status,
+      };
+    });
+    const node = await nodes.start({ admin: { write: true }, entities: [Job], storage: memory() });
+    const job = node.client(Job('1'));
+    for (const turn of [0, 1, 2]) await job.start(turn);
+    const { page } = await openPage(browser, nodes, node.adminUrl!, 1_280);
+    const panel = page.getByRole('dialog');
+    await page.getByText('Tasks', { exact: true }).first().click();
+    await page.getByRole('button', { name: 'job/1' }).click();
+    for (const name of ['Cancel the task', 'Force it to end']) {
+      await panel.getByRole('button', { name }).click();
+      await panel
+        .getByText(`turn ${await job.next()}`)
+        .first()
+        .waitFor();
+      await panel.getByRole('button', { name: /^Yes/ }).click();
+      await panel.getByText('was not changed').waitFor();
+    }
+    await job.next();
+    await expect.poll(() => job.status(), SOON).toBe('done');
+  },
+);
+
+it('a drop that comes twice does not drop the next send', async () => {
+  const { entities, stick } = bankOf();
+  const node = await nodes.start({ admin: { write: true }, entities, storage: memory() });
+  await stick(node, 'here', ['ada']);
+  const stuckSend = async () => {
+    const { text } = await httpRequest(apiUrl(node, 'key-tasks', { key: 'till/here', limit: '0' }));
+    return JSON.parse(text).tasks.find(({ status }: { status: string }) => status === 'stuck');
+  };
+  const { entity, key, task, run } = await stuckSend();
+  const drop = () => change(node, 'cancel-task', { entity, key, task, run, force: false });
+  expect(await drop()).toMatchObject({ status: 200 });
+  await expect.poll(stuckSend, SOON).toMatchObject({ args: expect.stringContaining('note1') });
+  expect(await drop()).toMatchObject({ error: expect.stringContaining('was not changed') });
+  expect(await stuckSend()).toMatchObject({ args: expect.stringContaining('note1') });
+});

@@ -359,10 +359,10 @@ export class HostedEntity implements KeyHost {
   }
 
   /** Starts the key, and resolves when the change is durable. */
-  commandTask(key: string, task: string, command: TaskCommand): Promise<TaskCommanded> {
+  commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
     if (this.hasState && this.owns(key) && this.receiver(key) === undefined) this.start(key, ONLY_IF_STORED);
     const keyProcess = this.keyProcessOf(key);
-    if (keyProcess?.state.commandTask !== undefined) return keyProcess.state.commandTask(task, command);
+    if (keyProcess?.state.commandTask !== undefined) return keyProcess.state.commandTask(task, command, run);
     const why = this.hasState
       ? 'is not on this node now. Try again'
       : 'has no option state, so it has no tasks';

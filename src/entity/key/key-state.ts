@@ -22,6 +22,8 @@ export interface TaskCommanded {
   readonly isAlarm?: true;
   /** Set for sends. The status is that of the next ones, and `idle` if none of them has failed. */
   readonly isOutbox?: true;
+  /** Set if the command has named a run or send that is no longer the current one. */
+  readonly isLate?: true;
 }
 
 export interface KeyState {
@@ -78,8 +80,8 @@ export interface KeyState {
   save(): Promise<void>;
   /** Returns the state in the middle of a handler, for a process that is abandoned. */
   rescue?(): Envelope | undefined;
-  /** Resolves when the change is durable. */
-  commandTask?(task: string, command: TaskCommand): Promise<TaskCommanded>;
+  /** Resolves when the change is durable. @param run - the only run or send that it may change */
+  commandTask?(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded>;
 
   // ---- The end ----
 

@@ -48,7 +48,7 @@ export interface EntityOfHost extends PeekedEntity {
   running(): string[];
   keyProcessOf(key: string): KeyOfHost | undefined;
   keyProcesses(): Iterable<KeyOfHost>;
-  commandTask(key: string, task: string, command: TaskCommand): Promise<TaskCommanded>;
+  commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded>;
   commandAlarm(key: string, name: string, command: TaskCommand): Promise<TaskCommanded>;
 }
 

@@ -216,6 +216,7 @@ export class TaskView {
     keyText: string,
     task: string,
     command: TaskCommand,
+    run?: string,
   ): Promise<TaskCommanded | undefined> {
     const key = unescaped(keyText);
     const hosted = this.#hosted.get(entity);
@@ -229,7 +230,10 @@ export class TaskView {
     const found = named(task) ?? (task.startsWith(taskOfSends('')) ? named(OTHER_SENDS) : undefined);
     if (found === undefined || hasEnded(found)) return { isApplied: false, status: found?.status ?? 'idle' };
     if (!hosted.owns(key)) return undefined;
-    return { ...(await hosted.commandTask(key, task, command)), ...(found.isOutbox && { isOutbox: true }) };
+    return {
+      ...(await hosted.commandTask(key, task, command, run)),
+      ...(found.isOutbox && { isOutbox: true }),
+    };
   }
 
   /**

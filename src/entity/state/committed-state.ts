@@ -293,8 +293,8 @@ export class CommittedState
     return this.handlers.origin;
   }
 
-  commandTask(task: string, command: TaskCommand): Promise<TaskCommanded> {
-    return commandTask(this, task, command);
+  commandTask(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+    return commandTask(this, task, command, run);
   }
 
   ring(name: string): unknown {

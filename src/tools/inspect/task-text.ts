@@ -58,8 +58,10 @@ export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string 
 export function outcomeText(
   task: string,
   command: TaskCommand,
-  { isApplied, status, isAlarm, isOutbox }: TaskCommanded,
+  { isApplied, status, isAlarm, isOutbox, isLate }: TaskCommanded,
 ): string {
+  if (isLate)
+    return `was not changed: that ${isOutbox ? 'send' : 'run'} is no longer the current one. Look at it again`;
   if (isOutbox && isApplied) return command === 'retry' ? 'was retried' : 'has dropped its first send';
   if (isOutbox && command !== 'retry' && isOtherSends({ task }))
     return 'stands for all other receivers. To drop a send, name its receiver: outbox:ENTITY/KEY';

@@ -252,8 +252,11 @@ export class ClusterTasks {
     return all;
   }
 
-  /** Resolves when the change is durable. */
-  async command({ entity, key, task }: TaskId, command: TaskCommand): Promise<TaskCommanded> {
+  /**
+   * Resolves when the change is durable.
+   * @param run - that of a `Timeline`: no other run or send is changed. A host of 0.1.0 ignores it
+   */
+  async command({ entity, key, task }: TaskId, command: TaskCommand, run?: string): Promise<TaskCommanded> {
     const nodes = nodesOf(this.#hostsOf(entity));
     const cannot = (why: string): Error =>
       new Error(`${addressText({ entity, key })} was not changed: ${why}`);
@@ -261,7 +264,7 @@ export class ClusterTasks {
       const { node, unavailable } = await this.#ask<EntityPlace>(this.#peer, 'locate', [entity, key]);
       if (node === undefined || unavailable !== undefined) throw cannot(`${unavailable}`);
       if (!nodes.includes(node)) throw cannot(`its owner ${node} runs older code without tasks. Update it`);
-      const args = [entity, key, task, command];
+      const args = [entity, key, task, command, ...(run === undefined ? [] : [run])];
       // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
       for (const host of key.includes('\ufffd') ? nodes : [node]) {
         const result = await this.#ask<TaskCommanded | undefined>(host, 'commandTask', args).catch(

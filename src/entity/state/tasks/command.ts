@@ -10,8 +10,11 @@ export function commandTask(
   state: KeyParts & { readonly tasks: Tasks | undefined; readonly usedOutbox: Outbox | undefined },
   task: string,
   command: TaskCommand,
+  run?: string,
 ): Promise<TaskCommanded> {
   const { process } = state.life;
+  const current = () =>
+    state.usedOutbox?.stored().find(({ name }) => name === task) ?? state.tasks?.headOf(task);
   return new Promise((resolve, reject) => {
     const stopListening = process.system.whenEnded(process, (reason) => {
       // The storage has no such key.
@@ -19,16 +22,17 @@ export function commandTask(
         resolve({ isApplied: false, status: 'idle' });
       else reject(state.lostError());
     });
-    const run = (): void => {
+    const handle = (): void => {
+      const isLate = run !== undefined && run !== current()?.run;
       const isApplied =
-        state.tasks?.changes.command(task, command) || state.usedOutbox?.command(task, command) || false;
+        !isLate &&
+        (state.tasks?.changes.command(task, command) || state.usedOutbox?.command(task, command) || false);
       const send = (): void => {
         stopListening();
-        const sends = state.usedOutbox?.stored().find(({ name }) => name === task);
-        resolve({ isApplied, status: sends?.status ?? state.tasks?.statusOf(task) ?? 'idle' });
+        resolve({ isApplied, status: current()?.status ?? 'idle', ...(isLate && { isLate }) });
       };
       state.gate.hold({ send });
     };
-    process.post(new Due(() => state.handlers.run(run)));
+    process.post(new Due(() => state.handlers.run(handle)));
   });
 }

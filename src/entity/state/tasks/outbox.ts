@@ -472,6 +472,7 @@ export class Outbox implements Part {
         shown.set(to, {
           ...task,
           name: taskOfSends(to),
+          run: id ?? '',
           startedMs: sentMs,
           ...(id !== undefined && { argsText: valueText(args, ARGS_CHARACTERS) }),
           queued: Math.max(0, (this.#lanes.get(to)?.sends.size ?? 0) - 1),

@@ -131,8 +131,8 @@ export class Tasks implements TaskOwner, Part {
     this.#all.get(task)?.childLost(index, ticket, loss);
   }
 
-  statusOf(name: string): RunStatus | 'idle' {
-    return this.#all.get(name)?.run?.head.status ?? 'idle';
+  headOf(name: string): { readonly run: string; readonly status: RunStatus } | undefined {
+    return this.#all.get(name)?.run?.head;
   }
 
   /** As of the last commit point. */

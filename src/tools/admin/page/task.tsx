@@ -237,10 +237,10 @@ function Step({ step: { to, ...step }, nowMs, open }: StepProps & { readonly ste
 }
 
 function changesOf(details: Timeline): readonly Change[] {
-  const { entity, key, task, status, kind, dueAt, isCancelled } = details;
+  const { entity, key, task, run, status, kind, dueAt, isCancelled } = details;
   if (hasEnded(details)) return [];
   const send = (action: string, more?: object) => async (): Promise<string> =>
-    (await change<TaskAnswer>(action, { entity, key, task, ...more })).outcome;
+    (await change<TaskAnswer>(action, { entity, key, task, run, ...more })).outcome;
   if (details.isAlarm)
     return [
       {
