@@ -28,8 +28,12 @@ describe('a second copy of the package', () => {
   });
 
   it('does not slow down `instanceof` of the first copy', () => {
-    for (const type of [first.Tuple, first.Pid, first.EncodeError])
+    for (const later of [second.Tuple, second.Pid, second.EncodeError]) {
+      // Test files share a process. If an earlier one has reset the modules, `first` is a later copy too.
+      const type = Object.getPrototypeOf(later.prototype).constructor;
+      expect(type.name).toBe(later.name);
       expect(type[Symbol.hasInstance]).toBe(Function.prototype[Symbol.hasInstance]);
+    }
   });
 
   it('shares all atoms with the first copy', () => {
