@@ -94,7 +94,7 @@ export interface RunRow
 }
 
 export interface Timeline extends TaskRow {
-  /** The idempotency keys of the steps begin with it. */
+  /** The idempotency keys of the steps begin with it. Of a send, its id. Empty for signals and alarms. */
   readonly run: string;
   /** The beginning of the list of arguments, in the syntax of JavaScript. Undefined after the run. */
   readonly args: string | undefined;
@@ -228,6 +228,7 @@ export class TaskView {
     const named = (wanted: string) => tasks.find(({ name }) => name === wanted);
     // The head names only some of the receivers.
     const found = named(task) ?? (task.startsWith(taskOfSends('')) ? named(OTHER_SENDS) : undefined);
+    if (found === undefined && run !== undefined) return { isApplied: false, status: 'idle', isLate: true };
     if (found === undefined || hasEnded(found)) return { isApplied: false, status: found?.status ?? 'idle' };
     if (!hosted.owns(key)) return undefined;
     return {

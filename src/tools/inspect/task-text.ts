@@ -60,8 +60,7 @@ export function outcomeText(
   command: TaskCommand,
   { isApplied, status, isAlarm, isOutbox, isLate }: TaskCommanded,
 ): string {
-  if (isLate)
-    return `was not changed: that ${isOutbox ? 'send' : 'run'} is no longer the current one. Look at it again`;
+  if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
   if (isOutbox && isApplied) return command === 'retry' ? 'was retried' : 'has dropped its first send';
   if (isOutbox && command !== 'retry' && isOtherSends({ task }))
     return 'stands for all other receivers. To drop a send, name its receiver: outbox:ENTITY/KEY';

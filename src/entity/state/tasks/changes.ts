@@ -258,15 +258,19 @@ export class TaskChanges {
   }
 
   /** Must be called in a handler. Returns whether it changes something. */
-  command(name: string, command: TaskCommand): boolean {
+  command(name: string, command: TaskCommand, run?: string): boolean {
     const task = this.#all.get(name);
     if (task === undefined || task.hasEnded) return false;
+    const { head } = task.run!;
+    if (run !== undefined && run !== head.run) return false;
     if (command === 'cancel') {
+      // A second cancel would drop the run that waits to replace the named one.
+      if (run !== undefined && head.cancel !== undefined) return false;
       if (!this.#mayCancel(task)) return false;
       this.#cancel(task);
       return true;
     }
-    const { step } = task.run!.head;
+    const { step } = head;
     if (command === 'retry' && !task.canRetry) return false;
     const error = 'it was ended by beamish tasks cancel --force';
     const outcome = cancelled(`the task "${name}" of ${this.#state.fullKey} was cancelled: ${error}`);
@@ -278,10 +282,13 @@ export class TaskChanges {
   /** @param isLast - a run whose last update has removed the key has still ended with its own outcome */
   addTurn(task: Task, apply: () => void, isLast: boolean): void {
     const removal = isLast ? this.#changes.findIndex(({ type }) => type === 'remove') : -1;
-    const turn = { task, type: 'other', apply } as const;
+    const turn: Change = { task, type: 'other', apply };
     if (removal < 0) this.#changes.push(turn);
-    // The queue goes first, or the end of the run would begin the next one.
-    else this.#changes.splice(removal, 0, { ...turn, apply: () => task.removeQueue() }, turn);
+    else {
+      // The queue goes first, or the end of the run would begin the next one.
+      const removeQueue: Change = { task, type: 'other', apply: () => task.removeQueue() };
+      this.#changes.splice(removal, 0, removeQueue, turn);
+    }
   }
 
   get length(): number {

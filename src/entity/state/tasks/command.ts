@@ -23,10 +23,11 @@ export function commandTask(
       else reject(state.lostError());
     });
     const handle = (): void => {
-      const isLate = run !== undefined && run !== current()?.run;
       const isApplied =
-        !isLate &&
-        (state.tasks?.changes.command(task, command) || state.usedOutbox?.command(task, command) || false);
+        state.tasks?.changes.command(task, command, run) ||
+        state.usedOutbox?.command(task, command, run) ||
+        false;
+      const isLate = !isApplied && run !== undefined && run !== current()?.run;
       const send = (): void => {
         stopListening();
         resolve({ isApplied, status: current()?.status ?? 'idle', ...(isLate && { isLate }) });

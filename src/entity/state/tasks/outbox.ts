@@ -499,11 +499,14 @@ export class Outbox implements Part {
    * many to show.
    * @returns whether it has changed something
    */
-  command(task: string, command: TaskCommand): boolean {
+  command(task: string, command: TaskCommand, run?: string): boolean {
     const numbers = [...this.#troubled()].filter((one) => command !== 'cancel' || this.#get(one).id);
     const others = this.#stuck.size > MAX_SHOWN ? numbers : [...this.#failing];
-    const chosen =
-      task === OTHER_SENDS ? others : numbers.filter((one) => taskOfSends(this.#get(one).to) === task);
+    const isMeant = (number: number): boolean => {
+      const { to, id = '' } = this.#get(number);
+      return taskOfSends(to) === task && (run === undefined || run === id);
+    };
+    const chosen = task === OTHER_SENDS ? others : numbers.filter(isMeant);
     if (command !== 'retry') chosen.splice(task === OTHER_SENDS ? 0 : 1);
     for (const number of chosen) {
       const { failures: _, error: __, dueMs: ___, stuck, sinceMs, ...send } = this.#get(number);

@@ -55,7 +55,10 @@ export function taskActions(
       key: wish.key === '' ? '' : checkText('key', wish.key as string, 'a key'),
       task: checkText('task', wish.task as string, 'the name of a task'),
     };
-    const run = wish.run ? checkText('run', wish.run as string, 'the id of a run') : undefined;
+    const run =
+      wish.run === undefined || wish.run === ''
+        ? wish.run
+        : checkText('run', wish.run as string, 'the id of a run');
     log(`${VERBS[command]} the task ${quoted(id.task)} of ${quoted(addressText(id))}`);
     const result = await (await tasks()).command(id, command, run);
     const outcome = `The task ${outcomeText(id.task, command, result)}.`;
