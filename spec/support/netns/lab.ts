@@ -175,6 +175,8 @@ export class Host {
   replaceLink(): void {
     const { bridge, port } = this.#ports[0]!;
     const shown = JSON.parse(ip('-n', this.namespace, '-j', 'link', 'show', 'eth0')) as { address: string }[];
+    // Otherwise the node may see the gap in its list of interfaces, which is another case.
+    this.#child?.kill('SIGSTOP');
     ip('-n', this.namespace, 'link', 'del', 'eth0');
     const peer = ['peer', 'name', port, 'netns', bridge];
     const veth = ['type', 'veth', ...peer];
@@ -183,6 +185,7 @@ export class Host {
     this.plug();
     ip('-n', bridge, 'link', 'set', port, 'up');
     this.linkUp();
+    this.#child?.kill('SIGCONT');
   }
 
   /** The host's own interface stays up. */
