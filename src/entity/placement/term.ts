@@ -39,7 +39,7 @@
  * - if more than `members` hosts vote, because then two majorities need not have a host in common;
  * - if the port of a running host refuses connections, so that it seems to have ended;
  * - if a late report from before a host's restart knows a later heartbeat than the restarted host, which
- *   needs a relay between that host and the coordinator;
+ *   needs a relay between that host and the coordinator, or a restart of the coordinator too;
  * - while a host or the coordinator has release 0.1.0 or an earlier one, which makes no promises.
  */
 
