@@ -327,4 +327,17 @@ it('a drop that comes twice does not drop the next send', async () => {
   await expect.poll(stuckSend, SOON).toMatchObject({ args: expect.stringContaining('note1') });
   expect(await drop()).toMatchObject({ error: expect.stringContaining('was not changed') });
   expect(await stuckSend()).toMatchObject({ args: expect.stringContaining('note1') });
+  expect(changesIn(nodes.log).filter((line) => line.includes('has not changed'))).toHaveLength(1);
+});
+
+it('the answer to a forced end tells its run from the next one', async () => {
+  const Job = entity('job', { state: {} }, (self) => {
+    const work = self.task('work', ({ until }) => until('never', () => false), { overlap: 'queue' });
+    return { start: () => [work.start(), work.start()] };
+  });
+  const node = await nodes.start({ admin: { write: true }, entities: [Job], storage: memory() });
+  await node.client(Job('1')).start();
+  const end = () => change(node, 'cancel-task', { entity: 'job', key: '1', task: 'work', force: true });
+  expect(await end()).toMatchObject({ outcome: expect.stringContaining('Its next run is') });
+  expect(await end()).toMatchObject({ outcome: 'The task was cancelled. Its status is failed.' });
 });

@@ -24,6 +24,8 @@ export interface TaskCommanded {
   readonly isOutbox?: true;
   /** Set if the command has named a run or send that is no longer the current one. */
   readonly isLate?: true;
+  /** Set if the run has ended, and `status` is that of a later one. */
+  readonly isNextRun?: true;
 }
 
 export interface KeyState {

@@ -58,7 +58,7 @@ export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string 
 export function outcomeText(
   task: string,
   command: TaskCommand,
-  { isApplied, status, isAlarm, isOutbox, isLate }: TaskCommanded,
+  { isApplied, status, isAlarm, isOutbox, isLate, isNextRun }: TaskCommanded,
 ): string {
   if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
   if (isOutbox && isApplied) return command === 'retry' ? 'was retried' : 'has dropped its first send';
@@ -68,7 +68,8 @@ export function outcomeText(
   if (isAlarm && !isApplied) return 'is no longer stuck';
   if (isAlarm && command !== 'retry')
     return `was skipped. The alarm ${status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;
-  if (isApplied) return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its status is ${status}`;
+  if (isApplied)
+    return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run' : 'status'} is ${status}`;
   if (status === 'idle') return 'was never started';
   if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;
   return command === 'retry'

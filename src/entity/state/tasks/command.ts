@@ -23,6 +23,7 @@ export function commandTask(
       else reject(state.lostError());
     });
     const handle = (): void => {
+      const before = state.tasks?.headOf(task)?.run;
       const isApplied =
         state.tasks?.changes.command(task, command, run) ||
         state.usedOutbox?.command(task, command, run) ||
@@ -30,7 +31,9 @@ export function commandTask(
       const isLate = !isApplied && run !== undefined && run !== current()?.run;
       const send = (): void => {
         stopListening();
-        resolve({ isApplied, status: current()?.status ?? 'idle', ...(isLate && { isLate }) });
+        const status = current()?.status ?? 'idle';
+        const isNextRun = status !== 'idle' && state.tasks?.headOf(task)?.run !== before;
+        resolve({ isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) });
       };
       state.gate.hold({ send });
     };

@@ -42,7 +42,7 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
   };
 }
 
-/** @param log - gets one line before each change */
+/** @param log - gets one line before each change, and another if a task refuses it */
 export function taskActions(
   tasks: () => Promise<ClusterTasks>,
   log: (line: string) => void,
@@ -59,11 +59,13 @@ export function taskActions(
       wish.run === undefined || wish.run === ''
         ? wish.run
         : checkText('run', wish.run as string, 'the id of a run');
-    log(`${VERBS[command]} the task ${quoted(id.task)} of ${quoted(addressText(id))}`);
+    const title = `the task ${quoted(id.task)} of ${quoted(addressText(id))}`;
+    log(`${VERBS[command]} ${title}`);
     const result = await (await tasks()).command(id, command, run);
     const outcome = `The task ${outcomeText(id.task, command, result)}.`;
-    if (!result.isApplied) throw new Error(outcome);
-    return { outcome };
+    if (result.isApplied) return { outcome };
+    log(`has not changed ${title}`);
+    throw new Error(outcome);
   };
   return {
     'retry-task': (wish) => send(wish, 'retry'),
