@@ -118,6 +118,15 @@ describe('a node that stops', () => {
     await cluster.run(cluster.node('c@c.sim').stop({ drain: 10 }));
     expect(cluster.timeline.toString()).toMatch(/the state of count\/k\d+.* is lost.*longer drain/);
   });
+
+  it('names a frozen node, and does not ask for more time because of it', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    await counted(cluster, { storage: memory() });
+    cluster.pause(B);
+    await cluster.run(cluster.node('c@c.sim').stop({ drain: 20_000 }));
+    expect(cluster.timeline.toString()).toContain(`waited for ${B}, which is frozen`);
+    expect(cluster.timeline.toString()).not.toMatch(/longer drain|killed processes/);
+  });
 });
 
 it('many long states move when their node stops', async () => {

@@ -344,7 +344,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a removal does not end the queued runs',
     TASK,
-    "this.#clearQueue('was cancelled, because the key was removed');",
+    "this.#clearQueue('was cancelled by self.remove()');",
     '',
     'a removal cancels the children and the queued runs of its key',
   ),

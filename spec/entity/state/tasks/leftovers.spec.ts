@@ -95,3 +95,37 @@ it.each([1, 2])(
     expect(String(cluster.timeline)).toContain(`"send" of mail/1 drops ${count} queued run`);
   },
 );
+
+it('the log names each key that drops a queued run whose caller has gone', async () => {
+  const Mail = entity('mail', { state: {} }, (self) => {
+    const send = self.task('send', ({ until }) => until('never', () => false), { overlap: 'queue' });
+    return { start: () => send.start(), send: () => send.run(), remove: () => self.remove() };
+  });
+  const node = await cluster.start('a@a.sim', { entities: [Mail], storage: memory() });
+  for (const key of ['1', '2']) {
+    const mail = node.client(Mail(key), { timeout: 5_000 });
+    await cluster.run(mail.start());
+    await expect(cluster.run(mail.send())).rejects.toThrow('or waits in its queue');
+    const waiting = mail.send().catch(String);
+    await cluster.advance(100);
+    await cluster.run(mail.remove());
+    expect(await cluster.run(waiting)).toContain('was cancelled by self.remove()');
+    expect(String(cluster.timeline)).toContain(`"send" of mail/${key} drops 1 queued run `);
+  }
+});
+
+it('the log says why the caller of a cancelled run does not get its result', async () => {
+  const Mail = entity('mail', { state: {} }, (self) => {
+    const send = self.task('send', async ({ sleep }) => {
+      await sleep('pause', 60_000).catch(() => {});
+      return { undo: () => {} };
+    });
+    return { send: () => send.run(), cancel: () => send.cancel() };
+  });
+  const mail = (await cluster.start('a@a.sim', { entities: [Mail], storage: memory() })).client(Mail('1'));
+  const sent = mail.send().catch(String);
+  await cluster.advance(100);
+  await cluster.run(mail.cancel());
+  expect(await cluster.run(sent)).toContain('was cancelled');
+  expect(String(cluster.timeline)).toMatch(/mail\/1 counts as cancelled.*cannot get what the body.*undo/);
+});

@@ -249,7 +249,7 @@ export class TaskChanges {
         warn(this.#state.life, {
           what: `removes itself, so the task "${task!.name}" that it has just started never runs`,
           site: here(),
-          cure: "Call self.remove() in the task's last update()",
+          cure: 'Call self.remove() in the last update() of that new run',
         });
     const apply = (): void => {
       for (const task of this.#all.values()) task.remove();

@@ -3,7 +3,7 @@ import { messageOf, ReplyError, StepFailedError } from '../../../errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/stored-tasks.ts';
 import { isTimestamp, YEAR_MS } from '../../key/warnings.ts';
 import { short } from './attempt.ts';
-import type { Body, BodyOwner } from './body.ts';
+import type { Body, BodyOwner, Problem } from './body.ts';
 import { hidingOf } from './cancellation.ts';
 import type { Run } from './run.ts';
 
@@ -37,6 +37,12 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
   else logCancelled(owner, run, body);
   logOpenCall(owner, run);
   logOpenChild(owner, run);
+}
+
+/** For a cancelled run that ends without the outcome of its body. */
+export function logLostResult({ system, state }: Owner, { head }: Run, { text, cause }: Problem): void {
+  const line = `the task "${head.name}" of ${state.fullKey} counts as cancelled, although its body has run to its end: ${text}: ${short(messageOf(cause))}`;
+  system.logger.warn('process', line, cause);
 }
 
 /** For a commit point. Warns if the run has outlasted a hidden cancellation, or returns when that is due. */

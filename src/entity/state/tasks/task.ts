@@ -16,7 +16,7 @@ import { cancelled, type RunOutcome, type RunOwner } from './callers.ts';
 import { cancellation } from './cancellation.ts';
 import { callLostAgain, cancelChild, problemOf, ticketOfCall } from './children.ts';
 import type { Loss } from './delivery.ts';
-import { logEnd, logTimestamp, warnOfRun } from './end-log.ts';
+import { logEnd, logLostResult, logTimestamp, warnOfRun } from './end-log.ts';
 import { remember } from './history.ts';
 import { NOT_STORED, OpenSteps, type StepsTask, type TaskOwner, workOf } from './open-steps.ts';
 import type { Grant, Holder, Permit } from './permit.ts';
@@ -173,13 +173,13 @@ export class Task implements RunOwner, StepsTask {
   }
 
   #clearQueue(why: string): void {
+    const { system, state } = this.#owner;
     const runs = [...(this.#queue?.entries ?? [])];
-    // Callers learn of it. With `replace`, to drop the one run that waits is the rule.
-    const { length } = runs.filter(([, { caller }]) => caller === undefined);
+    const { length } = runs.filter(([, { caller }]) => caller === undefined || !state.callers.waits(caller));
+    // With `replace`, to drop the one run that waits is the rule.
     if (length > (this.code?.overlap === 'replace' ? 1 : 0)) {
-      const { system, state, entity } = this.#owner;
-      const line = `the task "${this.name}" of ${state.fullKey} drops ${length} queued ${length === 1 ? 'run' : 'runs'} of start(): each ${why}`;
-      system.logger.oncePerMinute('process', `dropped runs of ${entity} ${this.name}`, line);
+      const line = `the task "${this.name}" of ${state.fullKey} drops ${length} queued ${length === 1 ? 'run' : 'runs'} that nobody waits for: each ${why}`;
+      system.logger.warn('process', line);
     }
     for (const [number] of runs) this.#unqueue(number, why);
   }
@@ -355,7 +355,7 @@ export class Task implements RunOwner, StepsTask {
   }
 
   removeQueue(): void {
-    this.#clearQueue('was cancelled, because the key was removed');
+    this.#clearQueue('was cancelled by self.remove()');
   }
 
   /** For `self.remove()`. */
@@ -506,6 +506,7 @@ export class Task implements RunOwner, StepsTask {
     const apply = (): void => {
       if (this.#body !== body) return;
       this.#keep(body, undefined);
+      logLostResult(this.#owner, this.run!, problem);
       this.finish(outcome, { error: cancellation(this.run!).message });
     };
     return { isLast: true, apply };
