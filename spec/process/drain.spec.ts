@@ -173,6 +173,13 @@ describe('stop({ drain })', () => {
     );
   });
 
+  it('names the receiver of a call for which the time is too short', async () => {
+    const deaf = client.spawn((self) => self.receive(() => false));
+    node.call(deaf, 'hello').catch(() => {});
+    await cluster.run((await drain(2_000)).stopped);
+    expect(String(cluster.timeline)).toMatch(new RegExp(`a call to .*${client.name}.* took longer`));
+  });
+
   it('does not wait for processes that wait for a message', async () => {
     node.spawn(async (self) => {
       for (;;) await self.receive((message) => message === 'expected');

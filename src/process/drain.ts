@@ -3,6 +3,7 @@
  * finish their work. Calls between processes of this node go on, because running handlers may need them.
  */
 import type { Pid } from '../term/identifiers.ts';
+import { describeTarget } from './late-calls.ts';
 import { type Process, READY } from './process.ts';
 import type { ProcessSystem } from './system.ts';
 
@@ -39,7 +40,8 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
     if (leftMs <= 0) {
       const names = busy.slice(0, MAX_NAMED).map((process) => process.describe());
       const more = busy.length > MAX_NAMED ? ` and ${busy.length - MAX_NAMED} more` : '';
-      const others = awaitsStarts ? 'keys that wait for their start' : 'calls from outside of all processes';
+      const call = awaitsStarts ? undefined : outside.pendingCalls;
+      const others = call ? `a call to ${describeTarget(call)}` : 'keys that wait for their start';
       const who = busy.length === 0 ? others : `${names.join(', ')}${more}`;
       logger.warn(
         'process',

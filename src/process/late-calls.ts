@@ -114,7 +114,7 @@ export class LateCalls {
     const late = `no answer from ${who} within ${call.timeoutMs} ms`;
     if (call.method === undefined) return late;
     if (call.awaitsRun)
-      return `call of ${call.method} failed: ${late}; its run has begun, and goes on, or waits in its queue. To wait longer, give the call a longer timeout. In a task, use call()`;
+      return `call of ${call.method} failed: ${late}; unless it is still queued, its run has begun, and goes on. To wait longer, give the call a longer timeout. In a task, use call()`;
     const why = isRouted(target)
       ? this.#system.router!.whyWaiting(target)
       : target instanceof Process && target.state === BUSY && call.owner === target
@@ -163,7 +163,7 @@ export class LateCalls {
         asked.answeredMs = clock.nowMs();
         asked.work = readWork(answer);
       };
-      // A drain would wait for the question, as for work of the program.
+      // A draining node does without the answer, or it would wait for it as for work of the program.
       const options = { timeout: call.timeoutMs, signal: drainSignal };
       // Nodes of earlier releases ignore the second argument, and return more.
       remoteCaller(target.node, 'beamish', 'process', [name, true], options).then(done, () =>

@@ -125,7 +125,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     "with 'replace', older runs wait too",
     TASK,
-    "if (this.code?.overlap === 'replace') this.#clearQueue(why);",
+    "if (this.code?.overlap === 'replace') this.#clearQueue(why, 1);",
     '',
     2,
   ),

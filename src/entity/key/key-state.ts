@@ -22,7 +22,7 @@ export interface TaskCommanded {
   readonly isAlarm?: true;
   /** Set for sends. The status is that of the next ones, and `idle` if none of them has failed. */
   readonly isOutbox?: true;
-  /** Set if the command has named a run or send that is no longer the current one. */
+  /** Set if the command has a `run`, and what it names is gone, or no longer the current one. */
   readonly isLate?: true;
   /** Set if the run has ended, and `status` is that of a later one. */
   readonly isNextRun?: true;

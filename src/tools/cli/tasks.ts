@@ -103,9 +103,10 @@ export const tasks: Command = {
     'NODE may be any Beamish node of the cluster. The key of a singleton is its name.',
     'TASK may be left out if the key has only one task that has not ended.',
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
+    "With overlap: 'replace', cancel without --force also drops the run that waits.",
     'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
     'A step or alarm that keeps ending its OS process is stuck too. An alarm is the TASK alarm:NAME; cancel skips this time of it.',
-    'Failed sends are the TASK outbox:ENTITY/KEY; retry sends the first one again, and cancel drops it. outbox:* stands for all other receivers.',
+    'Failed sends are the TASK outbox:ENTITY/KEY; retry sends the first one again, and cancel drops it. outbox:* stands for all other receivers, but its count and its retry can include the listed ones.',
   ],
   async run(input, io) {
     const args = [...input.positionals];
@@ -224,7 +225,7 @@ async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Pr
     !result.isOutbox;
   if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
   const hasNext = queued && command !== 'retry' && !result.isOutbox;
-  const next = 'Look again before the next cancel, which may hit a run that was queued';
+  const next = `Look again before the next cancel, which may hit a run that was queued${command === 'cancel' ? ". With overlap: 'replace', that run is dropped already" : ''}`;
   print(input, io, { entity, key, task, status: result.status }, () => (hasNext ? [line, next] : [line]));
 }
 

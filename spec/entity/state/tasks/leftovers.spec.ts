@@ -96,7 +96,7 @@ it.each([1, 2])(
   },
 );
 
-it('the log names each key that drops a queued run whose caller has gone', async () => {
+it('the log names each key that drops queued runs, also those with a caller', async () => {
   const Mail = entity('mail', { state: {} }, (self) => {
     const send = self.task('send', ({ until }) => until('never', () => false), { overlap: 'queue' });
     return { start: () => send.start(), send: () => send.run(), remove: () => self.remove() };
@@ -105,12 +105,12 @@ it('the log names each key that drops a queued run whose caller has gone', async
   for (const key of ['1', '2']) {
     const mail = node.client(Mail(key), { timeout: 5_000 });
     await cluster.run(mail.start());
-    await expect(cluster.run(mail.send())).rejects.toThrow('or waits in its queue');
+    await expect(cluster.run(mail.send())).rejects.toThrow('unless it is still queued');
     const waiting = mail.send().catch(String);
     await cluster.advance(100);
     await cluster.run(mail.remove());
     expect(await cluster.run(waiting)).toContain('was cancelled by self.remove()');
-    expect(String(cluster.timeline)).toContain(`"send" of mail/${key} drops 1 queued run `);
+    expect(String(cluster.timeline)).toContain(`"send" of mail/${key} drops 2 queued runs`);
   }
 });
 
@@ -128,4 +128,24 @@ it('the log says why the caller of a cancelled run does not get its result', asy
   await cluster.run(mail.cancel());
   expect(await cluster.run(sent)).toContain('was cancelled');
   expect(String(cluster.timeline)).toMatch(/mail\/1 counts as cancelled.*cannot get what the body.*undo/);
+});
+
+it('the log says when a removal drops the run that waits to replace another', async () => {
+  const Mail = entity('mail', { state: {} }, (self) => {
+    const send = self.task(
+      'send',
+      async ({ sleep, update }) => {
+        await sleep('pause', 60_000).catch(() => sleep('compensate', 1_000));
+        update('remove', () => void self.remove());
+      },
+      { overlap: 'replace' },
+    );
+    return { send: () => send.start() };
+  });
+  const mail = (await cluster.start('a@a.sim', { entities: [Mail], storage: memory() })).client(Mail('1'));
+  for (let sent = 0; sent < 3; sent += 1) await cluster.run(mail.send());
+  await cluster.advance(5_000);
+  expect(String(cluster.timeline).match(/drops \d.*/g)).toEqual([
+    'drops 1 queued run: each was cancelled by self.remove()',
+  ]);
 });

@@ -139,11 +139,6 @@ export class Callers {
     return this.#open.get(ticket);
   }
 
-  /** Whether the outcome would reach this caller now. A client may have timed out, or lost its node. */
-  waits({ ticket, parent }: StoredCaller): boolean {
-    return parent !== undefined || this.#waiters.has(ticket);
-  }
-
   /** For a commit point. The value must never change. */
   ended({ ticket, call, keepMs, parent }: StoredCaller, outcome: RunOutcome): void {
     const state = this.#state;

@@ -6,6 +6,7 @@ import type { KeyParts } from '../parts.ts';
 import type { Outbox } from './outbox.ts';
 import type { Tasks } from './tasks.ts';
 
+/** @param run - the id of the only run or send to change. Signals have the id '', and undefined means any */
 export function commandTask(
   state: KeyParts & { readonly tasks: Tasks | undefined; readonly usedOutbox: Outbox | undefined },
   task: string,

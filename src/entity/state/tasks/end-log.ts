@@ -40,9 +40,13 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
 }
 
 /** For a cancelled run that ends without the outcome of its body. */
-export function logLostResult({ system, state }: Owner, { head }: Run, { text, cause }: Problem): void {
+export function logLostResult(
+  { system, state, entity }: Owner,
+  { head }: Run,
+  { text, cause }: Problem,
+): void {
   const line = `the task "${head.name}" of ${state.fullKey} counts as cancelled, although its body has run to its end: ${text}: ${short(messageOf(cause))}`;
-  system.logger.warn('process', line, cause);
+  system.logger.oncePerMinute('process', `lost results of ${entity} ${head.name}`, line, cause);
 }
 
 /** For a commit point. Warns if the run has outlasted a hidden cancellation, or returns when that is due. */

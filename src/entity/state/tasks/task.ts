@@ -172,21 +172,23 @@ export class Task implements RunOwner, StepsTask {
     this.#countQueue();
   }
 
-  #clearQueue(why: string): void {
+  /**
+   * Logs each key, because a run may have no caller, or one that has gone.
+   * @param usual - how many runs it may drop without a warning
+   */
+  #clearQueue(why: string, usual = 0): void {
     const { system, state } = this.#owner;
-    const runs = [...(this.#queue?.entries ?? [])];
-    const { length } = runs.filter(([, { caller }]) => caller === undefined || !state.callers.waits(caller));
-    // With `replace`, to drop the one run that waits is the rule.
-    if (length > (this.code?.overlap === 'replace' ? 1 : 0)) {
-      const line = `the task "${this.name}" of ${state.fullKey} drops ${length} queued ${length === 1 ? 'run' : 'runs'} that nobody waits for: each ${why}`;
+    const { queued } = this;
+    if (queued > usual) {
+      const line = `the task "${this.name}" of ${state.fullKey} drops ${queued} queued ${queued === 1 ? 'run' : 'runs'}: each ${why}`;
       system.logger.warn('process', line);
     }
-    for (const [number] of runs) this.#unqueue(number, why);
+    for (const number of [...(this.#queue?.entries.keys() ?? [])]) this.#unqueue(number, why);
   }
 
   /** With `overlap: 'replace'`, it also ends the run that waits. */
   cancel(why = 'was cancelled'): void {
-    if (this.code?.overlap === 'replace') this.#clearQueue(why);
+    if (this.code?.overlap === 'replace') this.#clearQueue(why, 1);
     this.#cancelRun();
   }
 
