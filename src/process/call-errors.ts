@@ -1,7 +1,10 @@
 /**
  * Makes the error that a caller gets when its call fails. `late-calls.ts` describes calls without an answer.
  */
-import { type BeamishError, CallTimeoutError, OptionsError, ofCall } from '../errors.ts';
+
+import { show } from '../checks.ts';
+import { type BeamishError, CallTimeoutError, EncodeError, OptionsError, ofCall } from '../errors.ts';
+import { MAX_ATOM_CHARACTERS } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
@@ -139,4 +142,14 @@ function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: 
   // Another node reports the exit of a key as a refusal of the process that has passed the call on.
   if (call.routed !== undefined && call.target instanceof At && call.mayHaveRun) return `${target} exited`;
   return how === 'refused' ? `${target} refused it` : `${target} exited`;
+}
+
+/** A request may become a term much later, and would then fail its receiver. @throws EncodeError */
+export function checkMethod(method: string): void {
+  const isText = typeof method === 'string' && method.isWellFormed();
+  if (isText && (method.length <= MAX_ATOM_CHARACTERS || [...method].length <= MAX_ATOM_CHARACTERS)) return;
+  throw new EncodeError(
+    `the name of a method must be Unicode text of at most ${MAX_ATOM_CHARACTERS} characters, got ${show(method)}. To send any term, use request() or send()`,
+    'method',
+  );
 }

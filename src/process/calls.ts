@@ -24,7 +24,7 @@ import { copyArgs, copyOf } from '../term/copy.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
 import { ImproperList } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
-import { callError, drainingText, noTargetText } from './call-errors.ts';
+import { callError, checkMethod, drainingText, noTargetText } from './call-errors.ts';
 import {
   type AnyDestination,
   At,
@@ -93,6 +93,7 @@ export class Calls {
     let target: Target;
     let call: PendingCall;
     try {
+      if (method !== undefined) checkMethod(method);
       target = this.#targetFor(caller, to);
       const once = options && this.#onceOf(options);
       // Only the router can repeat a call.
@@ -236,6 +237,7 @@ export class Calls {
 
   /** Returns false if the mailbox is full, or if the connection has too much unsent data. */
   sendCast(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
+    checkMethod(method);
     const system = this.#system;
     const target = system.messages.resolve(to);
     if (target === undefined) return true;

@@ -3,7 +3,7 @@
  * finish their work. Calls between processes of this node go on, because running handlers may need them.
  */
 import type { Pid } from '../term/identifiers.ts';
-import { describeTarget } from './late-calls.ts';
+import { describeReceiver } from './late-calls.ts';
 import { type Process, READY } from './process.ts';
 import type { ProcessSystem } from './system.ts';
 
@@ -41,7 +41,9 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
       const names = busy.slice(0, MAX_NAMED).map((process) => process.describe());
       const more = busy.length > MAX_NAMED ? ` and ${busy.length - MAX_NAMED} more` : '';
       const call = awaitsStarts ? undefined : outside.pendingCalls;
-      const others = call ? `a call to ${describeTarget(call)}` : 'keys that wait for their start';
+      const others = call
+        ? `a call to ${describeReceiver(call)}${call.nextOfCaller ? ' and others' : ''}`
+        : 'keys that wait for their start';
       const who = busy.length === 0 ? others : `${names.join(', ')}${more}`;
       logger.warn(
         'process',

@@ -50,7 +50,7 @@
  * imports, and lets their number only fall.
  */
 export { asService } from './as-service.ts';
-export { isMissingMethod } from './call-errors.ts';
+export { checkMethod, isMissingMethod } from './call-errors.ts';
 export {
   type CallNumbers,
   type KeyNumbers,

@@ -84,6 +84,14 @@ export function describeTarget({ target }: PendingCall): string {
   return `${describePid(target.pid)} (${target.label})`;
 }
 
+/** Also names an entity's key, which another node gets in the message, and not in the address. */
+export function describeReceiver(call: PendingCall): string {
+  const { target, routed } = call;
+  return routed !== undefined && target instanceof At
+    ? `${describeDestination(routed)} at ${target.node}`
+    : describeTarget(call);
+}
+
 interface Question {
   readonly askedMs: number;
   answeredMs?: number;
@@ -101,16 +109,11 @@ export class LateCalls {
 
   /** Returns the text for the error of a call whose time is up. */
   describe(call: PendingCall): string {
-    const { target, routed } = call;
+    const { target } = call;
     const isConnecting =
       (target instanceof Pid || target instanceof At) &&
       this.#system.sink.isConnecting?.(target.node) === true;
-    // Another node gets the key in the message, and not in the address.
-    const name =
-      routed !== undefined && target instanceof At
-        ? `${describeDestination(routed)} at ${target.node}`
-        : describeTarget(call);
-    const who = name + (isConnecting ? ', whose node is not connected yet,' : '');
+    const who = describeReceiver(call) + (isConnecting ? ', whose node is not connected yet,' : '');
     const late = `no answer from ${who} within ${call.timeoutMs} ms`;
     if (call.method === undefined) return late;
     if (call.awaitsRun)

@@ -338,6 +338,6 @@ it('the answer to a forced end tells its run from the next one', async () => {
   const node = await nodes.start({ admin: { write: true }, entities: [Job], storage: memory() });
   await node.client(Job('1')).start();
   const end = () => change(node, 'cancel-task', { entity: 'job', key: '1', task: 'work', force: true });
-  expect(await end()).toMatchObject({ outcome: expect.stringContaining('Its next run is') });
+  expect(await end()).toMatchObject({ outcome: expect.stringContaining('Its next run has begun') });
   expect(await end()).toMatchObject({ outcome: 'The task was cancelled. Its status is failed.' });
 });

@@ -3,7 +3,14 @@ import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { messageOf } from '../../errors.ts';
 import { iterable } from '../../inbox.ts';
 import { currentScope } from '../../platform/scope.ts';
-import { type AnyDestination, deadError, makeClient, nameOfTopic, Process } from '../../process/index.ts';
+import {
+  type AnyDestination,
+  checkMethod,
+  deadError,
+  makeClient,
+  nameOfTopic,
+  Process,
+} from '../../process/index.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
 import { copyArgs, copyOf } from '../../term/copy.ts';
 import { Ref } from '../../term/identifiers.ts';
@@ -106,6 +113,7 @@ export class GatedSelf extends StateSelf {
   }
 
   override cast(to: AnyDestination, method: string, ...args: unknown[]): boolean {
+    checkMethod(method);
     this.#check(to, args);
     const copies = copyArgs(args);
     return this.#message(to, () => this.#process.system.tell(this.#process, to, method, copies));

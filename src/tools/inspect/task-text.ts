@@ -69,7 +69,7 @@ export function outcomeText(
   if (isAlarm && command !== 'retry')
     return `was skipped. The alarm ${status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;
   if (isApplied)
-    return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run' : 'status'} is ${status}`;
+    return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run has begun, and' : 'status'} is ${status}`;
   if (status === 'idle') return 'was never started';
   if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;
   return command === 'retry'
