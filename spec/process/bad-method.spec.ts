@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { entity, memory, type Self } from '../../src/index.ts';
+import { actor, atom, entity, memory, type Self } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 it.each([
-  ['a number', 1],
+  ['an object', {}],
   ['too long', 'm'.repeat(256)],
   ['not Unicode', '\ud800'],
 ])('a method whose name is %s fails at its sender, and leaves nothing behind', async (_, method) => {
@@ -21,9 +21,25 @@ it.each([
   expect(got).toEqual(['hello', 'hello']);
 });
 
-it('a cast that waits for its commit point fails in its handler', async () => {
+it.each(['cast', 'send'] as const)(
+  'a %s that waits for its commit point fails in its handler',
+  async (how) => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const long = 'm'.repeat(256) as 'note';
+    const Bank = entity('bank', { state: {} }, () => ({ note: () => {} }));
+    const Till = entity('till', { state: {} }, (self) => ({
+      cast: () => void self.cast(Bank('1'), long),
+      send: () => void self.outbox(Bank('1'))[long](),
+    }));
+    const node = await cluster.start('a', { entities: [Bank, Till], storage: memory() });
+    await expect(cluster.run(node.call(Till('1'), how))).rejects.toThrow('the name of a method');
+  },
+);
+
+it.each([1, atom('ping')])('%s names a method, as it names a property', async (method) => {
   await using cluster = new SimCluster({ seed: 1 });
-  const Till = entity('till', { state: {} }, (self) => ({ go: () => self.cast('bank', 'm'.repeat(256)) }));
-  const node = await cluster.start('a', { entities: [Till], storage: memory() });
-  await expect(cluster.run(node.client(Till('1')).go())).rejects.toThrow('the name of a method');
+  const [node, other] = [await cluster.start('a'), await cluster.start('b')];
+  const pid = node.spawn(actor('echo', () => ({ 1: () => 'pong', ping: () => 'pong' })));
+  for (const caller of [node, other])
+    expect(await cluster.run(caller.call(pid, method as unknown as 'ping'))).toBe('pong');
 });

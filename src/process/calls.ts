@@ -93,7 +93,6 @@ export class Calls {
     let target: Target;
     let call: PendingCall;
     try {
-      if (method !== undefined) checkMethod(method);
       target = this.#targetFor(caller, to);
       const once = options && this.#onceOf(options);
       // Only the router can repeat a call.
@@ -102,7 +101,7 @@ export class Calls {
       call = this.#make(
         caller,
         target,
-        method,
+        method === undefined ? undefined : checkMethod(method),
         copies ? copyArgs(args) : args,
         copies ? copyOf(request) : request,
       );
@@ -236,8 +235,8 @@ export class Calls {
   }
 
   /** Returns false if the mailbox is full, or if the connection has too much unsent data. */
-  sendCast(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
-    checkMethod(method);
+  sendCast(from: Caller, to: AnyDestination, name: string, args: readonly unknown[]): boolean {
+    const method = checkMethod(name);
     const system = this.#system;
     const target = system.messages.resolve(to);
     if (target === undefined) return true;

@@ -2,11 +2,13 @@
  * One attempt to deliver a send of the outbox, or a `call()` of a task. Both are calls with an idempotency
  * key, which also say since when they may have been committed (`../../../process/once.ts`).
  */
+
 import { show, wrongOption } from '../../../checks.ts';
 import { BeamishError, EncodeError, ExitError, OptionsError } from '../../../errors.ts';
 import {
   addressOf,
   type Caller,
+  checkMethod,
   type Durable,
   describeDestination,
   EntityAddress,
@@ -102,7 +104,8 @@ export function methodsAt(to: unknown, send: (message: Message) => unknown, awai
       get: (target, method) => {
         if (method === 'then') return awaited;
         if (typeof method !== 'string' || isNoMethod(method)) return Reflect.get(target, method);
-        return (...args: unknown[]) => send({ to: address, method, args: storable(args, 'arguments') });
+        return (...args: unknown[]) =>
+          send({ to: address, method: checkMethod(method), args: storable(args, 'arguments') });
       },
     },
   );
