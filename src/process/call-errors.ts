@@ -4,7 +4,7 @@
 
 import { show } from '../checks.ts';
 import { type BeamishError, CallTimeoutError, EncodeError, OptionsError, ofCall } from '../errors.ts';
-import { Atom, MAX_ATOM_CHARACTERS } from '../term/atom.ts';
+import { Atom, fitsAtom, MAX_ATOM_CHARACTERS } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
@@ -151,8 +151,7 @@ function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: 
  */
 export function checkMethod(method: unknown): string {
   if (typeof method === 'string') {
-    const fits = method.length <= MAX_ATOM_CHARACTERS || [...method].length <= MAX_ATOM_CHARACTERS;
-    if (fits && method.isWellFormed()) return method;
+    if (fitsAtom(method) && method.isWellFormed()) return method;
   } else if (typeof method === 'number' || method instanceof Atom) return String(method);
   throw new EncodeError(
     `the name of a method must be Unicode text of at most ${MAX_ATOM_CHARACTERS} characters, got ${show(method)}. To send any term, use request() or send()`,

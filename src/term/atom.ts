@@ -6,6 +6,10 @@ import { WeakTable } from './weak-table.ts';
 /** Erlang's limit for the length of an atom, in Unicode code points. */
 export const MAX_ATOM_CHARACTERS = 255;
 
+/** The length in UTF-16 units is never below the number of code points, so short names need no count. */
+export const fitsAtom = (name: string): boolean =>
+  name.length <= MAX_ATOM_CHARACTERS || [...name].length <= MAX_ATOM_CHARACTERS;
+
 /**
  * An Erlang atom: a constant that is its own name. Equal atoms are the same object, so compare them with
  * `===`.
@@ -74,8 +78,7 @@ export function atom(name: string): Atom {
     throw new EncodeError(`an atom needs a string as its name, got ${typeof name}`, 'name');
   if (!name.isWellFormed())
     throw new EncodeError('an atom with half of a surrogate pair cannot be encoded as UTF-8', 'name');
-  // The length in UTF-16 units is never below the number of code points, so short names need no count.
-  if (name.length > MAX_ATOM_CHARACTERS && [...name].length > MAX_ATOM_CHARACTERS)
+  if (!fitsAtom(name))
     throw new EncodeError(
       `an atom has at most ${MAX_ATOM_CHARACTERS} characters, this one has ${[...name].length}`,
       'name',

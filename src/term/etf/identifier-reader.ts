@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { type Atom, atom, MAX_ATOM_CHARACTERS } from '../atom.ts';
+import { type Atom, atom, fitsAtom, MAX_ATOM_CHARACTERS } from '../atom.ts';
 import { internPid, type Pid, Port, Ref } from '../identifiers.ts';
 import { TermCursor } from './cursor.ts';
 import * as tags from './tags.ts';
@@ -96,8 +96,7 @@ export class IdentifierReader extends TermCursor {
     const name = latin1
       ? this.buffer.toString('latin1', start, stop)
       : this.buffer.toString('utf8', start, stop);
-    if (name.length > MAX_ATOM_CHARACTERS && [...name].length > MAX_ATOM_CHARACTERS)
-      this.fail(`an atom of more than ${MAX_ATOM_CHARACTERS} characters`);
+    if (!fitsAtom(name)) this.fail(`an atom of more than ${MAX_ATOM_CHARACTERS} characters`);
     this.position = stop;
     return atom(name);
   }

@@ -13,7 +13,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { DecodeError } from '../../errors.ts';
-import { type Atom, atom, MAX_ATOM_CHARACTERS } from '../../term/atom.ts';
+import { type Atom, atom, fitsAtom, MAX_ATOM_CHARACTERS } from '../../term/atom.ts';
 import type { AtomIndexes } from '../../term/index.ts';
 
 /** 8 segments of 256 atoms. */
@@ -63,7 +63,7 @@ export class AtomReader {
     if (to > end) throw new DecodeError('a new atom of a header is cut off', at - start);
     if (!isUtf8(buffer.subarray(from, to))) throw new DecodeError('an atom is not UTF-8', from - start);
     const name = buffer.toString('utf8', from, to);
-    if (name.length > MAX_ATOM_CHARACTERS && [...name].length > MAX_ATOM_CHARACTERS)
+    if (!fitsAtom(name))
       throw new DecodeError(`an atom of more than ${MAX_ATOM_CHARACTERS} characters`, from - start);
     this.#slots[slot] = atom(name);
     return to;
