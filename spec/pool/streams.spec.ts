@@ -41,3 +41,14 @@ it('the workers of a pool serve and read streams, publish, and have the context 
   await pool.client().shout('hello');
   expect((await news.next()).value).toBe('hello');
 });
+
+it('a worker casts to a method whose atom would arrive as a boolean', async () => {
+  const node = await nodes.start();
+  const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {
+    size: 1,
+  });
+  let casts = 0;
+  const pid = node.spawn(actor('counter', () => ({ true: () => ++casts, casts: () => casts })));
+  await pool.client().castByAtom(pid as never, 'true');
+  expect(await node.call(pid, 'casts')).toBe(1);
+});

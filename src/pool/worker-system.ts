@@ -202,8 +202,7 @@ export class WorkerSystem extends ProcessSystem {
 
   override tell(from: Caller, to: AnyDestination, method: string, args: readonly unknown[]): boolean {
     if (this.isHere(to)) return super.tell(from, to, method, args);
-    checkMethod(method);
-    this.#parent.tell(from, 'cast', addressToTerm(to), method, args);
+    this.#parent.tell(from, 'cast', addressToTerm(to), checkMethod(method), args);
     return true;
   }
 }

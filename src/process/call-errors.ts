@@ -154,7 +154,7 @@ export function checkMethod(method: unknown): string {
     if (fitsAtom(method) && method.isWellFormed()) return method;
   } else if (typeof method === 'number' || method instanceof Atom) return String(method);
   throw new EncodeError(
-    `the name of a method must be Unicode text of at most ${MAX_ATOM_CHARACTERS} characters, got ${show(method)}. To send any term, use request() or send()`,
+    `the name of a method must be Unicode text of at most ${MAX_ATOM_CHARACTERS} characters, got ${show(method)}`,
     'method',
   );
 }

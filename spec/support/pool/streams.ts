@@ -1,4 +1,4 @@
-import { actor, type Pid, topic } from '../../../src/index.ts';
+import { actor, atom, type Pid, topic } from '../../../src/index.ts';
 
 export default actor('streams', (self) => ({
   async *count(to: number) {
@@ -9,5 +9,6 @@ export default actor('streams', (self) => ({
     for await (const item of self.client(from).count(3)) items.push(item);
     return items;
   },
+  castByAtom: (to: Pid, name: string) => self.cast(to, atom(name) as never),
   shout: (text: string) => self.publish(topic('news'), text),
 }));
