@@ -21,11 +21,6 @@ const COOKIE = 'netns';
 /** The `netTickTime` of all nodes. They notice a silent node within 1.25 times this time. */
 const TICK_SECONDS = 2;
 const GOSSIP = { port: 45_893 };
-/**
- * On a busy machine, an attempt to connect to a new member can fail although the network is whole. Without this undocumented variable of
- * global.erl, OTP takes that for a lost connection, and two Erlang nodes may then keep the lock on names (see `settled`).
- */
-const CONNECT_RETRIES = AT_ANY_MOMENT ? [] : ['global_connect_retries', '5'];
 
 interface Member {
   names(): Promise<Names>;
@@ -111,6 +106,7 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
      */
     async function plugBetweenAttempts(): Promise<void> {
       const onAll = (code: string) => Promise.all(beams.map((beam) => beam.eval(code)));
+      lab.pinNeighbours();
       await onAll('reconnect ! {pause, self()}, receive paused -> ok end');
       await expect
         .poll(() => onAll('ets:info(sys_dist, size) - length(nodes(connected))'), WHOLE)
@@ -137,14 +133,7 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
             within: (program) => within(namespace, program),
             listen: '{0,0,0,0}',
             variables: { GLOBAL_HIGH_LEVEL_TRACE: 'TRUE' },
-            flags: [
-              '-kernel',
-              'net_ticktime',
-              String(TICK_SECONDS),
-              'net_setuptime',
-              '2',
-              ...CONNECT_RETRIES,
-            ],
+            flags: ['-kernel', 'net_ticktime', String(TICK_SECONDS), 'net_setuptime', '2'],
           });
         } catch (error) {
           // The port mapper may not be ready yet.
@@ -350,9 +339,8 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
         await expect.poll(found(beam.name), WHOLE).toBe(true);
         await beam.kill();
         expect(await cut).toBe('killed');
-        await joined();
 
-        const left = Object.values(await agreed());
+        const left = Object.values(await settled('after the kills'));
         expect(left).not.toContain(victim);
         expect(left).not.toContain(beam.name);
         expect(await Promise.all(wanted.map((name) => hosts[1]!.register(name)))).toEqual(

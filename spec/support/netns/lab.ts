@@ -103,6 +103,18 @@ export class NetLab {
     return host;
   }
 
+  /**
+   * Gives each host the MAC addresses of the others for good. Otherwise an ARP lookup that began while a cable was unplugged can time out
+   * after the repair, and fail the new connections that wait for it.
+   */
+  pinNeighbours(): void {
+    for (const known of this.#hosts) {
+      const entry = [known.address, 'lladdr', known.mac(), 'dev', 'eth0', 'nud', 'permanent'];
+      for (const host of this.#hosts)
+        if (host !== known) ip('-n', host.namespace, 'neigh', 'replace', ...entry);
+    }
+  }
+
   async close(): Promise<void> {
     await Promise.all(this.#hosts.map((host) => host.stop()));
     for (const host of this.#hosts) host.repair();
@@ -161,6 +173,10 @@ export class Host {
     this.#ports = ports;
   }
 
+  mac(): string {
+    return JSON.parse(ip('-n', this.namespace, '-j', 'link', 'show', 'eth0'))[0].address;
+  }
+
   linkUp(device = 'eth0'): void {
     ip('-n', this.namespace, 'link', 'set', device, 'up');
     // The system chooses the interface for multicast by its routes, so there must be a default route.
@@ -174,13 +190,13 @@ export class Host {
   /** Removes `eth0` and creates it again at once. The same happens when a driver is reloaded or a VPN reconnects. */
   replaceLink(): void {
     const { bridge, port } = this.#ports[0]!;
-    const shown = JSON.parse(ip('-n', this.namespace, '-j', 'link', 'show', 'eth0')) as { address: string }[];
+    const mac = this.mac();
     // Otherwise the node may see the gap in its list of interfaces, which is another case.
     this.#child?.kill('SIGSTOP');
     ip('-n', this.namespace, 'link', 'del', 'eth0');
     const peer = ['peer', 'name', port, 'netns', bridge];
     const veth = ['type', 'veth', ...peer];
-    ip('link', 'add', 'eth0', 'address', shown[0]!.address, 'netns', this.namespace, ...veth);
+    ip('link', 'add', 'eth0', 'address', mac, 'netns', this.namespace, ...veth);
     ip('-n', this.namespace, 'addr', 'add', `${this.address}/24`, 'brd', '+', 'dev', 'eth0');
     this.plug();
     ip('-n', bridge, 'link', 'set', port, 'up');
