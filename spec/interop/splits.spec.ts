@@ -101,8 +101,8 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
       end)() end))`;
 
     /**
-     * Repairs the network while no Erlang node tries to connect. An attempt from before the repair can fail after it. `global` would
-     * take that for a lost connection, and OTP 25 may then keep the lock on names for ever (see `settled`).
+     * Repairs the network while no Erlang node tries to connect, and no ARP lookup is open. Either can fail after the repair. `global`
+     * would take that for a lost connection, and OTP 25 may then keep the lock on names for ever (see `settled`).
      */
     async function plugBetweenAttempts(): Promise<void> {
       const onAll = (code: string) => Promise.all(beams.map((beam) => beam.eval(code)));
@@ -341,6 +341,7 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
         expect(await cut).toBe('killed');
 
         const left = Object.values(await settled('after the kills'));
+        expect(excused).not.toContain('after the kills');
         expect(left).not.toContain(victim);
         expect(left).not.toContain(beam.name);
         expect(await Promise.all(wanted.map((name) => hosts[1]!.register(name)))).toEqual(

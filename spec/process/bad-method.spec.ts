@@ -43,3 +43,21 @@ it.each([1, atom('ping')])('%s names a method, as it names a property', async (m
   for (const caller of [node, other])
     expect(await cluster.run(caller.call(pid, method as unknown as 'ping'))).toBe('pong');
 });
+
+it.each(['true', 'false', 'nil', 'undefined'])('another node reaches a method named %s', async (name) => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const method = name as 'add';
+  const setup = () => {
+    let sum = 0;
+    return { [method]: (more = 1) => (sum += more) } as { add(more?: number): number };
+  };
+  const Sum = entity('sum', setup);
+  const [node, other] = [await cluster.start('a', { entities: [Sum] }), await cluster.start('b')];
+  await cluster.advance(10_000);
+  for (const to of [node.spawn(actor('sum', setup)), Sum('1')]) {
+    other.cast(to, method);
+    other.cast(to, method, 10);
+    expect(await cluster.run(other.call(to, method))).toBe(12);
+    expect(await cluster.run(other.call(to, method, 100))).toBe(112);
+  }
+});

@@ -10,7 +10,7 @@ import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { RejectionOwner, Rejections } from '../platform/index.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import { limitWait, rejection } from '../platform/wait.ts';
-import { Atom, atom, MAX_ATOM_CHARACTERS } from '../term/atom.ts';
+import { Atom, atom, fitsAtom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import type { CallTiming } from './call-timing.ts';
@@ -171,13 +171,14 @@ export const GEN_CALL = atom('$gen_call');
 export const GEN_CAST = atom('$gen_cast');
 
 export function methodOf(request: unknown): string | undefined {
-  if (request instanceof Tuple && request.length > MAX_ARGUMENTS) return undefined;
+  if (request instanceof Tuple && (request.length === 0 || request.length > MAX_ARGUMENTS)) return undefined;
   const head = request instanceof Tuple ? request.elements[0] : request;
   if (head instanceof Atom) return head.name;
+  // Four atoms arrive as JavaScript values.
+  if (head === null) return 'nil';
+  if (head === undefined || typeof head === 'boolean') return String(head);
   // Errors and traces contain the name as an atom.
-  return typeof head === 'string' && head.length <= MAX_ATOM_CHARACTERS && head.isWellFormed()
-    ? head
-    : undefined;
+  return typeof head === 'string' && fitsAtom(head) && head.isWellFormed() ? head : undefined;
 }
 
 export function requestTerm(method: string, args: readonly unknown[]): Atom | Tuple {

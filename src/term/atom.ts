@@ -6,9 +6,10 @@ import { WeakTable } from './weak-table.ts';
 /** Erlang's limit for the length of an atom, in Unicode code points. */
 export const MAX_ATOM_CHARACTERS = 255;
 
-/** The length in UTF-16 units is never below the number of code points, so short names need no count. */
+/** Checks only the length. A code point has one or two UTF-16 units, so most names need no count. */
 export const fitsAtom = (name: string): boolean =>
-  name.length <= MAX_ATOM_CHARACTERS || [...name].length <= MAX_ATOM_CHARACTERS;
+  name.length <= MAX_ATOM_CHARACTERS ||
+  (name.length <= 2 * MAX_ATOM_CHARACTERS && [...name].length <= MAX_ATOM_CHARACTERS);
 
 /**
  * An Erlang atom: a constant that is its own name. Equal atoms are the same object, so compare them with

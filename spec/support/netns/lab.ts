@@ -104,7 +104,7 @@ export class NetLab {
   }
 
   /**
-   * Gives each host the MAC addresses of the others for good. Otherwise an ARP lookup that began while a cable was unplugged can time out
+   * Gives each host permanent ARP entries for the others. Otherwise an ARP lookup that began while a cable was unplugged can time out
    * after the repair, and fail the new connections that wait for it.
    */
   pinNeighbours(): void {

@@ -15,7 +15,7 @@ import { show, wrongOption } from '../../checks.ts';
 import { ExitError, NameTakenError } from '../../errors.ts';
 import type * as api from '../../process/groups.ts';
 import { type AnyActor, describePid, KILLED, NOPROC, SHUTDOWN, stoppedError } from '../../process/index.ts';
-import { atom, MAX_ATOM_CHARACTERS } from '../../term/atom.ts';
+import { atom, fitsAtom, MAX_ATOM_CHARACTERS } from '../../term/atom.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { Scope, type ScopeOptions } from './scope.ts';
 
@@ -44,7 +44,7 @@ export class Groups extends Scope implements api.Groups {
   scope(name: string): Scope {
     const known = this.#scopes.get(name);
     if (known !== undefined) return known;
-    if (typeof name !== 'string' || name === '' || name.length > MAX_ATOM_CHARACTERS || name === 'undefined')
+    if (typeof name !== 'string' || name === '' || !fitsAtom(name) || name === 'undefined')
       throw wrongOption(
         'scope',
         `a name of 1 to ${MAX_ATOM_CHARACTERS} characters that is not undefined`,
