@@ -52,3 +52,12 @@ it('a worker casts to a method whose atom would arrive as a boolean', async () =
   await pool.client().castByAtom(pid as never, 'true');
   expect(await node.call(pid, 'casts')).toBe(1);
 });
+
+it('a pool refuses a bad method name', async () => {
+  const node = await nodes.start();
+  const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {
+    size: 1,
+  });
+  await expect(pool.client()['m'.repeat(256) as 'shout']('hello')).rejects.toThrow('the name of a method');
+  expect(() => pool.map(['hello'], undefined as unknown as 'shout')).toThrow('the name of a method');
+});

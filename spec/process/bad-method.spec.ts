@@ -3,6 +3,7 @@ import { actor, atom, entity, memory, type Self } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 it.each([
+  ['missing', undefined],
   ['an object', {}],
   ['too long', 'm'.repeat(256)],
   ['not Unicode', '\ud800'],

@@ -21,6 +21,7 @@ import {
   type AnyActor,
   type CallOptions,
   type Client,
+  checkMethod,
   type MethodArgs,
   type MethodName,
   type MethodResult,
@@ -277,9 +278,11 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     options?: MapOptions,
   ): PoolMap<MethodResult<A, M>>;
   map(items: Iterable<unknown> | AsyncIterable<unknown>, method: string, options: MapOptions = {}): never {
+    // The worker would take a call without a name for a request.
+    const name = checkMethod(method);
     // Twice as many as can run, so that each worker finds its next task in the queue.
     const concurrency = 2 * this.#o.maximum * this.#o.tasksPerWorker;
-    const run = (item: unknown, limits: CallOptions) => this.#run(method, [item], limits, true);
+    const run = (item: unknown, limits: CallOptions) => this.#run(name, [item], limits, true);
     return new PoolMap(items, run, options, concurrency) as never;
   }
 

@@ -192,9 +192,11 @@ class Worker implements Parent {
       this.#send({ kind: 'answer', id });
       return;
     }
-    const [args, request] = method === undefined ? [[], value] : [value as unknown[], undefined];
     try {
-      const call = () => system.calls.begin(caller, to, method, args, request, ENDLESS);
+      const call = () =>
+        method === undefined
+          ? system.askTerm(to, value, ENDLESS, caller)
+          : system.ask(caller, to, method, value as unknown[], ENDLESS);
       const answer = inTrace(system.tracing, trace, call);
       if (caller.pendingCalls !== undefined) this.#calls.set(id, caller.pendingCalls);
       const result = await answer;

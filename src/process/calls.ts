@@ -80,7 +80,10 @@ export class Calls {
 
   // ---- The request ----
 
-  /** Calls `method` with `args`, or sends `request` if `method` is undefined. Resolves with the answer. */
+  /**
+   * Calls `method` with `args`, or sends `request` if `method` is undefined. Resolves with the answer.
+   * @param method - a result of `checkMethod`, so that a missing name does not count as a request
+   */
   begin(
     caller: Caller,
     to: AnyDestination,
@@ -101,7 +104,7 @@ export class Calls {
       call = this.#make(
         caller,
         target,
-        method === undefined ? undefined : checkMethod(method),
+        method,
         copies ? copyArgs(args) : args,
         copies ? copyOf(request) : request,
       );

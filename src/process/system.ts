@@ -5,7 +5,7 @@
  */
 
 import { show, wrongOption } from '../checks.ts';
-import { ConnectionError, ExitError } from '../errors.ts';
+import { ConnectionError, ExitError, ofCall } from '../errors.ts';
 import { detachedScope } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
@@ -18,6 +18,7 @@ import { addLocalNode, internPid, Pid, type Ref } from '../term/identifiers.ts';
 import { tuple } from '../term/tuple.ts';
 import { Answers } from './answers.ts';
 import type { AroundCall } from './around-call.ts';
+import { checkMethod } from './call-errors.ts';
 import { Calls } from './calls.ts';
 import type { AnyDestination } from './destination.ts';
 import { finishWork } from './drain.ts';
@@ -369,7 +370,13 @@ export class ProcessSystem {
     args: readonly unknown[],
     options?: PlainCallOptions,
   ): Promise<unknown> {
-    return this.calls.begin(caller, to, method, args, undefined, options);
+    let name: string;
+    try {
+      name = checkMethod(method);
+    } catch (error) {
+      return Promise.reject(ofCall(error, false));
+    }
+    return this.calls.begin(caller, to, name, args, undefined, options);
   }
 
   /** Sends any term as a request, as Erlang's gen_server:call/2 does. */
