@@ -206,9 +206,15 @@ export async function worldOf(seed: number, names: readonly string[], keep = 10_
     log,
     start,
     act,
-    /** The name of the node that has the room. */
-    host: async () =>
-      (await cluster.as(web, () => nodes[web]!.locate(actors.room('tea')))).node!.split('@')[0]!,
+    /** The name of the node that has the room. After a reset, it is unknown until the nodes have connected again. */
+    async host(): Promise<string> {
+      for (let tries = 0; ; tries += 1) {
+        const place = await cluster.as(web, () => nodes[web]!.locate(actors.room('tea')));
+        if (place.node !== undefined) return place.node.split('@')[0]!;
+        if (tries === 20) throw new Error(`the room has no host: ${JSON.stringify(place)}`);
+        await cluster.advance(100);
+      }
+    },
     call: (method: string, args: unknown[] = [], actor: 'room' | 'hall' = 'room') =>
       cluster.as(web, () =>
         nodes[web]!.call(actors[actor]('tea') as never, method as never, ...(args as never)),
