@@ -164,6 +164,9 @@ export class Reader {
   }
 }
 
+/** How long hosts may take to agree on an owner. */
+const OWNER_KNOWN_MS = 15_000;
+
 /** Nodes whose name begins with `web` serve. The others host the rooms, and so does `webhost`. */
 export async function worldOf(seed: number, names: readonly string[], keep = 10_000, netTickTime = 8_000) {
   const cluster = simulate(seed, { latencyMs: 2, record: false });
@@ -206,12 +209,12 @@ export async function worldOf(seed: number, names: readonly string[], keep = 10_
     log,
     start,
     act,
-    /** The name of the node that has the room. After a reset, it is unknown until the nodes have connected again. */
+    /** The name of the node that has the room. Waits while none of the hosts that `locate()` asks knows the owner. */
     async host(): Promise<string> {
-      for (let tries = 0; ; tries += 1) {
+      for (let waitedMs = 0; ; waitedMs += 100) {
         const place = await cluster.as(web, () => nodes[web]!.locate(actors.room('tea')));
         if (place.node !== undefined) return place.node.split('@')[0]!;
-        if (tries === 20) throw new Error(`the room has no host: ${JSON.stringify(place)}`);
+        if (waitedMs >= OWNER_KNOWN_MS) throw new Error(`the room has no host: ${JSON.stringify(place)}`);
         await cluster.advance(100);
       }
     },
