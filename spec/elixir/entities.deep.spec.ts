@@ -290,9 +290,11 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
   });
 
   it('a frozen node that hosts nothing holds up no call', async () => {
-    await join('a');
+    // No call before the freeze: after one, each new node is asked at once, and may just manage to answer.
+    await cluster.start('a', 'entity-host');
     const bystander = await cluster.lab.beam('bystander');
     await bystander.eval("net_kernel:connect_node('app@127.0.0.1')");
+    await run('until.(fn -> length(Node.list(:connected)) == 2 end)');
     bystander.signal('SIGSTOP');
     onTestFinished(() => bystander.kill());
     // The call is answered while the question to the frozen node is still open.
