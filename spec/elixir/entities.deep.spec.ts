@@ -290,7 +290,7 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
   });
 
   it('a frozen node that hosts nothing holds up no call', async () => {
-    // No call before the freeze: after one, each new node is asked at once, and may just manage to answer.
+    // Not `join()`: after its call Elixir asks each new node at once, and this one could answer before its freeze.
     await cluster.start('a');
     const bystander = await cluster.lab.beam('bystander');
     await bystander.eval("net_kernel:connect_node('app@127.0.0.1')");

@@ -164,7 +164,7 @@ export class Reader {
   }
 }
 
-/** How long hosts may take to agree on an owner. */
+/** How long hosts may take to agree on an owner, as `locate()` says in `unavailable`. */
 const OWNER_KNOWN_MS = 15_000;
 
 /** Nodes whose name begins with `web` serve. The others host the rooms, and so does `webhost`. */
