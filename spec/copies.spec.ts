@@ -167,6 +167,50 @@ describe('a second copy of the package', () => {
   });
 });
 
+describe.each([
+  ['first', 'second'],
+  ['second', 'first'],
+  ['second', 'second'],
+] as const)('an entity on a node of the %s copy, with terms of the %s,', (host, maker) => {
+  function open() {
+    const { entity, memory, ReplyError, startNode } = { first, second }[host];
+    const { atoms, tuple } = { first, second }[maker];
+    const state = { map: atoms({ count: 0 }), pair: tuple({ count: 0 }) };
+    const Counts = entity('counts', { state }, (self) => ({
+      add(field: 'map' | 'pair', fails = false) {
+        (field === 'map' ? self.state.map : self.state.pair.at(0)).count += 1;
+        if (fails) throw new ReplyError('refused');
+      },
+      get: () => ({ map: self.state.map.count, pair: self.state.pair.at(0).count }),
+      classOf: (value: object) => value.constructor.name,
+    }));
+    const storage = memory();
+    return { Counts, start: () => startNode({ ...nodes.options(), entities: [Counts], storage }) };
+  }
+
+  it.each(['map', 'pair'] as const)('stores and undoes changes in a %s, for that key only', async (field) => {
+    const { Counts, start } = open();
+    const changed = { map: 0, pair: 0, [field]: 2 };
+    {
+      await using node = await start();
+      await node.call(Counts('a'), 'add', field);
+      await node.call(Counts('a'), 'add', field);
+      await expect(node.call(Counts('a'), 'add', field, true)).rejects.toThrow('refused');
+      expect(await node.call(Counts('a'), 'get')).toEqual(changed);
+      expect(await node.call(Counts('b'), 'get')).toEqual({ map: 0, pair: 0 });
+    }
+    await using node = await start();
+    expect(await node.call(Counts('a'), 'get')).toEqual(changed);
+  });
+
+  it('gets an instance of a subclass of Tuple as it is', async () => {
+    class Pair extends { first, second }[maker].Tuple {}
+    const { Counts, start } = open();
+    await using node = await start();
+    expect(await node.call(Counts('a'), 'classOf', new Pair([1, 2]))).toBe('Pair');
+  });
+});
+
 it('a task may recognize its cancellation by the class of the second copy', async () => {
   const isCancelled = (error: unknown) => error instanceof second.TaskCancelledError;
   using w = await world(({ sleep }) => sleep('long', 60_000).catch(isCancelled), { nodeOptions: {} });
