@@ -2,6 +2,7 @@ import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { sendTo, setup } from 'xstate';
 import * as first from '../src/index.ts';
+import { ErrorReason } from '../src/term/error-reason.ts';
 import { world } from './entity/state/tasks/world.ts';
 import { Nodes } from './support/nodes.ts';
 
@@ -172,42 +173,65 @@ describe.each([
   ['second', 'first'],
   ['second', 'second'],
 ] as const)('an entity on a node of the %s copy, with terms of the %s,', (host, maker) => {
+  /** Where each term of the state has a list that begins with its count. */
+  const places = {
+    map: (term) => term.constructor,
+    pair: (term) => term.at(0),
+    head: (term) => term.elements[0],
+    tail: (term) => term.tail.at(0),
+    bits: (term) => term.bytes,
+    subclass: (term) => term.list,
+  };
+
   function open() {
     const { entity, memory, ReplyError, startNode } = { first, second }[host];
-    const { atoms, tuple } = { first, second }[maker];
-    const state = { map: atoms({ count: 0 }), pair: tuple({ count: 0 }) };
+    const { AtomMap, atoms, BitString, ImproperList, tuple } = { first, second }[maker];
+    class Struct extends AtomMap {
+      list = [0];
+    }
+    const state = {
+      map: atoms({ constructor: [0] }),
+      pair: tuple([0]),
+      head: new ImproperList([[0]], 0),
+      tail: new ImproperList([0], tuple([0])),
+      bits: new BitString(Uint8Array.of(0, 0), 1),
+    };
     const Counts = entity('counts', { state }, (self) => ({
-      add(field: 'map' | 'pair', fails = false) {
-        (field === 'map' ? self.state.map : self.state.pair.at(0)).count += 1;
+      add(field, amount, fails = false) {
+        self.state[field] ??= new Struct();
+        const list = places[field](self.state[field]);
+        list[0] += amount;
         if (fails) throw new ReplyError('refused');
+        return list[0];
       },
-      get: () => ({ map: self.state.map.count, pair: self.state.pair.at(0).count }),
-      classOf: (value: object) => value.constructor.name,
+      say: (value) => value,
     }));
     const storage = memory();
     return { Counts, start: () => startNode({ ...nodes.options(), entities: [Counts], storage }) };
   }
 
-  it.each(['map', 'pair'] as const)('stores and undoes changes in a %s, for that key only', async (field) => {
+  it.each(Object.keys(places))('stores and undoes changes in `%s`, for that key only', async (field) => {
     const { Counts, start } = open();
-    const changed = { map: 0, pair: 0, [field]: 2 };
     {
       await using node = await start();
-      await node.call(Counts('a'), 'add', field);
-      await node.call(Counts('a'), 'add', field);
-      await expect(node.call(Counts('a'), 'add', field, true)).rejects.toThrow('refused');
-      expect(await node.call(Counts('a'), 'get')).toEqual(changed);
-      expect(await node.call(Counts('b'), 'get')).toEqual({ map: 0, pair: 0 });
+      await node.call(Counts('a'), 'add', field, 1);
+      await node.call(Counts('a'), 'add', field, 1);
+      await expect(node.call(Counts('a'), 'add', field, 1, true)).rejects.toThrow('refused');
+      expect(await node.call(Counts('a'), 'add', field, 0)).toBe(2);
+      expect(await node.call(Counts('b'), 'add', field, 0)).toBe(0);
     }
     await using node = await start();
-    expect(await node.call(Counts('a'), 'get')).toEqual(changed);
+    expect(await node.call(Counts('a'), 'add', field, 0)).toBe(2);
   });
 
-  it('gets an instance of a subclass of Tuple as it is', async () => {
-    class Pair extends { first, second }[maker].Tuple {}
+  it('passes instances of their subclasses on as they are', async () => {
+    const { AtomMap, Tuple } = { first, second }[maker];
+    class Pair extends Tuple {}
+    class Struct extends AtomMap {}
     const { Counts, start } = open();
     await using node = await start();
-    expect(await node.call(Counts('a'), 'classOf', new Pair([1, 2]))).toBe('Pair');
+    for (const value of [new Pair([1, 2]), new Struct(), new ErrorReason(new Error('lost'))])
+      expect(await node.call(Counts('a'), 'say', value)).toBe(value);
   });
 });
 

@@ -12,7 +12,7 @@
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
-import { setOwn } from '../../term/atom-map.ts';
+import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../term/copy.ts';
 import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
 
@@ -53,6 +53,7 @@ const is = (one: unknown, other: unknown): boolean =>
 /** Atoms, pids and the like cannot change. */
 const canChange = (term: object): boolean =>
   term instanceof Tuple ||
+  term instanceof AtomMap ||
   term instanceof ImproperList ||
   term instanceof BitString ||
   isError(term) ||
