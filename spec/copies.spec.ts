@@ -205,6 +205,8 @@ describe.each([
         return list[0];
       },
       say: (value) => value,
+      keep: (value) => void Object.assign(self.state, { kept: value }),
+      kept: () => self.state.kept,
     }));
     const storage = memory();
     return { Counts, start: () => startNode({ ...nodes.options(), entities: [Counts], storage }) };
@@ -230,8 +232,19 @@ describe.each([
     class Struct extends AtomMap {}
     const { Counts, start } = open();
     await using node = await start();
-    for (const value of [new Pair([1, 2]), new Struct(), new ErrorReason(new Error('lost'))])
+    for (const value of [new Pair([1, 2]), new Struct()])
       expect(await node.call(Counts('a'), 'say', value)).toBe(value);
+  });
+
+  it('takes an exit reason as a plain tuple, without its error', async () => {
+    const { Counts, start } = open();
+    await using node = await start();
+    const reason = new ErrorReason(new Error('lost'));
+    const options = { idempotencyKey: 'once' };
+    await node.client(Counts('a'), options).keep(reason);
+    await node.client(Counts('a'), options).keep({ first, second }[maker].tuple(...reason));
+    const kept = await node.call(Counts('a'), 'kept');
+    expect([kept.elements, kept.error]).toEqual([reason.elements, undefined]);
   });
 });
 
