@@ -1,6 +1,16 @@
 /** After a commit, a restart loads what memory holds, or the log says why not. */
 import { describe, expect, it } from 'vitest';
-import { entity, memory, states, type TaskContext } from '../../../src/index.ts';
+import {
+  AtomMap,
+  atom,
+  atoms,
+  entity,
+  memory,
+  states,
+  type TaskContext,
+  Tuple,
+  tuple,
+} from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { type Any, type Self, set, start } from './lab.ts';
 
@@ -112,6 +122,35 @@ it.each([
   await lab.run((self) => set(self.state, { query }));
   await lab.run((self) => self.state.query.page++);
   expect([(await lab.stored()).query.page, lab.log]).toEqual([2, log]);
+});
+
+describe('an instance of a subclass of a term', () => {
+  class Wallet extends AtomMap {
+    coins = 0;
+  }
+  class Pair extends Tuple {}
+
+  it.each([new Wallet(), new Pair([1, 2])])('is logged when a handler stores it: %o', async (term) => {
+    using lab = await start();
+    await lab.run((self) => set(self.state, { term }));
+    expect(lab.log).toEqual([
+      expect.stringContaining(`has an instance of ${term.constructor.name} in self.state.term`),
+    ]);
+  });
+
+  it('in the option state is logged when a handler changes it for all keys', async () => {
+    using lab = await start(undefined, { state: { wallet: new Wallet() } });
+    await lab.run((self) => self.state.wallet.coins++);
+    expect(lab.log).toEqual([expect.stringContaining('has an instance of Wallet in self.state.wallet')]);
+  });
+
+  it('is not mistaken for an error, or for a term itself', async () => {
+    using lab = await start();
+    await lab.run((self) =>
+      set(self.state, { terms: [new TypeError('no'), atom('a'), atoms({}), tuple(1)] }),
+    );
+    expect(lab.log).toEqual([]);
+  });
 });
 
 describe('an update', () => {

@@ -1,9 +1,11 @@
 /**
  * Finds what a restart would not load as memory holds it, although it can be stored: a getter, inherited
- * fields, and an object that two keys share and that has changed. It looks only at the objects that a commit
- * point has added or changed. It also finds a state that is too large.
+ * fields, a subclass of a term, and an object that two keys share and that has changed. It looks only at the
+ * objects that a commit point has added or changed. It also finds a state that is too large.
  */
 import { isPlain } from '../../checks.ts';
+import { isError } from '../../errors.ts';
+import { isOfSubclass } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
 import type { KeyParts } from './parts.ts';
@@ -40,8 +42,7 @@ export function audit(life: Life, shadow: Shadow, before: Shadow | undefined, pa
   const { object, kind, keys, values, inner } = shadow;
   const old = before?.object === object ? before : undefined;
   if (kind === 'other') {
-    const what = `has an object with inherited fields in ${path}, which a restart loads without them`;
-    if (old === undefined && isPlain(object)) warn(life, { what, cure: 'Store a plain object' });
+    auditPrototype(life, object, path);
     return;
   }
   // A shadow keeps the array of values until the object itself changes.
@@ -50,6 +51,16 @@ export function audit(life: Life, shadow: Shadow, before: Shadow | undefined, pa
     const [now, then] = [inner![at], old?.inner?.[at]];
     if (now !== undefined && now !== then)
       audit(life, now, then, path === 'self.state' ? `${path}.${keys[at]}` : path);
+  }
+}
+
+function auditPrototype(life: Life, object: object, path: string): void {
+  if (isPlain(object)) {
+    const what = `has an object with inherited fields in ${path}, which a restart loads without them`;
+    warn(life, { what, cure: 'Store a plain object' });
+  } else if (!isError(object) && isOfSubclass(object)) {
+    const what = `has an instance of ${object.constructor.name} in ${path}, which keys and callers may share, and which a restart loads without its class`;
+    warn(life, { what, cure: 'Store plain data, or a term from atoms() or tuple()' });
   }
 }
 
