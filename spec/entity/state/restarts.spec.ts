@@ -130,12 +130,13 @@ describe('an instance of a subclass of a term', () => {
   }
   class Pair extends Tuple {}
 
-  it.each([new Wallet(), new Pair([1, 2])])('is logged when a handler stores it: %o', async (term) => {
+  it.each([
+    ['Wallet', Object.assign(new Wallet(), { constructor: null })],
+    ['Pair', new Pair([1, 2])],
+  ])('is logged when a handler stores it: %s', async (name, term) => {
     using lab = await start();
     await lab.run((self) => set(self.state, { term }));
-    expect(lab.log).toEqual([
-      expect.stringContaining(`has an instance of ${term.constructor.name} in self.state.term`),
-    ]);
+    expect(lab.log).toEqual([expect.stringContaining(`has an instance of ${name} in self.state.term`)]);
   });
 
   it('in the option state is logged when a handler changes it for all keys', async () => {

@@ -59,7 +59,8 @@ function auditPrototype(life: Life, object: object, path: string): void {
     const what = `has an object with inherited fields in ${path}, which a restart loads without them`;
     warn(life, { what, cure: 'Store a plain object' });
   } else if (!isError(object) && isOfSubclass(object)) {
-    const what = `has an instance of ${object.constructor.name} in ${path}, which keys and callers may share, and which a restart loads without its class`;
+    const name = Object.getPrototypeOf(object).constructor.name || 'a class';
+    const what = `has an instance of ${name} in ${path}, which keys and callers may share, and which a restart loads without its class`;
     warn(life, { what, cure: 'Store plain data, or a term from atoms() or tuple()' });
   }
 }
