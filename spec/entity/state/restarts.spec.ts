@@ -131,8 +131,8 @@ describe('an instance of a subclass of a term', () => {
   class Pair extends Tuple {}
 
   it.each([
-    ['Wallet', Object.assign(new Wallet(), { constructor: null })],
-    ['Pair', new Pair([1, 2])],
+    [Wallet.name, Object.assign(new Wallet(), { constructor: null })],
+    [Pair.name, new Pair([1, 2])],
   ])('is logged when a handler stores it: %s', async (name, term) => {
     using lab = await start();
     await lab.run((self) => set(self.state, { term }));
@@ -142,7 +142,9 @@ describe('an instance of a subclass of a term', () => {
   it('in the option state is logged when a handler changes it for all keys', async () => {
     using lab = await start(undefined, { state: { wallet: new Wallet() } });
     await lab.run((self) => self.state.wallet.coins++);
-    expect(lab.log).toEqual([expect.stringContaining('has an instance of Wallet in self.state.wallet')]);
+    expect(lab.log).toEqual([
+      expect.stringContaining(`has an instance of ${Wallet.name} in self.state.wallet`),
+    ]);
   });
 
   it('is not mistaken for an error, or for a term itself', async () => {
