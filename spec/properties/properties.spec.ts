@@ -58,7 +58,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   onlyDurableStatesShow: [1],
   tasksCompose: [7_057, 549_663_878],
   denseNames: [816_001_983],
-  denseEntities: [811_000_163, 811_000_588, 820_000_011],
+  denseEntities: [811_000_163, 811_000_588, 820_000_011, 330_486_165],
 };
 
 describe('in a simulated cluster', () => {

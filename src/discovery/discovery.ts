@@ -56,6 +56,13 @@ export interface DiscoveryOptions {
  */
 const REPORTED_FAILURES = 5;
 
+/**
+ * A node that waits in the queue may have restarted, which libcluster's datagrams do not show. It would take
+ * all keys if it heard of no other node within two seconds. So it gets an answer too, but only this often:
+ * two nodes that refuse each other would otherwise answer each other without end.
+ */
+const ANSWER_PAUSE_MS = 1_000;
+
 export class Discovery {
   /**
    * A simulation sets this while no attempt can succeed. An attempt that has timed out then waits for it, so
@@ -99,6 +106,7 @@ export class Discovery {
     );
     this.#strategies = [...this.#topologies].map(([topology, own]) => {
       const search = this.#settling.add(topology, own.strategy.kind);
+      let answeredMs = Number.NEGATIVE_INFINITY;
       const context: Omit<StrategyContext, 'env' | 'failed'> = {
         topology,
         self,
@@ -122,7 +130,10 @@ export class Discovery {
             ? options.hasRestarted?.(nodeName, whereabouts?.creation) === true
             : this.#queue.originOf(nodeName) === undefined;
           if (!isConnected) this.#found(nodeName, topology, whereabouts);
-          if (isNew) strategy.announce();
+          const nowMs = this.#clock.nowMs();
+          if (!isNew && (isConnected || nowMs - answeredMs < ANSWER_PAUSE_MS)) return;
+          answeredMs = nowMs;
+          strategy.announce();
         },
         gone: (nodeName) => void this.#gone(nodeName, topology),
         ignored: (nodeName, reason) => {

@@ -75,9 +75,9 @@ export interface StrategyHandle {
    */
   stop(): void | Promise<void>;
   /**
-   * Discovery calls this function when the strategy has found a node that has just started. A strategy that
-   * sends the name of this node to others sends it soon, because the new node may not have found any node
-   * yet.
+   * Discovery calls this function when the strategy has found a node that has just started, and at most once
+   * a second for other nodes that are not connected. A strategy that sends the name of this node to others
+   * sends it soon, because that node may not have found any node yet.
    */
   announce?(): void;
 }

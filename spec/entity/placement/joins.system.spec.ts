@@ -72,6 +72,46 @@ it.each([
   }
 });
 
+describe('a node that gossip finds again after failed attempts runs no key alone', () => {
+  const [A, B] = names;
+  const options = () => ({ entities: [Count], discovery: gossip({ heartbeatPause: 20_000 }) });
+  const failures: Record<string, (cluster: SimCluster, seed: number) => Promise<unknown>> = {
+    'it had a wrong cookie': async (cluster, seed) => {
+      await cluster.start(B, { ...options(), cookie: 'wrong' });
+      await cluster.advance(60_000 + 130 * (seed % 8));
+      cluster.crash(B);
+    },
+    'it has crashed at each start': async (cluster) => {
+      for (let start = 0; start < 6; start += 1) {
+        await cluster.start(B, options());
+        await cluster.advance(10);
+        cluster.crash(B);
+        await cluster.advance(3_000);
+      }
+    },
+  };
+
+  it.each(Object.keys(failures))('if %s', async (why) => {
+    for (const seed of seedsFor(20)) {
+      await using cluster = new SimCluster({ seed, latencyMs: 20 });
+      const node = await cluster.start(A, options());
+      await cluster.run(node.call(Count('k'), 'add', 10));
+      await failures[why]!(cluster, seed);
+      const joining = await cluster.start(B, options());
+      expect(await cluster.run(joining.call(Count('k'), 'add', 1)), `seed ${seed}`).toBe(11);
+    }
+  });
+});
+
+it('two nodes with different cookies do not keep answering each other by gossip', async () => {
+  await using cluster = new SimCluster({ seed: 1, latencyMs: 20 });
+  const node = await cluster.start(names[0], { discovery: gossip() });
+  await cluster.start(names[1], { discovery: gossip(), cookie: 'wrong' });
+  await cluster.advance(60_000);
+  // Each heartbeat goes to two groups. Per minute, a node sends about 24, and answers as many.
+  expect(node.inspect().counters['gossip.sent']).toBeLessThan(2 * 70);
+});
+
 it('a node that stops gives its keys to a host that has only just connected', async () => {
   for (const [stops, joins] of [names, names.slice(0, 2).reverse()] as [string, string][]) {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
