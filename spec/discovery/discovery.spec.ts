@@ -36,6 +36,26 @@ describe('discovery', () => {
     await discovery.stop();
   });
 
+  it('asks a strategy to answer a new node at once, a missing one each second, and never its own name', async () => {
+    let [found, answers] = [(_: string) => {}, 0];
+    const begin: Strategy['start'] = (context) => {
+      found = context.found;
+      return { stop() {}, announce: () => void answers++ };
+    };
+    const { discovery, peers, clock } = start({ lan: { ...manual(), start: begin } });
+    await discovery.start();
+    const answersTo = (name: string) => {
+      answers = 0;
+      found(name);
+      return answers;
+    };
+    expect(['self@here', 'a@x', 'a@x', 'b@x'].map(answersTo)).toEqual([0, 1, 0, 1]);
+    await clock.advance(1_000);
+    peers.up.delete('a@x');
+    expect(['self@here', 'b@x', 'a@x', 'a@x'].map(answersTo)).toEqual([0, 0, 1, 0]);
+    await discovery.stop();
+  });
+
   it('ignores its own name and text that is not a node name', async () => {
     const strategy = manual();
     const { discovery, peers, clock, telemetry } = start({ lan: strategy });

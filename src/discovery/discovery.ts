@@ -58,8 +58,9 @@ const REPORTED_FAILURES = 5;
 
 /**
  * A node that waits in the queue may have restarted, which libcluster's datagrams do not show. It would take
- * all keys if it heard of no other node within two seconds. So it gets an answer too, but only this often:
- * two nodes that refuse each other would otherwise answer each other without end.
+ * all keys if it heard of no other node within two seconds. So it gets an answer too. One answer reaches all
+ * such nodes, and a strategy sends it only this often: two nodes that refuse each other would otherwise
+ * answer each other without end.
  */
 const ANSWER_PAUSE_MS = 1_000;
 
@@ -131,7 +132,8 @@ export class Discovery {
             : this.#queue.originOf(nodeName) === undefined;
           if (!isConnected) this.#found(nodeName, topology, whereabouts);
           const nowMs = this.#clock.nowMs();
-          if (!isNew && (isConnected || nowMs - answeredMs < ANSWER_PAUSE_MS)) return;
+          const needsAnswer = isNew || (!isConnected && nowMs - answeredMs >= ANSWER_PAUSE_MS);
+          if (!needsAnswer || nodeName === self.name) return;
           answeredMs = nowMs;
           strategy.announce();
         },
