@@ -73,7 +73,10 @@ describe('rows in sqlite()', needsSqlite, () => {
     const storage = await withBoards(sqlite(file));
     const counts = () =>
       query(file, 'SELECT (SELECT count(*) FROM entity_tables), count(*) FROM entity_rows');
-    const [before, idle] = [counts(), await sweepAll(storage).then(() => sweepAll(storage))];
+    // Either connection may be the one that finds the rows.
+    const both = [storage, sqlite(file)];
+    const batches = async () => (await Promise.all(both.map(sweepAll))).reduce((sum, one) => sum + one);
+    const [before, idle] = [counts(), await batches().then(batches)];
     await onNode(storage, async (node) => {
       for (const key of ['a', 'b', 'c', 'd']) await node.call(Board(key), 'play', MANY);
       await node.call(Board('a'), 'clear');
@@ -81,8 +84,7 @@ describe('rows in sqlite()', needsSqlite, () => {
     });
     query(file, "DELETE FROM entities WHERE key IN ('board/a', 'board/c')");
     await states(storage).remove('board/d');
-    const batches = await Promise.all([storage, sqlite(file)].map(sweepAll));
-    expect(batches[0]).toBeGreaterThan(idle);
+    expect(await batches()).toBeGreaterThan(idle);
     expect(counts()).toEqual(before);
     await expectBoards(storage);
     query(file, 'DELETE FROM entities');
