@@ -19,6 +19,9 @@ const WORKERS: Readonly<Record<Suite, number>> = {
   deep: CORES + 1,
 };
 
+/** Timeouts only end tests that hang. Tests are slow on a busy machine, and some of `deep` compute for minutes. */
+const timeoutMsOf = (suite: Suite): number => (suite === 'deep' ? 1_800_000 : 300_000);
+
 function seedOf(suite: Suite): string {
   const wanted = process.env.BEAMISH_SEED ?? (suite === 'deep' ? 'random' : '1');
   if (wanted === 'random') return NEW_SEED;
@@ -40,6 +43,8 @@ function project(name: Suite, groupOrder: number, isAlone = false): TestProjectI
       // A process for each file costs a second to load the source. So the many files of `quick` and `system` share their processes.
       isolate: isAlone || name === 'package' || name === 'deep',
       maxWorkers: WORKERS[name],
+      testTimeout: timeoutMsOf(name),
+      hookTimeout: timeoutMsOf(name),
       sequence: { groupOrder },
       // Simulations make much short-lived garbage. With more room for it, they take a tenth less time.
       execArgv:
@@ -96,9 +101,6 @@ export default defineConfig({
     onUnhandledError: ({ message }) => !message?.includes("'socket' of 'parser.deref(...)'"),
     sequence: { sequencer: LongFirst },
     reporters: ['default', new Summary()],
-    // Timeouts only end tests that hang. They are long, because tests are slow on a busy machine.
-    testTimeout: 300_000,
-    hookTimeout: 300_000,
     expect: { poll: { interval: 20, timeout: 60_000 } },
   },
 });

@@ -16,7 +16,6 @@ async function chaos(...args: string[]): Promise<string> {
 const options = {
   ...needsRoot(),
   ...needs('iproute2', 'nftables', 'Erlang', 'PostgreSQL'),
-  timeout: 1_800_000,
 };
 
 describe('real nodes that are killed, suspended and cut off', options, () => {

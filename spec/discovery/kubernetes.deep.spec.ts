@@ -25,7 +25,7 @@ const SCRIPT = fileURLToPath(new URL('./libcluster-kubernetes.exs', import.meta.
 const LIBCLUSTER = process.env.BEAMISH_LIBCLUSTER;
 const PATIENT = { timeout: 120_000 };
 
-describe('kubernetes() with a real API server', { ...needsConda, timeout: 300_000 }, () => {
+describe('kubernetes() with a real API server', needsConda, () => {
   installFromCondaForge('etcd', 'kubernetes-server');
   let api: ApiServer;
   let nodes: Nodes;
@@ -94,7 +94,7 @@ describe('kubernetes() with a real API server', { ...needsConda, timeout: 300_00
     api = await startApiServer();
     vi.stubEnv('KUBERNETES_SERVICE_HOST', '127.0.0.1');
     vi.stubEnv('KUBERNETES_SERVICE_PORT', String(api.port));
-  }, 300_000);
+  });
   afterAll(() => api?.stop());
 
   beforeEach(async () => {

@@ -14,7 +14,7 @@ const PATIENT = { timeout: 60_000 };
 
 const counterAt = (key: number) => entityAt<typeof Counter>('counter', String(key));
 
-describe('entities on five programs', { timeout: 600_000 }, () => {
+describe('entities on five programs', () => {
   let nodes: Nodes;
   let gossipPort: number;
   let caller: Node;

@@ -33,7 +33,6 @@ const SEARCHES: readonly SearchOptions[] = [
 describe('three hosts with one key', () => {
   it.each(['without', 'with'])(
     'keep their promises in every order of the next steps, %s an arbiter',
-    { timeout: 600_000 },
     (how) => {
       for (const options of SEARCHES.filter(({ hasArbiter = false }) => hasArbiter === (how === 'with'))) {
         const { problem, states } = search(options);
@@ -46,7 +45,7 @@ describe('three hosts with one key', () => {
   );
 
   for (const [at, { foundBy, ...bug }] of BUGS.entries())
-    it(`break a promise with this bug: ${bug.bug}`, { timeout: 600_000 }, async () => {
+    it(`break a promise with this bug: ${bug.bug}`, async () => {
       const changed = await moduleWith('spec/entity/search/search.ts', bug, `search ${at}`);
       expect((changed.search as typeof search)(foundBy).problem).toEqual(expect.any(String));
     });

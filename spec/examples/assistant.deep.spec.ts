@@ -64,10 +64,7 @@ const isOnScreen = (page: Page, text: string) =>
     return element.contains(element.ownerDocument.elementFromPoint(x + 10, y + height / 2));
   });
 
-it('the assistant works in development and in a production build', {
-  ...needs('Chromium'),
-  timeout: 1_200_000,
-}, async () => {
+it('the assistant works in development and in a production build', needs('Chromium'), async () => {
   const [app, model, browser] = [await WebApp.create(), await startModel(), await launchBrowser()];
   onTestFinished(() => browser.close());
   const installed = await unpackInto(dirname(app.folder));

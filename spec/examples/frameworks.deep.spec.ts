@@ -8,7 +8,6 @@ import { launchBrowser } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { answers, WebApp } from '../support/web-app.ts';
 
-const SLOW = { timeout: 900_000 };
 const ADD_ONE = '++self.state.count';
 const ADD_TEN = '(self.state.count += 10)';
 /** A line of the node's log that asks somebody to act. */
@@ -88,7 +87,7 @@ async function viteApp(): Promise<WebApp> {
   return app;
 }
 
-describe('the guide for Vite', { ...needs('Chromium'), ...SLOW }, () => {
+describe('the guide for Vite', needs('Chromium'), () => {
   it('keeps the count through edits, a broken edit, a restart of Vite, and a production build', async () => {
     const app = await viteApp();
     const port = await app.port(3000);
@@ -128,7 +127,7 @@ describe('the guide for Vite', { ...needs('Chromium'), ...SLOW }, () => {
   });
 });
 
-describe('the guide for React', { ...needs('Chromium'), ...SLOW }, () => {
+describe('the guide for React', needs('Chromium'), () => {
   it('shows messages and people in two browsers, through an edit and in a production build', async () => {
     const app = await viteApp();
     expect(await app.save('react', ['React hooks'])).toEqual(['server/actors.ts', 'src/App.tsx']);
@@ -193,7 +192,7 @@ describe('the guide for React', { ...needs('Chromium'), ...SLOW }, () => {
   });
 });
 
-describe('the guide for Next.js', { ...needs('Chromium'), ...SLOW }, () => {
+describe('the guide for Next.js', needs('Chromium'), () => {
   async function nextApp(): Promise<WebApp> {
     const options = '--ts --app --empty --no-src-dir --no-tailwind --skip-install --disable-git --yes';
     const app = await WebApp.create('create-next-app@16', `create-next-app app ${options}`);
@@ -265,7 +264,7 @@ describe('the guide for Next.js', { ...needs('Chromium'), ...SLOW }, () => {
   });
 });
 
-describe('the guide for NestJS', SLOW, () => {
+describe('the guide for NestJS', () => {
   it('keeps the count through an edit and a production build, and finishes a call at SIGTERM', async () => {
     const options = '--skip-install --skip-git --skip-skills --no-observe --no-interactive -p npm';
     const app = await WebApp.create('@nestjs/cli@12', `nest new app ${options}`);

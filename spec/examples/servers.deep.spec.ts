@@ -8,7 +8,6 @@ import { launchBrowser } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { type Running, WebApp } from '../support/web-app.ts';
 
-const SLOW = { ...needs('Chromium'), timeout: 900_000 };
 const ROOMS = 'src/lib/rooms.ts';
 const SHARED = ['Other servers', 'Server-sent events'];
 const KEEP = 50;
@@ -100,7 +99,7 @@ async function expectEvents(app: WebApp, start: () => Running): Promise<void> {
   await server.end('SIGKILL');
 }
 
-describe('the guide for other servers', SLOW, () => {
+describe('the guide for other servers', needs('Chromium'), () => {
   it.each(['node --import tsx', 'node_modules/.bin/bun'])('works with Hono on %s', async (runtime) => {
     const app = await WebApp.create();
     app.write('package.json', '{ "type": "module" }');

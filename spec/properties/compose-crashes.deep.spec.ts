@@ -57,8 +57,6 @@ function order() {
   };
 }
 
-it('an order with calls, children and sends survives a crash at each write', {
-  timeout: 600_000,
-}, async () => {
+it('an order with calls, children and sends survives a crash at each write', async () => {
   await explore(order, { seeds: 5, processes: 1 });
 });

@@ -10,7 +10,6 @@ import { npmInstall, sharedPackage } from '../support/packed.ts';
 import { freePort } from '../support/ports.ts';
 import { PostgresServer } from '../support/postgres.ts';
 
-const SLOW = { timeout: 900_000 };
 const NEST_OPTIONS = '--skip-install --skip-git --skip-skills --no-observe --no-interactive -p npm';
 
 const STACKS = [
@@ -51,7 +50,7 @@ beforeAll(async () => {
   const node = `node-${process.platform}-${process.arch}@24`;
   // Prisma's install script downloads from another host, and no other package needs its script.
   await npmInstall(folder, '--ignore-scripts', node, (await sharedPackage()).filename);
-}, SLOW.timeout);
+});
 
 afterAll(() => {
   for (const group of running) process.kill(-group, 'SIGKILL');
@@ -87,8 +86,8 @@ async function expectSuccess(command: string, variables = {}): Promise<void> {
 }
 
 for (const { title, name, build, hasDatabase } of STACKS)
-  describe(title, SLOW, () => {
-    if (build !== undefined) beforeAll(() => expectSuccess(build), SLOW.timeout);
+  describe(title, () => {
+    if (build !== undefined) beforeAll(() => expectSuccess(build));
 
     it('the app works without the simulator', hasDatabase ? needs('PostgreSQL') : {}, async () => {
       const server = hasDatabase ? await PostgresServer.create() : undefined;
@@ -102,7 +101,7 @@ for (const { title, name, build, hasDatabase } of STACKS)
     it('the app passes 50 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
   });
 
-describe("socket.io's adapter for PostgreSQL, set up as in its guide", SLOW, () => {
+describe("socket.io's adapter for PostgreSQL, set up as in its guide", () => {
   it('the server ends when its database restarts', needs('PostgreSQL'), async () => {
     const server = await PostgresServer.create();
     onTestFinished(() => server.close());
@@ -121,7 +120,7 @@ describe("socket.io's adapter for PostgreSQL, set up as in its guide", SLOW, () 
   });
 });
 
-describe('explore with its default settings', SLOW, () => {
+describe('explore with its default settings', () => {
   it.each([
     ['keeps its data only in a module', 'in-module', /the confirmed note \w+ is lost/],
     ['answers before its write is synced', 'unsynced', /the confirmed note \w+ is lost/],

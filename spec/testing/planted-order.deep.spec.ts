@@ -104,5 +104,4 @@ it.each(['skip', 'run'])(
   async (oldRuns) => {
     await testOrder([], [addedStep(`{ oldRuns: '${oldRuns}' }`)], oldRuns === 'run');
   },
-  900_000,
 );

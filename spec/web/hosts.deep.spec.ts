@@ -27,7 +27,7 @@ describe('frameworks', () => {
   beforeAll(async () => {
     const sockets = ['fastify@5', '@fastify/websocket@11', 'socket.io@4', 'socket.io-client@4'];
     user = await install(...sockets, 'vite@8', 'next@16', 'react@19', 'react-dom@19');
-  }, 900_000);
+  });
 
   it.each([
     'fastify',
@@ -44,7 +44,7 @@ describe('frameworks', () => {
 
 it.each([NEWEST_NODE, ...OTHER_RUNTIMES])(
   'on %s, requests that offer HTTP/2 get the same answers as without serve()',
-  { ...needs('Java'), timeout: 900_000 },
+  needs('Java'),
   async (from, command) => {
     const user = await install(from);
     const authority = new Authority();
