@@ -8,7 +8,7 @@ const LAST_RELEASE = '12f086f1';
 /** Its package asks a host before each message, and its hosts do not tell that they drain. */
 const ASKING_RELEASE = 'bcbbec1e';
 
-describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 180_000 }, () => {
+describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
   let cluster: ElixirCluster;
   const run = (code: string) => cluster.run(code);
 
@@ -57,8 +57,20 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     await run(`key_on.("account", "${alive}")`);
   }
 
+  /**
+   * The package of 0.1.0 searches for hosts when a node comes or goes, and drops its cast if the host that it has found begins to
+   * drain just then. So this waits until each casting process of `rollingDeploy` has left its search behind.
+   */
+  async function awaitSearches(hosts: number): Promise<void> {
+    const waited = await run(`
+      until.(fn -> length(Node.list(:connected)) == ${hosts} end)
+      balance = &Beamish.Entity.call({"account", "h#{&1}"}, :balance, timeout: 60_000)
+      for n <- 1..16, rem(n, 4) > 1, before = balance.(n), uniq: true, do: until.(fn -> balance.(n) > before + 1 end)`);
+    expect(waited).toBe('[true]');
+  }
+
   /** Besides `underLoad`, 8 processes cast and 8 call as fast as they can, in both forms. */
-  async function rollingDeploy(oldRelease?: string): Promise<void> {
+  async function rollingDeploy(oldRelease?: string, beforeDrain?: typeof awaitSearches): Promise<void> {
     for (const alive of ['a', 'b']) await join(alive, oldRelease);
     await underLoad('GenServer.call(via.(address), request, 60_000)', async () => {
       await run(`
@@ -80,8 +92,10 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
         end`);
       for (const [next, old] of ['ca', 'ab']) {
         await join(next!);
+        await beforeDrain?.(3);
         await cluster.stop(old!, 'SIGTERM');
       }
+      await beforeDrain?.(2);
       await cluster.stop('c', 'SIGTERM');
       expect(
         await run('for task <- hasty, send(task.pid, :stop), uniq: true, do: Task.await(task, :infinity)'),
@@ -108,7 +122,7 @@ describe('Beamish.Entity in Elixir', { ...needs('Erlang', 'Elixir'), timeout: 18
     async () => {
       await cluster.close();
       cluster = await ElixirCluster.open(ASKING_RELEASE);
-      await rollingDeploy();
+      await rollingDeploy(undefined, awaitSearches);
     },
   );
 
