@@ -117,7 +117,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
   );
 
   it(
-    'a rolling deploy loses nothing of the Elixir package of 0.1.0',
+    'a rolling deploy loses nothing that the Elixir package of 0.1.0 sends between its searches',
     needsCommit(ASKING_RELEASE),
     async () => {
       await cluster.close();
