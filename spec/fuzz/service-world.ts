@@ -36,7 +36,7 @@ import { Messages } from '../../src/process/messages.ts';
 import type { Process } from '../../src/process/process.ts';
 import { describeThrown } from '../../src/process/reasons.ts';
 import { isHandle } from '../../src/process/streams/index.ts';
-import { STOP } from '../../src/process/streams/protocol.ts';
+import { ERROR, STOP } from '../../src/process/streams/protocol.ts';
 import { ProcessSystem } from '../../src/process/system.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { type Change, kindOf } from './odd-terms.ts';
@@ -356,14 +356,13 @@ export class World {
     await this.cluster.stop(C);
   }
 
-  /** Returns false if the term cannot be encoded. */
-  send(sender: Sender, { send }: Message, term: unknown): boolean {
+  /** Sends nothing if the term cannot be encoded, or if it is the proper way to end a stream. */
+  send(sender: Sender, message: Message, term: unknown): void {
+    if (endsStream(message, term)) return;
     try {
-      send(this.cluster.node(sender), term);
-      return true;
+      message.send(this.cluster.node(sender), term);
     } catch (error) {
-      if (error instanceof EncodeError) return false;
-      throw error;
+      if (!(error instanceof EncodeError)) throw error;
     }
   }
 
@@ -455,6 +454,11 @@ export class World {
     there.publish(news, `round ${round}`);
     while ((await this.#news.next()).value !== `round ${round}`);
   }
+}
+
+/** `anyTerm()` makes the atom `error`, which turns an item into the message of a producer that has failed. */
+function endsStream({ title }: Message, term: unknown): boolean {
+  return title.startsWith('stream reader on') && term instanceof Tuple && term.at(0) === ERROR;
 }
 
 /** The process of a key ends with its streams if a well-formed message says that another host runs the key. */
