@@ -59,7 +59,8 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
 
   /**
    * The package of 0.1.0 searches for hosts when a node comes or goes, and drops its cast if the host that it has found begins to
-   * drain just then. So this waits until each casting process of `rollingDeploy` has left its search behind.
+   * drain just then. So this waits until each casting process of `rollingDeploy` has left its search behind: they are those
+   * with `rem(n, 4) > 1`, and it takes two casts, since the first may be from before the change of nodes.
    */
   async function awaitSearches(hosts: number): Promise<void> {
     const waited = await run(`
@@ -117,7 +118,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
   );
 
   it(
-    'a rolling deploy loses nothing that the Elixir package of 0.1.0 sends between its searches',
+    'a rolling deploy loses nothing of the Elixir package of 0.1.0, if no drain begins during its search',
     needsCommit(ASKING_RELEASE),
     async () => {
       await cluster.close();

@@ -209,9 +209,7 @@ describe('on a node of its own', () => {
 });
 
 if (isDeep)
-  it('the worker of a pool keeps running after any term, also inside a well-formed message', {
-    timeout: 120_000,
-  }, async () => {
+  it('the worker of a pool keeps running after any term, also inside a well-formed message', async () => {
     const nodes = await Nodes.open();
     try {
       const [node, other] = await nodes.pair();

@@ -356,7 +356,7 @@ export class World {
     await this.cluster.stop(C);
   }
 
-  /** Sends nothing if the term cannot be encoded, or if it is the proper way to end a stream. */
+  /** Sends nothing if the term cannot be encoded, or if it tells a reader that its producer has failed. */
   send(sender: Sender, message: Message, term: unknown): void {
     if (endsStream(message, term)) return;
     try {
