@@ -65,6 +65,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'SQLite blocks the thread while it syncs, so the CPU time of the calls adds to each sync. Its profile is flat.',
   ],
   [
+    /^durable calls, 1,000 keys, sqlite/,
+    'Executing SQL takes 45 % of the time, and blocks the thread. So the CPU time of the calls adds to it. No function of ours has more than 3 %.',
+  ],
+  [
     /^durable calls, one key, postgres\(\) with/,
     'The calls of a round share one lookup and one commit, but the server inserts a row with two index entries for each call.',
   ],
@@ -123,6 +127,14 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [
     /^simulation of 1,000 nodes/,
     'Each node handles each datagram. The memory of all nodes does not fit into the caches, so the processor mostly waits for it.',
+  ],
+  [
+    /^\d+ simulated days/,
+    'The time goes into the start of the nodes and their first heartbeats, in code that V8 has not compiled yet. The profile is flat, and the same for 3 and 30 days.',
+  ],
+  [
+    /^Elixir to JavaScript, small calls/,
+    'The ratio differs between runs, from 0.9 to 1.4. In the profile, system calls and waking up come first.',
   ],
   [
     /^(100 simulations|simulated cluster|HTTP service|import)/,
