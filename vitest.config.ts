@@ -85,6 +85,7 @@ export default defineConfig({
       project('deep', 3),
       ...Object.entries(DISGUISES).map(disguised),
     ],
+    tags: [{ name: 'slow', description: '`npm test` and `.ci/run` without --all leave it out.' }],
     globalSetup: ['spec/support/compiled.ts'],
     setupFiles: ['spec/support/setup.ts'],
     env: {

@@ -294,7 +294,7 @@ describe('stop()', () => {
     expect([...pending.values()]).toEqual([]);
   });
 
-  it('lets the program end, also after starts that failed', async () => {
+  it('lets the program end, also after starts that failed', { tags: 'slow' }, async () => {
     const { stdout } = await promisify(execFile)(
       process.execPath,
       [compiled('spec/support/ends-by-itself'), String(nodes.epmdPort)],

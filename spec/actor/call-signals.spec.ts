@@ -190,7 +190,9 @@ it('a method that aroundCall runs after the answer does not get the signal of th
   node.exit(pid, 'kill');
 });
 
-it('calls and streams of an actor that does not use callSignal enable no async hooks', () => {
+it('calls and streams of an actor that does not use callSignal enable no async hooks', {
+  tags: 'slow',
+}, () => {
   const program = `
     import { executionAsyncId } from 'node:async_hooks';
     import { actor, startNode } from '${compiled('src/index')}';

@@ -491,7 +491,9 @@ describe('supervisor()', () => {
     expect(await scene.call(top, 'whichChildren')).toMatchObject([{ id: 'inner', type: 'supervisor' }]);
   });
 
-  it('twice as many children cost twice as much work to start, crash, restart and stop', async () => {
+  it('twice as many children cost twice as much work to start, crash, restart and stop', {
+    tags: 'slow',
+  }, async () => {
     const run = async (count: number): Promise<void> => {
       const scene = new Scene();
       const ids = Array.from({ length: count }, (_, i) => `c${i}`);

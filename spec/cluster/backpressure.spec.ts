@@ -229,7 +229,9 @@ describe('backpressure', () => {
   });
 });
 
-it('a node reads one chunk per turn of the event loop while its processes lag behind, and loses no message', async () => {
+it('a node reads one chunk per turn of the event loop while its processes lag behind, and loses no message', {
+  tags: 'slow',
+}, async () => {
   const COUNT = 20_000;
   let chunksThisTurn = 0;
   let mostChunks = 0;

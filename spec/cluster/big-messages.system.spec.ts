@@ -54,7 +54,7 @@ describe('a message of 100 MB between nodes of two OS processes', () => {
     return most;
   }
 
-  it('does not delay small calls when this node sends it', async () => {
+  it('does not delay small calls when this node sends it', { tags: 'slow' }, async () => {
     const data = new Uint8Array(BYTES);
     for (let i = 0, x = 1; i < BYTES; i++) {
       x = (x * 1103515245 + 12345) & 0x7fffffff;

@@ -74,7 +74,9 @@ describe('a node that gets its name from another node', () => {
     expect(node.nodes('connected')).toEqual([]);
   });
 
-  it('does not start if the other node does not allow it, has another cookie, or does not exist', async () => {
+  it('does not start if the other node does not allow it, has another cookie, or does not exist', {
+    tags: 'slow',
+  }, async () => {
     const giver = await nodes.start({ allow: ['10.9.9.9'] });
     await expect(nameless(giver)).rejects.toMatchObject({
       code: 'HandshakeError',

@@ -42,7 +42,9 @@ async function stream(from: Node, to: Node): Promise<void> {
   expect(await from.call(sink, 'taken')).toEqual(numbers);
 }
 
-it('a node that receives much opens the socket itself, and no message, link or monitor notices it', async () => {
+it('a node that receives much opens the socket itself, and no message, link or monitor notices it', {
+  tags: 'slow',
+}, async () => {
   const [a, b] = [await start(), await start()];
   await a.connect(b.name);
   let isCalling = true;

@@ -35,42 +35,46 @@ describe('a request to a node that cannot be reached', () => {
     ['does not run', /no node named nobody/],
     ['has an unknown host', /ENOTFOUND|EAI_AGAIN/],
     ['refuses the connection', /ECONNREFUSED/],
-  ])('rejects with the error of connect() as its cause if that node %s', async (problem, text) => {
-    const here = await nodes.start();
-    const names: Record<string, () => Promise<string> | string> = {
-      'has another cookie': async () => (await nodes.start({ cookie: 'another' })).name,
-      'does not run': () => 'nobody@127.0.0.1',
-      'has an unknown host': () => 'stock@unknown.invalid',
-      'refuses the connection': async () => {
-        const port = await freePort();
-        await here.connect('closed@127.0.0.1', { port }).catch(() => {});
-        return 'closed@127.0.0.1';
-      },
-    };
-    const to = await names[problem]!();
-    const expected: Error = await here.connect(to).then(
-      () => expect.unreachable(),
-      (error) => error,
-    );
-    expect(expected.message).toMatch(text);
-    const self = await new Promise<Self>((resolve) => {
-      here.spawn(async (own) => {
-        resolve(own);
-        await own.receive();
+  ])(
+    'rejects with the error of connect() as its cause if that node %s',
+    { tags: 'slow' },
+    async (problem, text) => {
+      const here = await nodes.start();
+      const names: Record<string, () => Promise<string> | string> = {
+        'has another cookie': async () => (await nodes.start({ cookie: 'another' })).name,
+        'does not run': () => 'nobody@127.0.0.1',
+        'has an unknown host': () => 'stock@unknown.invalid',
+        'refuses the connection': async () => {
+          const port = await freePort();
+          await here.connect('closed@127.0.0.1', { port }).catch(() => {});
+          return 'closed@127.0.0.1';
+        },
+      };
+      const to = await names[problem]!();
+      const expected: Error = await here.connect(to).then(
+        () => expect.unreachable(),
+        (error) => error,
+      );
+      expect(expected.message).toMatch(text);
+      const self = await new Promise<Self>((resolve) => {
+        here.spawn(async (own) => {
+          resolve(own);
+          await own.receive();
+        });
       });
-    });
-    for (const [name, request] of Object.entries(requests))
-      for (const from of name === 'rpc' ? [here] : [here, self]) {
-        const error: ExitError = await request(from, to).then(
-          () => expect.unreachable(),
-          (thrown) => thrown,
-        );
-        expect(error).toBeInstanceOf(ExitError);
-        expect(error.reason).toBe(atom('noconnection'));
-        expect(error.cause).toMatchObject({ message: expected.message, constructor: expected.constructor });
-        expect(error.message).toContain(`(noconnection): ${expected.message}`);
-      }
-  });
+      for (const [name, request] of Object.entries(requests))
+        for (const from of name === 'rpc' ? [here] : [here, self]) {
+          const error: ExitError = await request(from, to).then(
+            () => expect.unreachable(),
+            (thrown) => thrown,
+          );
+          expect(error).toBeInstanceOf(ExitError);
+          expect(error.reason).toBe(atom('noconnection'));
+          expect(error.cause).toMatchObject({ message: expected.message, constructor: expected.constructor });
+          expect(error.message).toContain(`(noconnection): ${expected.message}`);
+        }
+    },
+  );
 
   it('fails with an error that says that the node is not connected yet, if the time limit ends first', async () => {
     const silent = createServer(() => {}).listen(0, '127.0.0.1');

@@ -67,7 +67,9 @@ describe('gossip on the loopback interface', () => {
     }
   });
 
-  it('with the option seal, sends the port of each node, and separates clusters with different secrets', async () => {
+  it('with the option seal, sends the port of each node, and separates clusters with different secrets', {
+    tags: 'slow',
+  }, async () => {
     const { port } = await freeGossipPort();
     const seal = 'secretbox' as const;
     const [a, b] = [
@@ -143,7 +145,7 @@ describe('gossip on the loopback interface', () => {
 });
 
 describe('a node that gossips', () => {
-  it('ignores datagrams longer than limits.datagramBytes, plain or sealed', async () => {
+  it('ignores datagrams longer than limits.datagramBytes, plain or sealed', { tags: 'slow' }, async () => {
     for (const [seal, bytes] of [
       [{}, 25],
       [{ secret: 's', seal: 'secretbox' }, 60],

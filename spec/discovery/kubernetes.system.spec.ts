@@ -10,7 +10,7 @@ describe('a look-up of kubernetes()', () => {
     expect(await look(page([], 'again'))).toEqual([failure('more than 300 pages')]);
   });
 
-  it('gives up on an answer without end', async () => {
+  it('gives up on an answer without end', { tags: 'slow' }, async () => {
     const { look } = await lab({ plain: true });
     const spaces = Buffer.alloc(2 ** 20, ' ');
     const flood: Answer = (response) => response.on('drain', () => response.write(spaces)).write(spaces);

@@ -9,7 +9,7 @@ it.each([
   { title: 'find each other by gossip', secret: '', beside: false },
   { title: 'and another program find each other by gossip', secret: '', beside: true },
   { title: 'and another program find each other by gossip with the option seal', secret: 's', beside: true },
-])('workers of node:cluster $title', async ({ secret, beside }) => {
+])('workers of node:cluster $title', { tags: 'slow' }, async ({ secret, beside }) => {
   const [port, epmdPort] = [await freeUdpPort(), await freePort()];
   const plain = beside
     ? await startNode({

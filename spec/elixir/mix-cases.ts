@@ -23,14 +23,16 @@ export function mixCases(seed: number): void {
     expect(output).not.toMatch(/\bskipped\b/);
   });
 
-  it('has the functions of the hex package nodejs', async () => {
+  it('has the functions of the hex package nodejs', { tags: 'slow' }, async () => {
     const project = join(elixir.project, 'nodejs');
     await elixir.run(['compile', '--warnings-as-errors'], project);
     await elixir.run(['format', '--check-formatted'], project);
     expect(await elixir.run(TEST, project)).toMatch(/\b0 failures\b/);
   });
 
-  it("leaves no Node.js process behind when Elixir's OS process is killed, not even a process in an endless loop", async () => {
+  it("leaves no Node.js process behind when Elixir's OS process is killed, not even a process in an endless loop", {
+    tags: 'slow',
+  }, async () => {
     const user = elixir.mkdir('user');
     writeFileSync(
       join(user, 'mix.exs'),

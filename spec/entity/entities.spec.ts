@@ -115,7 +115,7 @@ describe('an entity', () => {
     for (const key of keys) expect(await cluster.run(a!.call(Room(key), 'members'))).toEqual(['ada']);
   });
 
-  it('does not move the same keys each time a node joins', async () => {
+  it('does not move the same keys each time a node joins', { tags: 'slow' }, async () => {
     const keys = Array.from({ length: 60 }, (_, i) => `k${i}`);
     const [a] = await start([A, B]);
     const moved: string[][] = [];
@@ -168,7 +168,7 @@ describe('an entity', () => {
     expect(await cluster.run(a!.call(Room(key), 'members'))).toEqual(['ada']);
   });
 
-  it('handles the first calls of a new cluster in their order', async () => {
+  it('handles the first calls of a new cluster in their order', { tags: 'slow' }, async () => {
     const seeds = [1, 2, 3, 4, 5, 6, 7, 8];
     for (const seed of seeds) {
       cluster = new SimCluster({ seed, latencyMs: [1, 200] });

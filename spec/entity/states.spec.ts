@@ -101,7 +101,7 @@ describe('a state that is too long for a message to another node', () => {
   const limits = { frameBytes: 1_000_000 };
   const tooLong = 'x'.repeat(3_000_000);
 
-  it('stays where it is when a node joins', async () => {
+  it('stays where it is when a node joins', { tags: 'slow' }, async () => {
     const a = await cluster.start(A, { entities: [Cell], limits });
     for (const key of KEYS) await cluster.run(a.call(Cell(key), 'keep', tooLong));
     await cluster.start(B, { entities: [Cell], limits });
@@ -110,7 +110,7 @@ describe('a state that is too long for a message to another node', () => {
     expect(logged('limits.frameBytes')).toBeGreaterThan(0);
   });
 
-  it('is refused by copies(), and harms no other copy', async () => {
+  it('is refused by copies(), and harms no other copy', { tags: 'slow' }, async () => {
     const options = { entities: [Cell.with({ storage: copies(2) })], limits };
     const a = await cluster.start(A, options);
     await expect(cluster.run(a.call(Cell('long'), 'set', tooLong))).rejects.toThrow('limits.frameBytes');

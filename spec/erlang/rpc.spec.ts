@@ -177,7 +177,9 @@ describe('node.rpc', () => {
   });
 });
 
-it('node.multicall returns one outcome for each node, in the order of the nodes', async () => {
+it('node.multicall returns one outcome for each node, in the order of the nodes', {
+  tags: 'slow',
+}, async () => {
   const [a, b] = await nodes.pair({ exports });
   const outcomes = await a.multicall([b.name, 'missing@127.0.0.1', a.name], 'sums', 'add', [1, 2]);
   expect(outcomes).toEqual([

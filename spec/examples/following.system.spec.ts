@@ -6,11 +6,11 @@ import { needs } from '../support/needs.ts';
 
 const guide = (name: string) => fileURLToPath(new URL(`../../docs/${name}.md`, import.meta.url));
 
-it('the tutorial works in a new project', async () => {
+it('the tutorial works in a new project', { tags: 'slow' }, async () => {
   expect(await follow(guide('getting-started/tutorial'))).toBe('ts sh sh ts ts sh sh ts sh diff sh sh sh');
 });
 
-it('a customer calls a plain actor on another node', async () => {
+it('a customer calls a plain actor on another node', { tags: 'slow' }, async () => {
   expect(await follow(guide('getting-started/actors'))).toBe('ts sh ts sh sh sh');
 });
 
@@ -24,7 +24,7 @@ describe('the program and the Elixir code work together', needs('Erlang', 'Elixi
     ['erlang-elixir/calls', undefined, 'js sh erlang elixir elixir js sh'],
     ['erlang-elixir/serialization', ['JSON values'], 'ts elixir'],
     ['concepts/supervision', ['Supervision from Elixir'], 'ts elixir elixir elixir'],
-  ])('in docs/%s.md', async (name, sections, blocks) => {
+  ])('in docs/%s.md', { tags: 'slow' }, async (name, sections, blocks) => {
     expect(await follow(guide(name), sections)).toBe(blocks);
   });
 });

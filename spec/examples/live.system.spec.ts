@@ -7,7 +7,10 @@ import { linkModules } from '../support/packed.ts';
 import { freePort } from '../support/ports.ts';
 import { kill, LONG, open, startServer, temporaryFolder } from '../support/served.ts';
 
-it('the shared list of the guide works, and goes on after a restart', needs('Chromium'), async () => {
+it('the shared list of the guide works, and goes on after a restart', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
   const guide = readFileSync(new URL('../../docs/guides/browsers.md', import.meta.url), 'utf8');
   const [server, html] = ['mts', 'html'].map(
     (kind) => new RegExp(`^\`{3}${kind}\n(.*?)^\`{3}`, 'ms').exec(guide)![1]!,

@@ -15,7 +15,9 @@ it('order/: the order has at most 25 lines, and its README links to them', () =>
   expect(readFileSync(example('README.md'), 'utf8')).toContain('](order.ts)');
 });
 
-it('order/: a waiting order is in the nightly report, and is shipped after kill -9', async () => {
+it('order/: a waiting order is in the nightly report, and is shipped after kill -9', {
+  tags: 'slow',
+}, async () => {
   const provider = fakeProvider(0).listen(0, '127.0.0.1');
   await once(provider, 'listening');
   onTestFinished(() => void provider.close().closeAllConnections());

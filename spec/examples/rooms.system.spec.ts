@@ -9,6 +9,7 @@ const SERVER = fileURLToPath(new URL('../../examples/rooms/server.ts', import.me
 
 it('rooms/: three people go on talking when the node of their room is killed', {
   ...needs('Chromium'),
+  tags: 'slow',
 }, async () => {
   const folder = await temporaryFolder();
   const variables = { ERL_EPMD_PORT: String(await freePort()) };

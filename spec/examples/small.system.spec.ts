@@ -22,7 +22,7 @@ async function output(example: string): Promise<string> {
   return (await promisify(execFile)(process.execPath, args, { cwd: ROOT, env })).stdout;
 }
 
-it('phoenix/main.ts prints what its first comment says', needs('Elixir'), async () => {
+it('phoenix/main.ts prints what its first comment says', { ...needs('Elixir'), tags: 'slow' }, async () => {
   const source = await readFile(`${ROOT}examples/phoenix/main.ts`, 'utf8');
   const comment = /It prints:\n \*\n(.*?)\n \*\//s.exec(source)![1]!;
   expect(await output('phoenix/main.ts')).toBe(`${comment.replace(/^ \* {3}/gm, '')}\n`);

@@ -52,6 +52,7 @@ describe('the built-in processes', () => {
 
   it('keep running and answering after any term, also inside a well-formed message', {
     timeout: LIMIT_MS,
+    tags: 'slow',
   }, async () => {
     const change = fc.record({
       sender: fc.constantFrom(...SENDERS),

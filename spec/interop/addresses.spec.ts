@@ -111,7 +111,9 @@ describeNetns('nodes of one machine', () => {
     60_000,
   );
 
-  it('can be looked up from another machine as soon as that machine can reach the address of one of them', async () => {
+  it('can be looked up from another machine as soon as that machine can reach the address of one of them', {
+    tags: 'slow',
+  }, async () => {
     const net = lab();
     const lan = net.bridge('lan');
     const one = net.host('one', { bridge: lan, address: '10.77.0.1' });
@@ -137,7 +139,7 @@ describeNetns('nodes of one machine', () => {
   // OTP 23 runs in a chroot, where it does not start inside of these namespaces.
   it.skipIf(otpRelease() === 23)(
     'include an Erlang node that other machines find, also if a Beamish program has started first, and after it has ended',
-    needs('Erlang'),
+    { ...needs('Erlang'), tags: 'slow' },
     async () => {
       const net = lab();
       const lan = net.bridge('lan');
@@ -163,29 +165,28 @@ describeNetns('nodes of one machine', () => {
     },
   );
 
-  it(
-    'include an Erlang node that starts while the first Beamish program is suspended',
-    needs('Erlang'),
-    async () => {
-      const net = lab();
-      const { namespace } = net.host('one', { bridge: net.bridge('lan'), address: '10.77.0.1' });
-      const program = `
+  it('include an Erlang node that starts while the first Beamish program is suspended', {
+    ...needs('Erlang'),
+    tags: 'slow',
+  }, async () => {
+    const net = lab();
+    const { namespace } = net.host('one', { bridge: net.bridge('lan'), address: '10.77.0.1' });
+    const program = `
       const { startNode } = await import(${JSON.stringify(compiled('src/index'))});
       const node = await startNode({ cookie: 'x', log: 'silent' });
       while (node.inspect().epmd.role === 'owner') await new Promise((resolve) => setTimeout(resolve, 50));
       console.log('ready');`;
-      const [file, ...args] = within(namespace, [process.execPath, '--input-type=module', '-e', program]);
-      const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-      keepErrorsOf(child);
-      stops.push(() => child.kill('SIGKILL'));
-      await once(child.stdout, 'data');
-      child.kill('SIGSTOP');
-      const erl = ['erl', '-name', 'app@127.0.0.1', '-noinput', '-eval', 'halt(7).'];
-      const [command, ...rest] = within(namespace, erl);
-      const [code] = await once(spawn(command, rest, { stdio: 'ignore' }), 'close');
-      expect(code).toBe(7);
-    },
-  );
+    const [file, ...args] = within(namespace, [process.execPath, '--input-type=module', '-e', program]);
+    const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe'] });
+    keepErrorsOf(child);
+    stops.push(() => child.kill('SIGKILL'));
+    await once(child.stdout, 'data');
+    child.kill('SIGSTOP');
+    const erl = ['erl', '-name', 'app@127.0.0.1', '-noinput', '-eval', 'halt(7).'];
+    const [command, ...rest] = within(namespace, erl);
+    const [code] = await once(spawn(command, rest, { stdio: 'ignore' }), 'close');
+    expect(code).toBe(7);
+  });
 
   it('connect although the DNS server does not answer', async () => {
     const net = lab();

@@ -20,7 +20,9 @@ describeBeam('a global name that a thousand processes on ten nodes want at once'
   });
   afterAll(() => lab.close());
 
-  it('goes to one of these processes. On Beamish nodes, the others get an error that names that process', async () => {
+  it('goes to one of these processes. On Beamish nodes, the others get an error that names that process', {
+    tags: 'slow',
+  }, async () => {
     const others = BEAMISH_NODES + beams.length - 1;
     for (const node of nodes)
       await expect.poll(() => node.global.members().length, { timeout: 60_000 }).toBe(others);

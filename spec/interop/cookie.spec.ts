@@ -49,7 +49,9 @@ describeBeam('a wrong cookie', () => {
     expect(await both.ping(beam.name)).toBe('pong');
   });
 
-  it('is reported if only some Erlang nodes have it, but not after a multicall has changed it on all nodes', async () => {
+  it('is reported if only some Erlang nodes have it, but not after a multicall has changed it on all nodes', {
+    tags: 'slow',
+  }, async () => {
     const warnings = () => lab.log.filter((line) => line.includes('different cookies'));
     const start = async (round: number) => {
       const old = await lab.beam(`old${round}`);

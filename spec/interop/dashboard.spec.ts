@@ -109,7 +109,7 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(await find('stock')).toEqual([]);
   });
 
-  it('shows crashes with their reason, but without the state of the process', async () => {
+  it('shows crashes with their reason, but without the state of the process', { tags: 'slow' }, async () => {
     const reason = 'has crashed: function_clause in till:handle_call/3';
     const crash = 'catch gen_server:call(till, unknown)';
     const found = await event(/^till/, () => beam.eval(crash));
@@ -126,11 +126,15 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
       `logger:error("State: secret", #{crash_reason => {#{'__struct__' => 'Elixir.KeyError', term => secret}, []}})`,
       'KeyError',
     ],
-  ])('does not show a state that is part of the reason: %s', async (_case, crash, reason) => {
-    const { text } = await event(/^</, () => beam.eval(crash));
-    expect(text).toContain(`has crashed: ${reason}`);
-    expect(text).not.toContain('secret');
-  });
+  ])(
+    'does not show a state that is part of the reason: %s',
+    { tags: 'slow' },
+    async (_case, crash, reason) => {
+      const { text } = await event(/^</, () => beam.eval(crash));
+      expect(text).toContain(`has crashed: ${reason}`);
+      expect(text).not.toContain('secret');
+    },
+  );
 
   it('lists names that are not valid text', async () => {
     await beam.eval('yes = global:register_name(<<255>>, whereis(till))');
@@ -144,7 +148,7 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(process).toMatchObject({ name: 'till', state: expect.stringContaining('more than 50 MB') });
   });
 
-  it('counts similar errors, and shows what supervisors report', async () => {
+  it('counts similar errors, and shows what supervisors report', { tags: 'slow' }, async () => {
     const log = `logger:error(<<255>>), [logger:error("no money in till ~p", [N]) || N <- [1, 2, 3]]`;
     expect(await event(/no money in till 3/, () => beam.eval(log))).toMatchObject({
       count: 3,
@@ -167,7 +171,9 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(await inspector.log(beam.name, first.at(-1)!.atMs)).toHaveLength(50);
   });
 
-  it('hides the secret for gossip, which the processes of libcluster and their supervisor know', async () => {
+  it('hides the secret for gossip, which the processes of libcluster and their supervisor know', {
+    tags: 'slow',
+  }, async () => {
     await beam.eval(`${DEFINE}
       Define(["-module('Elixir.Cluster.Strategy.Gossip').", "-export([init/1, handle_call/3, handle_cast/2]).",
         "init(S) -> {ok, S}.", "handle_call(_, _, S) -> error({wrong, S}).", "handle_cast(_, S) -> {noreply, S}."]),
@@ -205,7 +211,9 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(inspector.isErlang(beam.name)).toBe(false);
   });
 
-  it('collects numbers of an Erlang node, and hides the process that keeps its log lines', async () => {
+  it('collects numbers of an Erlang node, and hides the process that keeps its log lines', {
+    tags: 'slow',
+  }, async () => {
     const query = { node: beam.name };
     const collected = async () => (await ask<RecordView>(node, 'record', query)).record;
     expect(await collected()).toBe(undefined);
@@ -225,7 +233,10 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(names).not.toContain('beamish_log');
   });
 
-  it('draws the numbers of an Erlang node, and follows a process', needs('Chromium'), async () => {
+  it('draws the numbers of an Erlang node, and follows a process', {
+    ...needs('Chromium'),
+    tags: 'slow',
+  }, async () => {
     const browser = await launchBrowser();
     nodes.atEnd(() => browser.close());
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!);
@@ -247,13 +258,13 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(errors).toEqual([]);
   });
 
-  it(
-    'shows the names, states and errors of an Elixir node, and reads requests in Elixir syntax',
-    needs('Elixir'),
-    async () => {
-      const flags = (await pathsOfElixir()).flatMap((path) => ['-pa', path]);
-      beam = await start('stock@127.0.0.1', flags);
-      await beam.eval(`{ok, _} = application:ensure_all_started(logger),
+  it('shows the names, states and errors of an Elixir node, and reads requests in Elixir syntax', {
+    ...needs('Elixir'),
+    tags: 'slow',
+  }, async () => {
+    const flags = (await pathsOfElixir()).flatMap((path) => ['-pa', path]);
+    beam = await start('stock@127.0.0.1', flags);
+    await beam.eval(`{ok, _} = application:ensure_all_started(logger),
         'Elixir.Code':eval_string(<<"
           defmodule Shop.Stock do
             use GenServer
@@ -261,20 +272,19 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
             def handle_call(:sell, _, state), do: {:reply, state.apples, state}
           end
           {:ok, _} = GenServer.start(Shop.Stock, %{secret: 1}, name: Shop.Stock)">>)`);
-      const process = { node: beam.name, pid: 'Shop.Stock' };
-      expect(await ask<ProcessView>(node, 'process', process)).toMatchObject({
-        actor: 'Shop.Stock',
-        state: '%{secret: 1}',
-      });
-      const inspector = new Inspector(node, 60_000);
-      await inspector.process(beam.name, 'Shop.Stock');
-      const request = await inspector.erlangTerm(beam.name, '{:get, "tea", [a: -1], %{in: Shop.Stock}}');
-      expect(inspectTerm(request)).toBe(`{get,<<"tea">>,[{a,-1}],#{in => 'Elixir.Shop.Stock'}}`);
-      await expect(inspector.erlangTerm(beam.name, 'System.halt()')).rejects.toThrow('in Elixir syntax');
-      const crash = `catch gen_server:call('Elixir.Shop.Stock', sell)`;
-      const { text } = await event(/Shop.Stock/, () => beam.eval(crash));
-      expect(text).toMatch(/has crashed: \{badkey,apples\} in/);
-      expect(text).not.toMatch(/State:|Last message/);
-    },
-  );
+    const process = { node: beam.name, pid: 'Shop.Stock' };
+    expect(await ask<ProcessView>(node, 'process', process)).toMatchObject({
+      actor: 'Shop.Stock',
+      state: '%{secret: 1}',
+    });
+    const inspector = new Inspector(node, 60_000);
+    await inspector.process(beam.name, 'Shop.Stock');
+    const request = await inspector.erlangTerm(beam.name, '{:get, "tea", [a: -1], %{in: Shop.Stock}}');
+    expect(inspectTerm(request)).toBe(`{get,<<"tea">>,[{a,-1}],#{in => 'Elixir.Shop.Stock'}}`);
+    await expect(inspector.erlangTerm(beam.name, 'System.halt()')).rejects.toThrow('in Elixir syntax');
+    const crash = `catch gen_server:call('Elixir.Shop.Stock', sell)`;
+    const { text } = await event(/Shop.Stock/, () => beam.eval(crash));
+    expect(text).toMatch(/has crashed: \{badkey,apples\} in/);
+    expect(text).not.toMatch(/State:|Last message/);
+  });
 });

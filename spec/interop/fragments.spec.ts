@@ -73,7 +73,7 @@ describeBeam('large messages', () => {
 
   const smallCall = () => node.call(at(beam.name, 'server'), 'get');
 
-  it('of 100 MB to an Erlang node do not block small calls', async () => {
+  it('of 100 MB to an Erlang node do not block small calls', { tags: 'slow' }, async () => {
     const data = blob(100 * MB, 1);
     const sum = md5(data);
     await beam.eval(`register(scales, spawn(fun F() ->
@@ -223,7 +223,9 @@ describeBeam('large messages', () => {
     expect([first.at(0), first.at(1)?.length]).toEqual([atom('after_it'), 200_000]);
   });
 
-  it('do not break the connection if the Erlang processes that send them are killed', async () => {
+  it('do not break the connection if the Erlang processes that send them are killed', {
+    tags: 'slow',
+  }, async () => {
     const COUNT = 8;
     const size = 12 * MB;
     const rest = md5(new Uint8Array(size).fill(255));

@@ -108,7 +108,9 @@ describeBeam('a global name', () => {
     expect(late.isAlive(theirs)).toBe(true);
   });
 
-  it('can be registered although the name server of one Erlang node does not answer', async () => {
+  it('can be registered although the name server of one Erlang node does not answer', {
+    tags: 'slow',
+  }, async () => {
     count += 1;
     const options = { netTickTime: 1_600 };
     const flags = ['-kernel', 'net_ticktime', '2'];

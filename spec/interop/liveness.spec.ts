@@ -101,34 +101,38 @@ describeBeam('a peer that does not answer', () => {
     it.each([
       ['killed', 'SIGKILL', 'connection_closed'],
       ['suspended', 'SIGSTOP', 'net_tick_timeout'],
-    ] as const)('delivers no partial message if it is %s while it sends', async (_, signal, reason) => {
-      const [node, peer] = await Promise.all([startOurs(), startPeer(kind)]);
-      await node.connect(peer.name);
-      const size = 64 * 1024 * 1024;
-      const messages: unknown[] = [];
-      const down = disconnected(node);
-      await inProcess(node, async (self) => {
-        receivedBytes = 0;
-        onBytes = () => {
-          if (receivedBytes < size / 8) return;
-          onBytes = undefined;
-          peer.signal(signal);
-        };
-        self.send(at(peer.name, 'blaster'), tuple(self.pid, size));
-        self.monitorNodes();
-        for (;;) {
-          const message = await self.receive();
-          if (message instanceof Uint8Array || message === atom('behind') || typeof message === 'string')
-            messages.push(message);
-          else break;
-        }
-      });
-      expect(await down).toBe(reason);
-      expect(messages).toEqual([]);
-      expect(receivedBytes).toBeLessThan(size);
-      expect(node.nodes('connected')).toEqual([]);
-      const other = await lab.node('other');
-      expect([await node.ping(other.name), await other.ping(node.name)]).toEqual(['pong', 'pong']);
-    });
+    ] as const)(
+      'delivers no partial message if it is %s while it sends',
+      { tags: 'slow' },
+      async (_, signal, reason) => {
+        const [node, peer] = await Promise.all([startOurs(), startPeer(kind)]);
+        await node.connect(peer.name);
+        const size = 64 * 1024 * 1024;
+        const messages: unknown[] = [];
+        const down = disconnected(node);
+        await inProcess(node, async (self) => {
+          receivedBytes = 0;
+          onBytes = () => {
+            if (receivedBytes < size / 8) return;
+            onBytes = undefined;
+            peer.signal(signal);
+          };
+          self.send(at(peer.name, 'blaster'), tuple(self.pid, size));
+          self.monitorNodes();
+          for (;;) {
+            const message = await self.receive();
+            if (message instanceof Uint8Array || message === atom('behind') || typeof message === 'string')
+              messages.push(message);
+            else break;
+          }
+        });
+        expect(await down).toBe(reason);
+        expect(messages).toEqual([]);
+        expect(receivedBytes).toBeLessThan(size);
+        expect(node.nodes('connected')).toEqual([]);
+        const other = await lab.node('other');
+        expect([await node.ping(other.name), await other.ping(node.name)]).toEqual(['pong', 'pong']);
+      },
+    );
   });
 });

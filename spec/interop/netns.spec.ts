@@ -40,19 +40,19 @@ describeNetns('hosts on one network', () => {
     await fullMesh(hosts);
   });
 
-  it('find each other with the option `seal`, without a port mapper', async () => {
+  it('find each other with the option `seal`, without a port mapper', { tags: 'slow' }, async () => {
     const hosts = [host(1), host(2)];
     await startAll(hosts, { epmd: { mode: 'off' }, gossip: { ...gossip, seal: 'secretbox', secret: 's' } });
     await fullMesh(hosts);
   });
 
-  it('find each other by broadcast alone', async () => {
+  it('find each other by broadcast alone', { tags: 'slow' }, async () => {
     const hosts = [host(1), host(2), host(3)];
     await startAll(hosts, { gossip: { ...gossip, broadcastOnly: true } });
     await fullMesh(hosts);
   });
 
-  it('find each other if a network interface comes up after the start', async () => {
+  it('find each other if a network interface comes up after the start', { tags: 'slow' }, async () => {
     const [early, late] = [host(1), host(2)];
     late.linkDown();
     await early.start('n', { gossip });
@@ -61,7 +61,9 @@ describeNetns('hosts on one network', () => {
     await fullMesh([early, late]);
   });
 
-  it('find each other if the interface that `multicastIf` names comes up after the start', async () => {
+  it('find each other if the interface that `multicastIf` names comes up after the start', {
+    tags: 'slow',
+  }, async () => {
     const [early, late] = [host(1), host(2)];
     late.linkDown();
     const options = { gossip: { ...gossip, multicastIf: 'eth0' }, listen: { host: '0.0.0.0' } };
@@ -71,7 +73,9 @@ describeNetns('hosts on one network', () => {
     await fullMesh([early, late]);
   });
 
-  it('find each other through an IPv6 multicast group if they have only link-local addresses', async () => {
+  it('find each other through an IPv6 multicast group if they have only link-local addresses', {
+    tags: 'slow',
+  }, async () => {
     const hosts = [host(1), host(2)];
     const six = { ...gossip, multicastAddr: 'ff02::4d' };
     await Promise.all([
@@ -89,25 +93,29 @@ describeNetns('hosts on one network', () => {
       ],
       2,
     ),
-  )('find new hosts after an interface was removed and added again%s', async (_how, chosen) => {
-    const [left, right] = [host(1), host(2)];
-    // A node receives its own heartbeats too. With this `heartbeatPause`, it joins the group again after 5 s without any.
-    const options = {
-      gossip: { ...gossip, ...chosen, heartbeatPause: 1_000 },
-      listen: { host: '0.0.0.0' },
-    };
-    await left.start('n', options);
-    // The node must have received its own heartbeats before the interface is removed. Otherwise it cannot notice that they are missing.
-    const count = (counter: string) => async () => (await left.counters())[counter] ?? 0;
-    await expect.poll(count('gossip.heard')).toBeGreaterThan(0);
-    left.replaceLink();
-    await expect.poll(count('gossip.silence'), { timeout: 30_000 }).toBeGreaterThan(0);
-    const { 'gossip.heard': before = 0 } = await left.counters();
-    await right.start('n', options);
-    await fullMesh([left, right]);
-    const { 'gossip.heard': after = 0 } = await left.counters();
-    expect(after).toBeGreaterThan(before);
-  });
+  )(
+    'find new hosts after an interface was removed and added again%s',
+    { tags: 'slow' },
+    async (_how, chosen) => {
+      const [left, right] = [host(1), host(2)];
+      // A node receives its own heartbeats too. With this `heartbeatPause`, it joins the group again after 5 s without any.
+      const options = {
+        gossip: { ...gossip, ...chosen, heartbeatPause: 1_000 },
+        listen: { host: '0.0.0.0' },
+      };
+      await left.start('n', options);
+      // The node must have received its own heartbeats before the interface is removed. Otherwise it cannot notice that they are missing.
+      const count = (counter: string) => async () => (await left.counters())[counter] ?? 0;
+      await expect.poll(count('gossip.heard')).toBeGreaterThan(0);
+      left.replaceLink();
+      await expect.poll(count('gossip.silence'), { timeout: 30_000 }).toBeGreaterThan(0);
+      const { 'gossip.heard': before = 0 } = await left.counters();
+      await right.start('n', options);
+      await fullMesh([left, right]);
+      const { 'gossip.heard': after = 0 } = await left.counters();
+      expect(after).toBeGreaterThan(before);
+    },
+  );
 
   it('disconnect when the network splits, and connect again when it is whole again', async () => {
     const hosts = [host(1), host(2), host(3)];
@@ -134,7 +142,9 @@ describeNetns('hosts on one network', () => {
     for (const one of others) expect(one.met).toHaveLength(3);
   });
 
-  it('drop the part of a large message that arrived before the network failed, and receive later messages', async () => {
+  it('drop the part of a large message that arrived before the network failed, and receive later messages', {
+    tags: 'slow',
+  }, async () => {
     const [left, right] = [host(1), host(2)];
     const [, there] = await startAll([left, right], { gossip, ...TICK });
     await fullMesh([left, right]);
@@ -154,7 +164,9 @@ describeNetns('hosts on one network', () => {
     expect(right.got).toEqual([7]);
   });
 
-  it('connect again if one node restarts before the other node has noticed that the network failed', async () => {
+  it('connect again if one node restarts before the other node has noticed that the network failed', {
+    tags: 'slow',
+  }, async () => {
     const [left, right] = [host(1), host(2)];
     await startAll([left, right], { gossip });
     await fullMesh([left, right]);
@@ -168,7 +180,9 @@ describeNetns('hosts on one network', () => {
     await Promise.all([left.nodeUp(`n@${right.address}`, mark), right.nodeUp(`n@${left.address}`, ownMark)]);
   });
 
-  it('use only the interface that the option `multicastIf` names, if they have two interfaces', async () => {
+  it('use only the interface that the option `multicastIf` names, if they have two interfaces', {
+    tags: 'slow',
+  }, async () => {
     const other = lab.bridge('other');
     const left = lab.host('left', { bridge: lan, address: '10.77.0.1' });
     const right = lab.host('right', { bridge: other, address: '10.78.0.1' });

@@ -51,7 +51,7 @@ describeBeam('an Erlang node and a Beamish node', () => {
     expect(await beam.eval(`net_adm:ping('nobody@127.0.0.1')`)).toBe('pang');
   });
 
-  it('stay connected without messages for longer than the tick time', async () => {
+  it('stay connected without messages for longer than the tick time', { tags: 'slow' }, async () => {
     const quiet = await lab.beam('quiet', { flags: ['-kernel', 'net_ticktime', '4'] });
     const ours = await lab.node('ticking', { netTickTime: 4_000 });
     const downs: string[] = [];

@@ -271,45 +271,44 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
       }
     }
 
-    it(
-      `has the same names on all nodes after ${SPLITS} network failures`,
-      async () => {
-        const silenceMs = TICK_SECONDS * 1_250;
-        // A random moment, before or after the nodes notice the failure.
-        const moment = fc.integer({ min: 0, max: 2 * silenceMs });
-        await joined();
-        const plans = fc.sample(fc.tuple(moment, fc.tuple(moment, moment, moment, moment)), SPLITS);
-        for (const [round, [healMs, registerMs]] of plans.entries()) {
-          const name = `round${round}`;
-          const plan = `${name}: network recovered after ${healMs} ms, names registered after ${registerMs.join(', ')} ms`;
-          if (AT_ANY_MOMENT) await Promise.all(beams.map(trace));
-          trunk.unplug();
-          const registrations = members.map((member, i) =>
-            after(registerMs[i]!).then(() => member.register(name)),
-          );
-          if (AT_ANY_MOMENT) {
-            await after(healMs);
-            trunk.plug();
-          } else {
-            await split();
-            await Promise.all(registrations);
-            await plugBetweenAttempts();
-          }
-          const answers = await Promise.all(registrations);
-          const won = answers.filter((answer) => answer).length;
-          // In each part of the cluster, one node gets the name. At first there are two parts. There can be up to four, because Erlang
-          // nodes disconnect from each other if they are not connected to the same nodes.
-          expect(won, plan).toBeGreaterThan(0);
-          expect(won, plan).toBeLessThan(5);
-          const holders = await settled(`${plan}: ${answers}`);
-          expect(Object.keys(holders), plan).toContain(name);
+    it(`has the same names on all nodes after ${SPLITS} network failures`, {
+      tags: 'slow',
+      timeout: SPLITS * 60_000 + 120_000,
+    }, async () => {
+      const silenceMs = TICK_SECONDS * 1_250;
+      // A random moment, before or after the nodes notice the failure.
+      const moment = fc.integer({ min: 0, max: 2 * silenceMs });
+      await joined();
+      const plans = fc.sample(fc.tuple(moment, fc.tuple(moment, moment, moment, moment)), SPLITS);
+      for (const [round, [healMs, registerMs]] of plans.entries()) {
+        const name = `round${round}`;
+        const plan = `${name}: network recovered after ${healMs} ms, names registered after ${registerMs.join(', ')} ms`;
+        if (AT_ANY_MOMENT) await Promise.all(beams.map(trace));
+        trunk.unplug();
+        const registrations = members.map((member, i) =>
+          after(registerMs[i]!).then(() => member.register(name)),
+        );
+        if (AT_ANY_MOMENT) {
+          await after(healMs);
+          trunk.plug();
+        } else {
+          await split();
+          await Promise.all(registrations);
+          await plugBetweenAttempts();
         }
-        // The known fault of OTP (see `settled`) may occur in a tenth of the rounds.
-        expect(excused.length, excused.join('\n')).toBeLessThanOrEqual(SPLITS / 10);
-        await isClean();
-      },
-      SPLITS * 60_000 + 120_000,
-    );
+        const answers = await Promise.all(registrations);
+        const won = answers.filter((answer) => answer).length;
+        // In each part of the cluster, one node gets the name. At first there are two parts. There can be up to four, because Erlang
+        // nodes disconnect from each other if they are not connected to the same nodes.
+        expect(won, plan).toBeGreaterThan(0);
+        expect(won, plan).toBeLessThan(5);
+        const holders = await settled(`${plan}: ${answers}`);
+        expect(Object.keys(holders), plan).toContain(name);
+      }
+      // The known fault of OTP (see `settled`) may occur in a tenth of the rounds.
+      expect(excused.length, excused.join('\n')).toBeLessThanOrEqual(SPLITS / 10);
+      await isClean();
+    });
 
     it.runIf(!IS_CONTROL)(
       'frees the names and locks of a node that is killed while it registers names',

@@ -111,7 +111,7 @@ describeBeam('TLS connections with an Erlang node', () => {
     expect(beam.output).not.toContain(node.name);
   });
 
-  it('ticks keep an idle connection open', async () => {
+  it('ticks keep an idle connection open', { tags: 'slow' }, async () => {
     const [beam, node] = await Promise.all([
       beamWith('ticking', issue(authority)),
       lab.node('quiet', { netTickTime: 4_000, tls: { ...issue(authority), ca: authority.cert } }),

@@ -387,7 +387,7 @@ describeBeam('monitoring tools of Erlang nodes', () => {
 });
 
 describe('the guide for Elixir clusters', needs('Elixir'), () => {
-  it('has code that finds the longest mailbox, and why a node is missing', async () => {
+  it('has code that finds the longest mailbox, and why a node is missing', { tags: 'slow' }, async () => {
     const lab = await Lab.open();
     const directory = await mkdtemp(join(tmpdir(), 'beamish-guide-'));
     try {

@@ -23,7 +23,9 @@ const open = (options: PoolOptions<typeof Worker>): Promise<Pool<typeof Worker>>
   node.pool<typeof Worker>(pathToFileURL(compiled('spec/support/pool/worker')), options);
 
 describe('the limits of a pool', () => {
-  it('end tasks that wait forever, and the other tasks of the same worker still get their results', async () => {
+  it('end tasks that wait forever, and the other tasks of the same worker still get their results', {
+    tags: 'slow',
+  }, async () => {
     await using pool = await open({ size: 1, tasksPerWorker: 3 });
     const stuck = [1, 2].map(() => pool.client({ timeout: 20 }).wait(ENDLESS_MS));
     const others = [1, 2, 3].map((value) => pool.client().echo(value));
@@ -99,7 +101,9 @@ describe('a worker that does not start', () => {
     );
   });
 
-  it('is replaced, also if its actor has crashed and hangs in its setup when it starts again', async () => {
+  it('is replaced, also if its actor has crashed and hangs in its setup when it starts again', {
+    tags: 'slow',
+  }, async () => {
     const memory = plan(WELL, HANGS);
     // After these 7 seconds, a spare worker replaces the worker that hangs. The spare worker starts to load when a task with a limit
     // begins, and needs this time on a slow machine.
@@ -110,7 +114,7 @@ describe('a worker that does not start', () => {
     expect(memory[0]).toBe(3);
   });
 
-  it('does not fail the tasks that wait', async () => {
+  it('does not fail the tasks that wait', { tags: 'slow' }, async () => {
     const memory = plan(WELL, THROWS, THROWS);
     await using pool = await openStarts(memory);
     const lost = pool.client().exit();

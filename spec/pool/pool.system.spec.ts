@@ -7,6 +7,7 @@ setUp();
 
 it.each(['thread', 'process'] as const)(
   'a module that starts a pool of itself gets an error in a %s',
+  { tags: 'slow' },
   async (isolation) => {
     const url = new URL('../support/pool/recursive.ts', import.meta.url);
     expect((await errorOf(node.pool(url, { size: 1, isolation }))).message).toMatch(

@@ -179,7 +179,9 @@ describe.each([false, true])('with asyncContext: %s', (asyncContext) => {
     await expect.poll(() => seen['save of Cyd']).toBe('Cyd');
   });
 
-  it('listeners and log lines about a connection do not see the store of the call that opens or ends it', async () => {
+  it('listeners and log lines about a connection do not see the store of the call that opens or ends it', {
+    tags: 'slow',
+  }, async () => {
     const write = (line: string) => void (line.includes('no connection to') && see('log'));
     const log = { debug: write, info: write, warn: write, error: write, isLevelEnabled: () => true };
     const far = await nodes.start({ asyncContext });

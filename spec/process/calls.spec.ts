@@ -212,7 +212,9 @@ async function play(program: readonly Step[], calls: boolean): Promise<Run> {
 }
 
 describe('a call to another node', () => {
-  it('has the same outcome with and without CALL, and no node stores anything about it afterwards', async () => {
+  it('has the same outcome with and without CALL, and no node stores anything about it afterwards', {
+    tags: 'slow',
+  }, async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 20 }), async (program) => {
         const combined = await play(program, true);

@@ -3,7 +3,9 @@ import type { Self } from '../../src/process/self.ts';
 import type { Pid } from '../../src/term/identifiers.ts';
 import { settled, World } from './world.ts';
 
-it('the end of a process also ends 100,000 linked processes, without a stack overflow', async () => {
+it('the end of a process also ends 100,000 linked processes, without a stack overflow', {
+  tags: 'slow',
+}, async () => {
   const system = new World().start('a@one');
   let last: Pid | undefined;
   const first = system.spawn(async (self: Self) => self.receive(), []);

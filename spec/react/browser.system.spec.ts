@@ -83,7 +83,10 @@ const HYDRATE_FIRST = `
   import { Rendered } from './room.ts';
   hydrateRoot(document.querySelector('div'), createElement(StrictMode, null, createElement(Rendered, props)));`;
 
-it('a page goes on from its first values, until its key or its user changes', needs('Chromium'), async () => {
+it('a page goes on from its first values, until its key or its user changes', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
   const nodes = await Nodes.open();
   const browser = await launchBrowser();
   onTestFinished(() => nodes.close().then(() => browser.close()));
@@ -149,61 +152,60 @@ const LOGIN = `
   }
   createRoot(document.querySelector('div')).render(createElement(Orders));`;
 
-it(
-  'a page follows its cookie, whether the socket returns before or after it changes',
-  needs('Chromium'),
-  async () => {
-    const nodes = await Nodes.open();
-    const browser = await launchBrowser();
-    onTestFinished(() => nodes.close().then(() => browser.close()));
-    const stdin = { contents: LOGIN, resolveDir: import.meta.dirname };
-    const { outputFiles } = await build({ stdin, bundle: true, write: false });
-    const Shop = entity('shop', { state: {} }, (self) => ({
-      orders: () => self.latest(() => `orders of ${self.context.user.id}`),
-    }));
-    const node = await nodes.start({ entities: [Shop], storage: memory() });
-    let beforeCookie = async () => {};
-    const server = createServer(async ({ url }, response) => {
-      if (url.startsWith('/login/')) {
-        await beforeCookie();
-        response.setHeader('set-cookie', `user=${url.slice(7)}; Path=/; HttpOnly`).end();
-      } else if (url === '/app.js') response.end(outputFiles[0]!.text);
-      else
-        response.end(
-          '<!doctype html><link rel="icon" href="data:,"><div></div><script src="/app.js"></script>',
-        );
-    });
-    const users: unknown[] = [];
-    const serving = serve(node, server, {
-      actors: { shop: { actor: Shop, methods: { orders: [] } } },
-      authorize: ({ headers }) => headers.cookie?.slice(5) && { id: headers.cookie.slice(5) },
-      allow: (user) => users.push(user.id) > 0,
-    });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    nodes.atEnd(() => server.close());
-    const { port } = server.address() as AddressInfo;
-    const { page, errors } = await openPage(browser, nodes, `http://127.0.0.1:${port}/`);
-    const shows = (text: string) => page.getByText(text, { exact: true }).waitFor();
+it('a page follows its cookie, whether the socket returns before or after it changes', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
+  const nodes = await Nodes.open();
+  const browser = await launchBrowser();
+  onTestFinished(() => nodes.close().then(() => browser.close()));
+  const stdin = { contents: LOGIN, resolveDir: import.meta.dirname };
+  const { outputFiles } = await build({ stdin, bundle: true, write: false });
+  const Shop = entity('shop', { state: {} }, (self) => ({
+    orders: () => self.latest(() => `orders of ${self.context.user.id}`),
+  }));
+  const node = await nodes.start({ entities: [Shop], storage: memory() });
+  let beforeCookie = async () => {};
+  const server = createServer(async ({ url }, response) => {
+    if (url.startsWith('/login/')) {
+      await beforeCookie();
+      response.setHeader('set-cookie', `user=${url.slice(7)}; Path=/; HttpOnly`).end();
+    } else if (url === '/app.js') response.end(outputFiles[0]!.text);
+    else
+      response.end(
+        '<!doctype html><link rel="icon" href="data:,"><div></div><script src="/app.js"></script>',
+      );
+  });
+  const users: unknown[] = [];
+  const serving = serve(node, server, {
+    actors: { shop: { actor: Shop, methods: { orders: [] } } },
+    authorize: ({ headers }) => headers.cookie?.slice(5) && { id: headers.cookie.slice(5) },
+    allow: (user) => users.push(user.id) > 0,
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  nodes.atEnd(() => server.close());
+  const { port } = server.address() as AddressInfo;
+  const { page, errors } = await openPage(browser, nodes, `http://127.0.0.1:${port}/`);
+  const shows = (text: string) => page.getByText(text, { exact: true }).waitFor();
 
-    await shows('unauthorized');
-    await page.evaluate("login('ada')");
-    await shows('orders of ada');
+  await shows('unauthorized');
+  await page.evaluate("login('ada')");
+  await shows('orders of ada');
 
-    beforeCookie = async () => {
-      await serving.disconnect('ada');
-      await expect.poll(() => users).toEqual(['ada', 'ada']);
-    };
-    expect(await page.evaluate("login('ben').then(() => document.body.innerText)")).toBe('loading');
-    await shows('orders of ben');
+  beforeCookie = async () => {
+    await serving.disconnect('ada');
+    await expect.poll(() => users).toEqual(['ada', 'ada']);
+  };
+  expect(await page.evaluate("login('ben').then(() => document.body.innerText)")).toBe('loading');
+  await shows('orders of ben');
 
-    // As after a login in another tab.
-    beforeCookie = async () => {};
-    await page.evaluate("fetch('/login/cyd')");
-    await serving.disconnect('ben');
-    await shows('orders of cyd');
+  // As after a login in another tab.
+  beforeCookie = async () => {};
+  await page.evaluate("fetch('/login/cyd')");
+  await serving.disconnect('ben');
+  await shows('orders of cyd');
 
-    expect(await page.evaluate("login('').then(() => document.body.innerText)")).toBe('loading');
-    await shows('unauthorized');
-    expect([users, errors]).toEqual([['ada', 'ada', 'ben', 'cyd'], []]);
-  },
-);
+  expect(await page.evaluate("login('').then(() => document.body.innerText)")).toBe('loading');
+  await shows('unauthorized');
+  expect([users, errors]).toEqual([['ada', 'ada', 'ben', 'cyd'], []]);
+});

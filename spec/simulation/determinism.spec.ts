@@ -96,7 +96,7 @@ describe('a simulation', () => {
     });
   }
 
-  it('gives the same events when other simulations run at the same time', async () => {
+  it('gives the same events when other simulations run at the same time', { tags: 'slow' }, async () => {
     const alone = await longRun(21);
     const [together] = await Promise.all([longRun(21), longRun(22), longRun(23)]);
     expect(together).toBe(alone);

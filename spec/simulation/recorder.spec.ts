@@ -21,7 +21,7 @@ const Printer = actor('printer', () => ({ print: (_page: number) => new Promise<
 const titles = ({ scene }: Run): readonly string[] => scene.snapshot.problems.map(({ title }) => title);
 
 describe('the recording of a simulation', () => {
-  it('changes no event', async () => {
+  it('changes no event', { tags: 'slow' }, async () => {
     const story = async (record: boolean): Promise<string> => {
       await using cluster = await three({ seed: 5, trace: true, loss: 0.1, record });
       const till = cluster.node(A).spawn(Till, [], { name: 'till' });

@@ -23,7 +23,7 @@ function replaysOf(code: string, ...flags: readonly string[]): readonly string[]
   return `${stdout}${stderr}`.match(/replay: BEAMISH_SIM_SEED=\d+/g) ?? [];
 }
 
-it('a program that fails after its simulation shows how to repeat that', () => {
+it('a program that fails after its simulation shows how to repeat that', { tags: 'slow' }, () => {
   expect(replaysOf(`try { await simulate(7); } finally { throw new Error('wrong'); }`)).toEqual([
     'replay: BEAMISH_SIM_SEED=7',
   ]);

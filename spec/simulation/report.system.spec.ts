@@ -106,7 +106,9 @@ describe('the report of a simulation', needs('Chromium'), () => {
     await page.getByText('All is well.').waitFor();
   });
 
-  it('goes from event to event with the arrow keys, to a clicked event, and plays with the space bar', async () => {
+  it('goes from event to event with the arrow keys, to a clicked event, and plays with the space bar', {
+    tags: 'slow',
+  }, async () => {
     const cluster = new SimCluster({ seed: 1 });
     for (const name of [A, B]) await cluster.start(name);
     await cluster.until(converged, { withinMs: 30_000 });

@@ -264,7 +264,7 @@ describe('the memory of a run', () => {
     for (let count = 0; count < 6; count++) runs.push(await run());
   });
 
-  it('is freed, even with requests and writes on their way', async () => {
+  it('is freed, even with requests and writes on their way', { tags: 'slow' }, async () => {
     for (let round = 0; round < 2; round++) await heldBytes();
     // The simulator may remember its latest runs.
     expect(runs.filter((one) => one.deref() !== undefined).length).toBeLessThan(3);

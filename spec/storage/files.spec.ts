@@ -218,7 +218,7 @@ it('a state that is on the disk already is not written again, but a replaced pro
   await expect(storage.save('room/1', ['same'], token, SHARD)).rejects.toThrow(FencedError);
 });
 
-it('a key is opened before most of the saves that were waiting', async () => {
+it('a key is opened before most of the saves that were waiting', { tags: 'slow' }, async () => {
   const storage = files(newRoot());
   const keys = Array.from({ length: 100 }, (_, i) => `room/${i}`);
   const tokens = await Promise.all(keys.map((key) => save(storage, key, 0)));

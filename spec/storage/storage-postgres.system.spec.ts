@@ -104,7 +104,7 @@ describe('examples/postgres, with a server', needs('PostgreSQL'), () => {
     network.close();
   });
 
-  it('continues with the saved state when the program starts again', async () => {
+  it('continues with the saved state when the program starts again', { tags: 'slow' }, async () => {
     const program = fileURLToPath(new URL('../../examples/postgres/main.ts', import.meta.url));
     const env = {
       ...process.env,

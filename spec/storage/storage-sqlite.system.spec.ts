@@ -102,7 +102,9 @@ describe('sqlite()', needsSqlite, () => {
     other.close();
   });
 
-  it('names the file that another program has locked for too long, and works afterwards', async () => {
+  it('names the file that another program has locked for too long, and works afterwards', {
+    tags: 'slow',
+  }, async () => {
     const file = newFile();
     const storage = sqlite(file);
     await save(storage, 'note/ada', 'tea');

@@ -52,6 +52,7 @@ it.each([
   ['begin', 60],
 ] as const)(
   'with a step timeout of an hour and %s(), the late answer takes %i minutes',
+  { tags: 'slow' },
   async (method, minutes) => {
     const waits: number[] = [];
     const ask = async () => {

@@ -45,7 +45,9 @@ const trial = (keyOf: (idempotencyKey: string) => string) => () => {
   return { ...rest, check: () => expect(charges.size).toBe(1) };
 };
 
-it('the check waits for a task of two weeks, and the result says what was reached', async () => {
+it('the check waits for a task of two weeks, and the result says what was reached', {
+  tags: 'slow',
+}, async () => {
   const { runs, steps, crashPoints } = await explore(trial(String), ONE_SEED);
   expect(steps).toEqual(['job.work: trial', 'job.work: charge']);
   expect(crashPoints.map((name) => name.replace('job: ', '')).join(', ')).toBe(

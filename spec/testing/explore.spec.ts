@@ -30,7 +30,9 @@ async function failureOf<T>(exploration: Exploration<T>, options: ExploreOptions
 
 afterEach(() => vi.unstubAllEnvs());
 
-it('finds a connection without an error listener, and shows one fault that is enough', async () => {
+it('finds a connection without an error listener, and shows one fault that is enough', {
+  tags: 'slow',
+}, async () => {
   const exploration = { programs: services(), client: orders };
   const error = await failureOf(exploration, { seeds: 200 });
   expect(error.message).toContain('service@service.sim ended: uncaught error');
@@ -45,7 +47,7 @@ it('finds a connection without an error listener, and shows one fault that is en
   expect(again.timeline).toBe(error.timeline);
 });
 
-it('a program that handles its errors works again when the faults are over', async () => {
+it('a program that handles its errors works again when the faults are over', { tags: 'slow' }, async () => {
   const seen: string[][] = [];
   await explore(
     {

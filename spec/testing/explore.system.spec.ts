@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest';
 
 const SCRIPT = fileURLToPath(new URL('explore/script.ts', import.meta.url));
 
-it('other processes take a share of the runs', async () => {
+it('other processes take a share of the runs', { tags: 'slow' }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'explore-spec-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', SCRIPT, folder]);

@@ -71,41 +71,45 @@ it.each([
   ['a counter', histories(['+', '?', '5'], ['0', '1', '2', '5', '6']), counter],
   ['a counter that gets equal calls', histories(['+', '+', '+', '?'], ['1', '2', '3']), counter],
   ['a queue', histories(['a', 'b', '!'], ['ok', 'a', 'b', 'none']), queue],
-] as const)('linearizable agrees with a search through all orders of %s', (_, arbitrary, model) => {
-  const verdicts = [0, 0];
-  fc.assert(
-    fc.property(arbitrary, (history) => {
-      let error: unknown;
-      try {
-        linearizable(history, model as SequentialModel<unknown, string, string>);
-      } catch (thrown) {
-        error = thrown;
-      }
-      const expected = isExplained(history, model as SequentialModel<unknown, string, string>);
-      verdicts[Number(expected)]! += 1;
-      if (expected) {
-        expect(error).toBeUndefined();
-        return;
-      }
-      expect(error).toBeInstanceOf(LinearizableError);
-      // The smallest part is wrong by itself, and right as soon as one of its answers is forgotten.
-      const calls = (error as LinearizableError).calls as Call[];
-      const any = model as SequentialModel<unknown, string, string>;
-      expect(isExplained(calls, any)).toBe(false);
-      const others = history
-        .filter((call) => !calls.includes(call))
-        .map(({ start, input }) => ({ start, input }));
-      for (const { start, input } of calls) {
-        const rest = calls.filter((call) => call.start !== start || call.input !== input);
-        expect(
-          isExplained([...rest, ...others, { start, input }], any) || rest.length < calls.length - 1,
-        ).toBe(true);
-      }
-    }),
-    { numRuns: 2_000 },
-  );
-  expect(Math.min(...verdicts)).toBeGreaterThan(100);
-});
+] as const)(
+  'linearizable agrees with a search through all orders of %s',
+  { tags: 'slow' },
+  (_, arbitrary, model) => {
+    const verdicts = [0, 0];
+    fc.assert(
+      fc.property(arbitrary, (history) => {
+        let error: unknown;
+        try {
+          linearizable(history, model as SequentialModel<unknown, string, string>);
+        } catch (thrown) {
+          error = thrown;
+        }
+        const expected = isExplained(history, model as SequentialModel<unknown, string, string>);
+        verdicts[Number(expected)]! += 1;
+        if (expected) {
+          expect(error).toBeUndefined();
+          return;
+        }
+        expect(error).toBeInstanceOf(LinearizableError);
+        // The smallest part is wrong by itself, and right as soon as one of its answers is forgotten.
+        const calls = (error as LinearizableError).calls as Call[];
+        const any = model as SequentialModel<unknown, string, string>;
+        expect(isExplained(calls, any)).toBe(false);
+        const others = history
+          .filter((call) => !calls.includes(call))
+          .map(({ start, input }) => ({ start, input }));
+        for (const { start, input } of calls) {
+          const rest = calls.filter((call) => call.start !== start || call.input !== input);
+          expect(
+            isExplained([...rest, ...others, { start, input }], any) || rest.length < calls.length - 1,
+          ).toBe(true);
+        }
+      }),
+      { numRuns: 2_000 },
+    );
+    expect(Math.min(...verdicts)).toBeGreaterThan(100);
+  },
+);
 
 it('the error shows only the calls that contradict each other', () => {
   const busy = Array.from({ length: 40 }, (_, at) => ({ start: at, end: at + 3, input: '7', output: '7' }));

@@ -92,7 +92,7 @@ describe('a fault plan', () => {
 });
 
 describe('checkConvergence', () => {
-  it('passes for nodes with gossip and any plan', async () => {
+  it('passes for nodes with gossip and any plan', { tags: 'slow' }, async () => {
     await fc.assert(
       fc.asyncProperty(faultPlan({ nodes: 3, steps: 8 }), (plan) => checkConvergence(plan)),
       { numRuns: 5 },

@@ -74,6 +74,7 @@ async function first(stream: AsyncIterable<unknown>): Promise<unknown> {
 
 it.each([{ callsPerUser: 6 }, { callsPerSecond: 400 }])(
   'the offline calls of three tabs arrive in order and without holes, with %o',
+  { tags: 'slow' },
   async (limits) => {
     const tab = await start(limits);
     const tabs = [tab(), tab(), tab()];

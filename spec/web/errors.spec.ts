@@ -95,7 +95,9 @@ it.each<NodeOptions>([{}, { payload: 'etf' }, { payload: 'etf', binaries: 'bytes
   },
 );
 
-it('the text stays hidden for a worker of a pool, also if the error passes through the worker', async () => {
+it('the text stays hidden for a worker of a pool, also if the error passes through the worker', {
+  tags: 'slow',
+}, async () => {
   const node = await nodes.start({ aroundCall: ({ method }, next) => (method === 'read' ? next() : fail()) });
   const pool = await node.pool(pathToFileURL(compiled('spec/support/pool/streams')), { size: 1 });
   const worker = pool.pids()[0]!;

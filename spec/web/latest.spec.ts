@@ -48,7 +48,9 @@ async function start() {
 
 const nextOf = async <T>(values: AsyncIterator<T>): Promise<T> => (await values.next()).value;
 
-it('a browser goes on after a lost connection and a removal, and gets no value again', async () => {
+it('a browser goes on after a lost connection and a removal, and gets no value again', {
+  tags: 'slow',
+}, async () => {
   const { page, counter, cut } = await start();
   expectTypeOf(page.count()).toExtend<AsyncIterable<number>>();
   const counts = await page.count();

@@ -258,6 +258,7 @@ it('after a lost history, a browser that follows only new events resumes without
 
 it.each(['news', 'newsLater'] as const)(
   'a browser that follows %s, only new events, loses none when it goes on at another server',
+  { tags: 'slow' },
   async (method) => {
     const { node, room } = await start();
     const [one, two] = [await nodes.start(), await nodes.start()];

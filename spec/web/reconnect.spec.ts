@@ -313,7 +313,9 @@ it('a connection that comes back as the same user keeps its calls and hooks', as
   expect(world.calls).toEqual(['ada count', 'ada buy']);
 });
 
-it('the last of several reconnects counts, also while credentials are late or the line is cut', async () => {
+it('the last of several reconnects counts, also while credentials are late or the line is cut', {
+  tags: 'slow',
+}, async () => {
   const { tea, login, cut, world } = await shop();
   const watch = await tea.watch();
   await next(watch);

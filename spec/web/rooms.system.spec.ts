@@ -198,7 +198,9 @@ describe('a list of users', () => {
       expect([list, progress.missed, end]).toEqual([['u1', 'u2', 'old'], 1, undefined]);
   });
 
-  it('stays right in a large room where many come and go, for slow readers too', async () => {
+  it('stays right in a large room where many come and go, for slow readers too', {
+    tags: 'slow',
+  }, async () => {
     using world = await worldOf(SEED, ['host', 'web']);
     const slow = await crowd(world, 2, 'people', [], { user: 'tabs', wants: 1 });
     let seen: unknown;

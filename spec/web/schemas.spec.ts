@@ -174,7 +174,9 @@ it('a schema that hangs fails its call, and the next call goes on', async () => 
   await nodes.logged(/a schema failed.*not returned within 10000 ms/);
 });
 
-it('a feed that resumes parses what the browser has sent, not what was parsed before', async () => {
+it('a feed that resumes parses what the browser has sent, not what was parsed before', {
+  tags: 'slow',
+}, async () => {
   const { stock, own, allowed, sockets } = await served({ news: [z.number().transform((n) => n + 1)] });
   const news = await stock.news(1);
   for (const [text, interrupt] of [

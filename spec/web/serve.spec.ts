@@ -232,7 +232,9 @@ it('the server answers other requests as before, also those that offer an upgrad
   response.socket?.destroy();
 });
 
-it('when a node drains, its pages go on at another node, and no call fails and no event is lost', async () => {
+it('when a node drains, its pages go on at another node, and no call fails and no event is lost', {
+  tags: 'slow',
+}, async () => {
   const options = { entities: [Room.with({ storage: memory() })] };
   const [stays, leaves] = [await start({}, options), await start({}, options)];
   await stays.node.connect(leaves.node.name);

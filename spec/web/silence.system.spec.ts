@@ -15,7 +15,7 @@ const Room = entity('room', (self) => {
 });
 const actors = { room: Room };
 
-it('a silent page leaves the list of users', async () => {
+it('a silent page leaves the list of users', { tags: 'slow' }, async () => {
   const nodes = await Nodes.open();
   onTestFinished(() => nodes.close());
   const node = await nodes.start({ entities: [Room], netTickTime: 8_000 });

@@ -165,7 +165,7 @@ describe.each(['state', 'onSave'])('with %s, keys that always owe a reply', (kin
   });
 
   if (isDeep || kind === 'onSave')
-    it('move in a rebalance, and fail no call', async () => {
+    it('move in a rebalance, and fail no call', { tags: 'slow' }, async () => {
       using lab = await start(Job, [A]);
       // Most shards have such a key, so the others are not enough.
       const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);

@@ -311,7 +311,7 @@ describe('in a burst of new keys', () => {
     expect(ran.size).toBe(300);
   });
 
-  it('those that wait follow their shards when the node drains', async () => {
+  it('those that wait follow their shards when the node drains', { tags: 'slow' }, async () => {
     const { clock, start, storage, Counter } = slowWorld();
     const options = { storage, discovery: hosts(['a@a.sim', 'b@a.sim']) };
     const [a, b] = [await start('a@a.sim', [Counter], options), await start('b@a.sim', [Counter], options)];

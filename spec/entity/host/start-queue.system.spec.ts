@@ -95,7 +95,9 @@ it('a burst gets the capacity of the storage, and the other calls are refused an
   expect(node.inspect().entities!.hosted.order!.runningKeys).toBe(succeeded + 1);
 });
 
-it('tasks that have started slow the admission down, and a caller on another node learns of refusals', async () => {
+it('tasks that have started slow the admission down, and a caller on another node learns of refusals', {
+  tags: 'slow',
+}, async () => {
   await using cluster = new SimCluster();
   const { burst } = await start(cluster, 4, () => 10);
   const other = await cluster.start('b@b.sim');
@@ -291,7 +293,7 @@ it('a key that waits holds no more messages than its mailbox would', async () =>
   expect(await cluster.run(node.client(Order('full')).add(6))).toEqual([1, 2, 3, 6]);
 });
 
-it('a cast that has waited long for its start survives a drain', async () => {
+it('a cast that has waited long for its start survives a drain', { tags: 'slow' }, async () => {
   await using cluster = new SimCluster({ record: false });
   const { node, Order, seen, options } = await start(cluster, 1, () => 100);
   for (let at = 0; at < 600; at += 1) node.cast(Order(`${at}`), 'add');

@@ -142,7 +142,7 @@ it.each([
   expect(reader.missed).toBe(1);
 });
 
-it('an open stream keeps its key awake and on its node', async () => {
+it('an open stream keeps its key awake and on its node', { tags: 'slow' }, async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { node, entities } = await start(cluster, ['a@a.sim'], { storage: memory(), idleTimeout: 1_000 });
   const rooms = Array.from({ length: 20 }, (_, key) => node.client(Room(String(key))));
@@ -155,7 +155,9 @@ it('an open stream keeps its key awake and on its node', async () => {
   expect(talks.map(({ end }) => end)).toEqual(Array(20).fill(undefined));
 });
 
-it('in a drain, a stream goes on until the limit; then finally runs, the key moves, and feeds go on', async () => {
+it('in a drain, a stream goes on until the limit; then finally runs, the key moves, and feeds go on', {
+  tags: 'slow',
+}, async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { room, facts } = await start(cluster, NAMES);
   await cluster.advance(10_000);
@@ -173,7 +175,9 @@ it('in a drain, a stream goes on until the limit; then finally runs, the key mov
   expect(events).toEqual({ items: [1, 2], end: undefined });
 });
 
-it('a user leaves the list within two seconds of a killed program, and after a silent one is noticed', async () => {
+it('a user leaves the list within two seconds of a killed program, and after a silent one is noticed', {
+  tags: 'slow',
+}, async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { room, facts } = await start(cluster, ['a@a.sim', 'b@b.sim']);
   await cluster.advance(10_000);

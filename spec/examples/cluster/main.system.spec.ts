@@ -99,7 +99,9 @@ describe('`npm start`', { timeout: 600_000 }, () => {
     });
   });
 
-  it('SIGTERM stops the program and the processes that it has started, even in the middle of a step', async () => {
+  it('SIGTERM stops the program and the processes that it has started, even in the middle of a step', {
+    tags: 'slow',
+  }, async () => {
     const { child, lines } = launch('--once');
     const closed = once(child, 'close');
     const folder = FOLDER.exec(await until(lines, FOLDER))![0];
@@ -112,7 +114,7 @@ describe('`npm start`', { timeout: 600_000 }, () => {
     expect(existsSync(folder)).toBe(false);
   });
 
-  it('an unknown option is an error', async () => {
+  it('an unknown option is an error', { tags: 'slow' }, async () => {
     const { child, lines } = launch('--twice');
     const closed = once(child, 'close');
     await rest(lines);

@@ -117,7 +117,9 @@ it('a port mapper that accepts and stays silent leaves the lock free', async () 
   expect([downs, member.global.whereis('new')?.node]).toEqual([[], cut.name]);
 });
 
-it('a change waits once for unreachable members that join one after the other', async () => {
+it('a change waits once for unreachable members that join one after the other', {
+  tags: 'slow',
+}, async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { hub, cut, member } = await start(cluster);
   await joinCutOff(cluster, hub, cut, member);

@@ -261,7 +261,9 @@ describe('groups on several nodes', () => {
     expect(sorted(there.members('room'))).toEqual(sorted([one, two]));
   });
 
-  it('cause no warning of Node.js about a memory leak when a dozen nodes connect', async () => {
+  it('cause no warning of Node.js about a memory leak when a dozen nodes connect', {
+    tags: 'slow',
+  }, async () => {
     const warnings: string[] = [];
     const warned = ({ message }: Error) => void warnings.push(message);
     process.on('warning', warned);
@@ -408,7 +410,7 @@ describe('groups on several nodes', () => {
     expect(await watchers()).toBe(0);
   });
 
-  it('ignore events about unknown monitors and disconnected nodes', async () => {
+  it('ignore events about unknown monitors and disconnected nodes', { tags: 'slow' }, async () => {
     const a = await start('a');
     const pid = idle(a);
     await a.groups.join('room', pid);

@@ -36,7 +36,9 @@ describeNetns('a node that has no file descriptor left', () => {
   });
   afterAll(() => void ip('netns', 'del', namespace));
 
-  it('continues to run its port mapper and to gossip, even if a program connects from another address of the machine', async () => {
+  it('continues to run its port mapper and to gossip, even if a program connects from another address of the machine', {
+    tags: 'slow',
+  }, async () => {
     const { refused, lines, restarts } = await run('port-mapper', namespace);
     // This error shows that the program had no file descriptor left.
     expect(refused).toMatch(/uv_interface_addresses|EMFILE/);

@@ -17,7 +17,9 @@ afterEach(() => void vi.restoreAllMocks());
 
 // Only Linux has several loopback addresses.
 describe.skipIf(process.platform !== 'linux')('a host with two addresses', () => {
-  it('is reached at the slow address if the other address refuses the connection', async () => {
+  it('is reached at the slow address if the other address refuses the connection', {
+    tags: 'slow',
+  }, async () => {
     const child = spawn(process.execPath, ['-e', LISTENER], { stdio: ['ignore', 'pipe', 'pipe'] });
     keepErrorsOf(child);
     onTestFinished(() => void child.kill('SIGKILL'));

@@ -60,7 +60,7 @@ describe("a project's cluster", () => {
     expect(projectCookie('ACCOUNT', undefined)).toBe('ACCOUNT');
   });
 
-  it('belongs to a program wherever it starts', () => {
+  it('belongs to a program wherever it starts', { tags: 'slow' }, () => {
     write('package.json', { type: 'module', beamish: { cluster: 'shop' } });
     const module = fileURLToPath(new URL('../../../src/platform/node/project-cluster.ts', import.meta.url));
     const program = write(

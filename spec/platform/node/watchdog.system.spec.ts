@@ -54,7 +54,7 @@ describe('the watchdog', () => {
     expectLines(log);
   });
 
-  it('also works in a program that is bundled into one file', async () => {
+  it('also works in a program that is bundled into one file', { tags: 'slow' }, async () => {
     const log = join(folder, 'stderr');
     const outfile = join(folder, 'program.mjs');
     const banner = {
@@ -65,7 +65,7 @@ describe('the watchdog', () => {
     expectLines(log);
   });
 
-  it('does not disturb the program if standard error is closed', async () => {
+  it('does not disturb the program if standard error is closed', { tags: 'slow' }, async () => {
     const command = [process.execPath, compiled('spec/support/watchdog/program')];
     const child = spawn('sh', ['-c', 'exec "$@" 2>&-', 'sh', ...command], {
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -80,6 +80,7 @@ describe('the watchdog', () => {
 
   it.runIf(process.platform === 'linux')(
     'starts a new thread for the next node if its thread has failed',
+    { tags: 'slow', timeout: 60_000 },
     async () => {
       const log = join(folder, 'stderr');
       const limited = [
@@ -94,7 +95,6 @@ describe('the watchdog', () => {
       expect(readFileSync(log, 'utf8')).toContain('has blocked the event loop');
       expect(code).toBe(0);
     },
-    60_000,
   );
 
   it('cannot be switched on if the option env has no watchdog, and reports nothing in a simulation', async () => {

@@ -56,7 +56,9 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     await expect.poll(() => indexesOf(schema)).toEqual(DONE);
   });
 
-  it('tells an administrator and a role without the right how to build the index', async () => {
+  it('tells an administrator and a role without the right how to build the index', {
+    tags: 'slow',
+  }, async () => {
     const schema = await oldSchema();
     await query(`CREATE ROLE ${schema} LOGIN`);
     const admin = await running.server.session();

@@ -107,22 +107,26 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     };
 
     // An error without a listener would fail the whole run.
-    it.each(Object.keys(uses))('of %s ends no program, and the next statement works', async (name) => {
-      await storageAt(running.server.url, { schema }).open('room/1');
-      for (let cutAt = 1, hasCut = true; hasCut; cutAt += 1)
-        await Promise.all(
-          (cutAt % 3 === 0 ? (['terminates', 'closes', 'resets'] as const) : (['terminates'] as const)).map(
-            async (how) => {
-              using cutter = await startCutter(running.server.port, cutAt, how);
-              const { use, close } = uses[name as keyof typeof uses](cutter.url);
-              await use().catch((error) => expect(error.message).toContain('postgres() cannot use'));
-              hasCut = cutter.hasCut();
-              if (hasCut) await expect.poll(() => use().then(() => true)).toBe(true);
-              await close();
-            },
-          ),
-        );
-    });
+    it.each(Object.keys(uses))(
+      'of %s ends no program, and the next statement works',
+      { tags: 'slow' },
+      async (name) => {
+        await storageAt(running.server.url, { schema }).open('room/1');
+        for (let cutAt = 1, hasCut = true; hasCut; cutAt += 1)
+          await Promise.all(
+            (cutAt % 3 === 0 ? (['terminates', 'closes', 'resets'] as const) : (['terminates'] as const)).map(
+              async (how) => {
+                using cutter = await startCutter(running.server.port, cutAt, how);
+                const { use, close } = uses[name as keyof typeof uses](cutter.url);
+                await use().catch((error) => expect(error.message).toContain('postgres() cannot use'));
+                hasCut = cutter.hasCut();
+                if (hasCut) await expect.poll(() => use().then(() => true)).toBe(true);
+                await close();
+              },
+            ),
+          );
+      },
+    );
   });
 
   describe('synchronous_commit', () => {
@@ -253,7 +257,7 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     });
   });
 
-  it('a stranger gets no row, with or without entities, and its log says why', async () => {
+  it('a stranger gets no row, with or without entities, and its log says why', { tags: 'slow' }, async () => {
     const production = await start(running.server.url);
     await addAll(production);
     await query(`SELECT FROM ${schema}.hosts`);
@@ -276,7 +280,9 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await query(`SELECT node FROM ${schema}.hosts`)).toEqual([]);
   });
 
-  it('a node that cannot log in any more is not ready, and its keys go to the other node', async () => {
+  it('a node that cannot log in any more is not ready, and its keys go to the other node', {
+    tags: 'slow',
+  }, async () => {
     const healthy = await start(running.server.url);
     const stale = await start(await newRole());
     const owners = () => query(`SELECT count(*)::int FROM ${schema}.shards GROUP BY host`);
@@ -289,7 +295,7 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await addAll(stale)).toEqual(KEYS.map(() => 2));
   });
 
-  it('a node is not ready while its pool is exhausted', async () => {
+  it('a node is not ready while its pool is exhausted', { tags: 'slow' }, async () => {
     const pool = new pg.Pool({ connectionString: running.server.url, max: 1 });
     onTestFinished(() => pool.end());
     const node = await start(pool, {}, { connectTimeout: 1_000 });
@@ -300,7 +306,9 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     await expect.poll(() => notReady(node)).toBe('');
   });
 
-  it('a node is not ready while its new connections are read-only, and its metrics count the errors', async () => {
+  it('a node is not ready while its new connections are read-only, and its metrics count the errors', {
+    tags: 'slow',
+  }, async () => {
     const node = await start(await newRole(), { admin: { port: 0 } });
     await addAll(node);
     await query(`ALTER ROLE ${schema} SET default_transaction_read_only = on`);

@@ -103,7 +103,9 @@ describe('the sweep of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       expect((await old.open('room/old')).state).toMatchObject({ state: { count: 1 }, receipts: [] });
     });
 
-    it('a role that may only change rows sweeps its data, and says how to build the index', async () => {
+    it('a role that may only change rows sweeps its data, and says how to build the index', {
+      tags: 'slow',
+    }, async () => {
       const schema = newSchema();
       await put(oldStorage(schema), 'room/old', withReceipts(10));
       await query(`CREATE ROLE ${schema} LOGIN; ${schemaScript(schema, schema)}`);

@@ -151,7 +151,9 @@ it('a paused node gets its answer after the pause, and a crashed node never', as
   expect(answered).toEqual(['paused']);
 });
 
-it('a sleep of 30 days costs few more callbacks than with memory(), and no lease ends', async () => {
+it('a sleep of 30 days costs few more callbacks than with memory(), and no lease ends', {
+  tags: 'slow',
+}, async () => {
   const callbacks = async (withDatabase: boolean) => {
     using lab = await start({}, withDatabase);
     const { cluster, counter } = lab;

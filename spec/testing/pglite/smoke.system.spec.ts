@@ -10,7 +10,9 @@ async function session(...queries) {
   return results.at(-1).rows;
 }
 
-it('pglite() serves two connections, and a crash keeps only what they have committed', async () => {
+it('pglite() serves two connections, and a crash keeps only what they have committed', {
+  tags: 'slow',
+}, async () => {
   await using cluster = new SimCluster({ seed: 1 });
   await cluster.program('db', pglite({ sql: 'create table orders (product text)' }));
   await cluster.as('shop', () =>

@@ -179,7 +179,9 @@ describe('/ready', () => {
     expect(await get(node, '/ready')).toMatchObject({ status: 200 });
   });
 
-  it('does not wait for a slow check, and uses its result for the next request', async () => {
+  it('does not wait for a slow check, and uses its result for the next request', {
+    tags: 'slow',
+  }, async () => {
     const results: ((result: boolean) => void)[] = [];
     const database = () => new Promise((resolve) => results.push(resolve));
     const node = await nodes.start({ admin: { checks: { database } } });

@@ -101,7 +101,7 @@ describe('the dashboard with the option write', () => {
     }
   });
 
-  it('stops a process, and kills one that refuses to stop', async () => {
+  it('stops a process, and kills one that refuses to stop', { tags: 'slow' }, async () => {
     const [office, depot] = await pair();
     depot.spawn(Stock, [], { name: 'alone' });
     expect(await change(office, 'end', { node: depot.name, pid: 'alone', kill: false })).toEqual({

@@ -41,7 +41,7 @@ describeBeam('the dashboard with the option write, on an Erlang node', () => {
     till = { node: beam.name, pid: 'till' };
   });
 
-  it('calls a GenServer with a method and arguments, or with any Erlang term', async () => {
+  it('calls a GenServer with a method and arguments, or with any Erlang term', { tags: 'slow' }, async () => {
     const call = (method: string, ...args: unknown[]) => change(node, 'call', { ...till, method, args });
     expect(await call('add', 3)).toMatchObject({ answer: '3' });
     expect(await call('get')).toMatchObject({ answer: '3' });
@@ -130,7 +130,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('calls a method, shows the answer or the error, and shows the messages until the panel closes', async () => {
+  it('calls a method, shows the answer or the error, and shows the messages until the panel closes', {
+    tags: 'slow',
+  }, async () => {
     const node = await nodes.start({ admin: { write: true } });
     node.spawn(Stock, [], { name: 'stock' });
     const place = { node: node.name, pid: 'stock' };
@@ -156,7 +158,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('calls a method of a key that sleeps, which starts its process', async () => {
+  it('calls a method of a key that sleeps, which starts its process', { tags: 'slow' }, async () => {
     const Room = entity('room', (_self, key) => ({ name: () => `the room ${key}` }));
     const host = await nodes.start({ name: nodes.name('host'), entities: [Room] });
     const node = await nodes.start({ name: nodes.name('shop'), admin: { write: true } });
@@ -179,7 +181,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('restarts a child of a dynamic supervisor with the same arguments', async () => {
+  it('restarts a child of a dynamic supervisor with the same arguments', { tags: 'slow' }, async () => {
     const node = await nodes.start({ admin: { write: true } });
     const Stocks = supervisor('stocks', { strategy: 'simple_one_for_one', intensity: 0 }, () => [
       child(Stock, [] as never),
@@ -226,7 +228,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('drains and stops a node after the user has confirmed it', async () => {
+  it('drains and stops a node after the user has confirmed it', { tags: 'slow' }, async () => {
     const [office, depot] = await pair();
     const { page, errors } = await openPage(browser, nodes, office.adminUrl!);
     await page.getByRole('button', { name: depot.name }).click();
@@ -237,7 +239,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('marks the active state of a statechart, and sends the event that a person selects', async () => {
+  it('marks the active state of a statechart, and sends the event that a person selects', {
+    tags: 'slow',
+  }, async () => {
     const node = await nodes.start({ admin: { write: true } });
     node.spawn(Order, [], { name: 'order' });
     const { panel, errors } = await openProcess(node, 'order');

@@ -108,7 +108,7 @@ async function withCarts(keys: readonly string[], admin = {}) {
 }
 
 describe('the server of the dashboard', () => {
-  it('measures nodes and links', async () => {
+  it('measures nodes and links', { tags: 'slow' }, async () => {
     const [shop, depot] = await pair();
     const { nodes: found, links } = await follow(
       shop,
@@ -125,7 +125,7 @@ describe('the server of the dashboard', () => {
     expect(links).toMatchObject([{ from: depot.name, to: shop.name, unsentBytes: expect.any(Number) }]);
   });
 
-  it('says which mailbox grows, and why a node is not connected', async () => {
+  it('says which mailbox grows, and why a node is not connected', { tags: 'slow' }, async () => {
     const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
     const node = await nodes.start({
       admin: {},
@@ -208,7 +208,7 @@ describe('the server of the dashboard', () => {
     });
   });
 
-  it('shows the queue of a pool, and that its workers crash again and again', async () => {
+  it('shows the queue of a pool, and that its workers crash again and again', { tags: 'slow' }, async () => {
     const node = await nodes.start({ admin: {} });
     const pool = await node.pool<typeof Worker>(POOL_MODULE, { size: 1 });
     for (let i = 0; i < 3; i++)
@@ -371,7 +371,7 @@ describe('the server of the dashboard', () => {
     expect(page).toMatchObject({ keys: { length: 20 }, hasMore: true });
   });
 
-  it('shows which keys have moved to another node', async () => {
+  it('shows which keys have moved to another node', { tags: 'slow' }, async () => {
     const Room = entity('room', (_self, key) => ({ name: () => key }));
     const first = await nodes.start({ entities: [Room] });
     await first.call(Room('42'), 'name');
@@ -404,7 +404,9 @@ describe('the server of the dashboard', () => {
 });
 
 describe('`beamish dashboard`', () => {
-  it('shows a cluster whose nodes have no option admin, and why another node is not part of it', async () => {
+  it('shows a cluster whose nodes have no option admin, and why another node is not part of it', {
+    tags: 'slow',
+  }, async () => {
     const shop = await nodes.start({ name: nodes.name('shop') });
     const depot = await nodes.start({ name: nodes.name('depot') });
     await depot.connect(shop.name);
@@ -560,7 +562,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('shows pools with their queues, also on a phone', async () => {
+  it('shows pools with their queues, also on a phone', { tags: 'slow' }, async () => {
     const node = await nodes.start({ admin: {} });
     const { page, errors } = await open(node.adminUrl!, 390);
     await page.getByRole('link', { name: 'Pools' }).click();
@@ -595,7 +597,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('shows a failing alarm as text, as the metrics and the command line do', async () => {
+  it('shows a failing alarm as text, as the metrics and the command line do', { tags: 'slow' }, async () => {
     const Order = entity(
       'order',
       (self: EntitySelf) => {
@@ -623,7 +625,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(stdout).not.toContain('\u001b');
   });
 
-  it('finds keys, groups, names and processes with one search, which a reload keeps', async () => {
+  it('finds keys, groups, names and processes with one search, which a reload keeps', {
+    tags: 'slow',
+  }, async () => {
     const { node, Cart } = await withCarts(['ada', 'adam']);
     const ada = node.spawn(Stock, [5], { name: 'stock of ada' });
     await node.groups.join('workers', ada);
@@ -660,7 +664,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('says in the table of nodes on which node a mailbox grows, and why a node is missing', async () => {
+  it('says in the table of nodes on which node a mailbox grows, and why a node is missing', {
+    tags: 'slow',
+  }, async () => {
     const other = await nodes.start({ name: 'office@127.0.0.1', cookie: 'another' });
     const node = await nodes.start({
       name: 'shop@127.0.0.1',
@@ -699,7 +705,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('shows how often a method is called, and finds the processes of its actor', async () => {
+  it('shows how often a method is called, and finds the processes of its actor', {
+    tags: 'slow',
+  }, async () => {
     const node = await nodes.start({ admin: {} });
     node.spawn(Shop);
     const { page, errors } = await open(node.adminUrl!, 390);
@@ -715,7 +723,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('names the busiest key, keeps a long key within a narrow page, and opens a key', async () => {
+  it('names the busiest key, keeps a long key within a narrow page, and opens a key', {
+    tags: 'slow',
+  }, async () => {
     const Room = entity('room', () => ({ get: () => 1 }));
     const node = await nodes.start({ admin: {}, entities: [Room] });
     const { page, errors } = await open(node.adminUrl!, 390);
@@ -733,7 +743,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('opens problems that are summed up', async () => {
+  it('opens problems that are summed up', { tags: 'slow' }, async () => {
     const node = await nodes.start({ admin: {} });
     const names = Array.from({ length: 6 }, (_, i) => `printer-${i}`);
     for (const name of names) node.spawn(Printer, [], { name });
@@ -753,7 +763,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('has no text that is hard to read, in light and in dark colours', async () => {
+  it('has no text that is hard to read, in light and in dark colours', { tags: 'slow' }, async () => {
     const Room = entity('room', (_self, key) => ({ name: () => key }));
     const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
     const node = await nodes.start({
@@ -801,7 +811,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('keeps the focus on a node when the order of the nodes changes', async () => {
+  it('keeps the focus on a node when the order of the nodes changes', { tags: 'slow' }, async () => {
     const [shop, depot] = await pair();
     const office = await nodes.start({ name: 'office@127.0.0.1' });
     await Promise.all([shop, depot].map(({ name }) => office.connect(name)));
@@ -821,7 +831,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('shows the new process when a supervisor restarts a process with a name', async () => {
+  it('shows the new process when a supervisor restarts a process with a name', { tags: 'slow' }, async () => {
     const node = await nodes.start({ admin: {} });
     node.spawn(Shop);
     const { page, errors } = await open(node.adminUrl!);
@@ -837,7 +847,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('says that its server does not answer, and then that the server has restarted', async () => {
+  it('says that its server does not answer, and then that the server has restarted', {
+    tags: 'slow',
+  }, async () => {
     const first = await nodes.start({ admin: {} });
     const served = { adminUrl: first.adminUrl };
     const { page } = await open(await behindProxy(served));

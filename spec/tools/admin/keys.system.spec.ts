@@ -185,7 +185,10 @@ it('an ended run of a child names its parent', async () => {
   expect(tasks[0]!.endedRuns!.map(({ parent }) => parent)).toEqual([undefined, 'order/a']);
 });
 
-it('the page says why an order has failed, and its address can be sent on', needs('Chromium'), async () => {
+it('the page says why an order has failed, and its address can be sent on', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
   const storage = memory();

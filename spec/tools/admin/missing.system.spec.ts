@@ -99,7 +99,9 @@ describe('the dashboard of a cluster with missing nodes', () => {
     });
   });
 
-  it('names a node that is lost, also while discovery still tries to connect to it again', async () => {
+  it('names a node that is lost, also while discovery still tries to connect to it again', {
+    tags: 'slow',
+  }, async () => {
     const office = await nodes.start({ name: 'office@127.0.0.1' });
     const { streams, ...platform } = env();
     let isCut = false;
@@ -147,7 +149,7 @@ describe('the dashboard of a cluster with missing nodes', () => {
     expect(joined).toEqual([]);
   });
 
-  it('says that another secret encrypts the gossip of a node', async () => {
+  it('says that another secret encrypts the gossip of a node', { tags: 'slow' }, async () => {
     const options = { port: await freeUdpPort(), multicastAddr: '239.255.7.7', multicastIf: '127.0.0.1' };
     const shop = await nodes.start({ admin: {}, discovery: gossip({ ...options, secret: 'one' }) });
     const other = await nodes.start({ discovery: gossip({ ...options, secret: 'two' }) });
@@ -250,24 +252,28 @@ describe('the page for missing nodes', needs('Chromium'), () => {
   });
   afterAll(() => browser?.close());
 
-  it.each([1_280, 390])('shows each check with its result, on a page of %i pixels', async (width) => {
-    const { shop } = await inTrouble();
-    const { page, errors } = await openPage(browser, nodes, shop.adminUrl!, width);
-    const problems = page.getByRole('region', { name: 'Problems' });
-    await problems.getByText('office@127.0.0.1 has another cookie').waitFor();
-    await problems.getByRole('button', { name: 'Show all checks' }).first().click();
-    const office = page.getByRole('list', { name: 'Checks of office@127.0.0.1' });
-    const failed = { has: page.getByRole('img', { name: 'failed' }) };
-    await office.getByRole('listitem').filter(failed).getByText('another cookie').waitFor();
-    await office.getByRole('img', { name: 'passed' }).first().waitFor();
-    await page.getByLabel('Name of the node').fill('nobody@127.0.0.1');
-    await page.getByLabel('Name of the node').press('Enter');
-    const nobody = page.getByRole('list', { name: 'Checks of nobody@127.0.0.1' });
-    await nobody.getByRole('listitem').filter(failed).getByText('no node called nobody').waitFor();
-    expect(await office.count()).toBe(0);
-    await page.getByRole('button', { name: 'Check the machine of shop' }).click();
-    await page.getByText('3 checks passed').waitFor();
-    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
-    expect(errors).toEqual([]);
-  });
+  it.each([1_280, 390])(
+    'shows each check with its result, on a page of %i pixels',
+    { tags: 'slow' },
+    async (width) => {
+      const { shop } = await inTrouble();
+      const { page, errors } = await openPage(browser, nodes, shop.adminUrl!, width);
+      const problems = page.getByRole('region', { name: 'Problems' });
+      await problems.getByText('office@127.0.0.1 has another cookie').waitFor();
+      await problems.getByRole('button', { name: 'Show all checks' }).first().click();
+      const office = page.getByRole('list', { name: 'Checks of office@127.0.0.1' });
+      const failed = { has: page.getByRole('img', { name: 'failed' }) };
+      await office.getByRole('listitem').filter(failed).getByText('another cookie').waitFor();
+      await office.getByRole('img', { name: 'passed' }).first().waitFor();
+      await page.getByLabel('Name of the node').fill('nobody@127.0.0.1');
+      await page.getByLabel('Name of the node').press('Enter');
+      const nobody = page.getByRole('list', { name: 'Checks of nobody@127.0.0.1' });
+      await nobody.getByRole('listitem').filter(failed).getByText('no node called nobody').waitFor();
+      expect(await office.count()).toBe(0);
+      await page.getByRole('button', { name: 'Check the machine of shop' }).click();
+      await page.getByText('3 checks passed').waitFor();
+      expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width);
+      expect(errors).toEqual([]);
+    },
+  );
 });

@@ -136,7 +136,7 @@ describe('the server of the dashboard', () => {
     expect(process).toMatchObject({ methods: ['repair'], state: 'cannot be read: out of order' });
   });
 
-  it('shows no links of a node that has ended', async () => {
+  it('shows no links of a node that has ended', { tags: 'slow' }, async () => {
     const [shop, depot] = [await nodes.start(), await nodes.start()];
     await shop.connect(depot.name);
     const node = await nodes.start({ hidden: true });
@@ -170,7 +170,7 @@ describe('the server of the dashboard', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('does not reconnect a node that somebody has disconnected', async () => {
+  it('does not reconnect a node that somebody has disconnected', { tags: 'slow' }, async () => {
     const [node, other] = [await nodes.start({ admin: {} }), await nodes.start()];
     await node.connect(other.name);
     const joined: string[] = [];

@@ -29,7 +29,7 @@ describe('the page', needs('Chromium'), () => {
   it.each([
     ['calls', 'methods', 'Calls in the last'],
     ['entities', 'entities', '0 keys run'],
-  ])('says when the view %s no longer gets answers', async (view, path, text) => {
+  ])('says when the view %s no longer gets answers', { tags: 'slow' }, async (view, path, text) => {
     const page = await open(await nodes.start({ admin: {}, entities: [Room], storage: memory() }), view);
     await textOf(page).toContain(text);
     await page.route(`**/api/${path}?*`, (route) => route.fulfill({ status: 502, body: 'too late' }));
@@ -62,7 +62,7 @@ describe('the page', needs('Chromium'), () => {
     expect(await page.locator('body').innerText()).not.toMatch(/no saved state|room\/ada/);
   });
 
-  it('loses no key between two pages when a key is added', async () => {
+  it('loses no key between two pages when a key is added', { tags: 'slow' }, async () => {
     const storage = memory();
     for (let key = 100; key < 205; key++) await states(storage).put(`room/${key}`, {});
     const node = await nodes.start({ admin: {}, entities: [Room], storage });

@@ -170,7 +170,10 @@ it('the timeline shows only the beginning of long names', needs('Chromium'), asy
   expect(words.map(({ length }) => length <= 1_000)).toEqual([true, true, true]);
 });
 
-it('a step shows only the beginning of the long key of its limiter', needs('Chromium'), async () => {
+it('a step shows only the beginning of the long key of its limiter', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
   const Model = limiter('model', { rate: { count: 1, per: 3_600_000 } });
@@ -191,127 +194,124 @@ it('a step shows only the beginning of the long key of its limiter', needs('Chro
   expect(await page.locator('body').innerText()).not.toMatch(/T{1001}/);
 });
 
-it(
-  'the page and /metrics show a stuck alarm as a task, and the page retries it',
-  needs('Chromium'),
-  async () => {
-    const browser = await launchBrowser();
-    onTestFinished(() => browser.close());
-    const rung: string[] = [];
-    const Mail = entity('mail', (self) => {
-      self.onAlarm((name) => void rung.push(name));
-      return { ping: () => {} };
-    });
-    const storage = memory();
-    const deaths = [[idOf({ alarm: HOSTILE }), Array(5).fill('gone@host 1')]] as const;
-    const stored = pack({ state: undefined, version: 1, alarms: { [HOSTILE]: 1 }, deaths });
-    const open = async (key: string) => ({ ...(await storage.open(key)), state: stored });
-    const node = await nodes.start({
-      admin: { write: true },
-      entities: [Mail],
-      storage: { ...storage, open },
-    });
-    await node.client(Mail('7')).ping();
-    expect((await metricsOf(node))('tasks')).toMatchObject({ 'mail stuck': 1 });
-    const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1200);
-    await page.getByText('A task of mail is stuck').waitFor();
-    await page.getByRole('button', { name: 'Show the tasks' }).click();
-    await page.getByRole('button', { name: 'mail/7' }).click();
-    await page.getByRole('button', { name: 'Skip the alarm' }).waitFor();
-    expect(await page.getByRole('dialog').innerText()).not.toContain('0 steps');
-    expect(rung).toEqual([]);
-    await page.getByRole('button', { name: 'Retry', exact: true }).click();
-    await page.getByRole('button', { name: /^Yes/ }).click();
-    await expect.poll(() => rung, SOON).toEqual([HOSTILE]);
-    expect(errors).toEqual([]);
-  },
-);
+it('the page and /metrics show a stuck alarm as a task, and the page retries it', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const rung: string[] = [];
+  const Mail = entity('mail', (self) => {
+    self.onAlarm((name) => void rung.push(name));
+    return { ping: () => {} };
+  });
+  const storage = memory();
+  const deaths = [[idOf({ alarm: HOSTILE }), Array(5).fill('gone@host 1')]] as const;
+  const stored = pack({ state: undefined, version: 1, alarms: { [HOSTILE]: 1 }, deaths });
+  const open = async (key: string) => ({ ...(await storage.open(key)), state: stored });
+  const node = await nodes.start({
+    admin: { write: true },
+    entities: [Mail],
+    storage: { ...storage, open },
+  });
+  await node.client(Mail('7')).ping();
+  expect((await metricsOf(node))('tasks')).toMatchObject({ 'mail stuck': 1 });
+  const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1200);
+  await page.getByText('A task of mail is stuck').waitFor();
+  await page.getByRole('button', { name: 'Show the tasks' }).click();
+  await page.getByRole('button', { name: 'mail/7' }).click();
+  await page.getByRole('button', { name: 'Skip the alarm' }).waitFor();
+  expect(await page.getByRole('dialog').innerText()).not.toContain('0 steps');
+  expect(rung).toEqual([]);
+  await page.getByRole('button', { name: 'Retry', exact: true }).click();
+  await page.getByRole('button', { name: /^Yes/ }).click();
+  await expect.poll(() => rung, SOON).toEqual([HOSTILE]);
+  expect(errors).toEqual([]);
+});
 
-it(
-  'the page leads from a parent to its child, shows ended runs, and drops a send of a removed key',
-  needs('Chromium'),
-  async () => {
-    const browser = await launchBrowser();
-    onTestFinished(() => browser.close());
-    const { entities, Till, Worker, stick, world } = bankOf();
-    const node = await nodes.start({ admin: { write: true }, entities, storage: memory() });
-    await stick(node, 'gone', [HOSTILE], { removes: true });
-    await stick(node, 'here', ['ada']);
-    expect((await metricsOf(node))('tasks')).toMatchObject({ 'till stuck': 2 });
-    await node.client(Till('1')).close('');
-    await expect.poll(() => node.client(Till('1')).status(), SOON).toBe('failed');
-    await node.client(Till('1')).close(HOSTILE);
-    const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1_280);
-    const panel = page.getByRole('dialog');
-    await page.getByText('2 tasks of till are stuck').waitFor();
-    await node.client(Worker(HOSTILE)).start('next');
-    await page.getByRole('button', { name: 'Show the tasks' }).click();
-    await page.getByRole('cell', { name: 'waits for worker/<img' }).waitFor();
-    await page.getByRole('cell', { name: 'waits for worker/<img' }).getByRole('button').click();
-    await panel.getByText('waiting, 1 queued').waitFor();
-    await panel.getByRole('button', { name: 'till/1' }).click();
-    await panel.getByText('failed after').click();
-    await panel.locator('details details').getByText('1 failed attempt').waitFor();
-    expect(await paleTexts(page)).toEqual([]);
-    await panel.getByRole('button', { name: 'worker/<img' }).click();
-    await panel.getByRole('heading', { name: 'Task work', exact: true }).waitFor();
-    await panel.getByRole('button', { name: 'Close', exact: true }).click();
-    await page.getByRole('button', { name: 'till/gone' }).click();
-    await panel.getByText('note0').first().waitFor();
-    expect(await page.content()).not.toContain('secret');
-    expect([await page.locator('img').count(), errors]).toEqual([0, []]);
-    world.isOpen = true;
-    await panel.getByRole('button', { name: 'Drop the send' }).click();
-    await panel.getByRole('button', { name: 'Yes, drop' }).click();
-    await panel.getByText('has dropped its first send').waitFor();
-    await expect.poll(() => world.got, SOON).toEqual([`${HOSTILE} note1`]);
-    await panel.getByText('Became stuck').waitFor({ state: 'detached' });
-    await panel.getByRole('button', { name: 'Close', exact: true }).click();
-    await node.client(Worker(HOSTILE)).go();
-    await page.getByLabel('Runs of a key').fill('till/1');
-    await page.keyboard.press('Enter');
-    await panel.getByText('2 ended runs').waitFor();
-  },
-);
+it('the page leads from a parent to its child, shows ended runs, and drops a send of a removed key', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const { entities, Till, Worker, stick, world } = bankOf();
+  const node = await nodes.start({ admin: { write: true }, entities, storage: memory() });
+  await stick(node, 'gone', [HOSTILE], { removes: true });
+  await stick(node, 'here', ['ada']);
+  expect((await metricsOf(node))('tasks')).toMatchObject({ 'till stuck': 2 });
+  await node.client(Till('1')).close('');
+  await expect.poll(() => node.client(Till('1')).status(), SOON).toBe('failed');
+  await node.client(Till('1')).close(HOSTILE);
+  const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1_280);
+  const panel = page.getByRole('dialog');
+  await page.getByText('2 tasks of till are stuck').waitFor();
+  await node.client(Worker(HOSTILE)).start('next');
+  await page.getByRole('button', { name: 'Show the tasks' }).click();
+  await page.getByRole('cell', { name: 'waits for worker/<img' }).waitFor();
+  await page.getByRole('cell', { name: 'waits for worker/<img' }).getByRole('button').click();
+  await panel.getByText('waiting, 1 queued').waitFor();
+  await panel.getByRole('button', { name: 'till/1' }).click();
+  await panel.getByText('failed after').click();
+  await panel.locator('details details').getByText('1 failed attempt').waitFor();
+  expect(await paleTexts(page)).toEqual([]);
+  await panel.getByRole('button', { name: 'worker/<img' }).click();
+  await panel.getByRole('heading', { name: 'Task work', exact: true }).waitFor();
+  await panel.getByRole('button', { name: 'Close', exact: true }).click();
+  await page.getByRole('button', { name: 'till/gone' }).click();
+  await panel.getByText('note0').first().waitFor();
+  expect(await page.content()).not.toContain('secret');
+  expect([await page.locator('img').count(), errors]).toEqual([0, []]);
+  world.isOpen = true;
+  await panel.getByRole('button', { name: 'Drop the send' }).click();
+  await panel.getByRole('button', { name: 'Yes, drop' }).click();
+  await panel.getByText('has dropped its first send').waitFor();
+  await expect.poll(() => world.got, SOON).toEqual([`${HOSTILE} note1`]);
+  await panel.getByText('Became stuck').waitFor({ state: 'detached' });
+  await panel.getByRole('button', { name: 'Close', exact: true }).click();
+  await node.client(Worker(HOSTILE)).go();
+  await page.getByLabel('Runs of a key').fill('till/1');
+  await page.keyboard.press('Enter');
+  await panel.getByText('2 ended runs').waitFor();
+});
 
-it(
-  'a confirmation that comes after the end of its run leaves the next run alone',
-  needs('Chromium'),
-  async () => {
-    const browser = await launchBrowser();
-    onTestFinished(() => browser.close());
-    const Job = entity('job', { state: { turn: 0 } }, (self) => {
-      const work = self.task(
-        'work',
-        ({ until }, turn: number) => until(`turn ${turn}`, (state) => state.turn > turn),
-        { overlap: 'queue' },
-      );
-      return {
-        start: (turn: number) => work.start(turn),
-        next: () => (self.state.turn += 1),
-        status: () => work.status,
-      };
-    });
-    const node = await nodes.start({ admin: { write: true }, entities: [Job], storage: memory() });
-    const job = node.client(Job('1'));
-    for (const turn of [0, 1, 2]) await job.start(turn);
-    const { page } = await openPage(browser, nodes, node.adminUrl!, 1_280);
-    const panel = page.getByRole('dialog');
-    await page.getByText('Tasks', { exact: true }).first().click();
-    await page.getByRole('button', { name: 'job/1' }).click();
-    for (const name of ['Cancel the task', 'Force it to end']) {
-      await panel.getByRole('button', { name }).click();
-      await panel
-        .getByText(`turn ${await job.next()}`)
-        .first()
-        .waitFor();
-      await panel.getByRole('button', { name: /^Yes/ }).click();
-      await panel.getByText('was not changed').waitFor();
-    }
-    await job.next();
-    await expect.poll(() => job.status(), SOON).toBe('done');
-  },
-);
+it('a confirmation that comes after the end of its run leaves the next run alone', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const Job = entity('job', { state: { turn: 0 } }, (self) => {
+    const work = self.task(
+      'work',
+      ({ until }, turn: number) => until(`turn ${turn}`, (state) => state.turn > turn),
+      { overlap: 'queue' },
+    );
+    return {
+      start: (turn: number) => work.start(turn),
+      next: () => (self.state.turn += 1),
+      status: () => work.status,
+    };
+  });
+  const node = await nodes.start({ admin: { write: true }, entities: [Job], storage: memory() });
+  const job = node.client(Job('1'));
+  for (const turn of [0, 1, 2]) await job.start(turn);
+  const { page } = await openPage(browser, nodes, node.adminUrl!, 1_280);
+  const panel = page.getByRole('dialog');
+  await page.getByText('Tasks', { exact: true }).first().click();
+  await page.getByRole('button', { name: 'job/1' }).click();
+  for (const name of ['Cancel the task', 'Force it to end']) {
+    await panel.getByRole('button', { name }).click();
+    await panel
+      .getByText(`turn ${await job.next()}`)
+      .first()
+      .waitFor();
+    await panel.getByRole('button', { name: /^Yes/ }).click();
+    await panel.getByText('was not changed').waitFor();
+  }
+  await job.next();
+  await expect.poll(() => job.status(), SOON).toBe('done');
+});
 
 it('a drop that comes twice does not drop the next send', async () => {
   const { entities, stick } = bankOf();

@@ -253,7 +253,9 @@ describe('beamish doctor on one machine', () => {
     expect(failuresOf(findings)).toEqual({ addresses: expect.stringContaining('Remove 224.0.0.1 from DNS') });
   });
 
-  it('reports a wrong clock, because nodes ignore sealed gossip with a wrong time', async () => {
+  it('reports a wrong clock, because nodes ignore sealed gossip with a wrong time', {
+    tags: 'slow',
+  }, async () => {
     const port = await freeUdpPort();
     const heartbeat = {
       node: 'old@127.0.0.1',

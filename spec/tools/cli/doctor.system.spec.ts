@@ -46,7 +46,9 @@ describeNetns('beamish doctor on one of two machines', () => {
     });
   });
 
-  it('reports gossip with another secret, and missing gossip of the other node', async () => {
+  it('reports gossip with another secret, and missing gossip of the other node', {
+    tags: 'slow',
+  }, async () => {
     await there.start('app');
     expect((await ask('--secret', 's')).gossip).toContain('heard from 10.77.1.2');
     expect((await ask('app@10.77.1.2', '--gossip-port', '45894')).gossip).toContain(
@@ -63,7 +65,7 @@ describeNetns('beamish doctor on one of two machines', () => {
       expect(Object.keys(await ask('app@10.77.1.2', '--gossip-port', '45892'))).toEqual(['gossip']);
     });
 
-  it('checks the nodes whose gossip it receives, if no node is given', async () => {
+  it('checks the nodes whose gossip it receives, if no node is given', { tags: 'slow' }, async () => {
     await there.start('app');
     expect(await ask('--cookie', 'another')).toEqual({
       connection: expect.stringContaining('app@10.77.1.2 has another cookie'),

@@ -132,7 +132,7 @@ describe('beamish start --cores', () => {
     expect((await run('epmd')).out).not.toContain('shop');
   });
 
-  it('stops all nodes and says why if the second one cannot start', async () => {
+  it('stops all nodes and says why if the second one cannot start', { tags: 'slow' }, async () => {
     const taken = new Running(['--name', 'taken-2@127.0.0.1', '--no-gossip']);
     await taken.eventOf('up');
     const child = launch(['start', '--cores', '--name', 'taken@127.0.0.1', '--no-gossip'], env);
@@ -148,7 +148,7 @@ describe('beamish start --cores', () => {
     expect(code).toBe(1);
   });
 
-  it('stops all nodes when it is killed itself', async () => {
+  it('stops all nodes when it is killed itself', { tags: 'slow' }, async () => {
     const all = new Running(['--cores', '--name', 'killed@127.0.0.1', '--no-gossip'], env);
     await all.eventOf('nodeup');
     await all.end('SIGKILL');
@@ -219,6 +219,7 @@ describe('the command', () => {
 
   it('`entities` shows all entities, the keys of one entity, and where a key lives', {
     timeout: 180_000,
+    tags: 'slow',
   }, async () => {
     await run('call', 'shop@127.0.0.1', 'stock', 'openAccounts', '["b", "a", "c"]');
     const all = await run('entities', 'shop@127.0.0.1');
@@ -281,6 +282,7 @@ describe('the command', () => {
 
   it('prints an error as one line on stderr, and has a different exit code for each kind of error', {
     timeout: 180_000,
+    tags: 'slow',
   }, async () => {
     const cases: [string[], RegExp, code?: number][] = [
       [['call', 'shop@127.0.0.1', 'nobody', 'get'], /has no process nobody/],
@@ -350,7 +352,7 @@ describe('`beamish start`', () => {
     expect(code).toBe(2);
   });
 
-  it('uses TLS with `--tls cookie`, and so does `beamish ping`', async () => {
+  it('uses TLS with `--tls cookie`, and so does `beamish ping`', { tags: 'slow' }, async () => {
     const node = new Running(['--name', 'sealed@127.0.0.1', '--no-gossip', '--tls', 'cookie']);
     await node.eventOf('up');
     expect(await run('ping', 'sealed@127.0.0.1', '--tls', 'cookie')).toMatchObject({ code: 0, err: '' });
@@ -424,7 +426,7 @@ describeContainer('as process 1 of a container, the command line', () => {
 });
 
 describe('--help', () => {
-  it('explains the program and each command', async () => {
+  it('explains the program and each command', { tags: 'slow' }, async () => {
     const overview = await run('--help');
     expect(overview.code).toBe(0);
     const commands = ['start', 'ping', 'nodes', 'entities', 'call', 'epmd', 'doctor'];
@@ -452,7 +454,7 @@ describeBeam('with a real Erlang node, the command line', () => {
     };
   });
 
-  it('can ping the node and list its connections', async () => {
+  it('can ping the node and list its connections', { tags: 'slow' }, async () => {
     expect(await run('ping', 'erl_cli@127.0.0.1')).toMatchObject({ code: 0, err: '' });
     await beam.eval("net_adm:ping('mapper@127.0.0.1')");
     expect(await run('nodes', 'erl_cli@127.0.0.1')).toEqual({ code: 0, out: 'mapper@127.0.0.1\n', err: '' });

@@ -363,7 +363,9 @@ it('a command without the argument NODE uses a node of this machine that accepts
   expect(code).toBe(2);
 });
 
-it('a command without the argument NODE says that the port mapper does not answer', async () => {
+it('a command without the argument NODE says that the port mapper does not answer', {
+  tags: 'slow',
+}, async () => {
   const sockets: Socket[] = [];
   const frozen = createServer((socket) => sockets.push(socket)).listen(0, '127.0.0.1');
   await once(frozen, 'listening');

@@ -140,7 +140,9 @@ describe.each([
   });
 });
 
-it('the stuck sends of removed keys are on one page each after a move, and --all retries them', async () => {
+it('the stuck sends of removed keys are on one page each after a move, and --all retries them', {
+  tags: 'slow',
+}, async () => {
   const keys = [...'abcdefghijklmnopqrst'];
   for (const key of keys) await bank.stick(host, key, [key], { removes: key !== 'a', count: 1 });
   const other = await startHost('other');

@@ -191,7 +191,7 @@ describe('messages above 256 KiB between Beamish nodes', () => {
     expect(bulk.longBytes).toBeLessThan(writer.position);
   });
 
-  it('arrive complete and in order for each sender, whatever their lengths are', () => {
+  it('arrive complete and in order for each sender, whatever their lengths are', { tags: 'slow' }, () => {
     const senders = [us, other];
     const step = fc.record({
       sender: fc.nat(1),

@@ -27,6 +27,7 @@ it.each(
   ),
 )(
   'work of the kind %s that ends its process by %s is stuck until a retry',
+  { tags: 'slow' },
   async (kind, death, end, blame) => {
     await isStuckAndRepaired({ storage: ['files', folder()], kind, death }, end, blame);
   },
@@ -48,7 +49,7 @@ it.each(['step', 'alarm'] as const)(
   },
 );
 
-it('the command line says which task waits for its turn', async () => {
+it('the command line says which task waits for its turn', { tags: 'slow' }, async () => {
   const job = { storage: ['files', folder()], kind: 'step' } as const;
   for (const isFirst of [true, false, false, false]) await start({ ...job, death: 'exit', isFirst }).closed;
   const program = start({ ...job, death: 'hang', other: 'new' });
@@ -72,7 +73,7 @@ it('an uncaught error beside a step is not blamed on it', async () => {
   expect(program.text).not.toContain('job/bad');
 });
 
-it('an alarm in postgres() is stuck until a retry', needs('PostgreSQL'), async () => {
+it('an alarm in postgres() is stuck until a retry', { ...needs('PostgreSQL'), tags: 'slow' }, async () => {
   const server = await PostgresServer.create();
   onTestFinished(() => server.close());
   const storage = ['postgres', server.url, compiled('src/storage/postgres/index')] as const;
@@ -88,6 +89,7 @@ describe('0.1.0', needsCommit('bcbbec1e'), () => {
 
   it.each(variants(['step', 'alarm', 'onSave'] as const, 3))(
     'runs work of the kind %s that has two deaths, or five',
+    { tags: 'slow' },
     async (kind) => {
       const [twice, often] = [folder(), folder()];
       await start({ storage: ['files', twice], kind, death: 'exit', isFirst: true }).closed;

@@ -105,24 +105,30 @@ describe('in a cluster', () => {
   it.each([
     ['copies()', () => copies(1)],
     ["a user's storage", jsonStorage],
-  ])('each node finds the keys of all in %s, and no process starts or ends', async (_, make) => {
-    const storage = make();
-    const [a, b] = await Promise.all([start(A, storage), start(B, storage)]);
-    const client = await cluster.start(C, { storage });
-    await cluster.advance(5_000);
-    await cluster.run(setAll(a, Object.fromEntries(KEYS.map((key) => [key, WAITING.where]))));
-    await cluster.run(Promise.all(KEYS.map((key) => a.call(Job(key), 'start', 'one', 'waiting'))));
-    const { setups } = counts;
-    for (const node of [a, b, client])
-      expect(await cluster.run(node.entityKeys(Order, WAITING))).toEqual(KEYS);
-    await cluster.run(setAll(b, Object.fromEntries(KEYS.map((key) => [key, { note: 'saved' }]))));
-    expect(counts.setups).toBe(setups);
-    await cluster.advance(400_000);
-    expect(await cluster.run(client.entityKeys(Order, WAITING))).toEqual(KEYS);
-    expect(counts.setups).toBe(setups);
-    const [ofA, ofB] = await cluster.run(Promise.all([a, b].map((node) => searchOf(node).taskCounts('job'))));
-    expect([ofA!.waiting + ofB!.waiting, ofA!.waiting > 0, ofB!.waiting > 0]).toEqual([40, true, true]);
-  });
+  ])(
+    'each node finds the keys of all in %s, and no process starts or ends',
+    { tags: 'slow' },
+    async (_, make) => {
+      const storage = make();
+      const [a, b] = await Promise.all([start(A, storage), start(B, storage)]);
+      const client = await cluster.start(C, { storage });
+      await cluster.advance(5_000);
+      await cluster.run(setAll(a, Object.fromEntries(KEYS.map((key) => [key, WAITING.where]))));
+      await cluster.run(Promise.all(KEYS.map((key) => a.call(Job(key), 'start', 'one', 'waiting'))));
+      const { setups } = counts;
+      for (const node of [a, b, client])
+        expect(await cluster.run(node.entityKeys(Order, WAITING))).toEqual(KEYS);
+      await cluster.run(setAll(b, Object.fromEntries(KEYS.map((key) => [key, { note: 'saved' }]))));
+      expect(counts.setups).toBe(setups);
+      await cluster.advance(400_000);
+      expect(await cluster.run(client.entityKeys(Order, WAITING))).toEqual(KEYS);
+      expect(counts.setups).toBe(setups);
+      const [ofA, ofB] = await cluster.run(
+        Promise.all([a, b].map((node) => searchOf(node).taskCounts('job'))),
+      );
+      expect([ofA!.waiting + ofB!.waiting, ofA!.waiting > 0, ofB!.waiting > 0]).toEqual([40, true, true]);
+    },
+  );
 
   it.each(['starts', 'moves to a new node', 'moves from a node that stops'])(
     "a slow read of a user's storage does not fence a key that %s meanwhile",

@@ -183,7 +183,9 @@ describe('copies()', () => {
 });
 
 describe('copy', () => {
-  it('goes on after an interruption, reports progress, and works on few keys at a time', async () => {
+  it('goes on after an interruption, reports progress, and works on few keys at a time', {
+    tags: 'slow',
+  }, async () => {
     const [source, inner, stop] = [states(await many(2_000)), memory(), new AbortController()];
     let [running, most] = [0, 0];
     const target: Storage = {

@@ -289,7 +289,7 @@ describe('call()', () => {
     expect(await w.run(w.client(Child('1')).status())).toBe('failed');
   });
 
-  it("keeps a child's outcome unless it is dropped by force", async () => {
+  it("keeps a child's outcome unless it is dropped by force", { tags: 'slow' }, async () => {
     const Worker = worker();
     const Parent = parentOf(({ call }) => call('work', Worker('1')).run('result'));
     await using w = await world([Worker], [Parent]);
@@ -368,7 +368,7 @@ describe('the outbox', () => {
     ]);
   });
 
-  it('serves a receiver while it retries more than a thousand others', async () => {
+  it('serves a receiver while it retries more than a thousand others', { tags: 'slow' }, async () => {
     const got: unknown[] = [];
     const Bank = bankOf(got);
     const Nobody = entity('nobody', { state: {} }, () => ({}));

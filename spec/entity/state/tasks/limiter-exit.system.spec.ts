@@ -26,7 +26,10 @@ await new Promise((resolve) => setImmediate(resolve));
 console.log(process.getActiveResourcesInfo().filter((type) => type === 'Timeout').length, 'timers');
 `;
 
-it('a program ends after node.stop(), although steps hold permits and wait', async () => {
+it('a program ends after node.stop(), although steps hold permits and wait', {
+  tags: 'slow',
+  timeout: 60_000,
+}, async () => {
   const args = ['--import', 'tsx', '--input-type=module', '--eval', PROGRAM, `${await freePort()}`];
   expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('0 timers\n');
-}, 60_000);
+});

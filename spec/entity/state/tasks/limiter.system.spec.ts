@@ -72,7 +72,9 @@ it('removed waiters take no turn', async () => {
   expect(w.seen.order).toEqual(['0', '19']);
 });
 
-it('the log names the holder of a queue that stands still, and a limiter without a host', async () => {
+it('the log names the holder of a queue that stands still, and a limiter without a host', {
+  tags: 'slow',
+}, async () => {
   await using w = await world({ concurrency: 1 }, { ms: 3_600_000, count: 2 });
   await w.cluster.advance(700_000);
   expect(w.log).toEqual([expect.stringMatching(/model\/acme has granted nothing.*"ask".*job\/0/)]);

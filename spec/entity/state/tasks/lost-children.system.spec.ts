@@ -134,7 +134,7 @@ it('a retry for another failure runs no lost child again', async () => {
   ]);
 });
 
-it('a cancellation ends although the child is lost before it arrives', async () => {
+it('a cancellation ends although the child is lost before it arrives', { tags: 'slow' }, async () => {
   await using w = await world();
   await w.cluster.stop(CHILDREN);
   await w.cancel();
@@ -143,7 +143,9 @@ it('a cancellation ends although the child is lost before it arrives', async () 
   expect(await w.after(2 * MINUTE)).toMatch(/^failed/);
 });
 
-it('a parent is stuck while the result exceeds frameBytes, and then goes on by itself', async () => {
+it('a parent is stuck while the result exceeds frameBytes, and then goes on by itself', {
+  tags: 'slow',
+}, async () => {
   await using w = await world({ result: 'x'.repeat(300_000) });
   await w.restart(CHILDREN, { limits: { frameBytes: 200_000 } });
   expect(await w.after(HOUR + 10 * MINUTE)).toMatch(/^stuck.*child\/1 cannot deliver its outcome/);
@@ -151,7 +153,7 @@ it('a parent is stuck while the result exceeds frameBytes, and then goes on by i
   expect([await w.after(2 * MINUTE), w.seen.calls]).toEqual(['done: undefined', 1]);
 });
 
-it('a parent whose storage refuses the result is stuck, and can be cancelled', async () => {
+it('a parent whose storage refuses the result is stuck, and can be cancelled', { tags: 'slow' }, async () => {
   const { open, remove, due, keys, save } = memory() as Any;
   const refusing = (...args: Any[]) =>
     JSON.stringify(args[1]).length > 10_000 ? Promise.reject(new Error('too large')) : save(...args);
@@ -164,7 +166,7 @@ it('a parent whose storage refuses the result is stuck, and can be cancelled', a
   expect(w.seen.starts).toBeLessThan(200);
 });
 
-it.each([PARENTS, CHILDREN])('a long outage of %s makes no parent stuck', async (name) => {
+it.each([PARENTS, CHILDREN])('a long outage of %s makes no parent stuck', { tags: 'slow' }, async (name) => {
   await using w = await world();
   await w.cluster.stop(name);
   await w.cluster.advance(2 * HOUR);

@@ -224,7 +224,7 @@ describe('an object that an update has stored, and that a variable keeps after t
   });
 });
 
-it('explore finds an update that writes a variable of the body', async () => {
+it('explore finds an update that writes a variable of the body', { tags: 'slow' }, async () => {
   const exploring = explore(() => {
     const charges = new Set<number>();
     const Invoice = entity('invoice', { state: { price: 500 } }, (self) => {

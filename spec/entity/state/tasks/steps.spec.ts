@@ -129,7 +129,9 @@ describe('a run', () => {
     expect(w.counts.starts).toBe(1);
   });
 
-  it('writes no more for its thousandth step than for its twentieth, and deletes all at its end', async () => {
+  it('writes no more for its thousandth step than for its twentieth, and deletes all at its end', {
+    tags: 'slow',
+  }, async () => {
     const program: Program = async ({ step, until, update }) => {
       let sum = 0;
       for (let at = 0; at < 1_000; at += 1) sum += await step('one', () => at);
