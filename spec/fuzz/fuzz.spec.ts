@@ -8,7 +8,7 @@ const targets = makeTargets();
 const FRAMES = isDeep ? 1_000_000 : 20_000;
 
 describe('the decoders', () => {
-  it('read changed frames or refuse them with an error of Beamish', { tags: 'slow' }, async () => {
+  it('read changed frames or refuse them with an error of Beamish', async () => {
     for (const { name, frames, read, refused } of await fuzz(targets, FRAMES, SEED)) {
       expect([name, frames]).toEqual([name, FRAMES / 10]);
       const isGossip = name.startsWith('gossip');

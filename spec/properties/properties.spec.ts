@@ -13,7 +13,7 @@ import { describe, it } from 'vitest';
 import { isDeep, overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { PROPERTIES } from './properties.ts';
 
-/** The number of seeds that `deep` tries. All other properties get 6. `quick` tries one. */
+/** The number of seeds that `deep` tries. All other properties get 6. `quick` tries a few. */
 const SEEDS: Readonly<Record<string, number>> = {
   membershipConverges: 10,
   costsAreBounded: 1,
@@ -38,7 +38,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 /**
- * Seeds that have found a bug. `deep` runs them.
+ * Seeds that have found a bug. Add a new one at the end: `deep` runs all, and `quick` the last of each costly property.
  *
  * With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
  * names. So the lock stayed set there, and no node could join it.
@@ -63,8 +63,10 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
-    const isCostly = name.startsWith('dense') || name === 'limitsHold';
-    const seeds = seedsFor(SEEDS[name] ?? 6, FOUND[name]);
-    if (isDeep || !isCostly) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
+    // Outside of `deep`, the costly properties run only with the last seed that has found a bug.
+    const isLeftOut = (name.startsWith('dense') || name === 'limitsHold') && !isDeep;
+    const found = FOUND[name] ?? [];
+    const seeds = isLeftOut ? found.slice(-1) : seedsFor(SEEDS[name] ?? 6, isDeep ? found : []);
+    if (seeds.length > 0) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
   }
 });

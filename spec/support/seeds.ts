@@ -15,10 +15,14 @@ if (GIVEN_RUNS !== undefined && !/^[1-9]\d*$/.test(GIVEN_RUNS))
 export const runs = (deep: number, few = Math.ceil(deep / 20)): number =>
   Number(GIVEN_RUNS ?? (isDeep ? deep : few));
 
-/** Returns one seed for each run. `deep` adds the `found` seeds, which once failed. */
+/**
+ * Returns one seed for each run. `deep` adds the `found` seeds, which once failed. The other suites try the
+ * first seed and the last of `found`.
+ */
 export function seedsFor(deep: number, found: readonly number[] = []): number[] {
-  const seeds = Array.from({ length: runs(deep, Math.ceil(deep / 80)) }, (_, at) => SEED + at);
-  return isDeep && GIVEN_RUNS === undefined ? [...new Set([...found, ...seeds])] : seeds;
+  const seeds = Array.from({ length: runs(deep, Math.ceil(deep / 40)) }, (_, at) => SEED + at);
+  if (GIVEN_RUNS !== undefined || found.length === 0) return seeds;
+  return [...new Set(isDeep ? [...found, ...seeds] : [SEED, ...found.slice(-1)])];
 }
 
 /** Returns all variants of a test in `deep`, and in the other suites every `step`th one, beginning with the first. */

@@ -72,10 +72,11 @@ export default class Summary implements Reporter {
     }
     const report: Report = { files: modules.map(fileReport), failures };
     this.#logs.clear();
-    const { root, testNamePattern } = this.#vitest.config;
+    const { root, tagsFilter, testNamePattern } = this.#vitest.config;
     const name = [...new Set(report.files.map(({ suite }) => suite))].sort().join('+');
     saveReport(process.env.BEAMISH_REPORT ?? join(root, '.reports', `${name}.json`), report);
     if (testNamePattern === undefined) printSkipped(modules);
+    if (tagsFilter?.includes('!slow')) printSlow(modules);
     printReport(report);
   }
 
@@ -124,6 +125,13 @@ function printSkipped(modules: readonly TestModule[]): void {
     }
   for (const [reason, files] of reasons)
     console.log(`\nSkipped, because ${reason}:\n  ${[...files].join('\n  ')}`);
+}
+
+function printSlow(modules: readonly TestModule[]): void {
+  const skipped = modules.flatMap((module) => [...module.children.allTests('skipped')]);
+  const count = skipped.filter(({ tags }) => tags.includes('slow')).length;
+  if (count > 0)
+    console.log(`\nSkipped for the tag slow: ${count}. To run them: npx vitest run --project SUITE FILE`);
 }
 
 function fileReport(module: TestModule): FileReport {

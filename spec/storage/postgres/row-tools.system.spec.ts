@@ -56,9 +56,7 @@ describe('rows in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     expect((await saved.show('board/large'))?.tables).toMatchObject([{ rows: 1 }, { rows: 20_000 + MANY }]);
   });
 
-  it('pg_dump has the rows, and a process notices at a read that it was restored', {
-    tags: 'slow',
-  }, async () => {
+  it('pg_dump has the rows, and a process notices at a read that it was restored', async () => {
     const schema = newSchema();
     const run = (program: string, args: string[], input?: Buffer) =>
       execFileSync(join(running.server.bin, program), [...args, '-d', running.server.url], {

@@ -11,7 +11,7 @@ const SIZES = { small: { count: 2 }, mixed: { count: 6 }, large: { count: 3, pad
 
 /** @param make - returns a new, empty storage */
 export function keptCases(make: () => Storage): void {
-  it('copy and put keep queued runs and sends, also those of a removed key', { tags: 'slow' }, async () => {
+  it('copy and put keep queued runs and sends, also those of a removed key', async () => {
     const nodes = await Nodes.open();
     onTestFinished(() => nodes.close());
     const { world, entities, Till, Worker, stick } = bankOf();
