@@ -19,6 +19,16 @@ const WORKERS: Readonly<Record<Suite, number>> = {
   deep: CORES + 1,
 };
 
+/** Simulations make much short-lived garbage. With more room for it, they take a tenth less time. */
+const ROOM_FOR_GARBAGE = ['--min-semi-space-size=32', '--max-semi-space-size=64'];
+const V8_FLAGS: Readonly<Record<Suite, string[]>> = {
+  // Short tests gain little from optimized code. With less compiling and collecting, they take another tenth less CPU time.
+  quick: [...ROOM_FOR_GARBAGE, '--no-turbo-inlining', '--no-flush-bytecode', '--initial-old-space-size=1024'],
+  system: [],
+  package: [],
+  deep: ROOM_FOR_GARBAGE,
+};
+
 /** Timeouts only end tests that hang. Tests are slow on a busy machine, and some of `deep` compute for minutes. */
 const timeoutMsOf = (suite: Suite): number => (suite === 'deep' ? 1_800_000 : 300_000);
 
@@ -46,9 +56,7 @@ function project(name: Suite, groupOrder: number, isAlone = false): TestProjectI
       testTimeout: timeoutMsOf(name),
       hookTimeout: timeoutMsOf(name),
       sequence: { groupOrder },
-      // Simulations make much short-lived garbage. With more room for it, they take a tenth less time.
-      execArgv:
-        name === 'quick' || name === 'deep' ? ['--min-semi-space-size=32', '--max-semi-space-size=64'] : [],
+      execArgv: V8_FLAGS[name],
     },
   };
 }
