@@ -13,7 +13,7 @@ import { describe, it } from 'vitest';
 import { isDeep, overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { PROPERTIES } from './properties.ts';
 
-/** The number of seeds that `deep` tries. All other properties get 6. `quick` tries a few. */
+/** The number of seeds that `deep` tries. All other properties get 6. */
 const SEEDS: Readonly<Record<string, number>> = {
   membershipConverges: 10,
   costsAreBounded: 1,
@@ -38,7 +38,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 /**
- * Seeds that have found a bug. Add a new one at the end: `deep` runs all, and `quick` the last of each costly property.
+ * Seeds that have found a bug. Add a new one at the end. `deep` runs them all.
  *
  * With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
  * names. So the lock stayed set there, and no node could join it.
@@ -61,12 +61,18 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   denseEntities: [811_000_163, 811_000_588, 820_000_011, 330_486_165],
 };
 
+/** `quick` tries one or two seeds. Of a costly property it tries only the last in `FOUND`, if there is one, whatever `BEAMISH_SEED` says. */
+function seedsOf(name: string): number[] {
+  const count = SEEDS[name] ?? 6;
+  const found = FOUND[name] ?? [];
+  if (isDeep) return seedsFor(count, found);
+  const isCostly = name.startsWith('dense') || name === 'limitsHold';
+  return isCostly ? found.slice(-1) : seedsFor(count);
+}
+
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
-    // Outside of `deep`, the costly properties run only with the last seed that has found a bug.
-    const isLeftOut = (name.startsWith('dense') || name === 'limitsHold') && !isDeep;
-    const found = FOUND[name] ?? [];
-    const seeds = isLeftOut ? found.slice(-1) : seedsFor(SEEDS[name] ?? 6, isDeep ? found : []);
+    const seeds = seedsOf(name);
     if (seeds.length > 0) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
   }
 });

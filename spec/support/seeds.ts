@@ -16,8 +16,8 @@ export const runs = (deep: number, few = Math.ceil(deep / 20)): number =>
   Number(GIVEN_RUNS ?? (isDeep ? deep : few));
 
 /**
- * Returns one seed for each run. `deep` adds the `found` seeds, which once failed. The other suites try the
- * first seed and the last of `found`.
+ * Returns one seed for each run. `deep` adds the `found` seeds, which once failed. If there are any, the other
+ * suites try only the first seed and the last of `found`.
  */
 export function seedsFor(deep: number, found: readonly number[] = []): number[] {
   const seeds = Array.from({ length: runs(deep, Math.ceil(deep / 40)) }, (_, at) => SEED + at);
