@@ -562,15 +562,16 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     );
     if (!process.alive) return;
     this.state.stopTimers();
-    const rest = [...(isOwn(message) ? [] : [message]), ...this.#takeMessages()];
-    this.#owner.left(this, this.order ?? why, envelope, rest);
+    this.#owner.left(this, this.order ?? why, envelope, this.#takeMessages(message));
   }
 
-  #takeMessages(): unknown[] {
-    const messages: unknown[] = [];
-    for (const { mailbox } = this.process; mailbox !== undefined && mailbox.length > 0; )
-      messages.push(this.process.system.answers.toCall(this.process, mailbox.shift()));
-    return messages.filter((message) => !isOwn(message));
+  /** Returns the messages for the next process: those that are `taken` already, and then the mailbox. */
+  #takeMessages(...taken: unknown[]): unknown[] {
+    const { process } = this;
+    while (process.mailbox?.length) taken.push(process.mailbox.shift());
+    return taken
+      .filter((message) => !isOwn(message))
+      .map((message) => process.system.answers.toCall(process, message));
   }
 
   /**
