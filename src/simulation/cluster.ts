@@ -5,6 +5,7 @@
 import { checkBoolean, checkMs, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { type Node, runtimeOf } from '../node.ts';
+import { hostOf } from '../node-name.ts';
 import type { ServiceRecord } from '../platform/index.ts';
 import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
@@ -202,23 +203,30 @@ export class SimCluster {
    */
   async start(given: string, options: SimNodeOptions = {}): Promise<Node> {
     const name = fullName(given);
-    let member = this.#members.get(name);
-    if (member?.node !== undefined && runtimeOf(member.node).stopped !== undefined)
+    const known = this.#members.get(name);
+    if (known?.node !== undefined && runtimeOf(known.node).stopped !== undefined)
       throw new OptionsError(
         'name',
         `the OS process of ${name} still runs, because node.stop() ends only its node. First call await cluster.stop('${name}')`,
       );
-    if (member?.isAlive)
-      throw new OptionsError(
-        'name',
-        `${name} is already running. End it with cluster.stop() or cluster.crash()`,
-      );
-    if (member === undefined) {
-      member = new Member(name, this.network, this.#encodeLocal);
-      this.#members.set(name, member);
-    }
+    const isNode = known !== undefined && !(known instanceof Program);
+    const member = this.#add(isNode ? known : new Member(name, this.network, this.#encodeLocal));
     member.options = options;
     return this.#launch(member);
+  }
+
+  /** Gives a name to a node or a program. It gets the clock of the one that had the name before. */
+  #add<M extends Member>(member: M): M {
+    const { name } = member;
+    const known = this.#members.get(name);
+    if (known?.isAlive)
+      throw new OptionsError(
+        'name',
+        `${name} is already running. End it with cluster.stop() or cluster.crash(), or use another name: other@${hostOf(name)} is on the same machine`,
+      );
+    if (known !== undefined) member.skew(known.clockSkew);
+    this.#members.set(name, member);
+    return member;
   }
 
   async #launch(member: Member): Promise<Node> {
@@ -314,11 +322,9 @@ export class SimCluster {
    */
   async program(given: string, source: ProgramSource, options: ProgramOptions = {}): Promise<void> {
     const name = fullName(given);
-    if (this.#members.get(name)?.isAlive) throw new OptionsError('name', `${name} is already running`);
     checkProgram(source, options);
-    const program = new Program(name, this.network, source, options);
+    const program = this.#add(new Program(name, this.network, source, options));
     const prepared = this.clock.work.begin(`the modules of ${name}`);
-    this.#members.set(program.name, program);
     const launched = outside(() => program.prepare()).then(
       () => new Promise<void>((resolve, reject) => prepared(() => program.launch().then(resolve, reject))),
       (error) => {
@@ -337,6 +343,7 @@ export class SimCluster {
    * that moves time rejects. If `program` has started `name`, such an error ends that program instead.
    *
    * @param options - `withinMs`: longest virtual time to wait. Default 60 000.
+   * @throws OptionsError if a node of `start` is running under this name
    */
   async as<T>(
     name: string,
@@ -344,12 +351,8 @@ export class SimCluster {
     options: { readonly withinMs?: number } = {},
   ): Promise<T> {
     const known = this.#members.get(fullName(name));
-    let program: Program;
-    if (known instanceof Program) program = known;
-    else {
-      program = new Program(fullName(name), this.network, undefined, {});
-      this.#members.set(program.name, program);
-    }
+    const program =
+      known instanceof Program ? known : this.#add(new Program(fullName(name), this.network, undefined, {}));
     if (!program.isAlive) await this.run(program.launch());
     return this.run(program.call(fn), options);
   }

@@ -27,7 +27,7 @@ export class Member {
   node: Node | undefined;
   state: MemberState = 'down';
   /** Kept across restarts, because the clock belongs to the machine. */
-  #skew: ClockSkew = {};
+  clockSkew: ClockSkew = {};
   protected readonly network: SimNetwork;
   readonly #encodeLocal: boolean;
   env: SimEnv | undefined;
@@ -57,7 +57,7 @@ export class Member {
     const { name } = this;
     const { timeline } = this.network;
     const env = this.makeEnv();
-    env.skew(this.#skew);
+    env.skew(this.clockSkew);
     env.guest.disk.settings = disksOf(this.network);
     this.env = env;
     this.node = undefined;
@@ -188,7 +188,7 @@ export class Member {
   }
 
   skew(skew: ClockSkew): void {
-    this.#skew = skew;
+    this.clockSkew = skew;
     this.env?.skew(skew);
   }
 }

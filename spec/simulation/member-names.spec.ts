@@ -1,0 +1,35 @@
+/** Nodes of `start`, services of `program` and the code of `as` share one set of names. */
+import { expect, it } from 'vitest';
+import { SimCluster } from '../../src/testing/index.ts';
+
+const service = () => void setInterval(() => {}, 1_000);
+
+it('as() refuses the name of a running node, which stays under the control of the test', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const node = await cluster.start('a');
+  await expect(cluster.as('a', () => 1)).rejects.toThrow(/a@a.sim is already running.*other@a.sim/);
+  expect(cluster.node('a')).toBe(node);
+  expect(await cluster.as('other@a.sim', () => 1)).toBe(1);
+});
+
+it.each([
+  ['program', (cluster: SimCluster) => cluster.program('a', service)],
+  ['as', (cluster: SimCluster) => cluster.as('a', () => {})],
+])('start() starts a node with its options under a name that %s() has used', async (_, use) => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await use(cluster);
+  cluster.crash('a');
+  const node = await cluster.start('a', { hidden: true });
+  expect(node.inspect()).toMatchObject({ name: 'a@a.sim', hidden: true });
+});
+
+it('a clock stays wrong when program() deploys another version of a service', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const aheadMs = async () =>
+    (await cluster.as('shop', () => Date.now())) - (await cluster.as('customer', () => Date.now()));
+  await cluster.program('shop', service);
+  cluster.clockSkew('shop', 3_600_000);
+  cluster.crash('shop');
+  await cluster.program('shop', service);
+  expect(await aheadMs()).toBeCloseTo(3_600_000, -3);
+});
