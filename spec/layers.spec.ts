@@ -31,6 +31,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['options.ts', 'platform/node', 'storage/postgres'],
   ['resolve-options.ts', 'pool'],
   ['runtime.ts'],
+  ['node-view.ts'],
   ['node.ts'],
   ['app'],
   ['index.ts', 'browser'],

@@ -9,10 +9,10 @@ import { shared } from './copies.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
 import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './entity/key/definition.ts';
 import type { EntitiesSnapshot, EntityPlace } from './entity/operations/entity-view.ts';
-import type { NodeView } from './erlang/beamish.ts';
 import { VERSION } from './erlang/tools/applications.ts';
 import { BeamishError, ConnectionError, OptionsError } from './errors.ts';
 import { iterable } from './inbox.ts';
+import { viewOf } from './node-view.ts';
 import type { NodeOptions, StopOptions } from './options.ts';
 import type { Env, LogArea } from './platform/index.ts';
 import { LOG_AREAS } from './platform/logger.ts';
@@ -187,12 +187,11 @@ export const isNode = (node: Node): boolean => runtimes().has(node);
 /** A running node, created by `startNode()`. It runs processes, and other nodes can reach them. */
 export class Node {
   readonly #runtime: Runtime;
-  readonly #startedMs: number;
 
   /** @internal */
   constructor(options: ResolvedOptions, env: Env) {
-    this.#startedMs = env.clock.nowMs();
-    this.#runtime = new Runtime(options, env, () => this.#view());
+    const startedMs = env.clock.nowMs();
+    this.#runtime = new Runtime(options, env, () => viewOf(this, this.#runtime, startedMs));
     runtimes().set(this, this.#runtime);
   }
 
@@ -854,61 +853,5 @@ export class Node {
   /** Calls `stop()`, so `await using node = await startNode()` stops the node at the end of the block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop();
-  }
-
-  #summary(): unknown {
-    const { processes, discovery, env, entities } = this.#runtime;
-    const storageProblem =
-      entities.problems.map((why) => `it gets no keys, because ${why}`)[0] ?? entities.meter.trouble;
-    return {
-      nodes: this.nodes('visible'),
-      hidden: this.nodes('hidden'),
-      missing: discovery?.missingReasons() ?? [],
-      processes: processes.count,
-      memory: env.host.memory().residentBytes,
-      uptimeMs: Math.floor(env.clock.nowMs() - this.#startedMs),
-      software: [`Beamish ${VERSION}`, ...(env.host.software === undefined ? [] : [env.host.software])],
-      pools: this.#runtime.pools(),
-      ...(storageProblem && { storageProblem: storageProblem.toWellFormed() }),
-    };
-  }
-
-  #view(): NodeView {
-    return {
-      nodes: () => this.nodes('connected'),
-      registered: () => this.registered(),
-      debug: (area, on) => this.debug(area, on),
-      disconnectUser: (identity) => this.#runtime.disconnectUser(identity),
-      entities: () => this.#runtime.entities.view.snapshots(),
-      entityKeys: (...page) => this.#runtime.entities.view.keys(...page),
-      tasks: () => this.#runtime.entities.tasks,
-      keys: () => this.#runtime.entities.keys,
-      locate: (name, key) => this.#runtime.entities.view.locate(new EntityAddress(name, key)),
-      processes: this.#runtime.processes,
-      summary: () => this.#summary(),
-      record: () => this.#runtime.record?.read(),
-      log: (afterMs) => this.#runtime.logger.recent(afterMs),
-      links: () =>
-        Array.from(this.#runtime.connections.all(), ({ peerName, stats }) => ({
-          node: peerName,
-          sentBytes: stats.writtenBytes,
-          receivedBytes: stats.readBytes,
-          unsentBytes: stats.unsentBytes,
-        })),
-      globalNames: () =>
-        this.global.registered().flatMap((name) => {
-          const pid = this.global.whereis(name);
-          return pid === undefined ? [] : [[name, pid] as const];
-        }),
-      groups: () =>
-        (this.#runtime.groups?.scopes ?? []).flatMap((scope) =>
-          scope.seen().map((group) => ({ scope: scope.name, ...group })),
-        ),
-      stop: (drainMs) => void this.#runtime.stop(drainMs),
-      info: () => {
-        const { name, creation, hidden, processes, connections } = this.inspect();
-        return { name, creation, hidden, processes, connections: connections.length, platform: 'Node.js' };
-      },
-    };
   }
 }

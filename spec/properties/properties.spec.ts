@@ -38,7 +38,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 /**
- * Seeds that have found a bug. Add a new one at the end. `deep` runs them all.
+ * Seeds that have found a bug. Add a new one at the end, because `seedsOf` takes the last.
  *
  * With seed 24 of `namesAndGroupsAgree`, a node was disconnected when the others freed the lock on global
  * names. So the lock stayed set there, and no node could join it.
@@ -61,7 +61,10 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   denseEntities: [811_000_163, 811_000_588, 820_000_011, 330_486_165],
 };
 
-/** `quick` tries one or two seeds. Of a costly property it tries only the last in `FOUND`, if there is one, whatever `BEAMISH_SEED` says. */
+/**
+ * Only `deep` has the time for all of `FOUND`. `quick` tries one or two seeds of a cheap property. Of a costly one it tries the last in
+ * `FOUND`, whatever `BEAMISH_SEED` says, and leaves it out if it has none there.
+ */
 function seedsOf(name: string): number[] {
   const count = SEEDS[name] ?? 6;
   const found = FOUND[name] ?? [];

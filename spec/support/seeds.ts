@@ -17,7 +17,7 @@ export const runs = (deep: number, few = Math.ceil(deep / 20)): number =>
 
 /**
  * Returns one seed for each run. `deep` adds the `found` seeds, which once failed. If there are any, the other
- * suites try only the first seed and the last of `found`.
+ * suites try only the first seed and the last of `found`. With `BEAMISH_RUNS`, no suite adds them.
  */
 export function seedsFor(deep: number, found: readonly number[] = []): number[] {
   const seeds = Array.from({ length: runs(deep, Math.ceil(deep / 40)) }, (_, at) => SEED + at);

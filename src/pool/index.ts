@@ -14,7 +14,7 @@ import { checkOptions } from '../checks.ts';
 import { CallTimeoutError, ExitError, LimitError, messageOf } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Workers } from '../platform/index.ts';
-import { backoffMs, waitFor } from '../platform/wait.ts';
+import { waitFor } from '../platform/wait.ts';
 import { around } from '../process/around-call.ts';
 import { makeClient } from '../process/client.ts';
 import {
@@ -33,6 +33,7 @@ import { Mailbox } from '../process/mailbox.ts';
 import { producerOf, readerOf } from '../process/streams/index.ts';
 import type { Pid } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
+import { Crashes } from './crashes.ts';
 import { type MapOptions, PoolMap } from './map.ts';
 import { activeTrace, pack } from './messages.ts';
 import { checkUrl, type PoolOptions, type ResolvedPoolOptions, resolvePoolOptions } from './options.ts';
@@ -44,19 +45,6 @@ import { SharedSignals, Task, type TaskCounts } from './task.ts';
  * worker is replaced.
  */
 const ANSWER_MS = 100;
-
-/**
- * The pause after the second failure in a row. It doubles with each further one. The first restart has no
- * pause.
- */
-const RESTART_MS = 200;
-/** The longest pause. A worker that has run longer than this without a failure counts as stable. */
-const STABLE_MS = 30_000;
-/** After this many failures in a row, the waiting tasks fail too, unless a worker is ready. */
-const MAX_FAILURES = 5;
-
-const RECENT_MS = 120_000;
-const MAX_RECENT = 100;
 
 /**
  * The queue drops tasks that have failed while they waited, as soon as there are this many more of them than
@@ -123,14 +111,8 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   #waiting = 0;
   #idleTimer: TimerHandle = undefined;
   readonly #signals = new SharedSignals((task) => this.#gaveUp(task));
-  /** How many times in a row a worker has failed, without a task in between. */
-  #failures = 0;
   readonly #counts: TaskCounts = { finished: 0, failed: 0 };
-  #crashes = 0;
-  #crashesMs: readonly number[] = [];
-  #lastError: string | undefined = undefined;
-  /** When a worker may start again after the last failure. */
-  #restartMs = Number.NEGATIVE_INFINITY;
+  readonly #crashes = new Crashes();
   /** Set during the pause before lost workers are replaced. */
   #restartTimer: TimerHandle = undefined;
   /** Called when a worker is ready or lost, and when a task is done. */
@@ -221,9 +203,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       waiting: this.#waiting,
       longestWaitMs,
       ...this.#counts,
-      crashes: this.#crashes,
-      recentCrashes: this.#crashesMs.filter((atMs) => clock.nowMs() - atMs < RECENT_MS).length,
-      lastError: this.#lastError,
+      ...this.#crashes.numbers(clock.nowMs()),
     };
   }
 
@@ -445,7 +425,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     worker.running -= 1;
     const state = this.#workers.get(worker);
     if (state !== undefined) this.#nextTask(worker, state, task);
-    if (hasBegun) this.#failures = 0;
+    if (hasBegun) this.#crashes.resetBackoff();
     else if (!task.settled) {
       task.worker = undefined;
       this.#enqueue(task);
@@ -570,7 +550,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
 
   #failIfHopeless(): void {
     const isAnyReady = [...this.#workers.keys()].some(({ isReady }) => isReady);
-    if (this.#isOver || (this.#failures >= MAX_FAILURES && !isAnyReady)) this.#failWaiting(this.#failure);
+    if (this.#isOver || (this.#crashes.keepFailing && !isAnyReady)) this.#failWaiting(this.#failure);
   }
 
   #failWaiting(error: unknown): void {
@@ -675,24 +655,14 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
 
   /** Returns the pause before the failed worker may start again, in milliseconds. */
   #failed(worker: PoolWorker, cause: unknown): number {
-    const nowMs = this.#system.clock.nowMs();
     const state = this.#workers.get(worker)!;
-    const isStable = nowMs - state.readyMs > STABLE_MS;
+    const pauseMs = this.#crashes.add(cause, state.readyMs, this.#system.clock.nowMs());
     state.readyMs = Number.POSITIVE_INFINITY;
-    this.#crashes += 1;
-    this.#crashesMs = [...this.#crashesMs, nowMs].slice(-MAX_RECENT);
-    this.#lastError = messageOf(cause).toWellFormed();
-    // Workers that fail during a pause do not make it longer.
-    if (nowMs >= this.#restartMs) {
-      this.#failures = isStable ? 1 : this.#failures + 1;
-      this.#restartMs =
-        nowMs + (this.#failures === 1 ? 0 : backoffMs(this.#failures - 1, RESTART_MS, STABLE_MS));
-    }
     const text = `the pool cannot start ${this.#url}: ${messageOf(cause)}`;
     this.#failure = new ExitError(reasonOf(cause), this.#url, text, { cause });
     this.#failIfHopeless();
     this.#tellChange();
-    return this.#restartMs - nowMs;
+    return pauseMs;
   }
 
   #watchIdle(): void {

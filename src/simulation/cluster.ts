@@ -9,18 +9,8 @@ import { hostOf } from '../node-name.ts';
 import type { ServiceRecord } from '../platform/index.ts';
 import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
-import { EscapeError } from './escapes.ts';
-import {
-  enter,
-  leave,
-  OwnGlobals,
-  onStandstill,
-  outside,
-  releaseTest,
-  replaceFunctions,
-  tellOfStandstill,
-  withTestGlobals,
-} from './functions/index.ts';
+import { watchEscapes } from './escapes.ts';
+import { onStandstill, outside, tellOfStandstill, withTestGlobals } from './functions/index.ts';
 import { IdleTime } from './idle-time.ts';
 import type { LinkSettings } from './links.ts';
 import { disksOf, fullName, SYNC_MS } from './machine.ts';
@@ -111,7 +101,7 @@ export class SimCluster {
     this.#recorder = new Recorder(this.#members, this.network, checkBoolean('record', record));
     this.#idle = new IdleTime(this.#members, this.network);
     if (checkBoolean('skipIdle', skipIdle)) this.clock.beforeUpkeep = () => this.#idle.trySkip();
-    if (escapes !== 'ignore') this.#watch(escapes);
+    if (escapes !== 'ignore') watchEscapes(this.network, escapes);
     // The listener must not keep the cluster in memory if the test forgets to dispose it.
     const self = new WeakRef(this);
     this.#closed = onStandstill(() => {
@@ -120,53 +110,6 @@ export class SimCluster {
       if (call !== undefined || cluster?.names().some((name) => cluster.isAlive(name)))
         tellOfStandstill(cluster!.seed, call);
     });
-  }
-
-  /** Decides what the functions of Node.js do for simulated code. */
-  #watch(escapes: Exclude<SimClusterOptions['escapes'], 'ignore'>): void {
-    const { network } = this;
-    let first: EscapeError | undefined;
-    const escaped = (what: string, where: string, why?: string): void => {
-      this.timeline.record(network.running, 'escape', `${what} at ${where}`);
-      first ??= new EscapeError(what, where, network.running, why);
-    };
-    const isVirtual = escapes === 'virtual';
-    // With virtual functions, only code of the test and of module loaders gets the real ones.
-    const called = isVirtual ? (): void => {} : escaped;
-    const simulation = {
-      guest: () => (isVirtual ? network.guest : undefined),
-      escaped: called,
-    };
-    network.refused = escaped;
-    network.hasVirtualFunctions = isVirtual;
-    let exitCode: typeof process.exitCode;
-    this.clock.watch = {
-      waiting: () => {
-        network.testFolder.beginWait();
-        return () => {
-          const change = network.testFolder.endWait();
-          if (change === undefined) return;
-          const { what, where, node, why } = change;
-          this.timeline.record(node, 'escape', `${what} at ${where}`);
-          if (escapes !== 'record') throw new EscapeError(what, where, node, why);
-        };
-      },
-      moving: replaceFunctions,
-      begin: () => {
-        exitCode = OwnGlobals.sharedExitCode;
-        enter(simulation);
-      },
-      abandon: () => leave(simulation),
-      end: () => {
-        leave(simulation);
-        // `process.exitCode` cannot be replaced, so a program could erase the failure of a test.
-        if (exitCode && !OwnGlobals.sharedExitCode && this.clock.isCalling) process.exitCode = exitCode;
-        const error = first;
-        first = undefined;
-        if (error !== undefined && escapes !== 'record') throw error;
-      },
-      released: releaseTest,
-    };
   }
 
   /** The seed from which all random numbers of the simulation follow. */

@@ -1,3 +1,8 @@
+/** The option `escapes`: what happens when simulated code uses something that is not simulated. */
+import type { SimClusterOptions } from './cluster-options.ts';
+import { enter, leave, OwnGlobals, releaseTest, replaceFunctions } from './functions/index.ts';
+import type { SimNetwork } from './network.ts';
+
 /**
  * Simulated code has used something that the simulation does not control: with `escapes: 'error'`, the real
  * clock, real timers, real randomness or real I/O; by default only what cannot be simulated, such as threads
@@ -28,4 +33,54 @@ export class EscapeError extends Error {
     this.where = where;
     this.node = node;
   }
+}
+
+/** Decides what the functions of Node.js do for simulated code. */
+export function watchEscapes(
+  network: SimNetwork,
+  escapes: Exclude<SimClusterOptions['escapes'], 'ignore'>,
+): void {
+  const { clock, timeline } = network;
+  let first: EscapeError | undefined;
+  const escaped = (what: string, where: string, why?: string): void => {
+    timeline.record(network.running, 'escape', `${what} at ${where}`);
+    first ??= new EscapeError(what, where, network.running, why);
+  };
+  const isVirtual = escapes === 'virtual';
+  // With virtual functions, only code of the test and of module loaders gets the real ones.
+  const called = isVirtual ? (): void => {} : escaped;
+  const simulation = {
+    guest: () => (isVirtual ? network.guest : undefined),
+    escaped: called,
+  };
+  network.refused = escaped;
+  network.hasVirtualFunctions = isVirtual;
+  let exitCode: typeof process.exitCode;
+  clock.watch = {
+    waiting: () => {
+      network.testFolder.beginWait();
+      return () => {
+        const change = network.testFolder.endWait();
+        if (change === undefined) return;
+        const { what, where, node, why } = change;
+        timeline.record(node, 'escape', `${what} at ${where}`);
+        if (escapes !== 'record') throw new EscapeError(what, where, node, why);
+      };
+    },
+    moving: replaceFunctions,
+    begin: () => {
+      exitCode = OwnGlobals.sharedExitCode;
+      enter(simulation);
+    },
+    abandon: () => leave(simulation),
+    end: () => {
+      leave(simulation);
+      // `process.exitCode` cannot be replaced, so a program could erase the failure of a test.
+      if (exitCode && !OwnGlobals.sharedExitCode && clock.isCalling) process.exitCode = exitCode;
+      const error = first;
+      first = undefined;
+      if (error !== undefined && escapes !== 'record') throw error;
+    },
+    released: releaseTest,
+  };
 }

@@ -14,7 +14,7 @@
  * | an ordinary program, and the loading of its modules | `program.ts`, `loader/` |
  * | the APIs of Node.js that programs and actors call, such as `Date.now()`, `node:net` and `node:fs` | `functions/` |
  *
- * `escapes.ts` has the error for code that uses what is not simulated. `recorder.ts` and `report.ts` show a
+ * `escapes.ts` reports code that uses what is not simulated. `recorder.ts` and `report.ts` show a
  * run that has failed.
  */
 export {};
