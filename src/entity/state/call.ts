@@ -152,7 +152,11 @@ export class Call implements Handler {
     const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);
     if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
-    if (this.#ofUser !== undefined && keyed !== undefined) this.#owner.unanswered.end(keyed.id);
+    if (this.#ofUser !== undefined && keyed !== undefined) {
+      // The code that has the deferred reply may still answer, but the changes are undone.
+      keyed.isAnswered = true;
+      this.#owner.unanswered.end(keyed.id);
+    }
     if (isAnswer && this.#sender === 'parent') this.#cancelCommittedRun();
     this.#reachesGate();
     parts.gate.pass(this.#output({ error }));
