@@ -33,3 +33,20 @@ it('a clock stays wrong when program() deploys another version of a service', as
   await cluster.program('shop', service);
   expect(await aheadMs()).toBeCloseTo(3_600_000, -3);
 });
+
+it('a program has its name while its modules still load', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  let starts = 0;
+  const main = () => {
+    starts += 1;
+    service();
+  };
+  const outcomes = await Promise.allSettled([
+    cluster.program('a', main),
+    cluster.program('a', main),
+    cluster.start('a'),
+    cluster.as('a', () => {}),
+  ]);
+  expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected', 'fulfilled']);
+  expect(starts).toBe(1);
+});

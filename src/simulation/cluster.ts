@@ -10,7 +10,7 @@ import type { ServiceRecord } from '../platform/index.ts';
 import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
 import { watchEscapes } from './escapes.ts';
-import { onStandstill, outside, tellOfStandstill, withTestGlobals } from './functions/index.ts';
+import { onStandstill, tellOfStandstill, withTestGlobals } from './functions/index.ts';
 import { IdleTime } from './idle-time.ts';
 import type { LinkSettings } from './links.ts';
 import { disksOf, fullName, SYNC_MS } from './machine.ts';
@@ -162,7 +162,7 @@ export class SimCluster {
   #add<M extends Member>(member: M): M {
     const { name } = member;
     const known = this.#members.get(name);
-    if (known?.isAlive)
+    if (known?.isAlive || (known instanceof Program && known.isPreparing))
       throw new OptionsError(
         'name',
         `${name} is already running. End it with cluster.stop() or cluster.crash(), or use another name: other@${hostOf(name)} is on the same machine`,
@@ -266,16 +266,7 @@ export class SimCluster {
   async program(given: string, source: ProgramSource, options: ProgramOptions = {}): Promise<void> {
     const name = fullName(given);
     checkProgram(source, options);
-    const program = this.#add(new Program(name, this.network, source, options));
-    const prepared = this.clock.work.begin(`the modules of ${name}`);
-    const launched = outside(() => program.prepare()).then(
-      () => new Promise<void>((resolve, reject) => prepared(() => program.launch().then(resolve, reject))),
-      (error) => {
-        prepared(() => {});
-        throw error;
-      },
-    );
-    await this.run(launched);
+    await this.run(this.#add(new Program(name, this.network, source, options)).prepareAndLaunch());
   }
 
   /**

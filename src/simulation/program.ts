@@ -9,7 +9,7 @@ import type { Node } from '../node.ts';
 import { hostOf } from '../node-name.ts';
 import { simulated } from '../platform/simulated.ts';
 import { addFiles, checkFiles, type FirstFiles } from './first-files.ts';
-import { currentGuest, OwnGlobals, within } from './functions/index.ts';
+import { currentGuest, OwnGlobals, outside, within } from './functions/index.ts';
 import { prepareProgram, runProgram } from './loader/index.ts';
 import { Member } from './member.ts';
 import type { SimNetwork } from './network.ts';
@@ -80,6 +80,8 @@ export class Program extends Member {
   #process: ProgramProcess | undefined;
   #ending: Ending | undefined;
   #ended: () => void = () => {};
+  /** The first start, while it waits for `#prepare`. */
+  #firstStart: Promise<void> | undefined;
 
   /** @param source - undefined for a program whose code the test gives to `as` */
   constructor(
@@ -97,8 +99,32 @@ export class Program extends Member {
     };
   }
 
+  get isPreparing(): boolean {
+    return this.#firstStart !== undefined;
+  }
+
+  /** Virtual time waits for the preparation. */
+  prepareAndLaunch(): Promise<void> {
+    const prepared = this.network.clock.work.begin(`the modules of ${this.name}`);
+    this.#firstStart = outside(() => this.#prepare()).then(
+      () =>
+        new Promise<void>((resolve, reject) =>
+          prepared(() => {
+            this.#firstStart = undefined;
+            this.launch().then(resolve, reject);
+          }),
+        ),
+      (error) => {
+        this.#firstStart = undefined;
+        prepared(() => {});
+        throw error;
+      },
+    );
+    return this.#firstStart;
+  }
+
   /** Does the work that takes real time, before the first start. */
-  async prepare(): Promise<void> {
+  async #prepare(): Promise<void> {
     const { files } = this.settings;
     if (typeof this.source === 'string') await prepareProgram(this.source);
     if (files !== undefined)
@@ -110,6 +136,7 @@ export class Program extends Member {
   }
 
   override async launch(): Promise<void> {
+    if (this.#firstStart !== undefined) return this.#firstStart;
     this.#ending = undefined;
     await super.launch().catch((error: Error) => {
       const ending = this.#ending;
