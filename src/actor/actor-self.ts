@@ -135,7 +135,8 @@ export class ActorSelf extends Self {
    *
    * In an entity, a planned move of the key waits for the reply. The call fails only if the reply outlasts
    * the drain, needs a new call while all hosts stop, or was deferred after the move began and takes over 2
-   * seconds (30 while a task works).
+   * seconds (30 while a task works). With an idempotency key, answer also after `callSignal` has aborted,
+   * because repetitions wait for that answer.
    */
   deferReply<T = unknown>(): Deferred<T> {
     return this.#behaviour.deferReply() as Deferred<T>;

@@ -91,38 +91,23 @@ export class Answers {
     return this.#system.tracing === undefined ? undefined : this.#traces.get(message);
   }
 
-  /**
-   * Converts a call or cast of this node to the tuple that another node would have sent, because `receive`
-   * returns such tuples.
-   */
-  toMessage(process: Process, message: PendingCall | Cast): Tuple {
+  /** The tuple that another node would have sent for a call or cast, which is what `receive` returns. */
+  tupleOf(message: PendingCall | Cast): Tuple {
     if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
-    const { calls, refs } = this.#system;
-    message.mayHaveRun = true;
-    if (message.number === 0) {
-      const number = refs.next();
-      message.number = number;
-      if (!message.settled) {
-        calls.pending.setNumber(message, number);
-        const extra = process.extra;
-        extra.unanswered ??= new Set();
-        extra.unanswered.add(message);
-      }
-    }
-    return tuple(GEN_CALL, tuple(message.caller.pid, refs.callRef(message.number)), message.toRequest());
+    const ref = this.#system.refs.callRef(message.number);
+    return tuple(GEN_CALL, tuple(message.caller.pid, ref), message.toRequest());
   }
 
-  /** Undoes `toMessage` for a call that no `receive` has taken, so that another process can handle it. */
-  toCall(process: Process, message: unknown): unknown {
-    const from =
-      message instanceof Tuple && message.elements[0] === GEN_CALL ? message.elements[1] : undefined;
-    const tag = from instanceof Tuple ? from.elements[1] : undefined;
-    const { calls } = this.#system;
-    const call = tag instanceof Ref ? calls.pendingCallOf(tag) : undefined;
-    if (call === undefined || process.extras?.unanswered?.delete(call) !== true) return message;
-    calls.pending.forgetNumber(call);
-    call.mayHaveRun = false;
-    return call;
+  /** Called when a `receive` takes a call. It gets a reference, by which the process can answer it. */
+  received(process: Process, call: PendingCall): void {
+    const { calls, refs } = this.#system;
+    call.mayHaveRun = true;
+    if (call.number !== 0) return;
+    call.number = refs.next();
+    if (call.settled) return;
+    calls.pending.setNumber(call, call.number);
+    process.extra.unanswered ??= new Set();
+    process.extra.unanswered.add(call);
   }
 
   // ---- Answers to a process of this node ----

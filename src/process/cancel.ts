@@ -31,13 +31,12 @@ export function whenCancelled(system: ProcessSystem, caller: Pid, tag: unknown, 
 
 /** A caller on another node has cancelled the call that this monitor belongs to. */
 export function cancelFrom({ onCancel, target, ref }: Monitor): void {
-  const { mailbox, extras } = target!;
+  const { mailbox } = target!;
   if (onCancel !== undefined) onCancel();
-  // A process that uses `receive` gets every message, as in Erlang.
-  else if (mailbox !== undefined && extras?.receives === undefined)
+  else if (mailbox !== undefined)
     for (let at = 0; at < mailbox.length; at += 1)
       if (isCallWith(mailbox.at(at), ref)) {
-        mailbox.takeAt(at);
+        target!.takeAt(at);
         return;
       }
 }

@@ -24,6 +24,13 @@ export class Mailbox<T = unknown> {
     this.length += 1;
   }
 
+  unshift(item: T): void {
+    if (this.length === this.#slots.length) this.#grow();
+    this.#head = (this.#head - 1) & (this.#slots.length - 1);
+    this.#slots[this.#head] = item;
+    this.length += 1;
+  }
+
   /** Call it only if `length` is above 0. */
   shift(): T {
     const slots = this.#slots;

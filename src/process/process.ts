@@ -34,6 +34,8 @@ export interface Behaviour {
    * the next message waits until that settles. If it throws or rejects, the process ends with that reason.
    */
   handle(message: unknown): unknown;
+  /** Whether a message is not for the user's code, so that `receive` must leave it to `handle`. */
+  hides?(message: unknown): boolean;
   readonly hasTerminate: boolean;
   /** Runs before the end of the process is announced, unless the process is killed. */
   terminate(reason: unknown): unknown;
@@ -377,6 +379,12 @@ export class Process implements Runnable, Caller, RejectionOwner {
     if (!this.queued && (this.state === READY || this.isReceiving)) this.system.scheduler.enqueue(this);
   }
 
+  /** Takes a message out of the mailbox, without disturbing a `receive` that waits. */
+  takeAt(index: number): unknown {
+    this.extras?.receives?.taken(index);
+    return this.mailbox!.takeAt(index);
+  }
+
   run(): void {
     const { watch } = this.system;
     runningProcess = this;
@@ -458,7 +466,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
     for (let left = BATCH; mailbox.length > 0; ) {
       this.state = BUSY;
       try {
-        const message = mailbox.shift();
+        const message = this.isReceiving ? this.#takeDespiteReceive() : mailbox.shift();
         const result = behaviour.handle(message);
         if (isPromise(result)) {
           mailbox.handling = message;
@@ -483,6 +491,12 @@ export class Process implements Runnable, Caller, RejectionOwner {
         return;
       }
     }
+  }
+
+  #takeDespiteReceive(): unknown {
+    const message = this.takeAt(0);
+    if (!this.behaviour!.hides?.(message)) this.receives.warnOfMiss();
+    return message;
   }
 
   #terminate(): void {

@@ -108,6 +108,8 @@ function readable(reason: unknown): unknown {
   }
 }
 
+export const errorReason = (error: Error): Tuple => tuple(new ErrorReason(error), stackLines(error));
+
 /**
  * Returns the exit reason of a process that has thrown `thrown`:
  *
@@ -118,7 +120,7 @@ function readable(reason: unknown): unknown {
 export function reasonOf(thrown: unknown): unknown {
   try {
     if (thrown instanceof ExitError) return readable(thrown.reason);
-    if (isError(thrown)) return tuple(new ErrorReason(thrown), stackLines(thrown));
+    if (isError(thrown)) return errorReason(thrown);
   } catch {
     // The value is a proxy that cannot be read.
   }

@@ -77,7 +77,7 @@ export class Receives {
         } catch (error) {
           return Promise.reject(error);
         }
-        if (checked < mailbox.length) return Promise.resolve(this.#take(mailbox, checked));
+        if (checked < mailbox.length) return Promise.resolve(this.#take(checked));
         // The guard may have aborted the signal.
         if (signal?.aborted) return Promise.reject(signal.reason);
       }
@@ -122,9 +122,8 @@ export class Receives {
         i += 1;
         continue;
       }
-      const message = this.#take(mailbox, at);
+      const message = this.#take(at);
       this.#remove(receive);
-      this.#taken(at);
       receive.resolve(message);
     }
   }
@@ -132,11 +131,19 @@ export class Receives {
   discard(isUnwanted: Guard): void {
     const { mailbox } = this.#process;
     if (mailbox === undefined) return;
-    for (let i = mailbox.length - 1; i >= 0; i -= 1) {
-      if (!isUnwanted(mailbox.at(i))) continue;
-      mailbox.takeAt(i);
-      this.#taken(i);
-    }
+    for (let i = mailbox.length - 1; i >= 0; i -= 1) if (isUnwanted(mailbox.at(i))) this.#process.takeAt(i);
+  }
+
+  /** Corrects the positions after a message was taken out of the mailbox. */
+  taken(index: number): void {
+    for (const receive of this.#pending) if (receive.checked > index) receive.checked -= 1;
+  }
+
+  /** Called when the handlers of an actor get the oldest message, although a `receive` may want it. */
+  warnOfMiss(): void {
+    const { label, system } = this.#process;
+    const line = `${label} gives a message to its handlers while a self.receive() waits outside of its handlers, which may miss it. Await receive() in a method, or use self.onMessage()`;
+    system.logger.oncePerHour('process', 'receive outside of handlers', line, 'warn');
   }
 
   /** These rejections never count as unhandled. */
@@ -150,23 +157,31 @@ export class Receives {
 
   /**
    * Returns the position of the first message from `start` on that the guard accepts, or else the mailbox's
-   * length.
+   * length. The other calls stay as they are, with their context and their deadline.
    */
   #find(mailbox: Mailbox, guard: Guard | undefined, start: number): number {
+    const process = this.#process;
     let i = start;
-    for (; i < mailbox.length; i += 1) {
-      let message = mailbox.at(i);
-      if (message instanceof PendingCall || message instanceof Cast) {
-        message = this.#process.system.answers.toMessage(this.#process, message);
-        mailbox.replace(i, message);
-      }
-      if (guard === undefined || guard(message)) break;
+    while (i < mailbox.length) {
+      const message = mailbox.at(i);
+      if (message instanceof PendingCall && message.isCancelled) process.takeAt(i);
+      else if (process.behaviour?.hides?.(message)) i += 1;
+      else if (guard === undefined || guard(this.#termOf(message))) break;
+      else i += 1;
     }
     return i;
   }
 
-  #take(mailbox: Mailbox, index: number): unknown {
-    const message = mailbox.takeAt(index);
+  #termOf(message: unknown): unknown {
+    const isRequest = message instanceof PendingCall || message instanceof Cast;
+    return isRequest ? this.#process.system.answers.tupleOf(message) : message;
+  }
+
+  #take(index: number): unknown {
+    const process = this.#process;
+    const taken = process.takeAt(index);
+    if (taken instanceof PendingCall) process.system.answers.received(process, taken);
+    const message = this.#termOf(taken);
     if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(message);
     return message;
   }
@@ -176,11 +191,6 @@ export class Receives {
     if (pending[0] === receive) pending.shift();
     else if (pending.includes(receive)) pending.splice(pending.indexOf(receive), 1);
     receive.unlimit?.();
-  }
-
-  /** Corrects the positions after a message was taken out of the mailbox. */
-  #taken(index: number): void {
-    for (const receive of this.#pending) if (receive.checked > index) receive.checked -= 1;
   }
 }
 

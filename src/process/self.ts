@@ -136,7 +136,8 @@ export class Self {
 
   /**
    * Takes the oldest message out of the mailbox, or waits for one. With a guard, it takes the oldest message
-   * for which the guard returns true. All other messages stay in the mailbox.
+   * for which the guard returns true. All other messages stay in the mailbox. In an actor, await it in a
+   * handler: while none runs, messages go to the handlers.
    * @throws CallTimeoutError after `timeout` ms
    */
   receive<M = unknown>(options?: ReceiveOptions): Promise<M>;

@@ -1,46 +1,162 @@
-/** `self.receive` converts each call that it looks at to a tuple. The next process of the key must get the call itself. */
-import { describe, expect, it } from 'vitest';
-import { type EntitySelf, entity, hosts, memory } from '../../../src/index.ts';
+/** What becomes of the messages that wait in the mailbox of a key while it receives, moves, stops or crashes. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { type EntitySelf, entity, hosts, memory, withContext } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const KEYS = Array.from({ length: 8 }, (_, at) => `k${at}`);
+const IDLE_MS = 20_000;
 
-const methodsOf = (self, state) => ({
-  wait: (ms: number) => self.receive(() => false, { timeout: ms }).catch(() => {}),
-  add: () => ++state.count,
-  where: () => self.node,
+let cluster: SimCluster;
+let events: unknown[];
+let failsToSave: boolean;
+beforeEach(() => {
+  cluster = new SimCluster({ seed: 1, encodeLocal: false });
+  events = [];
+  failsToSave = false;
 });
+afterEach(() => cluster.dispose());
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+function methodsOf(self, state) {
+  self.onAlarm(() => void events.push('alarm'));
+  self.onDown(() => {});
+  return {
+    wait: (ms: number) => self.receive(() => false, { timeout: ms }).catch(() => {}),
+    takeAny: (ms: number) => self.receive({ timeout: ms }).catch(() => 'nothing'),
+    sleep,
+    monitor: () => {
+      self.spawnMonitor(async () => {});
+      return sleep(8_000);
+    },
+    add: () => ++state.count,
+    note: (what: unknown) => void events.push([what, self.context.user]),
+    where: () => self.node,
+    arm: (ms: number) => self.alarm({ in: ms }),
+    fail: async (afterMs = 0) => {
+      await sleep(afterMs);
+      throw new Error('broken');
+    },
+  };
+}
 const withOnSave = () =>
   entity(
     'count',
     (self: EntitySelf<{ count: number }>, _key: string, state = { count: 0 }) => {
-      self.onSave(() => state);
+      self.onSave(() => {
+        if (failsToSave && self.node === A) throw new Error('cannot save');
+        return state;
+      });
       return methodsOf(self, state);
     },
-    { storage: memory() },
+    { storage: memory(), idleTimeout: IDLE_MS },
   );
 const withState = () =>
-  entity('count', { state: { count: 0 }, storage: memory() }, (self) => methodsOf(self, self.state));
+  entity('count', { state: { count: 0 }, storage: memory(), idleTimeout: IDLE_MS }, (self) =>
+    methodsOf(self, self.state),
+  );
+
+/** Starts A with all keys. `join` starts B, which takes some of them. */
+async function start(Count, options = {}) {
+  const nodeOptions = { entities: [Count], discovery: hosts([A, B]) };
+  const node = await cluster.start(A, nodeOptions);
+  await cluster.advance(5_000);
+  const client = (key: string, from: string = A) =>
+    cluster.node(from).client(Count(key), { timeout: 50_000, ...options }) as ReturnType<typeof methodsOf>;
+  const all = (call: (key: string) => unknown) => Promise.all(KEYS.map(call));
+  return { Count, node, client, all, join: () => cluster.start(B, nodeOptions) };
+}
 
 describe.each([
-  ['onSave', withOnSave, {}],
-  ['state', withState, {}],
-  ['state and retry', withState, { retry: true }],
-])('with %s, calls that wait behind self.receive', (_, define, options) => {
-  it.each([A, B])('of %s run once and in order if the key moves', async (caller) => {
-    await using cluster = new SimCluster({ seed: 1 });
-    const Count = define();
-    const nodeOptions = { entities: [Count], discovery: hosts([A, B]) };
-    await cluster.start(A, nodeOptions);
-    await cluster.advance(5_000);
-    const client = (name: string, key: string) =>
-      cluster.node(name).client(Count(key), { timeout: 60_000, ...options });
-    const waits = KEYS.map((key) => client(A, key).wait(8_000));
-    await cluster.start(B, nodeOptions);
-    const adds = Promise.all(KEYS.flatMap((key) => [client(caller, key).add(), client(caller, key).add()]));
-    expect(await cluster.run(adds)).toEqual(KEYS.flatMap(() => [1, 2]));
-    await cluster.run(Promise.all(waits));
-    expect(await cluster.run(Promise.all(KEYS.map((key) => client(A, key).where())))).toContain(B);
+  ['onSave', withOnSave],
+  ['state', withState],
+])('an entity with %s', (_, define) => {
+  it.each([A, B])('runs the calls of %s that wait behind receive once, if the key moves', async (from) => {
+    const { client, all, join } = await start(define());
+    const waits = all((key) => client(key).wait(8_000));
+    await join();
+    const adds = all((key) => Promise.all([client(key, from).add(), client(key, from).add()]));
+    expect(await cluster.run(adds)).toEqual(KEYS.map(() => [1, 2]));
+    await cluster.run(waits);
+    expect(await cluster.run(all((key) => client(key).where()))).toContain(B);
+  });
+
+  it('keeps the context of calls and casts that wait behind receive', async () => {
+    const { Count, node, client } = await start(define());
+    const wait = client('k').wait(1_000);
+    const call = withContext({ user: 'ada' }, () => {
+      node.cast(Count('k'), 'note', 'cast');
+      return client('k').note('call');
+    });
+    await cluster.run(Promise.all([wait, call]));
+    expect(events).toEqual([
+      ['cast', 'ada'],
+      ['call', 'ada'],
+    ]);
+  });
+
+  it('keeps an alarm from a receive without a guard', async () => {
+    const { client } = await start(define());
+    await cluster.run(client('k').arm(1_000));
+    expect(await cluster.run(client('k').takeAny(5_000))).toBe('nothing');
+    await cluster.advance(100);
+    expect(events).toEqual(['alarm']);
+  });
+
+  it('keeps the order to move from a receive without a guard', async () => {
+    const { client, all, join } = await start(define());
+    const taken = all((key) => client(key).takeAny(8_000));
+    await join();
+    expect(await cluster.run(taken)).toEqual(KEYS.map(() => 'nothing'));
+    expect(await cluster.run(all((key) => client(key, B).where()))).toContain(B);
+  });
+
+  it('loses no cast while a method waits in receive beyond idleTimeout', async () => {
+    const { Count, node, client } = await start(define());
+    const wait = client('k').wait(2 * IDLE_MS);
+    for (const number of [1, 2]) node.cast(Count('k'), 'note', number);
+    await cluster.run(wait);
+    await cluster.advance(100);
+    expect(events.map(([number]) => number)).toEqual([1, 2]);
+  });
+
+  it.each(['Down', 'cast'])('moves the calls behind a %s that cannot be sent', async (kind) => {
+    const { Count, node, client, all, join } = await start(define());
+    const running = all((key) => (kind === 'Down' ? client(key).monitor() : client(key).sleep(8_000)));
+    await cluster.advance(100);
+    if (kind === 'cast') for (const key of KEYS) node.cast(Count(key), 'note', new URL('http://a.sim'));
+    const adds = all((key) => client(key).add());
+    await join();
+    expect(await cluster.run(adds)).toEqual(KEYS.map(() => 1));
+    await cluster.run(running);
+    expect(cluster.timeline.toString()).toContain('is lost, because it cannot be sent');
+  });
+});
+
+describe('a crash', () => {
+  it('during a move fails the first waiting call too', async () => {
+    const { client, all, join } = await start(withOnSave());
+    const running = all((key) => client(key).sleep(8_000));
+    const outcomes = all((key) =>
+      client(key)
+        .add()
+        .then(String, ({ name }) => name),
+    );
+    await join();
+    failsToSave = true;
+    expect(new Set(await cluster.run(outcomes))).toEqual(new Set(['1', 'ExitError']));
+    await cluster.run(running);
+  });
+
+  it.each([
+    ['is still to come', 0],
+    ['waits behind the handler', 5_500],
+  ])('of a later process does not delay an alarm that %s', async (_, afterMs) => {
+    const { client } = await start(withOnSave());
+    await cluster.run(client('k').arm(5_000));
+    for (const ms of [0, afterMs]) await expect(cluster.run(client('k').fail(ms))).rejects.toThrow('broken');
+    await cluster.advance(8_000 - afterMs);
+    expect(events).toEqual(['alarm']);
   });
 });

@@ -95,9 +95,10 @@ function takeRepeatable({ mailbox, system }: Process): unknown[] {
   return calls;
 }
 
-function takeDue({ mailbox }: Process): unknown {
+function takeDue(process: Process): unknown {
+  const { mailbox } = process;
   for (let at = 0; at < (mailbox?.length ?? 0); at += 1)
-    if (mailbox!.at(at) instanceof Due) return mailbox!.takeAt(at);
+    if (mailbox!.at(at) instanceof Due) return process.takeAt(at);
   return undefined;
 }
 
@@ -314,11 +315,14 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     const settling = state.settle?.();
     if (settling !== undefined) return this.#handleAfter(settling, message);
     if (this.order === undefined && (state.isRemoved || state.leavesFor?.(message))) this.leave('removed');
-    if (this.order !== undefined)
-      return this.#waitsForReply ? this.#leaveAfterReplies(message) : this.#leave(message, this.order);
+    if (this.order !== undefined) {
+      // It shares the fate of the other waiting messages, whether the process leaves, stays or crashes.
+      if (message !== WAKE) this.process.mailbox!.unshift(message);
+      return this.#waitsForReply ? this.#leaveAfterReplies() : this.#leave(this.order);
+    }
     if (message === WAKE) return undefined;
     this.#used();
-    if (nowMs >= this.#owner.leaseMs) return this.#handleAfterPause(message);
+    if (nowMs >= this.#owner.leaseMs) return this.#handleAfter(this.#endPause(), message);
     const turns = state.takeTurns?.();
     if (turns !== undefined) return this.#handleAfter(turns, message);
     const result = state.handle(message);
@@ -326,6 +330,10 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     return this.#owner.storage !== undefined && isPromise(result)
       ? result.then(undefined, (error) => this.#fenced(error))
       : result;
+  }
+
+  hides(message: unknown): boolean {
+    return isOwn(message);
   }
 
   beginsHandler(): boolean {
@@ -350,12 +358,11 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     return this.#owner.leases === undefined ? next : asStorageWait(this.process, next);
   }
 
-  async #handleAfterPause(message: unknown): Promise<unknown> {
+  async #endPause(): Promise<void> {
     this.#step({ type: 'lease over' });
     await this.#awaitLease();
     // If the arbiter has renewed the lease, no other host has run the key.
     if (this.#owner.leases === undefined) await this.state.check();
-    return this.process.alive ? this.handle(message) : undefined;
   }
 
   /**
@@ -498,13 +505,11 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
    * A move waits only for the replies that were owed at its first order (`holds.ts`). For later ones, the
    * tasks and alarms go on here, while new calls wait for the next process.
    */
-  async #leaveAfterReplies(message: unknown): Promise<void> {
+  async #leaveAfterReplies(): Promise<void> {
     const { process, state } = this;
     const { clock } = process.system;
     const startMs = clock.nowMs();
     this.#ending = 'replying';
-    if (message instanceof PendingCall) process.current = message;
-    if (message instanceof Due) process.post(message);
     for (let workedMs = startMs; process.alive && this.#waitsForReply && !state.isRemoved; ) {
       const nowMs = clock.nowMs();
       const { isOutOfTime } = this.#owner;
@@ -517,16 +522,14 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       await new Promise<void>((resolve) => clock.setTimeout(resolve, due ? 0 : REPLY_CHECK_MS));
       await state.settle?.();
     }
-    if (!process.alive) return;
-    process.current = undefined;
-    await this.#leave(message, this.order!);
+    if (process.alive) await this.#leave(this.order!);
   }
 
   get #waitsForReply(): boolean {
     return this.order === 'moved' && this.newOwner !== undefined && this.owesReply;
   }
 
-  async #leave(message: unknown, why: Leave): Promise<void> {
+  async #leave(why: Leave): Promise<void> {
     const { process } = this;
     const { logger } = process.system;
     this.#ending = 'leaving';
@@ -562,16 +565,13 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     );
     if (!process.alive) return;
     this.state.stopTimers();
-    this.#owner.left(this, this.order ?? why, envelope, this.#takeMessages(message));
+    this.#owner.left(this, this.order ?? why, envelope, this.#takeMessages());
   }
 
-  /** Returns the messages for the next process: those that are `taken` already, and then the mailbox. */
-  #takeMessages(...taken: unknown[]): unknown[] {
-    const { process } = this;
-    while (process.mailbox?.length) taken.push(process.mailbox.shift());
-    return taken
-      .filter((message) => !isOwn(message))
-      .map((message) => process.system.answers.toCall(process, message));
+  #takeMessages(): unknown[] {
+    const messages: unknown[] = [];
+    for (const { mailbox } = this.process; mailbox?.length; ) messages.push(mailbox.shift());
+    return messages.filter((message) => !isOwn(message));
   }
 
   /**

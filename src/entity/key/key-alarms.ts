@@ -126,8 +126,13 @@ export class KeyAlarms {
       alarms.set(this.#life.key, nowMs);
       return true;
     }
-    // The setup may fail each time. So it is not tried each second, but when the storage is asked for alarms.
-    if (alarms.times.get(this.#life.key)! <= nowMs) alarms.set(this.#life.key, undefined);
+    // The host forgets the time of a key at each start, and learns it again only with a save.
+    const dueMs = alarms.times.get(this.#life.key) ?? (this.#owner.storage && this.nextMs);
+    if (dueMs === undefined) return false;
+    // Unless a call has caused the crash, each start may fail. So an overdue key is not tried each second,
+    // but when the storage is asked for alarms.
+    const isOfCall = this.#life.process.current !== undefined;
+    alarms.set(this.#life.key, dueMs > nowMs || isOfCall ? dueMs : undefined);
     return false;
   }
 

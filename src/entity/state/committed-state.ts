@@ -11,7 +11,6 @@ import {
   describeReason,
   exitError,
   NORMAL,
-  PendingCall,
   storageFailedReason,
 } from '../../process/index.ts';
 import {
@@ -282,11 +281,7 @@ export class CommittedState
     // Without its setup, the process leaves when it has nothing to do.
     if (!this.#hasSetup) this.life.process.post(WAKE);
     if (message instanceof Due) return message.run();
-    // A call from another node comes as a tuple, and its idempotency key with it.
-    const { process } = this.life;
-    return this.actor!.handle(
-      message instanceof PendingCall ? message : process.system.answers.toCall(process, message),
-    );
+    return this.actor!.handle(message);
   }
 
   get handler(): Origin | undefined {

@@ -146,7 +146,7 @@ export class GatedSelf extends StateSelf {
       const { mailbox } = this.#process;
       if (cancel() || isCancelled || mailbox === undefined) return;
       for (let at = mailbox.length - 1; at >= 0; at -= 1)
-        if (Object.is(mailbox.at(at), copy)) return void mailbox.takeAt(at);
+        if (Object.is(mailbox.at(at), copy)) return void this.#process.takeAt(at);
     };
     this.#entity.access.output({ send: () => {}, drop });
     return () => {

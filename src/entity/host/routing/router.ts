@@ -366,15 +366,18 @@ export class Router implements AddressRouter {
     for (const one of refusedBy)
       sink.sendName(outside.pid, one, entranceOf(to, one).name, tuple(SENDS_AGAIN, node, to.key));
     // If the first message must wait again, the other messages wait behind it.
-    for (const held of waiting)
-      try {
-        this.#inOrder(to, held);
-      } catch (error) {
-        // The sender has gone on long ago.
-        if (!isUnsendable(error)) throw error;
-        const text = `a message to ${fullKey(to.entity, to.key)} is lost, because it cannot be sent: ${error.message}`;
-        this.#system.logger.warn('process', text);
-      }
+    for (const held of waiting) this.#sendLate(to, () => this.#inOrder(to, held));
+  }
+
+  /** For a message whose sender has gone on long ago, and so cannot get an error. */
+  #sendLate(to: EntityAddress, send: () => void): void {
+    try {
+      send();
+    } catch (error) {
+      if (!isUnsendable(error)) throw error;
+      const text = `a message to ${fullKey(to.entity, to.key)} is lost, because it cannot be sent: ${error.message}`;
+      this.#system.logger.warn('process', text);
+    }
   }
 
   whyWaiting(to: EntityAddress): string {
@@ -539,7 +542,7 @@ export class Router implements AddressRouter {
       if (message instanceof PendingCall) {
         message.order = ++this.#made;
         this.dispatch(message, to);
-      } else this.send(to, message);
+      } else this.#sendLate(to, () => this.send(to, message));
   }
 }
 
