@@ -1,6 +1,6 @@
 /** `self.receive` in a method of an actor, and the calls that it passes over. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { actor, atom, hosts, type Node, withContext } from '../../src/index.ts';
+import { actor, atom, entity, hosts, memory, type Node, tuple, withContext } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -82,6 +82,17 @@ it('a call that receive has passed over keeps its context and its callSignal', a
   expect(events).toEqual(['aborted']);
 });
 
+it('a guard sees the reference by which the call is answered', async () => {
+  const pid = a.spawn(async (self) => {
+    const seen: unknown[] = [];
+    await self.receive((message) => seen.push(message.at(1)) === 2);
+    const [caller, tag] = seen[1].elements;
+    self.send(caller, tuple(tag, 'second'));
+  });
+  const calls = [a.call(pid, 'first').catch(() => 'failed'), a.call(pid, 'second')];
+  expect(await cluster.run(Promise.all(calls))).toEqual(['failed', 'second']);
+});
+
 it('a drain waits for a method that waits in receive', async () => {
   const received = cluster.node(B).call(a.spawn(Desk), 'receive', 2_000);
   await cluster.advance(100);
@@ -112,6 +123,29 @@ it.each([A, B])('%s is not told `draining` by a method that has run and got that
       .catch((one) => one),
   );
   expect(error.mayHaveRun).toBe(true);
+  expect(error.reason).not.toBe(atom('draining'));
+  expect(error.message).toContain('draining');
+  await cluster.run(stopped);
+});
+
+it('the reader of a stream is not told `draining` by a generator that has got that reason', async () => {
+  const c = cluster.node(C);
+  const draining = c.spawn(Desk);
+  const Shop = entity('shop', { state: {}, storage: memory() }, (self) => ({
+    async *order() {
+      yield await self.call(draining, 'pay');
+    },
+  }));
+  const d = await cluster.start('d', { entities: [Shop], discovery: hosts([A, B, C]) });
+  await cluster.advance(5_000);
+  c.cast(draining, 'sleep', 10_000);
+  await cluster.advance(100);
+  const stopped = c.stop({ drain: 20_000 });
+  await cluster.advance(100);
+  const read = async () => {
+    for await (const _ of d.client(Shop('k')).order());
+  };
+  const error = await cluster.run(read().catch((one) => one));
   expect(error.reason).not.toBe(atom('draining'));
   expect(error.message).toContain('draining');
   await cluster.run(stopped);

@@ -41,7 +41,7 @@ import {
   unsendableReason,
 } from '../process/index.ts';
 import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload.ts';
-import { CALLING_SELF, replyReason } from '../process/reasons.ts';
+import { isOwnExit, replyReason } from '../process/reasons.ts';
 import { isStream, Producer, type ProducerOptions, runningStream } from '../process/streams/index.ts';
 import { atom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
@@ -706,13 +706,6 @@ export class ActorBehaviour implements Behaviour {
 
 export function argsOf(request: unknown): readonly unknown[] {
   return request instanceof Tuple ? request.elements.slice(1) : NO_ARGS;
-}
-
-/** Whether this process has called `self.exit`, which threw this error. */
-export function isOwnExit({ pid }: Process, error: unknown): boolean {
-  return (
-    error instanceof ExitError && error.destination === describePid(pid) && error.reason !== CALLING_SELF
-  );
 }
 
 function ignore(): void {}

@@ -94,20 +94,31 @@ export class Answers {
   /** The tuple that another node would have sent for a call or cast, which is what `receive` returns. */
   tupleOf(message: PendingCall | Cast): Tuple {
     if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
-    const ref = this.#system.refs.callRef(message.number);
-    return tuple(GEN_CALL, tuple(message.caller.pid, ref), message.toRequest());
+    const { refs } = this.#system;
+    message.number ||= refs.next();
+    return tuple(GEN_CALL, tuple(message.caller.pid, refs.callRef(message.number)), message.toRequest());
   }
 
-  /** Called when a `receive` takes a call. It gets a reference, by which the process can answer it. */
+  /** Called when a `receive` has taken the tuple of a call. An answer can use its reference from now on. */
   received(process: Process, call: PendingCall): void {
-    const { calls, refs } = this.#system;
     call.mayHaveRun = true;
-    if (call.number !== 0) return;
-    call.number = refs.next();
     if (call.settled) return;
-    calls.pending.setNumber(call, call.number);
+    this.#system.calls.pending.setNumber(call, call.number);
     process.extra.unanswered ??= new Set();
     process.extra.unanswered.add(call);
+  }
+
+  /** Undoes `received` if a process has sent the tuple of a call back to itself. Other messages stay. */
+  toCall(process: Process, message: unknown): unknown {
+    const from =
+      message instanceof Tuple && message.elements[0] === GEN_CALL ? message.elements[1] : undefined;
+    const tag = from instanceof Tuple ? from.elements[1] : undefined;
+    const { calls } = this.#system;
+    const call = tag instanceof Ref ? calls.pendingCallOf(tag) : undefined;
+    if (call === undefined || process.extras?.unanswered?.delete(call) !== true) return message;
+    calls.pending.forgetNumber(call);
+    call.mayHaveRun = false;
+    return call;
   }
 
   // ---- Answers to a process of this node ----

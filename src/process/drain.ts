@@ -55,9 +55,8 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
   }
 }
 
-export function isBusy({ state, queued, isReceiving, extras, mailbox }: Process): boolean {
+export function isBusy({ state, queued, idlesInReceive, extras }: Process): boolean {
   if (queued || (extras !== undefined && (extras.deferredReplies > 0 || extras.unanswered?.size)))
     return true;
-  // A function that waits for its next message is idle, although it has not returned. A handler is not.
-  return state !== READY && (!isReceiving || mailbox?.handling !== undefined);
+  return state !== READY && !idlesInReceive;
 }

@@ -3,23 +3,14 @@ import type { EventPoint } from '../platform/events.ts';
 import { PendingCall } from './pending-calls.ts';
 import { DEAD, ENDING, type Process, STARTING } from './process.ts';
 import {
-  DRAINING,
   describePid,
   describeReason,
   describeThrown,
-  errorReason,
+  exitReasonOf,
   isCleanExit,
-  reasonOf,
   SHUTDOWN,
 } from './reasons.ts';
 import type { ProcessSystem } from './system.ts';
-
-/** `draining` tells a caller that its call has not begun, so a process must not inherit that reason. */
-function exitReasonOf({ pid }: Process, error: unknown): unknown {
-  const reason = reasonOf(error);
-  if (reason !== DRAINING || (error as ExitError).destination === describePid(pid)) return reason;
-  return errorReason(error as ExitError);
-}
 
 /**
  * Ends processes. First removes a process from the table of processes, and then tells its callers, links and

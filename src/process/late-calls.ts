@@ -42,14 +42,16 @@ export function workOf(process: Process): Work {
   const inWorker = behaviour?.workInWorker?.();
   if (inWorker !== undefined)
     return { doing: inWorker.method, forMs: nowMs - inWorker.sinceMs, waiting: waiting + inWorker.waiting };
-  if (process.state !== BUSY || process.isReceiving) {
+  if (process.state !== BUSY || process.idlesInReceive) {
     const answersLater = (extras?.unanswered?.size ?? 0) + (extras?.deferredReplies ?? 0) > 0;
     return { waiting, answersLater };
   }
   return {
     doing: mailbox?.handling === undefined ? startOf(behaviour) : nameOf(mailbox.handling),
     forMs: nowMs - process.busySinceMs,
-    waitsFor: behaviour?.waitsFor?.() ?? (pendingCalls && describeTarget(pendingCalls)),
+    waitsFor: process.isReceiving
+      ? 'a message (self.receive)'
+      : (behaviour?.waitsFor?.() ?? (pendingCalls && describeTarget(pendingCalls))),
     waiting,
   };
 }

@@ -312,6 +312,11 @@ export class Process implements Runnable, Caller, RejectionOwner {
     return typeof this.scope === 'number' ? startScope.run(rejections.scope, this) : this.scope;
   }
 
+  /** A function that waits for its next message is idle, although it has not returned. A handler is not. */
+  get idlesInReceive(): boolean {
+    return this.isReceiving && this.mailbox?.handling === undefined;
+  }
+
   get isReceiving(): boolean {
     return this.extras?.receives?.isWaiting === true;
   }

@@ -108,7 +108,7 @@ function readable(reason: unknown): unknown {
   }
 }
 
-export const errorReason = (error: Error): Tuple => tuple(new ErrorReason(error), stackLines(error));
+const errorReason = (error: Error): Tuple => tuple(new ErrorReason(error), stackLines(error));
 
 /**
  * Returns the exit reason of a process that has thrown `thrown`:
@@ -125,6 +125,19 @@ export function reasonOf(thrown: unknown): unknown {
     // The value is a proxy that cannot be read.
   }
   return tuple(NOCATCH, thrown);
+}
+
+/** Whether this process has called `self.exit`, which threw this error. */
+export function isOwnExit({ pid }: { readonly pid: Pid }, error: unknown): boolean {
+  return (
+    error instanceof ExitError && error.destination === describePid(pid) && error.reason !== CALLING_SELF
+  );
+}
+
+/** `draining` tells a caller that its call has not begun, so a process must not inherit that reason. */
+export function exitReasonOf(process: { readonly pid: Pid }, thrown: unknown): unknown {
+  const reason = reasonOf(thrown);
+  return reason === DRAINING && !isOwnExit(process, thrown) ? errorReason(thrown as ExitError) : reason;
 }
 
 const MAX_CAUSES = 5;

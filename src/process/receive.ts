@@ -180,8 +180,8 @@ export class Receives {
   #take(index: number): unknown {
     const process = this.#process;
     const taken = process.takeAt(index);
-    if (taken instanceof PendingCall) process.system.answers.received(process, taken);
     const message = this.#termOf(taken);
+    if (taken instanceof PendingCall) process.system.answers.received(process, taken);
     if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(message);
     return message;
   }

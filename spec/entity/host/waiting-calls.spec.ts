@@ -25,6 +25,7 @@ function methodsOf(self, state) {
   return {
     wait: (ms: number) => self.receive(() => false, { timeout: ms }).catch(() => {}),
     takeAny: (ms: number) => self.receive({ timeout: ms }).catch(() => 'nothing'),
+    postpone: async () => self.send(self.pid, await self.receive()),
     sleep,
     monitor: () => {
       self.spawnMonitor(async () => {});
@@ -150,13 +151,54 @@ describe('a crash', () => {
   });
 
   it.each([
-    ['is still to come', 0],
-    ['waits behind the handler', 5_500],
-  ])('of a later process does not delay an alarm that %s', async (_, afterMs) => {
-    const { client } = await start(withOnSave());
+    ['is still to come', 'call', 0],
+    ['waits behind a call', 'call', 5_500],
+    ['waits behind a cast', 'cast', 5_500],
+  ] as const)('of a later process does not delay an alarm that %s', async (_, how, afterMs) => {
+    const { Count, node, client } = await start(withOnSave());
     await cluster.run(client('k').arm(5_000));
-    for (const ms of [0, afterMs]) await expect(cluster.run(client('k').fail(ms))).rejects.toThrow('broken');
-    await cluster.advance(8_000 - afterMs);
+    await expect(cluster.run(client('k').fail())).rejects.toThrow('broken');
+    if (how === 'cast') node.cast(Count('k'), 'fail', afterMs);
+    else
+      client('k')
+        .fail(afterMs)
+        .catch(() => {});
+    await cluster.advance(8_000);
     expect(events).toEqual(['alarm']);
   });
+
+  it('does not start a key again for an alarm that its setup could not store', async () => {
+    const Count = entity(
+      'count',
+      async (self) => {
+        events.push('started');
+        self.onSave(() => {
+          if (failsToSave) throw new Error('cannot save');
+          return {};
+        });
+        if (failsToSave) await self.alarm({ in: 1_000 });
+        return { fail: () => self.save().then(() => Promise.reject(new Error('broken'))) };
+      },
+      { storage: memory() },
+    );
+    const { client } = await start(Count);
+    await expect(cluster.run(client('k').fail())).rejects.toThrow('broken');
+    failsToSave = true;
+    await expect(cluster.run(client('k').fail())).rejects.toThrow('cannot save');
+    await cluster.advance(30_000);
+    expect(events).toEqual(['started', 'started']);
+  });
+});
+
+it('a call with retry runs once if a handler receives it and sends it back', async () => {
+  const { Count, node, client } = await start(withState(), { retry: true });
+  node.cast(Count('k'), 'postpone');
+  expect([await cluster.run(client('k').add()), await cluster.run(client('k').add())]).toEqual([1, 2]);
+});
+
+it('a timeout says that the running method waits in receive', async () => {
+  const { client } = await start(withState(), { timeout: 1_000 });
+  await expect(cluster.run(client('k').wait(2_000))).rejects.toThrow(
+    'running wait for 1.0 s, which waits for a message (self.receive)',
+  );
 });

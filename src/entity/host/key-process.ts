@@ -569,8 +569,9 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   #takeMessages(): unknown[] {
+    const { process } = this;
     const messages: unknown[] = [];
-    for (const { mailbox } = this.process; mailbox?.length; ) messages.push(mailbox.shift());
+    while (process.mailbox?.length) messages.push(process.system.answers.toCall(process, process.takeAt(0)));
     return messages.filter((message) => !isOwn(message));
   }
 

@@ -43,7 +43,7 @@ export class LongHandlers extends Set<WatchedKey> {
 
 function log(key: WatchedKey): void {
   const { process, fullKey, definition, state } = key;
-  const { doing, waitsFor, paused, waiting } = workOf(process);
+  const { doing = 'its setup', waitsFor, paused, waiting } = workOf(process);
   const isStop = key.isLeaving || process.state === ENDING;
   const name = isStop ? 'onStop' : process.mailbox?.handling instanceof Due ? 'an alarm' : doing;
   // The storage and the lease have log lines of their own.

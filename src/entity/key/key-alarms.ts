@@ -15,7 +15,7 @@ import type { Blame } from './deaths/watch.ts';
 import { alarmIn, describeWork, whyStuck } from './deaths/work.ts';
 import type { Leave } from './key-machine.ts';
 import { type Life, mayHaveRival, type StateOwner } from './life.ts';
-import { Due } from './own-messages.ts';
+import { Due, isOwn } from './own-messages.ts';
 import { warn } from './warnings.ts';
 
 /** To fire this many takes seconds, and twice as many four times as long. */
@@ -116,6 +116,12 @@ export class KeyAlarms {
     this.#alarms?.stop();
   }
 
+  /** Tells the host when the stored key is due, as a save does, in case that this process crashes before. */
+  loaded(dueMs: number | undefined): void {
+    if (dueMs !== undefined && dueMs > this.#system.clock.wallMs())
+      this.#owner.alarms.set(this.#life.key, dueMs);
+  }
+
   /** Returns whether an alarm was ringing. It is repeated then. */
   crashed(reason: unknown): boolean {
     const { alarms } = this.#owner;
@@ -126,13 +132,11 @@ export class KeyAlarms {
       alarms.set(this.#life.key, nowMs);
       return true;
     }
-    // The host forgets the time of a key at each start, and learns it again only with a save.
-    const dueMs = alarms.times.get(this.#life.key) ?? (this.#owner.storage && this.nextMs);
-    if (dueMs === undefined) return false;
-    // Unless a call has caused the crash, each start may fail. So an overdue key is not tried each second,
-    // but when the storage is asked for alarms.
-    const isOfCall = this.#life.process.current !== undefined;
-    alarms.set(this.#life.key, dueMs > nowMs || isOfCall ? dueMs : undefined);
+    // The setup may fail each time. So it is not tried each second, but when the storage is asked for alarms.
+    // That does not concern an alarm that has become due behind the handler of a message.
+    const message = this.#life.process.mailbox?.handling;
+    if ((message === undefined || isOwn(message)) && alarms.times.get(this.#life.key)! <= nowMs)
+      alarms.set(this.#life.key, undefined);
     return false;
   }
 

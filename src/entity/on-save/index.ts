@@ -1,13 +1,13 @@
 /** The state of an entity that saves with `self.onSave()` and `self.save()`, or is a statechart. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { isOwnExit } from '../../actor/behaviour.ts';
 import { show, wrongOption } from '../../checks.ts';
 import { FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import {
   type Behaviour,
   deadError,
+  isOwnExit,
   isUnsendable,
   READY,
   reasonOf,
@@ -125,6 +125,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
       turn: () => this.life.turn(),
     });
     const stored = await this.#stored.open();
+    this.alarms.loaded(stored && firstAlarm(stored));
     // A removed key may still have an outbox, which a save would destroy.
     return stored?.lists?.isAbsent && !stored.lists.tasks ? undefined : stored;
   }

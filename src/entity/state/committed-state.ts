@@ -219,6 +219,7 @@ export class CommittedState
     if (this.#kept?.has(OUTBOX)) this.outbox.wake();
     if (feeds?.length) this.#makeFeeds(feeds, events);
     this.#wakeMs = stored && dueMsOf(stored);
+    this.alarms.loaded(stored && firstAlarm(stored));
     this.#noteStuckSends(stored);
     this.#weighReceipts(stored);
     this.#loaded = isAbsent ? undefined : stored;
@@ -281,7 +282,9 @@ export class CommittedState
     // Without its setup, the process leaves when it has nothing to do.
     if (!this.#hasSetup) this.life.process.post(WAKE);
     if (message instanceof Due) return message.run();
-    return this.actor!.handle(message);
+    // The idempotency key of a call is not usable in its tuple.
+    const { process } = this.life;
+    return this.actor!.handle(process.system.answers.toCall(process, message));
   }
 
   get handler(): Origin | undefined {

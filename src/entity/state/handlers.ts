@@ -4,11 +4,10 @@
  */
 
 import { strict as assert } from 'node:assert';
-import { isOwnExit } from '../../actor/behaviour.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import type { Process } from '../../process/index.ts';
-import { asStorageWait } from '../../process/index.ts';
+import { asStorageWait, isOwnExit } from '../../process/index.ts';
 import { Origin } from '../key/origins.ts';
 import type { Gate } from './gate.ts';
 import type { ReceiptMaker, Transaction } from './transaction.ts';

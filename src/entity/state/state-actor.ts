@@ -12,6 +12,7 @@ import {
   asStorageWait,
   type Deferred,
   describeThrown,
+  exitReasonOf,
   FORGOTTEN,
   IDEMPOTENCY_BEGUN,
   IDEMPOTENCY_CONFLICT,
@@ -262,7 +263,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
           `a stream of ${owner.label} has failed: ${describeThrown(error)}`,
           error,
         );
-        return reasonOf(error);
+        return exitReasonOf(owner, error);
       },
       gate: { copy: copyOf, pass: (send, drop) => gate.pass({ send, drop }) },
     };
