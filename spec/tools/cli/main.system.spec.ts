@@ -1,12 +1,14 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { files, states } from '../../../src/index.ts';
 import { type Beam, describeBeam, startBeam } from '../../support/beam.ts';
 import { compiled } from '../../support/compiled.ts';
 import { CONTAINER, childrenOf, describeContainer, process1Of } from '../../support/container.ts';
@@ -148,6 +150,23 @@ describe('beamish start --cores', () => {
     expect(code).toBe(1);
   });
 
+  it('starts a crashed first node with the same name, and with the others as peers', {
+    tags: 'slow',
+  }, async () => {
+    const all = new Running(['--cores', '--no-gossip'], { ...env, BEAMISH_HOST: '127.0.0.1' });
+    const { name } = await all.eventOf('up');
+    for (let started = 1; started < count; started += 1) await all.eventOf('up');
+    const flagsOf = (pid: number) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
+    const peerCounts = () =>
+      childrenOf(all.child).map((pid) => flagsOf(pid).filter((flag) => flag === '--peer').length);
+    process.kill(childrenOf(all.child).find((pid) => !flagsOf(pid).includes('--name'))!, 'SIGKILL');
+    const again = await all.eventOf('up');
+    const counts = peerCounts();
+    await all.end('SIGTERM');
+    expect(again.name).toBe(name);
+    expect(counts).toEqual([2, 2, 2]);
+  });
+
   it('stops all nodes when it is killed itself', { tags: 'slow' }, async () => {
     const all = new Running(['--cores', '--name', 'killed@127.0.0.1', '--no-gossip'], env);
     await all.eventOf('nodeup');
@@ -155,6 +174,16 @@ describe('beamish start --cores', () => {
     // The first node was the port mapper.
     await expect.poll(async () => (await run('epmd')).code, { interval: 500 }).not.toBe(0);
   });
+});
+
+it('a command prints its whole output to a slow reader', async () => {
+  const storage = join(directory, 'large');
+  await states(files(storage)).put('cart/large', { text: 'x'.repeat(2_000_000) });
+  const child = launch(['states', 'show', `files:${storage}`, 'cart/large']);
+  await once(child.stdout!, 'readable');
+  // Longer than the program lets loaded modules go on.
+  await Promise.race([once(child, 'exit'), setTimeout(1_500)]);
+  expect(await text(child.stdout)).toSatisfy((out: string) => out.length > 2_000_000);
 });
 
 describe('the command', () => {

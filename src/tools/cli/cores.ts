@@ -30,8 +30,8 @@ export function describeEvent({ event, name, node, port, reason }: NodeEvent): s
  * its own. The first node has the given name, and the others get `-2`, `-3` and so on. Resolves when all
  * nodes have stopped.
  *
- * All nodes except the first get the names of all others (`--peer`). So the nodes also connect where gossip
- * is not possible.
+ * Once the first node is up, each start of a node gets the names of all others (`--peer`). So the nodes also
+ * connect where gossip is not possible.
  */
 export async function startOnCores(command: Command, input: Input, io: Io): Promise<void> {
   const json = input.on('json');
@@ -46,10 +46,10 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
 
   let failure: unknown;
   /** Never rejects. If a node cannot start, all stop. */
-  const run = async (flags: readonly string[], up?: (name: string) => void): Promise<void> => {
+  const run = async (flags: () => readonly string[], up?: (name: string) => void): Promise<void> => {
     try {
       while (!isStopping) {
-        const { wasUp, code } = await runOnce([...flagsOf(command, input), ...flags], up);
+        const { wasUp, code } = await runOnce([...flagsOf(command, input), ...flags()], up);
         if (code === 0 || isStopping) return;
         if (!wasUp) throw new Error('a node could not start; see the error above');
         io.err(`beamish: one of the nodes has crashed; starting it again`);
@@ -106,16 +106,20 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
   const given = input.text('name');
   const count = availableParallelism();
   const others: Promise<void>[] = [];
+  let names: readonly string[] = [];
+  const flagsOfNode = (name: string | undefined): string[] => [
+    ...(name === undefined ? [] : ['--name', name]),
+    ...names.flatMap((peer) => (peer === name ? [] : ['--peer', peer])),
+  ];
   const startOthers = (first: string): void => {
-    if (others.length > 0) return;
+    if (names.length > 0) return;
     const [alive, host] = first.split('@');
-    const names = [first, ...Array.from({ length: count - 1 }, (_, i) => `${alive}-${i + 2}@${host}`)];
-    for (const name of names.slice(1))
-      others.push(run(['--name', name, ...names.flatMap((peer) => (peer === name ? [] : ['--peer', peer]))]));
+    names = [first, ...Array.from({ length: count - 1 }, (_, i) => `${alive}-${i + 2}@${host}`)];
+    for (const name of names.slice(1)) others.push(run(() => flagsOfNode(name)));
   };
   // The others start when the first node is up. Its name tells their host, and it has started the port mapper
   // for them.
-  await run(given === undefined ? [] : ['--name', given], startOthers);
+  await run(() => flagsOfNode(names[0] ?? given), startOthers);
   await Promise.all(others);
   release();
   if (failure !== undefined) throw failure;

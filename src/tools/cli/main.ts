@@ -87,4 +87,9 @@ const code = await runProgram(process.argv.slice(2), version, io);
 process.exitCode ||= code;
 // Timers and connections of a module that `beamish start` has loaded would keep this program running without
 // its node.
-setTimeout(() => process.exit(), EXIT_MS).unref();
+setTimeout(async () => {
+  // A slow reader of a pipe must get all of the output.
+  for (const output of [process.stdout, process.stderr])
+    if (output.writableLength > 0) await new Promise((written) => output.write('', written));
+  process.exit();
+}, EXIT_MS).unref();
