@@ -42,7 +42,8 @@ export function signal(): AbortSignal {
  * ```
  *
  * @throws Error if the function is not allowed or raises. The `name` of the error is the name of the
- * exception, such as `Ecto.NoResultsError`, and its `stack` begins with the lines of the Elixir code
+ * exception, such as `Ecto.NoResultsError`, and its `stack` begins with the lines of the Elixir code. If the
+ * function exits, or a linked process ends it, the `name` is `exit` and the message is the exit reason
  */
 export async function elixir(module: string, fn: string, ...args: readonly unknown[]): Promise<unknown> {
   const found = host();

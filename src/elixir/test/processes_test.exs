@@ -512,6 +512,22 @@ defmodule Beamish.ProcessesTest do
       end
     end
 
+    test "gets an error if an exit signal ends the Elixir function", context do
+      pool = pool(context, allow: [Beamish.ProcessesTest.Shop], concurrency: 1)
+      Beamish.cast({"calls.js", :ask}, ["Beamish.ProcessesTest.Shop", "linked"], name: pool)
+
+      for {args, text} <- [
+            {["linked"], "task failed"},
+            {["signal", "kill"], "killed"},
+            {["signal", "normal"], "normal"}
+          ] do
+        assert {:error, %Error{name: "exit", message: message}} =
+                 call(pool, :ask, ["Beamish.ProcessesTest.Shop" | args])
+
+        assert message =~ text
+      end
+    end
+
     test "gets the name, the message and the stack of an exception", context do
       pool = pool(context, allow: [Beamish.ProcessesTest.Shop])
 
@@ -529,6 +545,8 @@ defmodule Beamish.ProcessesTest do
     def callers, do: {Enum.map(Process.get(:"$callers"), &inspect/1), Logger.metadata()[:request_id]}
     def nested(pool, n), do: Beamish.call!({"calls.js", :later}, [n], name: String.to_existing_atom(pool))
     def nested_in_task(pool, n), do: Task.await(Task.async(fn -> nested(pool, n) end))
+    def linked, do: Task.await(Task.async(fn -> raise "task failed" end), :infinity)
+    def signal(reason), do: Process.exit(self(), String.to_existing_atom(reason))
     def deep(depth), do: Enum.reduce(1..depth, [], fn _, list -> [list] end)
   end
 

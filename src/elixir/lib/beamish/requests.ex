@@ -6,9 +6,16 @@ defmodule Beamish.Requests do
   @doc "Runs a function in an Elixir process of its own, and sends the result to the Node.js process."
   def run(pool, port, {id, module, function, args, caller}) do
     Task.Supervisor.start_child(pool.requests, fn ->
-      Caller.represent(caller)
-      {ok?, value} = result(pool.allow, module, function, args)
-      Frame.write(port, Frame.answer(id, ok?, value))
+      task =
+        Task.Supervisor.async_nolink(pool.requests, fn ->
+          Caller.represent(caller)
+          {ok?, value} = result(pool.allow, module, function, args)
+          Frame.write(port, Frame.answer(id, ok?, value))
+        end)
+
+      # The function's own process cannot catch an exit signal, such as that of a linked task that fails.
+      with {:exit, reason} <- Task.yield(task, :infinity),
+           do: Frame.write(port, Frame.answer(id, false, {"exit", inspect(reason), []}))
     end)
   end
 
