@@ -504,7 +504,7 @@ defmodule Beamish.ProcessesTest do
     test "can call an Elixir function that calls JavaScript, even if all places are taken", context do
       pool = pool(context, allow: [Beamish.ProcessesTest.Shop], concurrency: 1)
 
-      for function <- ["nested", "nested_in_task"] do
+      for function <- ["nested", "nested_in_task", "nested_stream"] do
         pages =
           for n <- 1..3, do: Task.async(fn -> call(pool, :ask, ["Beamish.ProcessesTest.Shop", function, pool, n]) end)
 
@@ -545,6 +545,14 @@ defmodule Beamish.ProcessesTest do
     def callers, do: {Enum.map(Process.get(:"$callers"), &inspect/1), Logger.metadata()[:request_id]}
     def nested(pool, n), do: Beamish.call!({"calls.js", :later}, [n], name: String.to_existing_atom(pool))
     def nested_in_task(pool, n), do: Task.await(Task.async(fn -> nested(pool, n) end))
+
+    def nested_stream(pool, n) do
+      stream = Beamish.stream({"math.js", :count}, [20], name: String.to_existing_atom(pool), timeout: 60_000)
+      # One reader takes more parts than JavaScript may send ahead, and the other halts.
+      20 = Enum.count(stream)
+      Enum.at(stream, n - 1)
+    end
+
     def linked, do: Task.await(Task.async(fn -> raise "task failed" end), :infinity)
     def signal(reason), do: Process.exit(self(), String.to_existing_atom(reason))
     def deep(depth), do: Enum.reduce(1..depth, [], fn _, list -> [list] end)

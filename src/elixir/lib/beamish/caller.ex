@@ -110,8 +110,11 @@ defmodule Beamish.Caller do
   defp open(pool, function, args, flags, timeout) do
     started = System.monotonic_time()
 
-    # For a stream, the caller never chooses a worker itself. It asks the manager, which sends the call when there is a place.
-    case enqueue(pool, Pool.get(pool), Frame.call(function, args, flags), timeout) do
+    places = Pool.get(pool)
+    call = Frame.call(function, args, flags)
+
+    # The manager sends the call when there is a place. A nested stream must not wait for one, for the same reason as a nested call.
+    case (nested?(pool) && send_now(places, call)) || enqueue(pool, places, call, timeout) do
       {:sent, ref, pid} ->
         Worker.more(pid, ref, @window)
         {ref, pid, Process.monitor(pid), started}
@@ -124,6 +127,21 @@ defmodule Beamish.Caller do
 
       :timeout ->
         fail(pool, function, started, late(function, timeout))
+    end
+  end
+
+  # Sends a call even if all places are taken. Returns nil if the pool has no worker, or if the chosen one has just ended.
+  defp send_now({workers, _, _, _}, call) do
+    with {pid, port, _} <- take(workers, :infinity) do
+      ref = :erlang.alias()
+      Worker.watch(pid, ref)
+
+      if Frame.write(port, Frame.call(ref, call)) do
+        {:sent, ref, pid}
+      else
+        :erlang.unalias(ref)
+        nil
+      end
     end
   end
 
