@@ -104,6 +104,9 @@ export class Calls {
       const args = readArgs();
       const given = convert === toTerm ? (fromTerm(args) as unknown[]) : args;
       const fn = known ?? (await this.#modules.find(call.name));
+      // A Node.js stream emits its error in the next tick. If the function runs in a microtask, `#stream` reads
+      // the stream before that.
+      if ((flags & Flag.STREAM) !== 0) await undefined;
       if (call.isAborted) throw new Error('the caller is no longer waiting');
       const run =
         trace === undefined ? () => fn(...given) : await this.#traced(call.name, trace, () => fn(...given));
@@ -155,16 +158,26 @@ export class Calls {
   }
 
   async #stream(call: Call, result: unknown, convert: (value: unknown) => unknown): Promise<void> {
-    const parts = partsOf(result, call.signal);
-    const iterator = Symbol.asyncIterator in parts ? parts[Symbol.asyncIterator]() : parts[Symbol.iterator]();
-    // This ends a generator that still waits, and destroys a stream.
-    call.signal.addEventListener('abort', () => void iterator.return?.());
+    const parts = partsOf(result);
+    const close = (): void =>
+      void parts.close(call.signal.reason).catch((error) => {
+        if (error !== call.signal.reason) this.#log(error);
+      });
+    if (call.isAborted) return close();
+    call.signal.addEventListener('abort', close);
     for (;;) {
+      // Reading comes before the wait for credit, because only then does a Node.js stream have a listener for
+      // its errors.
+      const next = await parts.next();
+      if (next.done === true) return;
       await call.accepted();
       if (call.isAborted) return;
-      const next = await iterator.next();
-      if (next.done === true || call.isAborted) return;
-      this.#pipe.send(To.CHUNK, call.ref, convert(next.value));
+      try {
+        this.#pipe.send(To.CHUNK, call.ref, convert(next.value));
+      } catch (error) {
+        call.abort();
+        throw error;
+      }
     }
   }
 }

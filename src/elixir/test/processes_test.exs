@@ -586,6 +586,72 @@ defmodule Beamish.ProcessesTest do
       end
     end
 
+    defp stream(pool, function, args), do: Beamish.stream({"streams.js", function}, args, name: pool, timeout: 60_000)
+
+    # Starts a reader, and kills it while the function runs.
+    defp kill_reader(pool, function, args) do
+      started = temporary_file()
+      reader = spawn(fn -> pool |> stream(function, args ++ [started]) |> Stream.run() end)
+      eventually(fn -> File.exists?(started) end)
+      Process.exit(reader, :kill)
+    end
+
+    test "that waits for its next chunk is closed when its reader halts", context do
+      pool = pool(context)
+
+      for kind <- ~w(node web pipeable) do
+        closed = temporary_file()
+        assert pool |> stream(:quiet, [kind, closed]) |> Enum.take(1) == ["first"]
+        eventually(fn -> File.exists?(closed) end)
+      end
+    end
+
+    test "is closed if its function returns it after its reader has ended", context do
+      pool = pool(context)
+
+      for kind <- ~w(node web pipeable) do
+        closed = temporary_file()
+        kill_reader(pool, :afterAbort, [kind, closed])
+        eventually(fn -> File.exists?(closed) end)
+      end
+    end
+
+    test "is closed if one of its chunks cannot be sent", context do
+      pool = pool(context)
+
+      for kind <- ~w(node web) do
+        closed = temporary_file()
+        assert_raise Error, ~r/unsendable/, fn -> pool |> stream(:unsendable, [kind, closed]) |> Stream.run() end
+        eventually(fn -> File.exists?(closed) end)
+      end
+    end
+
+    test "that fails before its first chunk raises the error, and its process goes on", context do
+      pool = pool(context)
+      {:ok, os_pid} = call(pool, :pid)
+      # The first call loads the module.
+      for _ <- 1..2, do: assert_raise(Error, ~r/failed at once/, fn -> pool |> stream(:failed, []) |> Stream.run() end)
+      assert call(pool, :pid) == {:ok, os_pid}
+    end
+
+    test "that fails while it is closed does not end its process", context do
+      pool = pool(context)
+      {:ok, os_pid} = call(pool, :pid)
+
+      log =
+        capture_log(fn ->
+          assert pool |> stream(:failsToClose, []) |> Enum.take(1) == [1]
+          assert call(pool, :later, [1]) == {:ok, 1}
+        end)
+
+      assert log =~ "no symbol is not a symbol"
+      assert call(pool, :pid) == {:ok, os_pid}
+      closed = temporary_file()
+      kill_reader(pool, :missingAfterAbort, [closed])
+      eventually(fn -> File.exists?(closed) end)
+      assert call(pool, :pid) == {:ok, os_pid}
+    end
+
     test "raises an error that comes after the first parts", context do
       pool = pool(context)
       stream = Beamish.stream({"calls.js", :breaks}, [], name: pool, timeout: 60_000)
