@@ -124,7 +124,9 @@ defmodule Beamish do
   @type file :: String.t() | atom
 
   @typedoc """
-    * `:timeout` - the timeout in milliseconds, or `:infinity`. Defaults to 5000, or 30000 if the pool has `reload: true`
+    * `:timeout` - the timeout in milliseconds, or `:infinity`. Defaults to 5000, or 30000 if the pool has `reload: true`.
+      Whatever the timeout, a Node.js process whose event loop is blocked for about 30 seconds counts as hung and is killed: its calls
+      fail with the reason `:exit`. For longer work, use asynchronous functions (`exec` instead of `execSync`) or a worker thread
     * `:name` - the name of the pool. Defaults to `Beamish`
     * `:idempotent` - whether the call is safe to run more than once. If so, and the Node.js process exits during the call, another
       process retries it, up to twice. Defaults to `false`
