@@ -194,6 +194,59 @@ it('a loop repeats its first call after a passing error, and not after a crash o
   expect(loops).toEqual([['ConnectionError'], ['ExitError'], ['ConnectionError']]);
 });
 
+describe('a call with a key whose answer is lost', () => {
+  const hello = (socket: Fake) => socket.say(['hello', 45_000, 262_144, true, NEW, 'ada', 'ada']);
+  const failure = (call: Promise<unknown>) => call.catch(({ code, mayHaveRun }) => [code, mayHaveRun]);
+  /** In a suspended machine, the wall clock moves and the timers do not. */
+  async function sleepOffline(ms: number, code?: number): Promise<Fake> {
+    last().end(code);
+    vi.setSystemTime(Date.now() + ms);
+    hello(await nextSocket());
+    return last();
+  }
+
+  it.each([
+    [{ retry: true }, 60_000],
+    [{ retry: true, timeout: 600_000 }, 600_000],
+    [{ retry: true, timeout: Number.POSITIVE_INFINITY }, 86_000_000],
+    [{ idempotencyKey: 'k' }, 86_000_000],
+  ])('is repeated only while the server remembers the key: %o', async (options, keptMs) => {
+    const call = failure(start().room('a', options).pay());
+    hello(last());
+    const key = last().calls[0][8];
+    expect((await sleepOffline(keptMs)).calls).toMatchObject([{ 8: key }]);
+    expect((await sleepOffline(keptMs)).calls).toEqual([]);
+    expect(await call).toEqual(['ConnectionError', true]);
+  });
+
+  it('counts its age from the first attempt that may have run', async () => {
+    void failure(start().room('a', { retry: true }).pay());
+    hello(last());
+    const key = last().calls[0][8];
+    expect((await sleepOffline(180_000, 1012)).calls).toMatchObject([{ 8: key }]);
+    expect((await sleepOffline(1_000)).calls).toMatchObject([{ 8: key }]);
+  });
+
+  it('goes on as a marked repeat if a loop with retry waits for it', async () => {
+    const got = follow(start().room('a', { retry: true }).messages());
+    hello(last());
+    const [[, id, , , , , , , key, marks]] = (await sleepOffline(140_000)).calls;
+    expect([key, marks.isRepeat]).toEqual([undefined, true]);
+    last().say(['stream', id, { position: '0', missed: 0 }]);
+    last().say(['item', id, 'hello', { position: '1', missed: 0 }]);
+    await pass(0);
+    expect(got).toEqual(['hello']);
+  });
+
+  it('waits for its run for any time', async () => {
+    void failure(start().room('a', { retry: true }).run());
+    hello(last());
+    const [[, id, , , , , , , key]] = last().calls;
+    last().say(['started', id, 'ticket']);
+    expect((await sleepOffline(3 * 86_400_000)).calls).toMatchObject([{ 7: 'ticket', 8: key }]);
+  });
+});
+
 it('a call that an old server would take for malformed is never sent', async () => {
   const live = start();
   last().hello();

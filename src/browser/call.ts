@@ -4,7 +4,7 @@
  * A call that may have run is sent again in four cases: its stream resumes, it waits for a run
  * (`web/runs.ts`), it has an idempotency key, or a loop waits for its stream. In the last case it is marked,
  * and the server decides (`web/repeats.ts`). Only a stream that is known not to have ended is ever sent again
- * as another user.
+ * as another user. A key is sent again only while the entity still has its receipt.
  */
 import { type FeedProgress, Inbox, isIterated, iterable, OPENING_MS } from '../inbox.ts';
 import { LiveError } from './error.ts';
@@ -27,13 +27,17 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
+   * The client repeats it for at most a day, and does not know of a shorter `idempotencyTtl`.
    */
   readonly idempotencyKey?: string | undefined;
   /**
    * True gives each call a new idempotency key, and a loop at least 20 s for its stream to open. False also
    * keeps a loop from repeating a call that was lost before its stream opened. For that, the server reruns
    * the method to see whether it returns a feed, but starts no generator and commits no `state`. With
-   * either value, `reconnect()` fails a generator instead of restarting it. @default undefined
+   * either value, `reconnect()` fails a generator instead of restarting it.
+   *
+   * A key expires a minute after the call's `timeout`, for example while a laptop sleeps. A call that may have
+   * run then fails with a `ConnectionError`, and a loop goes on as without `retry`. @default undefined
    */
   readonly retry?: boolean | undefined;
 }
@@ -68,8 +72,13 @@ const PASSING: readonly string[] = [
 /** How long a generator waits after `reconnect()` to hear that it still ran. */
 const STOPPING_MS = 5_000;
 
-/** A server remembers a call of `retry` at most this long. */
+/** The longest timeout that a key may have. By default, an entity remembers the app's own key this long. */
 const LONGEST_REPEAT_MS = 86_400_000;
+/**
+ * An entity remembers a key of `retry` for two minutes beyond the timeout (`process/once.ts`). A repeat leaves
+ * this much of the key's time for its way, and for clocks that differ.
+ */
+const MARGIN_MS = 60_000;
 
 /** `randomUUID` is missing on pages without HTTPS. */
 const newKey = (): string => crypto.getRandomValues(new Uint32Array(4)).join();
@@ -107,6 +116,8 @@ export class Call implements Queued {
   #reconnects = 0;
   /** Whether an earlier attempt may have run. */
   #mayHaveRun = false;
+  /** When the first such attempt was sent. Wall time, because timers stand still in a suspended machine. */
+  #sentMs = 0;
   /** Why the last attempt has failed, while the call waits for the next. */
   #setback: Failure | undefined;
   #limit: ReturnType<typeof setTimeout> | undefined;
@@ -174,22 +185,28 @@ export class Call implements Queued {
     const { features, knowsOnce, messageBytes, scope } = this.#socket;
     this.#scope ??= scope;
     if (this.#key !== undefined && scope && scope !== this.#scope && !this.#giveUpKey(true)) return true;
+    const isExplicit = this.#options.idempotencyKey !== undefined;
+    const repeatMs = Math.min(this.#timeoutMs, LONGEST_REPEAT_MS);
+    if (!this.#mayHaveRun) this.#sentMs = Date.now();
+    const isExpired =
+      Date.now() - this.#sentMs > (isExplicit ? LONGEST_REPEAT_MS - MARGIN_MS : repeatMs + MARGIN_MS);
+    // With the ticket of a run, the key only names that run.
+    if (isExpired && this.#key !== undefined && this.isAwaited && !this.#hasRun) {
+      if (isExplicit || !this.#isLoop) return this.#failAsLost();
+      this.#key = undefined;
+    }
     const key = this.#key;
     const isRepeat = (this.#mayHaveRun && this.isAwaited && key === undefined) || undefined;
-    if ((isRepeat && !features) || (this.#hasRun && !scope)) {
-      this.#fail(this.#lostFailure);
-      return true;
-    }
+    if ((isRepeat && !features) || (this.#hasRun && !scope)) return this.#failAsLost();
     if (key !== undefined && !knowsOnce)
       return this.#refuse('OptionsError', 'the server does not know idempotencyKey and retry. Update it');
-    const isExplicit = this.#options.idempotencyKey !== undefined;
     const message: FromPage = [
       'call',
       this.#id,
       ...this.#request,
       this.#progress?.position,
       this.#ticket,
-      key === undefined ? key : [key, isExplicit, Math.min(this.#timeoutMs, LONGEST_REPEAT_MS)],
+      key === undefined ? key : [key, isExplicit, repeatMs],
       features && (isRepeat || round !== undefined) ? { round, isRepeat } : undefined,
     ];
     let frame: string | Uint8Array;
@@ -300,7 +317,7 @@ export class Call implements Queued {
     const isCut = this.phase === 'open' || (this.phase === 'sent' && !isClean);
     this.#mayHaveRun ||= isCut;
     if (refusal !== undefined && !(resumes && PASSING.includes(refusal.code))) this.#fail(refusal);
-    else if (isCut && !resumes && !this.#mayRepeat) this.#fail(this.#lostFailure);
+    else if (isCut && !resumes && !this.#mayRepeat) this.#failAsLost();
     else if (this.phase !== 'stopping') {
       clearTimeout(this.#pause);
       this.phase = 'unsent';
@@ -390,8 +407,9 @@ export class Call implements Queued {
     this.cancel(new LiveError({ code: 'ConnectionError', message, mayHaveRun }));
   }
 
-  get #lostFailure(): Failure {
-    return { code: 'ConnectionError', message: `the connection was lost during ${this.#what}` };
+  #failAsLost(): true {
+    this.#fail({ code: 'ConnectionError', message: `the connection was lost during ${this.#what}` });
+    return true;
   }
 
   /** Whether a loop waits for the stream to open. */
@@ -406,8 +424,7 @@ export class Call implements Queued {
 
   get #mayRepeat(): boolean {
     if (this.phase !== 'sent') return false;
-    if (this.#hasRun) return true;
-    if (this.#key !== undefined) return Date.now() - this.#sinceMs < LONGEST_REPEAT_MS;
+    if (this.#hasRun || this.#key !== undefined) return true;
     return this.#isLoop && this.#socket.features !== undefined && this.#options.retry !== false;
   }
 
