@@ -174,7 +174,10 @@ it('each limit has a clear error, and counts for each user', async () => {
   });
   await expect(one.room('tea').echo('x'.repeat(1_000))).rejects.toMatchObject(over('messageBytes'));
   await one.room('tea').messages();
-  await expect(two.room('tea').messages()).rejects.toMatchObject(over('streamsPerUser'));
+  await expect(two.room('tea').messages()).rejects.toMatchObject({
+    ...over('streamsPerUser'),
+    mayHaveRun: true,
+  });
   await expect(page('Ada').room('tea').who()).rejects.toMatchObject(over('connectionsPerUser'));
   const controller = new AbortController();
   const waiting = [1, 2].map(() => one.room('tea', { signal: controller.signal }).never().catch(String));

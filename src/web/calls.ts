@@ -20,7 +20,7 @@ import {
 } from '../process/index.ts';
 import type { Tuple } from '../term/tuple.ts';
 import { inTime } from './admission.ts';
-import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooMany } from './failures.ts';
+import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooManyCalls } from './failures.ts';
 import { type CallMessage, read } from './messages.ts';
 import type { Page } from './page.ts';
 import { marked, Repeats } from './repeats.ts';
@@ -103,7 +103,7 @@ export class Calls {
     const { usage, settings, system } = this.#page.options;
     const { callsPerUser, callsPerSecond } = settings.limits;
     if (usage.calls >= callsPerUser || usage.checks >= callsPerUser + SPARE_CHECKS)
-      return tooMany(what, `${callsPerUser} calls that wait`, 'callsPerUser');
+      return tooManyCalls(what, callsPerUser);
     if (callsPerSecond === undefined) return undefined;
     const waitMs = usage.takeCall(callsPerSecond, system.clock.nowMs());
     return waitMs === 0 ? undefined : tooFast(what, callsPerSecond, waitMs);

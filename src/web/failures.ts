@@ -56,10 +56,16 @@ export const tooFast = (what: string, perSecond: number, retryAfterMs: number): 
   retryAfterMs,
 });
 
-export const tooMany = (what: string, count: string, limit: string): Failure => ({
+export const tooManyCalls = (what: string, count: number): Failure => ({
   code: 'LimitError',
-  message: `the call of ${what} was refused: this user has ${count} already (limits.${limit}). Retry when one has ended`,
+  message: `the call of ${what} was refused: this user has ${count} calls that wait already (limits.callsPerUser). Retry when one has ended`,
   mayHaveRun: false,
+});
+
+/** Only its answer tells that a method returns a stream, so the method has run. */
+export const tooManyStreams = (what: string, count: number): Failure => ({
+  code: 'LimitError',
+  message: `the call of ${what} has run, but its stream was refused: this user has ${count} streams already (limits.streamsPerUser). End one first`,
 });
 
 /** Whether the actor's node was lost or has stopped it, and not its own code has failed. */

@@ -39,7 +39,7 @@ export interface PageLimits {
    * @default no limit
    */
   readonly callsPerSecond?: number | undefined;
-  /** How many streams one user may have open. @default 100 */
+  /** How many streams one user may have open. A further one fails after its method has run. @default 100 */
   readonly streamsPerUser?: number;
   /** How many connections one user may have. The calls of a further one fail. @default 20 */
   readonly connectionsPerUser?: number;

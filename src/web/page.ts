@@ -7,7 +7,7 @@ import type { CallContext } from '../platform/call-context.ts';
 import type { LinkedCall, ProcessSystem } from '../process/index.ts';
 import type { Tuple } from '../term/tuple.ts';
 import { Calls } from './calls.ts';
-import { failureOf, tooMany } from './failures.ts';
+import { failureOf, tooManyStreams } from './failures.ts';
 import { Frame } from './frame.ts';
 import type { PageLog } from './log.ts';
 import { type CallMessage, mistakeIn, read } from './messages.ts';
@@ -150,7 +150,7 @@ export class Page {
     this.#streams.set(id, stream);
     usage.streams += 1;
     if (usage.streams > streamsPerUser)
-      this.send(['error', id, tooMany(`${actor}.${method}`, `${streamsPerUser} streams`, 'streamsPerUser')]);
+      this.send(['error', id, tooManyStreams(`${actor}.${method}`, streamsPerUser)]);
     else if (this.#phase !== 'closed') {
       stream.begin();
       return;
