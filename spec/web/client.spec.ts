@@ -247,6 +247,47 @@ describe('a call with a key whose answer is lost', () => {
   });
 });
 
+it('a call that is queued or repeated sends its arguments as they were when it was made', async () => {
+  const make = () => ({
+    list: ['a'],
+    map: new Map([[1, { set: new Set([2]) }]]),
+    date: new Date(3),
+    bytes: Buffer.from([4]),
+    buffer: Uint8Array.of(5).buffer,
+  });
+  const given = make();
+  void outcome(start().room('a', { retry: true }).save(given));
+  given.list.length = 0;
+  given.map.get(1)!.set.clear();
+  given.date.setTime(0);
+  given.bytes.fill(0);
+  new Uint8Array(given.buffer).fill(0);
+  const args = [{ ...make(), bytes: Uint8Array.of(4), buffer: Uint8Array.of(5) }];
+  expect(last().hello(NEW).calls[0][5]).toEqual(args);
+  last().end();
+  expect((await nextSocket()).hello(NEW).calls[0][5]).toEqual(args);
+});
+
+it('an argument may be a proxy, and one that cannot be sent fails only its call', async () => {
+  const room = start().room('a');
+  last().hello(NEW);
+  const cycle: unknown[] = [];
+  cycle.push(cycle, cycle);
+  const broken = Object.defineProperty({}, 'field', { enumerable: true, get: () => JSON.parse('{') });
+  const calls = [cycle, broken, new URL('ws://test')].map((value) =>
+    room.save(value).catch((error) => error),
+  );
+  expect(await Promise.all(calls)).toMatchObject(
+    ['nested more than 64', 'JSON', 'class URL'].map((why) => ({
+      code: 'EncodeError',
+      mayHaveRun: false,
+      message: expect.stringContaining(why),
+    })),
+  );
+  void outcome(room.save(new Proxy({ list: new Proxy([1], {}) }, {})));
+  expect(last().calls).toMatchObject([{ 5: [{ list: [1] }] }]);
+});
+
 it('a call that an old server would take for malformed is never sent', async () => {
   const live = start();
   last().hello();

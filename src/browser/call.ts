@@ -10,7 +10,7 @@ import { type FeedProgress, Inbox, isIterated, iterable, OPENING_MS } from '../i
 import { LiveError } from './error.ts';
 import type { Failure, FromPage, ToPage } from './protocol.ts';
 import type { Phase, Queue, Queued } from './queue.ts';
-import { blobsIn, mistakeIn, type Request, withoutBlobs } from './request.ts';
+import { blobsIn, copyOf, mistakeIn, type Request, withoutBlobs } from './request.ts';
 import { newId, pauseMs, type Socket } from './socket.ts';
 
 /** Options of the calls of a page. */
@@ -140,7 +140,12 @@ export class Call implements Queued {
     session.calls.set(this.#id, this);
     this.#limitAnswer();
     options.signal?.addEventListener('abort', this.#aborted);
-    const mistake = mistakeIn(request, this.#key);
+    let mistake = mistakeIn(request, this.#key);
+    try {
+      this.#request = copyOf(request);
+    } catch (error) {
+      mistake ??= ['EncodeError', (error as Error).message];
+    }
     if (options.signal?.aborted) this.#aborted();
     else if (session.mistake) this.#refuse('OptionsError', session.mistake.message);
     else if (mistake) this.#refuse(...mistake);
@@ -228,23 +233,19 @@ export class Call implements Queued {
   /** Returns like `send`. @param error - why the arguments cannot be sent as they are */
   #readBlobs(error: Error): boolean {
     const failed = ({ message }: Error): true => this.#refuse('EncodeError', message);
-    try {
-      const blobs = blobsIn(this.#request);
-      if (blobs.length === 0) return failed(error);
-      if (blobs.reduce((sum, { size }) => sum + size, 0) > this.#socket.messageBytes)
-        return this.#refuseAsLong();
-      this.#isReadingBlobs = true;
-      withoutBlobs(this.#request, blobs)
-        .then((request) => {
-          this.#request = request;
-          this.#isReadingBlobs = false;
-          this.#session.queue.pump();
-        })
-        .catch(failed);
-      return false;
-    } catch {
-      return failed(error);
-    }
+    const blobs = blobsIn(this.#request);
+    if (blobs.length === 0) return failed(error);
+    if (blobs.reduce((sum, { size }) => sum + size, 0) > this.#socket.messageBytes)
+      return this.#refuseAsLong();
+    this.#isReadingBlobs = true;
+    withoutBlobs(this.#request, blobs)
+      .then((request) => {
+        this.#request = request;
+        this.#isReadingBlobs = false;
+        this.#session.queue.pump();
+      })
+      .catch(failed);
+    return false;
   }
 
   received(message: ToPage): void {

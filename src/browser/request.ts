@@ -1,4 +1,4 @@
-/** What a call asks for: the checks before it is sent, and the reading of its blobs. */
+/** What a call asks for: the checks before it is sent, the copy of its arguments, and the reading of its blobs. */
 import type { LiveErrorCode } from './protocol.ts';
 
 export type Request = readonly [actor: string, key: string, method: string, args: readonly unknown[]];
@@ -24,18 +24,28 @@ export function mistakeIn(
   return undefined;
 }
 
-/** Returns a copy in which `swap` has replaced each blob. @throws RangeError if it is nested too deeply */
+/**
+ * Returns a copy in which `swap` has replaced each blob. `structuredClone` would refuse the proxies of reactive
+ * state, and would make plain data of class instances, which must fail.
+ * @throws TypeError if it is nested too deeply
+ */
 function swapped(value: unknown, swap: (blob: Blob) => unknown, depth = 0): unknown {
-  if (depth > MAX_DEPTH) throw new RangeError();
+  if (depth > MAX_DEPTH) throw new TypeError(`a value is nested more than ${MAX_DEPTH} levels deep`);
   const inner = (one: unknown): never => swapped(one, swap, depth + 1) as never;
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Blob) return swap(value);
   if (Array.isArray(value)) return value.map(inner);
+  if (value instanceof Date) return new Date(value.getTime());
   if (value instanceof Map) return new Map(inner([...value]));
   if (value instanceof Set) return new Set(inner([...value]));
+  if (value instanceof ArrayBuffer) return inner(new Uint8Array(value));
+  if (value instanceof Uint8Array) return new Uint8Array(value);
   const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
   return isPlain ? Object.fromEntries(Object.entries(value).map(([key, one]) => [key, inner(one)])) : value;
 }
+
+/** The app may change its arguments while the call waits to be sent, or to be sent again. */
+export const copyOf = (request: Request): Request => swapped(request, (blob) => blob) as Request;
 
 export function blobsIn(request: Request): Blob[] {
   const blobs: Blob[] = [];
@@ -43,11 +53,9 @@ export function blobsIn(request: Request): Blob[] {
   return blobs;
 }
 
-/** The copy is made first, because the app may change its arguments while the blobs are read. */
 export async function withoutBlobs(request: Request, blobs: readonly Blob[]): Promise<Request> {
-  const copy = swapped(request, (blob) => blob);
   const contents = new Map(
     await Promise.all(blobs.map(async (blob) => [blob, await blob.arrayBuffer()] as const)),
   );
-  return swapped(copy, (blob) => contents.get(blob)) as Request;
+  return swapped(request, (blob) => contents.get(blob)) as Request;
 }
