@@ -28,6 +28,7 @@ const Shop = entity('shop', { state: { orders: [] } }, (self) => {
     me: () => nameOf(self.context),
     buy: () => self.state.orders.push(nameOf(self.context)),
     orders: () => self.state.orders,
+    restart: () => self.exit('shutdown'),
     tell: (...texts) => void texts.map((text) => feed.push(text)),
     news: () => feed.since(),
     people: () => people.enter(nameOf(self.context)),
@@ -141,6 +142,25 @@ it('a generator that still runs drops its unread items and begins again', async 
   expect(await next(endless)).toBe('ada 1');
   login('ben');
   for (let at = 1; at < 300; at++) expect(await next(endless)).toBe(`ben ${at}`);
+});
+
+it('a stream that has opened may have run, also if its restart is refused', async () => {
+  const { tea, login, world } = await shop();
+  const endless = await tea.count(1e9);
+  await next(endless);
+  world.allow = () => false;
+  login('ben');
+  expect(await outcome(endless.next())).toEqual(['forbidden', true]);
+});
+
+it('the server never says that the method of an open stream has not run', async () => {
+  const { tea, own, world } = await shop();
+  const watch = await tea.watch();
+  await next(watch);
+  world.allow = () => false;
+  await own.restart().catch(() => {});
+  expect(await outcome(watch.next())).toEqual(['forbidden', true]);
+  expect(world.got.join()).not.toContain('"mayHaveRun":false');
 });
 
 it.each(['has arrived', 'is on its way'])('a generator whose end %s does not run again', async (when) => {

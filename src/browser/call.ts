@@ -404,7 +404,7 @@ export class Call implements Queued {
       ? 'If it is the same user, let authorize return a stable id: { id }'
       : 'Call again, if the new user wants it';
     const message = `${this.#what} was cancelled, because the client has reconnected as another user. ${advice}`;
-    const mayHaveRun = this.#mayHaveRun || this.#isAtServer || !this.isAwaited;
+    const mayHaveRun = this.#mayHaveRun || this.#isAtServer;
     this.cancel(new LiveError({ code: 'ConnectionError', message, mayHaveRun }));
   }
 
@@ -438,6 +438,7 @@ export class Call implements Queued {
 
   #opened(progress: FeedProgress | undefined): void {
     this.phase = 'open';
+    this.#mayHaveRun = true;
     this.#hasDropped = false;
     const begins = this.#progress?.position === undefined;
     this.#resumes = progress !== undefined;

@@ -125,9 +125,11 @@ export class Page {
 
   fail(id: number, what: string, error: unknown, sent?: () => void): void {
     const { socket } = this.options;
+    const isStream = this.#streams.has(id);
     // Its stream ends with the connection. A node that stops may end it first, which is no failure to log.
-    if (socket.readyState !== socket.OPEN && this.#streams.has(id)) return;
-    const failure = failureOf(this.options, what, error);
+    if (socket.readyState !== socket.OPEN && isStream) return;
+    // The method of a stream has run, even if the error is the refusal of its repeat.
+    const failure = { ...failureOf(this.options, what, error), ...(isStream && { mayHaveRun: true }) };
     const left = (): void => {
       this.#unsentErrors -= 1;
       sent?.();
