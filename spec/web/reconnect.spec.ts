@@ -242,6 +242,18 @@ it.each(['ada', 'ben'])('a stream with a key does not commit again as %s', async
   expect(await own.orders()).toEqual(['ada', 'ada', 'ada']);
 });
 
+it.each([{ retry: true }, { idempotencyKey: 'k' }])(
+  'a view whose method changes the state resumes after a lost connection: %o',
+  async (options) => {
+    const { live, cut } = await shop();
+    const view = await live.shop('a', options).join();
+    expect(await next(view)).toBe('ada');
+    await cut();
+    await live.shop('a').me();
+    expect(await next(view)).toBe('ada,ada');
+  },
+);
+
 it('a view with an idempotencyKey fails when its connection comes back as another user', async () => {
   const { live, own, cut, world } = await shop();
   const open = await live.shop('a', { idempotencyKey: 'open' }).join();

@@ -27,7 +27,8 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
-   * The client repeats it for at most a day, and does not know of a shorter `idempotencyTtl`.
+   * The client repeats it for at most a day, and does not know of a shorter `idempotencyTtl`. A feed that has opened
+   * resumes without the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -195,12 +196,13 @@ export class Call implements Queued {
     if (!this.#mayHaveRun) this.#sentMs = Date.now();
     const isExpired =
       Date.now() - this.#sentMs > (isExplicit ? LONGEST_REPEAT_MS - MARGIN_MS : repeatMs + MARGIN_MS);
+    // A resume runs the method again, which the receipt of its key would refuse.
+    let key = this.isAwaited ? this.#key : undefined;
     // With the ticket of a run, the key only names that run.
-    if (isExpired && this.#key !== undefined && this.isAwaited && !this.#hasRun) {
+    if (isExpired && key !== undefined && !this.#hasRun) {
       if (isExplicit || !this.#isLoop) return this.#failAsLost();
-      this.#key = undefined;
+      key = this.#key = undefined;
     }
-    const key = this.#key;
     const isRepeat = (this.#mayHaveRun && this.isAwaited && key === undefined) || undefined;
     if ((isRepeat && !features) || (this.#hasRun && !scope)) return this.#failAsLost();
     if (key !== undefined && !knowsOnce)
