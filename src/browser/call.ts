@@ -27,8 +27,8 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
-   * The client repeats it for at most a day, and does not know of a shorter `idempotencyTtl`. A feed that has opened
-   * resumes without the key, so its method runs again.
+   * The client repeats it for at most a day, and does not know of a shorter `idempotencyTtl`. A feed that
+   * has opened resumes without the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -37,8 +37,8 @@ export interface LiveCallOptions {
    * the method to see whether it returns a feed, but starts no generator and commits no `state`. With
    * either value, `reconnect()` fails a generator instead of restarting it.
    *
-   * A key expires a minute after the call's `timeout`, for example while a laptop sleeps. A call that may have
-   * run then fails with a `ConnectionError`, and a loop goes on as without `retry`. @default undefined
+   * A key expires a minute after the call's `timeout`, for example while a laptop sleeps. A call that may
+   * have run then fails with a `ConnectionError`, and a loop goes on as without `retry`. @default undefined
    */
   readonly retry?: boolean | undefined;
 }
@@ -76,8 +76,8 @@ const STOPPING_MS = 5_000;
 /** The longest timeout that a key may have. By default, an entity remembers the app's own key this long. */
 const LONGEST_REPEAT_MS = 86_400_000;
 /**
- * An entity remembers a key of `retry` for two minutes beyond the timeout (`process/once.ts`). A repeat leaves
- * this much of the key's time for its way, and for clocks that differ.
+ * An entity remembers a key of `retry` for two minutes beyond the timeout (`process/once.ts`). A repeat
+ * leaves this much of the key's time for its way, and for clocks that differ.
  */
 const MARGIN_MS = 60_000;
 

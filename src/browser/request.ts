@@ -1,4 +1,4 @@
-/** What a call asks for: the checks before it is sent, the copy of its arguments, and the reading of its blobs. */
+/** What a call asks for: its checks, the copy of its arguments, and the reading of its blobs. */
 import type { LiveErrorCode } from './protocol.ts';
 
 export type Request = readonly [actor: string, key: string, method: string, args: readonly unknown[]];
@@ -25,8 +25,8 @@ export function mistakeIn(
 }
 
 /**
- * Returns a copy in which `swap` has replaced each blob. `structuredClone` would refuse the proxies of reactive
- * state, and would make plain data of class instances, which must fail.
+ * Returns a copy in which `swap` has replaced each blob. `structuredClone` would refuse the proxies of
+ * reactive state, and would make plain data of class instances, which must fail.
  * @throws TypeError if it is nested too deeply
  */
 function swapped(value: unknown, swap: (blob: Blob) => unknown, depth = 0): unknown {
