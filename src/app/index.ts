@@ -51,7 +51,8 @@ const apps = shared('apps', () => new WeakMap<object, App>());
  *
  * @param options - as for `startNode()`
  * @param setup - runs when the node has started, for example to call `serve()`. It may be async, and may
- *   return a cleanup function, which also runs when the node stops. Each is awaited for at most 5 s
+ *   return a cleanup function, which also runs when the node stops. Each is awaited for at most 5 s. A
+ *   hot reload does not close a `serve()` that is called later than that: close it in the cleanup
  * @throws OptionsError if `options` is no object or `setup` no function
  */
 export function appNode(options: NodeOptions, setup?: (node: Node) => unknown): () => Promise<Node> {
