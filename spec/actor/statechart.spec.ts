@@ -277,6 +277,39 @@ describe.each([
     });
   });
 
+  it.each([
+    ['has not begun', 0, 1],
+    ['is slow', 1, 100],
+    ['is slow, and events follow the last one', 1, 100, atom('start')],
+  ])('`snapshots()` ends with the last snapshot if its reader %s', async (_, reads, ticks, later?) => {
+    const { from, pid, ended } = start();
+    const snapshots = (await call(from, pid, 'snapshots')) as AsyncIterableIterator<unknown>;
+    for (let i = 0; i < reads; i += 1) await snapshots.next();
+    for (let i = 0; i < ticks; i += 1) {
+      from.send(pid, { type: 'tick', by: 1 });
+      await settled();
+    }
+    from.send(pid, atom('finish'));
+    if (later !== undefined) from.send(pid, later);
+    await settled();
+    expect(await ended).toBe(atom('normal'));
+    const seen: unknown[] = [];
+    for await (const snapshot of snapshots) seen.push(snapshot);
+    expect(seen.at(-1)).toMatchObject({ status: 'done', output: { total: 5 + ticks } });
+  });
+
+  it('a stream that outlives its statechart ends when its reader leaves', async () => {
+    const { home, from, pid } = start();
+    await settled();
+    const others = home.all().length - 1;
+    const snapshots = (await call(from, pid, 'snapshots')) as AsyncIterableIterator<unknown>;
+    await call(from, pid, 'send', atom('finish'));
+    await settled();
+    await snapshots.return!();
+    await settled();
+    expect(home.all()).toHaveLength(others);
+  });
+
   it('a watch fails with the exit reason when the statechart crashes or does not exist', async () => {
     const { from, pid } = start();
     const snapshots = watch(from, pid);

@@ -192,19 +192,19 @@ export class StatechartProcess {
         // The process of an entity does not end, because it must still answer calls.
         if (keeper !== undefined) return;
         // End the process later, because the call that sent the last event must get its answer first.
-        // Streams need longer, to send the last snapshot.
-        const end = (): void => process.system.terminate(process, NORMAL, undefined);
-        if (process.extras?.streams?.size) process.system.clock.setImmediate(end);
-        else queueMicrotask(end);
+        queueMicrotask(() => process.system.terminate(process, NORMAL, undefined));
       },
     });
   }
 
   #stopWithProcess(): void {
-    const { process, self } = this.#parts;
+    const { process, self, keeper } = this.#parts;
     const stop = (): void => {
       this.#isStopped = true;
       this.#root.stop();
+      // A process ends its streams, but their readers may ask for the last snapshot much later. So these
+      // streams outlive it, and end by themselves. The readers of an entity resume with its next process.
+      if (this.#isDone && keeper === undefined) process.extras?.streams?.clear();
     };
     self.onStop(stop);
     // `onStop` does not run when the process is killed.
