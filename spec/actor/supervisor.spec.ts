@@ -435,6 +435,44 @@ describe('supervisor()', () => {
       expect(scene.take()).toBe('');
     });
 
+    it.each<[RestartStrategy, string, string]>([
+      ['rest_for_one', 'terminateChild b', '+c'],
+      ['rest_for_one', 'terminateChild b, restartChild b', '+b +c'],
+      ['rest_for_one', 'terminateChild b, deleteChild b', '+c'],
+      ['rest_for_one', 'terminateChild b, restartChild c', '+c'],
+      ['rest_for_one', 'terminateChild c, terminateChild b', ''],
+      ['one_for_all', 'terminateChild b', '+a +c'],
+      ['one_for_all', 'terminateChild b, restartChild b', '+b +a +c'],
+      ['one_for_all', 'terminateChild b, deleteChild b', '+a +c'],
+      ['one_for_all', 'terminateChild b, terminateChild a', '+c'],
+      ['one_for_all', 'terminateChild b, deleteChild a', '+c'],
+    ])('with %s, siblings that still wait start after the pause: %s', async (strategy, calls, events) => {
+      const scene = new Scene();
+      const top = scene.start({ strategy, maxBackoff: 1_000 });
+      await scene.call(top, 'countChildren');
+      await scene.crash('b');
+      await scene.crash('b');
+      scene.take();
+      for (const [method, id] of calls.split(', ').map((call) => call.split(' ')))
+        await scene.call(top, method!, id);
+      await scene.world.clock.advance(5_000);
+      expect(scene.take()).toBe(events);
+    });
+
+    it('siblings wait for the newer pause if a child fails again after `restartChild`', async () => {
+      const scene = new Scene();
+      const top = scene.start({ strategy: 'rest_for_one', maxBackoff: 1_000 });
+      await scene.call(top, 'countChildren');
+      await scene.crash('b');
+      await scene.crash('b');
+      await scene.call(top, 'terminateChild', 'b');
+      await scene.call(top, 'restartChild', 'b');
+      await scene.crash('b');
+      scene.take();
+      await scene.world.clock.advance(5_000);
+      expect(scene.take()).toBe('+b +c');
+    });
+
     it('a supervisor that waits for a child can be stopped at once', async () => {
       const scene = new Scene();
       scene.failing.add('b');

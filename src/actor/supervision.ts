@@ -88,6 +88,8 @@ export class Child {
   failures = 0;
   /** The pause before the next restart. */
   pause: { readonly number: number; readonly cancel: () => void } | undefined = undefined;
+  /** The number of the pause for which the child was stopped: its own, or that of a sibling. */
+  waitsFor: number | undefined = undefined;
 
   constructor(spec: ChildSpec, id: string | undefined) {
     this.spec = spec;
@@ -173,6 +175,7 @@ export class Supervision {
     // The supervisor was killed while the previous child started, so it could not supervise this child.
     if (!this.#process.alive) return { reason: KILLED };
     if (this.#ending) return { reason: SHUTDOWN };
+    child.waitsFor = undefined;
     let process: Process;
     try {
       process = system.start(actor, args, name === undefined ? {} : { name });
@@ -211,8 +214,15 @@ export class Supervision {
     this.#ending ??= this.#starting === undefined ? Promise.resolve() : this.stop(this.#starting);
   }
 
+  /** Stops a child on request. Its pause goes on without it, because siblings may wait for its end. */
+  terminate(child: Child): Promise<void> {
+    child.pause = undefined;
+    return this.stop(child);
+  }
+
   async stop(child: Child): Promise<void> {
     this.#endPause(child);
+    child.waitsFor = undefined;
     const { process, spec } = child;
     this.#setProcess(child, undefined);
     if (process === undefined || !process.alive) return;
@@ -261,9 +271,13 @@ export class Supervision {
 
   /** The pause before a restart is over. Returns the same as `ended`. */
   async restartDue({ elements }: Tuple): Promise<Child | undefined> {
-    const child = this.#paused.get(elements[1] as number);
+    const number = elements[1] as number;
+    const child = this.#paused.get(number);
     if (child === undefined) return undefined;
-    const failed = await this.#restart(child);
+    this.#paused.delete(number);
+    const failed = await (child.pause?.number === number
+      ? this.#restart(child)
+      : this.#startAgain([...this.children].filter(({ waitsFor }) => waitsFor === number)));
     return failed && (await this.recover(failed.child, failed.reason));
   }
 
@@ -295,7 +309,8 @@ export class Supervision {
   }
 
   async #pause({ child, reason }: FailedStart, pauseMs: number): Promise<void> {
-    for (const other of this.#groupOf(child).reverse()) await this.stop(other);
+    const group = this.#groupOf(child);
+    for (const other of [...group].reverse()) await this.stop(other);
     if (this.isEnding) return;
     const { logger } = this.#process.system;
     const who = this.#process.describe();
@@ -308,6 +323,7 @@ export class Supervision {
     const cancel = this.#self.sendAfter(pauseMs, tuple(RESTART_DUE, number));
     this.#paused.set(number, child);
     child.pause = { number, cancel };
+    for (const other of group) other.waitsFor = number;
   }
 
   #endPause(child: Child): void {
@@ -329,6 +345,11 @@ export class Supervision {
     this.#process.system.telemetry.count('supervisor.restarted');
     const group = this.#groupOf(child);
     for (const other of [...group].reverse()) await this.stop(other);
+    return await this.#startAgain(group);
+  }
+
+  /** Returns the child that could not be started, if any. */
+  async #startAgain(group: readonly Child[]): Promise<FailedStart | undefined> {
     for (const other of group) {
       if (other.spec.restart === 'temporary' && other.hasRun) {
         this.remove(other);

@@ -310,7 +310,7 @@ class Supervisor {
     const child = id instanceof Pid ? this.#supervision.byPid(id) : this.#find(id);
     if (child === undefined || (id instanceof Pid && child.id !== undefined))
       return { reason: atom('not_found') };
-    await this.#supervision.stop(child);
+    await this.#supervision.terminate(child);
     if (child.id === undefined || child.spec.restart === 'temporary') this.#supervision.remove(child);
     return undefined;
   }
