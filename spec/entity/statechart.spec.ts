@@ -282,6 +282,30 @@ describe('a statechart as an entity', () => {
     expect(seen.slice(-2)).toEqual(['shipped tea,milk', 'end']);
   });
 
+  it('lets a watcher leave a frozen host as soon as the key has failed over', async () => {
+    const Order = orders(memory());
+    const [a] = await start(Order, A, B, C);
+    const key = await keyOn(a!, Order, B);
+    const seen: string[] = [];
+    const watched = (async () => {
+      for await (const { context, value } of a!.watch(Order(key)))
+        seen.push(`${String(value)} ${context.items.join()}`);
+    })();
+    await cluster.advance(100);
+    cluster.pause(B);
+    await cluster.advance(16_000);
+    await send(a!, Order, key, { type: 'add', item: 'milk' });
+    await cluster.advance(100);
+    expect(seen.at(-1)).toBe('open tea,milk');
+    cluster.resume(B);
+    await cluster.advance(15_000);
+    await send(a!, Order, key, { type: 'pay' });
+    await cluster.advance(100);
+    ship.at(-1)!();
+    await cluster.run(watched);
+    expect(seen.at(-1)).toBe('shipped tea,milk');
+  });
+
   it('ends the iteration of a watcher with the error, when the machine fails', async () => {
     const Order = orders(memory());
     const [a, b] = await start(Order, A, B);

@@ -9,8 +9,8 @@
  *    has not seen, it gets `{snapshot, Server, Snapshot}`.
  * 3. `{unwatch, Pid}`, or the end of `Pid`, ends the subscription.
  *
- * The process of a routed address may end and continue on another node. Then we subscribe to the new process,
- * which sends its current snapshot again.
+ * The process of a routed address may end and continue on another node, or its key may fail over from a
+ * silent node. Then we subscribe to the new process, which sends its current snapshot again.
  *
  * The process asks for each snapshot, so at most one is on its way or waits here. A slow reader gets the
  * latest one, not all.
@@ -21,7 +21,7 @@ import { limitWait, type Signals } from '../platform/wait.ts';
 import { atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
-import { type AnyDestination, describeDestination, isRouted } from './destination.ts';
+import { type AnyDestination, describeDestination, isRouted, type RoutedAddress } from './destination.ts';
 import { deadError } from './exits.ts';
 import { checkEndless } from './options.ts';
 import type { Process } from './process.ts';
@@ -91,7 +91,7 @@ export class Watch implements AsyncIterableIterator<unknown> {
     const latest = this.#latest;
     if (latest !== undefined) {
       this.#latest = undefined;
-      this.#ask();
+      this.#tell('next');
       return Promise.resolve({ done: false, value: latest.snapshot });
     }
     const ended = this.#ended;
@@ -148,10 +148,30 @@ export class Watch implements AsyncIterableIterator<unknown> {
     await this.#subscribe(self);
     // When the process has ended, another one may continue, until the statechart is done.
     while (!this.#isDone) {
-      const reason = await this.#listen(self, self.monitor(this.#server!));
+      const reason = await this.#listenToHost(self, this.#to);
       if (this.#isDone) return;
       if (!isGone(reason)) throw this.#failure(reason, 'exited with');
       await this.#subscribeAgain(self);
+    }
+  }
+
+  /** Like `#listen`. The monitor alone would report a frozen host long after its key has failed over. */
+  async #listenToHost(self: Self, to: RoutedAddress): Promise<unknown> {
+    const { router, signals, node } = this.#system;
+    const process = this.#process!;
+    const server = this.#server!;
+    const monitor = self.monitor(server);
+    const leave = (): void => {
+      if (!signals.demonitor(process, monitor)) return;
+      // Its node may wake up.
+      this.#tell('unwatch');
+      process.post(new Down(monitor, server, NOCONNECTION));
+    };
+    const unlisten = server.node === node ? undefined : router?.whenReplaced(to, server.node, leave);
+    try {
+      return await this.#listen(self, monitor);
+    } finally {
+      unlisten?.();
     }
   }
 
@@ -209,13 +229,13 @@ export class Watch implements AsyncIterableIterator<unknown> {
       return;
     }
     next.resolve({ done: false, value: snapshot });
-    this.#ask();
+    this.#tell('next');
   }
 
-  #ask(): void {
+  #tell(method: 'next' | 'unwatch'): void {
     const process = this.#process;
     if (this.#ended !== undefined || this.#server === undefined || process?.alive !== true) return;
-    inContext(this.#context, () => this.#system.tell(process, this.#server!, 'next', [process.pid]));
+    inContext(this.#context, () => this.#system.tell(process, this.#server!, method, [process.pid]));
   }
 
   /**
