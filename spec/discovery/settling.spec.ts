@@ -279,6 +279,18 @@ describe('a host whose first lookup fails', () => {
   });
 });
 
+it('the first lookup of gossip lasts until all nodes have answered, not only the first one', async () => {
+  await using cluster = new SimCluster({ seed: 1, latencyMs: 10 });
+  const others = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
+  for (const name of others) await cluster.start(name);
+  // Then their first heartbeats are over.
+  await cluster.advance(2_000);
+  const node = await cluster.start('new');
+  const discovery = runtimeOf(node).discovery!;
+  await cluster.until(() => discovery.isSettled, { withinMs: 1_000 });
+  expect([...node.nodes(), ...discovery.missing().map(({ name }) => name)].sort()).toEqual(others);
+});
+
 it('a strategy whose start hangs holds back no other, and the node for 30 s', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const old = await cluster.start('a@a.sim');

@@ -171,6 +171,8 @@ const EXPLANATIONS: Readonly<Record<Exclude<IgnoredCause, Foreign>, string>> = {
  * random, so they do not answer together.
  */
 const ANNOUNCE_WITHIN_MS = 100;
+/** How long a starting node listens for the other answers after the first one. It allows for latency. */
+const ANSWERS_MS = 2 * ANNOUNCE_WITHIN_MS;
 
 /** All nodes of a program share it. */
 let machine: ReturnType<typeof makeGossipMachine> | undefined;
@@ -186,6 +188,8 @@ class GossipDriver {
   #attempt = 0;
   /** While no socket is open, a starting node cannot know that it is alone. */
   #firstLookup: FirstLookup | undefined;
+  /** When the node stops listening for a first heartbeat of another node. 0 once it has received one. */
+  #listensUntilMs: number;
   #interfacesThen = '';
   /** Empty if the system could not list the addresses. */
   #ownAddresses: ReadonlySet<string> = new Set();
@@ -214,6 +218,7 @@ class GossipDriver {
     this.#context = context;
     this.#received = context.telemetry.event('gossip.heard');
     const { clock, random } = context.env;
+    this.#listensUntilMs = clock.nowMs() + QUIET_MS;
     const longestMs = options.heartbeatPause ?? GOSSIP_DEFAULTS.heartbeatPause;
     machine ??= makeGossipMachine(xstate);
     this.#actor = xstate.createActor(
@@ -443,11 +448,21 @@ class GossipDriver {
           this.#advise('gossip.own_loopback', received.name, advice);
           return;
         }
+        this.#awaitAnswers();
         found(received.name, whereaboutsOf(received, from.host));
         return;
       default:
         received satisfies never;
     }
+  }
+
+  /** The node that answers first may host no entities, so its answer must not end the first lookup. */
+  #awaitAnswers(): void {
+    const { env, firstLookup } = this.#context;
+    if (env.clock.nowMs() >= this.#listensUntilMs) return;
+    this.#listensUntilMs = 0;
+    const lookup = firstLookup?.();
+    if (lookup?.isAwaited()) env.clock.setTimeout(() => lookup.answered(), ANSWERS_MS);
   }
 
   #advise(kind: string, nodeName: string, advice: string): void {
