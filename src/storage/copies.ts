@@ -31,6 +31,10 @@ import type { Storage } from './index.ts';
  * During a network partition, each side has the states that its nodes keep. When both sides have saved the
  * same key, `merge` gets both states. Without `merge`, the state of the process that started last is kept.
  *
+ * A host that returns from a partition or a pause deletes its copies of the keys that were removed meanwhile.
+ * It can bring such a key back if it still runs the key's process, if it was away for over an hour, or if all
+ * nodes that saw the removal have stopped.
+ *
  * You can call the methods of the storage itself, such as `keys`, after a node that hosts the entity has
  * started.
  *

@@ -4,6 +4,9 @@
  * When a process of an entity starts, it calls `open`, which asks all connected nodes. Each node returns its
  * copies, and promises to refuse saves of earlier processes. So the process finds every state whose `save`
  * has resolved.
+ *
+ * A removal is a copy too: one without bytes, or the journal of an absent key that still has receipts. Any
+ * other host may have an older copy, so they all get a `drop`: at the removal, and whenever the hosts change.
  */
 import { ExitError, FencedError } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -75,6 +78,8 @@ interface Token {
   holders: readonly string[];
   /** Nodes that may have older states. */
   outdated: readonly string[];
+  /** Whether a node may have a copy in which the key exists. */
+  mayExist: boolean;
   isRemoved: boolean;
   /** Undefined unless the state has format 3. */
   journal: Journal | undefined;
@@ -109,6 +114,7 @@ const REMEMBERED_MS = 3_600_000;
 const SWEEP_MS = 600_000;
 const PART_BYTES = 1024 * 1024;
 const COPY_BYTES = 200;
+const DROPS_AT_ONCE = 100;
 
 const exists = (bytes: Uint8Array | undefined): boolean => bytes !== undefined && !isOfAbsentKey(bytes);
 
@@ -122,6 +128,12 @@ function expiryOf([, known]: readonly [string, Known]): number {
 
 const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
   copy.count === count && compareOpenings(copy.opening, opening) === 0;
+
+/** Includes the states from which the copy was made, but not the copy: `#restore` may just have sent it. */
+const olderThan = ({ includes, opening, count }: Copy): Copy['includes'] => ({
+  ...includes,
+  [opening[1]]: count - 1,
+});
 
 export class CopyKeeper {
   readonly #links: CopyLinks;
@@ -138,6 +150,8 @@ export class CopyKeeper {
   #isLeaving = false;
   #isRestoring = false;
   #restoredFor: string | undefined;
+  /** The hosts for which `#repeatRemovals` runs or has run. */
+  #repeatedFor: string | undefined;
   #sweptMs: number;
 
   constructor(links: CopyLinks) {
@@ -201,8 +215,12 @@ export class CopyKeeper {
     drop: (key, includes) => {
       const known = this.#known.get(key);
       if (known === undefined) return;
+      const holders = known.copies.flatMap((copy) => (isIncluded(copy, includes) ? copy.holders : []));
       const copies = known.copies.filter((copy) => !isIncluded(copy, includes));
       this.#set(key, known, copies);
+      // `#restore` may have given the copy to a host that has already had this request.
+      for (const host of this.#links.hosts())
+        if (holders.includes(host)) void this.#drop(host, key, includes);
     },
     due: (shard, until, ofAll) =>
       ofAll === true ? { shards: this.#alarms.dueShards(until) } : this.#alarms.due(shard, until),
@@ -281,6 +299,7 @@ export class CopyKeeper {
         includes: unionOf(found),
         holders: found[0]?.holders ?? [],
         outdated: [...answers].flatMap(([node, { copies }]) => (copies.length > 0 ? [node] : [])),
+        mayExist: [...answers.values()].some(({ copies }) => copies.some(({ bytes }) => exists(bytes))),
         isRemoved: false,
         journal: undefined,
       };
@@ -335,6 +354,7 @@ export class CopyKeeper {
   ): Promise<void> {
     const { opening } = token;
     if (token.isRemoved || compareOpenings(this.#of(key).opening, opening) > 0) throw new FencedError(key);
+    token.mayExist ||= exists(bytes);
     token.count += 1;
     const { count } = token;
     const includes = { ...token.includes, [this.#self]: count };
@@ -367,9 +387,7 @@ export class CopyKeeper {
       if (answers.includes(undefined)) await this.#pause();
     }
     this.#replace(key, copy);
-    // Other nodes can delete older states of the key, but not this state: `#restore` may just have copied it
-    // to them.
-    const older = { ...includes, [this.#self]: count - 1 };
+    const older = olderThan(copy);
     const nodes = copy.holders.map(nodeOf);
     const outdated = [...new Set([...token.outdated, ...token.holders.map(nodeOf)])].filter(
       (node) => !nodes.includes(node),
@@ -379,6 +397,12 @@ export class CopyKeeper {
     if (isSafe) for (const node of outdated) this.#askNode(node, 'drop', [key, older]).catch(() => {});
     token.outdated = isSafe ? [] : outdated;
     token.holders = copy.holders;
+    if (!token.mayExist || exists(bytes)) return;
+    token.mayExist = false;
+    const hosts = this.#links.hosts();
+    // A host may be missing now, and back before the next tick.
+    if (hosts.join() !== this.#repeatedFor) this.#repeatedFor = undefined;
+    await this.#dropOlder(hosts, key, copy);
   }
 
   /** @param added - the end of the bytes, if the host should have the rest */
@@ -498,6 +522,7 @@ export class CopyKeeper {
     if (this.#absent.size > 0) this.#isAnyAbsent();
     if (this.#known.size === 0) return;
     if (clock.nowMs() - this.#sweptMs > SWEEP_MS) this.#sweep();
+    if (connected.join() !== this.#repeatedFor) void this.#repeatRemovals(connected);
     const hosts = this.#takers().join();
     if (hosts === this.#restoredFor || this.#isRestoring || this.#isLeaving) return;
     this.#restoredFor = hosts;
@@ -550,7 +575,8 @@ export class CopyKeeper {
         bytes += bytesOf(entries[end]!);
         if (bytes > partBytes && end > start) break;
       }
-      const part = entries.slice(start, end);
+      // A `drop` may have arrived while the earlier parts were sent.
+      const part = entries.slice(start, end).filter((entry) => this.#has(entry));
       // A copy that is too long for a message is alone in its part, and must not hold up the others.
       const answer = await this.#ask(host, 'keep', [part]).catch(() => 'unsendable');
       if (answer === 'unsendable') missed = missed.concat(part);
@@ -563,6 +589,44 @@ export class CopyKeeper {
     for (const [key, copy] of missed)
       this.#replace(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
     return missed.length === 0;
+  }
+
+  #has([key, { opening, count }]: Entry): boolean {
+    return this.#known.get(key)?.copies.some((copy) => isSave(copy, opening, count)) === true;
+  }
+
+  // ---- Removals ----
+
+  /**
+   * Deletes the copies of removed keys on hosts that were away. For each removal, the first connected node in
+   * `holders` does this. It sends `drop` and not the removal itself, which would hide the alarms and fence
+   * the process of a state that another part of a split cluster has saved.
+   */
+  async #repeatRemovals(hosts: readonly string[]): Promise<void> {
+    const round = hosts.join();
+    this.#repeatedFor = round;
+    const live = [this.#self, ...hosts];
+    const isMine = ({ holders }: Copy): boolean => holders.find((one) => live.includes(one)) === this.#self;
+    const removals: Entry[] = [];
+    for (const [key, { copies }] of this.#known)
+      for (const copy of copies)
+        if (!exists(copy.bytes) && copy.count > 1 && isMine(copy)) removals.push([key, copy]);
+    for (let at = 0; at < removals.length && this.#repeatedFor === round; at += DROPS_AT_ONCE)
+      await Promise.all(
+        removals.slice(at, at + DROPS_AT_ONCE).map((entry) => this.#dropOlder(hosts, ...entry)),
+      );
+  }
+
+  /** If a host does not answer, the next tick repeats the removals. */
+  async #dropOlder(hosts: readonly string[], key: string, removal: Copy): Promise<void> {
+    const others = hosts.filter((host) => !removal.holders.includes(host));
+    const answers = await Promise.all(others.map((host) => this.#drop(host, key, olderThan(removal))));
+    if (answers.includes(false)) this.#repeatedFor = undefined;
+  }
+
+  /** Returns false if the request should be repeated. */
+  #drop(host: string, key: string, includes: Copy['includes']): Promise<boolean> {
+    return this.#links.call(nodeOf(host), 'drop', [key, includes]).then(() => true, isUnsendable);
   }
 
   #sweep(): void {

@@ -1,0 +1,108 @@
+/** With `copies()`, a removal reaches every old copy of its key. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { copies, entity } from '../../src/index.ts';
+import type { Copy } from '../../src/storage/copy.ts';
+import { holderOf } from '../../src/storage/copy-keeper.ts';
+import { SimCluster } from '../../src/testing/index.ts';
+import { copyKeepers } from './storage-backends.ts';
+
+const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
+
+describe('removed keys', () => {
+  const Cart = entity('cart', { state: { n: 0 }, storage: copies(2), idleTimeout: 10_000 }, (self) => ({
+    add: () => ++self.state.n,
+    get: () => self.state.n,
+    remove: () => self.remove(),
+  }));
+  const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
+
+  let cluster: SimCluster;
+  beforeEach(async () => {
+    cluster = new SimCluster({ seed: 1, record: false });
+    for (const name of [A, B, C]) await cluster.start(name, { entities: [Cart] });
+    await cluster.advance(3_000);
+    await all('add');
+  });
+  afterEach(() => cluster.dispose());
+
+  const all = (method: 'add' | 'get' | 'remove', retry = false) =>
+    cluster.run(Promise.all(KEYS.map((key) => cluster.node(A).client(Cart(key), { retry })[method]())));
+  const listed = async () => [...(await cluster.run(cluster.node(A).entityKeys(Cart)))];
+
+  it.each([false, true])('stay removed when a host returns from a partition (retry: %s)', async (retry) => {
+    cluster.partition([A, B], [C]);
+    await cluster.advance(20_000);
+    await all('remove', retry);
+    cluster.heal();
+    await cluster.advance(8_000);
+    expect(await listed()).toEqual([]);
+  });
+
+  it('stay removed when the removal is forgotten, if a host was paused', { tags: 'slow' }, async () => {
+    await cluster.advance(12_000);
+    cluster.pause(C);
+    await cluster.advance(20_000);
+    await all('remove');
+    cluster.resume(C);
+    await cluster.advance(80 * 60_000);
+    expect(await all('get')).toEqual(KEYS.map(() => 0));
+  });
+
+  it('are not listed by hosts that got their copies while the processes ran', async () => {
+    await cluster.stop(C);
+    await cluster.advance(3_000);
+    await cluster.start(D, { entities: [Cart] });
+    await cluster.advance(5_000);
+    await all('remove', true);
+    expect(await listed()).toEqual([]);
+  });
+});
+
+describe('a keeper', () => {
+  const settled = () => new Promise((resolve) => setImmediate(resolve));
+  const writer = holderOf(A, 1);
+  const copyOn = (nodes: readonly string[], bytes = 10): Copy => ({
+    opening: [1, writer],
+    count: 1,
+    includes: { [writer]: 1 },
+    bytes: Buffer.alloc(bytes, 0xc1),
+    wanted: 2,
+    holders: nodes.map((node) => holderOf(node, 1)),
+    shard: 0,
+    alarm: undefined,
+  });
+
+  it('passes a drop on to the host to which it has just given the copy', async () => {
+    const [c, d] = copyKeepers([C, D]);
+    c!.answer('put', ['cart/k', copyOn([C])]);
+    c!.tick();
+    await settled();
+    expect(d!.answer('keys', ['cart/'])).toEqual(['k']);
+    c!.answer('drop', ['cart/k', { [writer]: 1 }]);
+    await settled();
+    expect(d!.answer('keys', ['cart/'])).toEqual([]);
+  });
+
+  it('gives away no copy that was dropped while it sent other copies', async () => {
+    const [c, d] = copyKeepers([C, D]);
+    for (const key of ['cart/first', 'cart/second']) c!.answer('put', [key, copyOn([C], 600_000)]);
+    c!.tick();
+    c!.answer('drop', ['cart/second', { [writer]: 1 }]);
+    await settled();
+    expect(d!.answer('keys', ['cart/'])).toEqual(['first']);
+  });
+
+  it('tells a host of a removal again if the request was lost', async () => {
+    let losses = 1;
+    const [a, c] = copyKeepers([A, C], () => {
+      if (losses-- > 0) throw new Error('lost');
+    });
+    c!.answer('put', ['cart/k', copyOn([A, C])]);
+    a!.answer('put', ['cart/k', { ...copyOn([A]), count: 2, includes: { [writer]: 2 }, bytes: undefined }]);
+    for (let tick = 0; tick < 2; tick += 1) {
+      a!.tick();
+      await settled();
+    }
+    expect(c!.answer('keys', ['cart/'])).toEqual([]);
+  });
+});
