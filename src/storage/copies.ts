@@ -6,6 +6,11 @@ import { COPIES_ARE_READ_ONLY, copiesReader } from './copies-reader.ts';
 import type { CopyKeeper } from './copy-keeper.ts';
 import type { Storage } from './index.ts';
 
+interface OnNode {
+  readonly keeper: CopyKeeper;
+  readonly storage: AppendingStorage;
+}
+
 /**
  * Keeps each saved state in the memory of several nodes: the node that runs the key, and other nodes that
  * host entities. It needs no disk and no server. `save` resolves when `count` nodes have the state, or all
@@ -35,17 +40,18 @@ import type { Storage } from './index.ts';
  * It can bring such a key back if it still runs the key's process, if it was away for over an hour, or if all
  * nodes that saw the removal have stopped.
  *
- * You can call the methods of the storage itself, such as `keys`, after a node that hosts the entity has
- * started.
+ * You can call the methods of the storage itself, such as `keys`, while a node that hosts the entity runs in
+ * this OS process.
  *
  * @param count - the number of nodes that have each state. @default 2
  * @throws OptionsError if `count` is not an integer from 1 to 100
  */
 export function copies(count = 2): Storage {
   checkInteger('count', count, 1, 100);
-  let last: AppendingStorage | undefined;
-  let lastKeeper: CopyKeeper | undefined;
-  const bound = async (): Promise<AppendingStorage> => {
+  // In the order of their start. By name, because a simulated node that crashes does not close its storage.
+  const nodes = new Map<string, OnNode>();
+  const running = async (): Promise<OnNode> => {
+    const last = [...nodes.values()].at(-1);
     if (last !== undefined) return last;
     throw new OptionsError(
       'storage',
@@ -53,18 +59,24 @@ export function copies(count = 2): Storage {
     );
   };
   const storage: AppendingStorage = {
-    open: async (...args) => (await bound()).open(...args),
-    save: async (...args) => (await bound()).save(...args),
-    remove: async (...args) => (await bound()).remove(...args),
-    due: async (...args) => (await bound()).due(...args),
-    keys: async (name) => (await bound()).keys(name),
+    open: async (...args) => (await running()).storage.open(...args),
+    save: async (...args) => (await running()).storage.save(...args),
+    remove: async (...args) => (await running()).storage.remove(...args),
+    due: async (...args) => (await running()).storage.due(...args),
+    keys: async (name) => (await running()).storage.keys(name),
   };
-  const reader = copiesReader((...request) => bound().then(() => lastKeeper!.askHosts(...request)));
+  const reader = copiesReader((...request) => running().then(({ keeper }) => keeper.askHosts(...request)));
   return withAbilities(storage, {
     onNode: (keeper, merge) => {
-      last = keeper.storage(count, merge);
-      lastKeeper = keeper;
-      return last;
+      const own = keeper.storage(count, merge);
+      nodes.delete(keeper.node);
+      nodes.set(keeper.node, { keeper, storage: own });
+      const close = async (): Promise<void> => {
+        if (nodes.get(keeper.node)?.keeper === keeper) nodes.delete(keeper.node);
+        // The keeper of an earlier release lacks this method.
+        keeper.stop?.();
+      };
+      return { ...own, close };
     },
     appends: true,
     inspection: { reader: () => reader, whyReadOnly: COPIES_ARE_READ_ONLY },

@@ -10,7 +10,7 @@
  */
 import { ExitError, FencedError } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
-import { isUnsendable, NOCONNECTION } from '../process/index.ts';
+import { isUnsendable, NOCONNECTION, stoppedError } from '../process/index.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToAppend } from './appended.ts';
 import type { AskHosts } from './copies-reader.ts';
@@ -148,6 +148,7 @@ export class CopyKeeper {
   /** Hosts whose release does not know `append`. */
   readonly #oldHosts = new Set<string>();
   #isLeaving = false;
+  #isStopped = false;
   #isRestoring = false;
   #restoredFor: string | undefined;
   /** The hosts for which `#repeatRemovals` runs or has run. */
@@ -158,6 +159,14 @@ export class CopyKeeper {
     this.#links = links;
     this.#self = holderOf(links.node, links.creation);
     this.#sweptMs = links.clock.nowMs();
+  }
+
+  get node(): string {
+    return this.#links.node;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
   }
 
   answer(method: keyof Answers, args: readonly unknown[]): unknown {
@@ -474,12 +483,14 @@ export class CopyKeeper {
    * Asks this node and all connected nodes, until each has answered or is lost. After a pause of this
    * program, it also waits until another host is connected again, or this node has its lease because it is
    * alone.
+   * @throws ExitError if this node has stopped, because its own copies may be stale
    */
   async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
     const { node: self, isHost, connected, hosts, heardLately, hasLease, call } = this.#links;
     const answers = new Map([[self, this.answer(method, args) as Answer]]);
     const skipped = new Set<string>();
     for (;;) {
+      if (this.#isStopped) throw stoppedError(self);
       const missing = connected().filter((node) => !answers.has(node) && !skipped.has(node));
       const isAlone = isHost && hosts().length === 0;
       if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || hasLease())) return answers;
