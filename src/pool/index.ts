@@ -211,6 +211,9 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
    * Returns an object with the methods of the actor. Each call is a task for one worker. There is no time
    * limit unless `timeout` is given.
    *
+   * A task goes to the pool, not to a pid, so it can overtake a message that was sent to one of `pids()`. To
+   * configure the workers before a task, await a call to each pid.
+   *
    * If `signal` is aborted or the time is up, the task is stopped, even if its code is in an endless loop:
    * its worker ends, and another one takes its place. A spare worker gets ready for that when a task with a
    * limit begins. If the worker has other tasks too (`tasksPerWorker`), it ends only if the stopped task does

@@ -68,6 +68,8 @@ export class StandIn implements Behaviour {
   readonly monitors = new Map<string, { readonly ref: Ref; readonly number: number }>();
   readonly #process: Process;
   readonly #worker: StandInWorker;
+  /** Set until `aroundCall` has passed on or refused a request. The next message waits, to keep the order. */
+  #undecided: Promise<void> | undefined = undefined;
 
   constructor(process: Process, worker: StandInWorker) {
     this.#process = process;
@@ -84,7 +86,17 @@ export class StandIn implements Behaviour {
     return this.#worker.work(this.#process.number);
   }
 
-  handle(message: unknown): void {
+  handle(message: unknown): unknown {
+    try {
+      this.#pass(message);
+    } catch (error) {
+      // The sender's mistake must not end the worker, which has the tasks of others.
+      this.#process.system.messages.drop(this.#process, message, error);
+    }
+    return this.#undecided;
+  }
+
+  #pass(message: unknown): void {
     const { number, system } = this.#process;
     if (message instanceof PendingCall) this.#call(message);
     else if (message instanceof Cast) this.#cast(message.method, message.args, message.context);
@@ -134,13 +146,28 @@ export class StandIn implements Behaviour {
       );
   }
 
-  async #around(
+  #around(
     method: string,
     args: readonly unknown[],
     context: CallContext | undefined,
     send: () => unknown,
   ): Promise<unknown> {
-    return inContext(context, () => runAround(this.#process, method, args, send));
+    let decide!: () => void;
+    const undecided = new Promise<void>((resolve) => {
+      decide = resolve;
+    });
+    this.#undecided = undecided;
+    const decided = (): void => {
+      if (this.#undecided === undecided) this.#undecided = undefined;
+      decide();
+    };
+    const next = (): unknown => {
+      decided();
+      return send();
+    };
+    const result = (async () => inContext(context, () => runAround(this.#process, method, args, next)))();
+    result.then(decided, decided);
+    return result;
   }
 
   /** Passes on a call of this node. */
@@ -178,7 +205,6 @@ export class StandIn implements Behaviour {
     const { answers } = process.system;
     const [, from, request] = message.elements;
     const [caller, tag] = (from as Tuple).elements as [Pid, unknown];
-    process.extra.deferredReplies += 1;
     const once = (settle: () => void): void => {
       process.extra.deferredReplies -= 1;
       if (!process.alive) return;
@@ -203,6 +229,8 @@ export class StandIn implements Behaviour {
             : answers.refuseTerm(process, caller, tag, reasonIn(error)),
         ),
     });
+    // Not before `#ask`, which throws if the request cannot be sent.
+    process.extra.deferredReplies += 1;
     whenCancelled(process.system, caller, tag, cancel);
   }
 

@@ -1,0 +1,54 @@
+/** An actor whose methods count their runs in shared memory, and block their thread until a test lets them go on. */
+import { actor, type Deferred } from 'beamish';
+
+/** The first number counts the runs. The gate is open when the second one is not 0. */
+export type Gate = Int32Array;
+
+function pass(gate: Gate): number {
+  const runs = Atomics.add(gate, 0, 1) + 1;
+  Atomics.wait(gate, 1, 0);
+  return runs;
+}
+
+export default actor('gates', (self) => {
+  const seen: unknown[] = [];
+  const held: Deferred<string>[] = [];
+  const defer = (): Deferred<string> => {
+    const reply = self.deferReply<string>();
+    held.push(reply);
+    return reply;
+  };
+  return {
+    pass,
+    async passLater(gate: Gate) {
+      await null;
+      return pass(gate);
+    },
+    async *passInStream(gate: Gate) {
+      yield 'first';
+      await new Promise((resolve) => setImmediate(resolve));
+      yield pass(gate);
+    },
+    async *waitInStream() {
+      yield 'first';
+      await new Promise(() => {});
+    },
+    async *slowStream(ms: number) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+      yield* [1, 2];
+    },
+    defer,
+    release: () => {
+      for (const reply of held.splice(0)) reply.reply('released');
+    },
+    /** Waits for a message, so that the next calls gather in the mailbox. */
+    pause: async () => void (await self.receive((message) => message === 'go')),
+    note: (value: unknown) => void seen.push(value),
+    seen: () => seen,
+    fill: (_other: unknown, { out }: { out: Int32Array; more?: unknown }) => void out.fill(42),
+    callNobody: () => self.call('nobody', 'anything'),
+    spin: () => {
+      for (;;);
+    },
+  };
+});
