@@ -25,7 +25,19 @@ export type Packed =
    * `buffers`: the objects in `value` that must become a `Buffer` again. Both are copied together, so
    * `buffers` still has the same objects as `value` after that.
    */
-  { readonly value: unknown; readonly buffers?: readonly Uint8Array[] } | { readonly bytes: Uint8Array };
+  | { readonly value: unknown; readonly buffers?: readonly Uint8Array[] }
+  | { readonly bytes: Uint8Array }
+  /** Holds both shared memory, which encoding would copy, and values that must be encoded. */
+  | { readonly container: keyof typeof CONTAINERS; readonly parts: readonly Packed[] };
+
+/** How each kind of container is made from the parts that `split` returns. */
+const CONTAINERS = {
+  array: (parts: unknown[]) => parts,
+  tuple: (parts: unknown[]) => new Tuple(parts),
+  set: (parts: unknown[]) => new Set(parts),
+  map: (parts: unknown[]) => new Map(parts as [unknown, unknown][]),
+  object: (parts: unknown[]) => Object.fromEntries(parts as [string, unknown][]),
+};
 
 /** The number of a process, which is part of its pid. */
 type Number = number;
@@ -155,14 +167,43 @@ const SMALL_BYTES = 16_384;
 
 /** @throws EncodeError if the value cannot be encoded */
 export function pack(value: unknown): Packed {
+  return packInside(value, NO_CONTAINERS);
+}
+
+const NO_CONTAINERS: readonly unknown[] = [];
+
+/** @param outer - the containers that were split on the way here. The codec refuses a cycle */
+function packInside(value: unknown, outer: readonly unknown[]): Packed {
   const buffers: Uint8Array[] = [];
   if (isCloneable(value, buffers, new Set())) return buffers.length === 0 ? { value } : { value, buffers };
+  const found = !outer.includes(value) && hasSharedMemory(value, new Set()) ? split(value) : undefined;
+  if (found !== undefined) {
+    const inner = [...outer, value];
+    return { container: found[0], parts: found[1].map((part) => packInside(part, inner)) };
+  }
   const writer = new ByteWriter(256);
   codec.write(writer, value);
   return { bytes: writer.toBytes() };
 }
 
+function split(value: unknown): [keyof typeof CONTAINERS, readonly unknown[]] | undefined {
+  if (Array.isArray(value)) return ['array', Array.from(value)];
+  if (value instanceof Tuple) return ['tuple', value.elements];
+  if (value instanceof Set) return ['set', [...value]];
+  if (value instanceof Map) return ['map', [...value]];
+  return isPlain(value) ? ['object', Object.entries(value as object)] : undefined;
+}
+
+function hasSharedMemory(value: unknown, seen: Set<object>): boolean {
+  if (typeof value !== 'object' || value === null || seen.has(value)) return false;
+  if ((ArrayBuffer.isView(value) ? value.buffer : value) instanceof SharedArrayBuffer) return true;
+  seen.add(value);
+  const parts = Array.isArray(value) ? value : isPlain(value) ? Object.values(value) : split(value)?.[1];
+  return parts?.some((part) => hasSharedMemory(part, seen)) === true;
+}
+
 export function unpack(packed: Packed): unknown {
+  if ('parts' in packed) return CONTAINERS[packed.container](packed.parts.map(unpack));
   if ('bytes' in packed) {
     const { buffer, byteOffset, length } = packed.bytes;
     return codec.read(Buffer.from(buffer, byteOffset, length), 0, length);

@@ -48,7 +48,7 @@ export interface PoolOptions<A = AnyActor> {
   /**
    * - `'thread'`: each worker is a thread of this app.
    * - `'process'`: each worker is an operating system process. If native code crashes one, the app keeps
-   *   running. Messages take longer, and `transfer()` copies. @default 'thread'
+   *   running. Messages take longer, `transfer()` copies, and no memory is shared. @default 'thread'
    */
   readonly isolation?: 'thread' | 'process';
 }
