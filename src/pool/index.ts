@@ -11,7 +11,7 @@
  * not make other processes slower.
  */
 import { checkOptions } from '../checks.ts';
-import { CallTimeoutError, ExitError, LimitError, messageOf } from '../errors.ts';
+import { CallTimeoutError, ExitError, LimitError, messageOf, ofCall } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Workers } from '../platform/index.ts';
 import { waitFor } from '../platform/wait.ts';
@@ -118,7 +118,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   /** Called when a worker is ready or lost, and when a task is done. */
   readonly #changed = new Set<() => void>();
   /** The latest failure of a worker. After `stop()`, says that the pool has stopped. */
-  #failure: unknown = undefined;
+  #failure: ExitError | undefined = undefined;
   /** Set when the pool takes no new tasks. */
   #stopped: Promise<void> | undefined = undefined;
   /** Whether the tasks have had their time to finish, so that no worker is replaced any more. */
@@ -262,7 +262,12 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   ): PoolMap<MethodResult<A, M>>;
   map(items: Iterable<unknown> | AsyncIterable<unknown>, method: string, options: MapOptions = {}): never {
     // The worker would take a call without a name for a request.
-    const name = checkMethod(method);
+    let name: string;
+    try {
+      name = checkMethod(method);
+    } catch (error) {
+      throw ofCall(error, false);
+    }
     // Twice as many as can run, so that each worker finds its next task in the queue.
     const concurrency = 2 * this.#o.maximum * this.#o.tasksPerWorker;
     const run = (item: unknown, limits: CallOptions) => this.#run(name, [item], limits, true);
@@ -319,8 +324,14 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const hook = this.#system.aroundCall;
     if (hook === undefined) return this.#submit(method, args, limits, isMapped);
     const call = { actor: this.#name, key: undefined, method, args };
-    return (async () =>
-      around(hook, this.#system.logger, call, () => this.#submit(method, args, limits, isMapped)))();
+    let attempts = 0;
+    const next = (): Promise<unknown> => {
+      const result = this.#submit(method, args, limits, isMapped);
+      attempts += 1;
+      // An earlier attempt of the middleware may have run.
+      return attempts === 1 ? result : result.catch((error) => Promise.reject(ofCall(error, true)));
+    };
+    return (async () => around(hook, this.#system.logger, call, next))();
   }
 
   #submit(
@@ -331,7 +342,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   ): Promise<unknown> {
     const { node, clock, tracing } = this.#system;
     if (this.#stopped !== undefined)
-      return Promise.reject(new ExitError(SHUTDOWN, node, 'the pool has stopped'));
+      return Promise.reject(ofCall(new ExitError(SHUTDOWN, node, 'the pool has stopped'), false));
     const { signal } = limits;
     if (signal?.aborted === true) return Promise.reject(signal.reason);
     const task = new Task(
@@ -346,7 +357,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     if (this.#free.length > 0) this.#begin(task, this.#free.at(-1)!);
     else if (!isMapped && this.#waiting >= this.#o.maxWaiting && !this.#canGrow()) {
       this.#counts.failed += 1;
-      return Promise.reject(this.#fullError(task));
+      return Promise.reject(ofCall(this.#fullError(task), false));
     } else {
       if (!isMapped) {
         const running = () => this.#longestTask();
@@ -407,7 +418,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       worker.run(task);
     } catch (error) {
       // An argument cannot be sent.
-      task.fail(error);
+      task.fail(ofCall(error, false));
       return;
     }
     const { tasks, hasDeferred } = this.#workers.get(worker)!;
@@ -553,13 +564,17 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
 
   #failIfHopeless(): void {
     const isAnyReady = [...this.#workers.keys()].some(({ isReady }) => isReady);
-    if (this.#isOver || (this.#crashes.keepFailing && !isAnyReady)) this.#failWaiting(this.#failure);
+    if (this.#isOver || (this.#crashes.keepFailing && !isAnyReady)) this.#failWaiting(this.#failure!);
   }
 
-  #failWaiting(error: unknown): void {
+  #failWaiting({ reason, destination, message, cause }: ExitError): void {
     while (this.#queue.length > 0) {
       const task = this.#queue.shift();
-      if (!task.settled) task.fail(error);
+      if (task.settled) continue;
+      // Each task has an error of its own, because middleware that repeats a task changes `mayHaveRun`.
+      task.fail(
+        ofCall(new ExitError(reason, destination, message, cause === undefined ? {} : { cause }), false),
+      );
     }
     this.#waiting = 0;
   }

@@ -1,6 +1,6 @@
 /** The processes of a worker, as the node sees them. */
 import { argsOf } from '../actor/behaviour.ts';
-import { messageOf, ReplyError } from '../errors.ts';
+import { BeamishError, messageOf, ofCall, ReplyError } from '../errors.ts';
 import { type CallContext, inContext, toHeader } from '../platform/call-context.ts';
 import { runAround } from '../process/around-call.ts';
 import {
@@ -175,7 +175,7 @@ export class StandIn implements Behaviour {
     if (call.isCancelled) return;
     call.mayHaveRun = true;
     const process = this.#process;
-    const { answers, calls } = process.system;
+    const { answers, aroundCall, calls } = process.system;
     const { extra } = process;
     // The call fails if this process ends before it answers.
     extra.unanswered ??= new Set();
@@ -189,13 +189,17 @@ export class StandIn implements Behaviour {
       reject: (error) =>
         once(() => {
           if (error instanceof ReplyError) answers.answerError(call, error);
-          else calls.fail(call, 'refused', reasonIn(error), error);
+          else {
+            // Middleware may have made several attempts.
+            if (error instanceof BeamishError && aroundCall === undefined) call.mayHaveRun = error.mayHaveRun;
+            calls.fail(call, 'refused', reasonIn(error), error);
+          }
         }),
     };
     try {
       call.onCancel = this.#ask(call.caller.pid, call, answered);
     } catch (error) {
-      once(() => calls.pending.reject(call, error));
+      once(() => calls.pending.reject(call, ofCall(error, false)));
     }
   }
 

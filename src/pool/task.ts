@@ -3,7 +3,7 @@
  * limit or its caller.
  */
 import { show } from '../checks.ts';
-import { BeamishError, CallTimeoutError, ExitError } from '../errors.ts';
+import { BeamishError, CallTimeoutError, ExitError, ofCall } from '../errors.ts';
 import { activeContext } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import { limitWait, rejection, type TimeLimit } from '../platform/wait.ts';
@@ -98,9 +98,12 @@ export class Task implements Answered {
   /** @param running - returns what the workers do meanwhile, for the error */
   limitWaiting(timeoutMs: number, clock: Clock, gaveUp: () => void, running: () => string): void {
     const late = () =>
-      new CallTimeoutError(
-        `${this.describe()} has waited ${timeoutMs} ms for a free worker (queue.timeout)${running()}. Use more workers, or give the pool less work`,
-        timeoutMs,
+      ofCall(
+        new CallTimeoutError(
+          `${this.describe()} has waited ${timeoutMs} ms for a free worker (queue.timeout)${running()}. Use more workers, or give the pool less work`,
+          timeoutMs,
+        ),
+        false,
       );
     this.#limit({ clock, timeoutMs, late }, gaveUp);
   }
@@ -150,9 +153,8 @@ export class Task implements Answered {
       const isMissing = error.reason instanceof Tuple && error.reason.elements[0] === UNDEF;
       why ??= isMissing ? 'the actor has no such method' : describeReason(error.reason);
       const text = `${task} failed: ${why}`;
-      this.fail(
-        new ExitError(error.reason, task, text, error.cause === undefined ? {} : { cause: error.cause }),
-      );
+      const options = error.cause === undefined ? {} : { cause: error.cause };
+      this.fail(ofCall(new ExitError(error.reason, task, text, options), error.mayHaveRun));
     } else this.fail(error);
     this.#done(this, true);
   }
