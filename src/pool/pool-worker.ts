@@ -17,6 +17,7 @@ import {
   SHUTDOWN,
 } from '../process/index.ts';
 import { STOP_MS } from '../process/shutdown.ts';
+import type { Pid } from '../term/identifiers.ts';
 import {
   type FromWorker,
   inTrace,
@@ -177,6 +178,12 @@ export class PoolWorker implements StandInWorker {
 
   send(message: ToWorker, transfer?: readonly ArrayBuffer[]): void {
     sendable(() => this.#worker.send(message, transfer));
+  }
+
+  /** Ends the stream of a task whose caller has given up. */
+  endStream(producer: Pid): void {
+    const { signals, outside } = this.#o.system;
+    signals.exit(outside, producer, SHUTDOWN);
   }
 
   /** Resolves as soon as the code of the worker yields. */

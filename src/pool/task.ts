@@ -8,7 +8,7 @@ import { activeContext } from '../platform/call-context.ts';
 import type { Clock } from '../platform/clock.ts';
 import { limitWait, rejection, type TimeLimit } from '../platform/wait.ts';
 import { type CallOptions, describeReason, SHUTDOWN, UNDEF } from '../process/index.ts';
-import { isHandle } from '../process/streams/index.ts';
+import { isHandle, producerOf } from '../process/streams/index.ts';
 import { Tuple } from '../term/tuple.ts';
 import type { PoolWorker } from './pool-worker.ts';
 import type { Answered } from './stand-in.ts';
@@ -132,7 +132,7 @@ export class Task implements Answered {
       this.#settle();
       this.#counts.finished += 1;
       this.#resolve(isHandle(value) ? this.#read(this, value, this.#limits) : value);
-    }
+    } else if (isHandle(value)) this.worker!.endStream(producerOf(value));
     this.#done(this, true);
   }
 

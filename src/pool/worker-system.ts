@@ -25,7 +25,7 @@ import {
 import { DEAD } from '../process/process.ts';
 import type { Body } from '../process/program.ts';
 import { Signals } from '../process/signals.ts';
-import { isHandle, readerOf } from '../process/streams/index.ts';
+import { isHandle, producerOf, readerOf } from '../process/streams/index.ts';
 import type { ProcessSystemOptions } from '../process/system.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
@@ -90,6 +90,12 @@ export class WorkerSystem extends ProcessSystem {
     if (to instanceof Pid) return this.lookup(to) !== undefined;
     if (typeof to === 'string') return this.named(to) !== undefined;
     return to instanceof At && to.node === this.node && this.named(to.name.name) !== undefined;
+  }
+
+  /** If the result of a task is a stream, it waits for the pool, however long the node is busy. */
+  keepStream(result: unknown): void {
+    const producer = isHandle(result) ? this.lookup(producerOf(result)) : undefined;
+    if (producer !== undefined) producer.extra.parent = this.outside.pid;
   }
 
   override start<Args extends readonly unknown[]>(

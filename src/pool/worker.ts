@@ -200,6 +200,7 @@ class Worker implements Parent {
       const answer = inTrace(system.tracing, trace, call);
       if (caller.pendingCalls !== undefined) this.#calls.set(id, caller.pendingCalls);
       const result = await answer;
+      if (from === undefined) system.keepStream(result);
       this.#send({ kind: 'answer', id, result: pack(result) }, takeTransfers([result]));
     } catch (error) {
       this.#send({ kind: 'answer', id, error: packAnyway(error) });

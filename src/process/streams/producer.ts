@@ -37,8 +37,12 @@ import {
   STREAM,
 } from './protocol.ts';
 
-/** A producer ends if no reader has named itself after this time. */
-const UNREAD_MS = 5_000;
+/**
+ * A producer ends if no reader has named itself after this many steps. Code that blocks the thread also keeps
+ * the reader's message out, so it uses up only one step, however long it takes.
+ */
+const UNREAD_STEPS = 5;
+const UNREAD_STEP_MS = 1_000;
 
 /** Each origin of shared streams is named after the first producer that has read it. */
 const sources = new WeakMap<object, Pid>();
@@ -108,13 +112,21 @@ export class Producer implements OpenStream {
       : tuple(STREAM, process.pid);
     // A drain waits for processes that still owe an answer.
     if (!this.resumes) process.extra.deferredReplies = 1;
-    this.#unread = system.clock.setTimeout(() => this.#exit(NORMAL), UNREAD_MS);
+    this.#awaitReader(UNREAD_STEPS);
     system.whenEnded(process, () => {
       system.clock.clearTimeout(this.#unread);
       this.#close();
     });
     owner.extra.streams ??= new Set();
     owner.extra.streams.add(this);
+  }
+
+  #awaitReader(steps: number): void {
+    const { system, extras } = this.#process;
+    // A parent, such as a pool, either reads the stream or ends it.
+    if (extras?.parent !== undefined) return;
+    if (steps === 0) this.#exit(NORMAL);
+    else this.#unread = system.clock.setTimeout(() => this.#awaitReader(steps - 1), UNREAD_STEP_MS);
   }
 
   /** Returns the last elements of the handle. */
