@@ -1,5 +1,5 @@
 /** An actor whose methods count their runs in shared memory, and block their thread until a test lets them go on. */
-import { actor, type Deferred } from 'beamish';
+import { actor, type Deferred, type Pid } from 'beamish';
 
 /** The first number counts the runs. The gate is open when the second one is not 0. */
 export type Gate = Int32Array;
@@ -47,7 +47,8 @@ export default actor('gates', (self) => {
     seen: () => seen,
     fill: (_other: unknown, { out }: { out: Int32Array; more?: unknown }) => void out.fill(42),
     callNobody: () => self.call('nobody', 'anything'),
-    spin: () => {
+    spin: (listener?: Pid) => {
+      if (listener !== undefined) self.send(listener, 'spins');
       for (;;);
     },
   };

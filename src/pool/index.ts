@@ -9,12 +9,16 @@
  * stand-in: an ordinary process of the node, which has the pid that everybody knows (`stand-in.ts`). So a
  * worker need not be a node. Links, monitors, names and groups need no code of their own for workers, and do
  * not make other processes slower.
+ *
+ * A worker can have several tasks. It reports when the turn of each one ends (`turns.ts`), which starts the
+ * time of the next. When a caller gives up, its task or stream must end soon, or the worker is replaced. The
+ * other tasks run again only if their tickets prove that they have not begun (`tickets.ts`).
  */
 import { checkOptions } from '../checks.ts';
 import { CallTimeoutError, ExitError, LimitError, messageOf, ofCall } from '../errors.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Workers } from '../platform/index.ts';
-import { waitFor } from '../platform/wait.ts';
+import { limitWait, waitFor } from '../platform/wait.ts';
 import { around } from '../process/around-call.ts';
 import { makeClient } from '../process/client.ts';
 import {
@@ -35,7 +39,7 @@ import type { Pid } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
 import { Crashes } from './crashes.ts';
 import { type MapOptions, PoolMap } from './map.ts';
-import { activeTrace, pack } from './messages.ts';
+import { activeTrace } from './messages.ts';
 import { checkUrl, type PoolOptions, type ResolvedPoolOptions, resolvePoolOptions } from './options.ts';
 import { PoolWorker, type WorkerOwner } from './pool-worker.ts';
 import { SharedSignals, Task, type TaskCounts } from './task.ts';
@@ -45,6 +49,12 @@ import { SharedSignals, Task, type TaskCounts } from './task.ts';
  * worker is replaced.
  */
 const ANSWER_MS = 100;
+
+/**
+ * The same for a stream and a deferred task. It is longer, because they run beside other work, which the pool
+ * cannot tell from theirs.
+ */
+const BACKGROUND_MS = 1_000;
 
 /**
  * The queue drops tasks that have failed while they waited, as soon as there are this many more of them than
@@ -80,14 +90,14 @@ export interface PoolNumbers {
 
 /** What the pool knows of a worker. */
 interface State {
-  /** The tasks that the worker has not answered yet, in the order in which the actor gets them. */
+  /** The task whose turn it is, and those that wait behind it in the worker. */
   readonly tasks: Set<Task>;
-  /** Whether the actor has used `deferReply()`, so that several tasks may have begun. */
-  hasDeferred: boolean;
+  /** The tasks that have had their turn, and get a deferred reply. */
+  readonly deferred: Set<Task>;
+  /** The stopped tasks that must end soon, or whose streams must. Meanwhile the worker gets no task. */
+  readonly stopped: Set<Task>;
   /** When the actor became ready. `Infinity` while it is not ready. */
   readyMs: number;
-  /** Whether the pool waits for the end of a stopped task. */
-  isStopping: boolean;
   /** Ends the worker if it does not get ready, or starts the actor again after a pause. */
   timer: TimerHandle;
 }
@@ -139,6 +149,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     this.#o = resolved;
     const owner: WorkerOwner = {
       ready: (worker) => this.#ready(worker),
+      deferred: (worker, task) => this.#deferred(worker, task),
       actorEnded: (worker, error, wasReady) => this.#actorEnded(worker, error, wasReady),
       lost: (worker, error) => this.#lost(worker, error),
     };
@@ -217,8 +228,13 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
    * If `signal` is aborted or the time is up, the task is stopped, even if its code is in an endless loop:
    * its worker ends, and another one takes its place. A spare worker gets ready for that when a task with a
    * limit begins. If the worker has other tasks too (`tasksPerWorker`), it ends only if the stopped task does
-   * not end within 100 ms. The others then run on another worker. They fail if their arguments were moved
-   * with `transfer()`, or if the actor uses `deferReply()`, because then they may have begun.
+   * not end within 100 ms. The others then run on another worker if they have not begun, and their
+   * `queue.timeout` starts again. They fail if they have begun, if their arguments were moved with
+   * `transfer()`, or with `isolation: 'process'`, where the pool cannot know whether they have begun. There a
+   * stopped task can also still begin, behind a task that never awaits.
+   *
+   * A stream and a task with a deferred reply have a second instead of 100 ms. If their worker does not
+   * yield in that time, it ends, with its other streams.
    *
    * The time of `timeout` starts when the actor begins the task. `queue.timeout` limits the time before that.
    *
@@ -340,7 +356,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     limits: CallOptions,
     isMapped: boolean,
   ): Promise<unknown> {
-    const { node, clock, tracing } = this.#system;
+    const { node, tracing } = this.#system;
     if (this.#stopped !== undefined)
       return Promise.reject(ofCall(new ExitError(SHUTDOWN, node, 'the pool has stopped'), false));
     const { signal } = limits;
@@ -354,36 +370,52 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       this.#taskDone,
       this.#readStream,
     );
+    task.isMapped = isMapped;
     if (this.#free.length > 0) this.#begin(task, this.#free.at(-1)!);
     else if (!isMapped && this.#waiting >= this.#o.maxWaiting && !this.#canGrow()) {
       this.#counts.failed += 1;
       return Promise.reject(ofCall(this.#fullError(task), false));
-    } else {
-      if (!isMapped) {
-        const running = () => this.#longestTask();
-        task.limitWaiting(this.#o.queueTimeoutMs, clock, () => this.#gaveUp(task), running);
-      }
-      this.#wait(task);
-    }
+    } else this.#wait(task);
     if (signal !== undefined && !task.settled) this.#signals.add(signal, task);
     return task.promise;
   }
 
   /** A stream runs beside the other tasks of its worker. That worker stays, and gets tasks last. */
-  readonly #readStream = (
-    { worker, method, args, context }: Task,
-    handle: Tuple,
-    limits: CallOptions,
-  ): unknown => {
+  readonly #readStream = (task: Task, handle: Tuple, limits: CallOptions): unknown => {
     const system = this.#system;
     if (system.stopping) return Promise.reject(new ExitError(SHUTDOWN, system.node, 'the pool has stopped'));
-    worker!.streams += 1;
+    const { method, args, context } = task;
+    const worker = task.worker!;
+    let isOpen = true;
+    const gaveUp = (): void => {
+      if (isOpen) this.#endSoon(worker, task, BACKGROUND_MS);
+    };
+    const unlisten = limitWait([limits.signal], gaveUp);
+    worker.streams += 1;
     void system.ended(producerOf(handle)).then(() => {
-      worker!.streams -= 1;
-      worker!.idleSinceMs = system.clock.nowMs();
+      isOpen = false;
+      unlisten();
+      worker.streams -= 1;
+      worker.idleSinceMs = system.clock.nowMs();
+      if (this.#workers.get(worker)?.stopped.delete(task) === true && worker.isReady) this.#feed(worker);
       this.#tellChange();
     });
-    return readerOf(system, handle, system.outside, { target: 'the pool', method, args, context }, limits);
+    // No closure may use this variable, because a reader that the program has dropped must be collected.
+    const reader = readerOf(
+      system,
+      handle,
+      system.outside,
+      { target: 'the pool', method, args, context },
+      limits,
+    );
+    if (limits.timeout === undefined) return reader;
+    const { next } = reader;
+    reader.next = () =>
+      next().catch((error) => {
+        if (error instanceof CallTimeoutError) gaveUp();
+        throw error;
+      });
+    return reader;
   };
 
   #longestTask(): string {
@@ -408,7 +440,10 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   }
 
   #enqueue(task: Task): void {
-    task.queuedMs = this.#system.clock.nowMs();
+    const { clock } = this.#system;
+    const running = () => this.#longestTask();
+    if (!task.isMapped) task.limitWaiting(this.#o.queueTimeoutMs, clock, () => this.#gaveUp(task), running);
+    task.queuedMs = clock.nowMs();
     this.#queue.push(task);
     this.#waiting += 1;
   }
@@ -421,9 +456,9 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       task.fail(ofCall(error, false));
       return;
     }
-    const { tasks, hasDeferred } = this.#workers.get(worker)!;
+    const { tasks } = this.#workers.get(worker)!;
     tasks.add(task);
-    if (tasks.size === 1 || hasDeferred) this.#limitTime(task);
+    if (tasks.size === 1) this.#limitTime(task);
     if (worker.running >= this.#o.tasksPerWorker) this.#unfree(worker);
     // Another worker gets ready, in case that this one must be stopped.
     if (task.hasLimit) this.#spare ??= this.#makeWorker();
@@ -438,43 +473,44 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const worker = task.worker!;
     worker.running -= 1;
     const state = this.#workers.get(worker);
-    if (state !== undefined) this.#nextTask(worker, state, task);
+    worker.tickets.giveBack(task.ticket);
+    if (state !== undefined) {
+      state.stopped.delete(task);
+      if (!state.deferred.delete(task)) this.#endTurn(worker, state, task);
+    }
     if (hasBegun) this.#crashes.resetBackoff();
     else if (!task.settled) {
       task.worker = undefined;
       this.#enqueue(task);
       this.#failIfHopeless();
     }
-    const next = worker.isReady ? worker : this.#free.at(-1);
+    const next = worker.isReady && state?.stopped.size === 0 ? worker : this.#free.at(-1);
     if (next !== undefined) this.#feed(next);
     this.#tellChange();
   };
 
-  /** A task is done, so the actor begins the next one, unless it has begun that already. */
-  #nextTask(worker: PoolWorker, state: State, done: Task): void {
-    const { tasks } = state;
-    const [first] = tasks;
-    tasks.delete(done);
-    if (first !== done) {
-      this.#hasDeferred(state);
-      return;
-    }
-    const [next] = tasks;
-    if (next?.settled === true) void this.#endStopped(worker, state);
-    else if (next !== undefined) this.#limitTime(next);
+  #deferred(worker: PoolWorker, task: Task): void {
+    const state = this.#workers.get(worker);
+    if (state === undefined) return;
+    state.deferred.add(task);
+    if (task.settled) this.#endSoon(worker, task, BACKGROUND_MS);
+    else this.#limitTime(task);
+    this.#endTurn(worker, state, task);
   }
 
-  /**
-   * Called when the pool notices that the actor uses `deferReply()`. Such an actor begins each task at once.
-   */
-  #hasDeferred(state: State): void {
-    if (state.hasDeferred) return;
-    state.hasDeferred = true;
-    for (const task of state.tasks) if (!task.settled) this.#limitTime(task);
+  /** If it was the turn of this task, the actor now begins the next one. */
+  #endTurn(worker: PoolWorker, { tasks }: State, task: Task): void {
+    const [first] = tasks;
+    tasks.delete(task);
+    if (first !== task) return;
+    const [next] = tasks;
+    if (next?.settled === true) this.#endSoon(worker, next);
+    else if (next !== undefined) this.#limitTime(next);
   }
 
   /** Gives waiting tasks to a worker. */
   #feed(worker: PoolWorker): void {
+    if (this.#workers.get(worker)?.stopped.size !== 0) return;
     const { tasksPerWorker } = this.#o;
     while (worker.running < tasksPerWorker && this.#queue.length > 0) {
       const task = this.#queue.shift();
@@ -499,8 +535,17 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     }
     const state = this.#workers.get(worker);
     if (state === undefined) return;
-    if (state.tasks.size <= 1) this.#replace(worker, task);
-    else void this.#endStopped(worker, state);
+    const { tasks, deferred } = state;
+    const isWithdrawn = worker.tickets.withdraw(task.ticket);
+    if (tasks.size + deferred.size <= 1) {
+      this.#replace(worker, task);
+      return;
+    }
+    worker.send({ kind: 'abort', id: task.id });
+    const [first] = tasks;
+    if (task === first) this.#endSoon(worker, task);
+    else if (deferred.has(task)) this.#endSoon(worker, task, BACKGROUND_MS);
+    else if (isWithdrawn) tasks.delete(task);
   }
 
   #dropFailed(): void {
@@ -510,47 +555,29 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     }
   }
 
-  /** If the actor runs a stopped task, replaces the worker unless that task ends soon. */
-  async #endStopped(worker: PoolWorker, state: State): Promise<void> {
-    const [task] = state.tasks;
-    if (task?.settled !== true || state.isStopping) return;
-    state.isStopping = true;
-    const isFree = await this.#isFree(worker);
-    state.isStopping = false;
-    if (!this.#workers.has(worker)) return;
-    if (!state.tasks.has(task)) {
-      // Another stopped task may be the first one now.
-      void this.#endStopped(worker, state);
-      return;
-    }
-    const others = [...state.tasks].filter(({ settled }) => !settled);
-    if (isFree && others.length > 0) {
-      this.#hasDeferred(state);
-      return;
-    }
-    if (!state.hasDeferred) for (const other of others) other.runAgain();
-    this.#replace(worker, task);
+  /** Replaces the worker, unless a stopped task or its stream ends soon. */
+  #endSoon(worker: PoolWorker, task: Task, limitMs = ANSWER_MS): void {
+    const state = this.#workers.get(worker);
+    if (state === undefined || state.stopped.has(task)) return;
+    state.stopped.add(task);
+    this.#unfree(worker);
+    void this.#awaitEnd(worker, state, task, limitMs);
   }
 
-  /** Resolves after `ANSWER_MS`, with whether the actor has reached the end of its mailbox. */
-  #isFree(worker: PoolWorker): Promise<boolean> {
-    let isFree = false;
-    const answered = () => {
-      isFree = true;
-    };
-    const { actor } = worker;
-    // Calls a method that does not exist: the actor refuses the call, and goes on.
-    if (actor !== undefined)
-      worker.ask(
-        actor.number,
-        '',
-        pack([]),
-        { resolve: answered, reject: answered },
-        pack(this.#system.outside.pid),
-      );
-    return new Promise((resolve) => {
-      this.#system.clock.setTimeout(() => resolve(isFree), ANSWER_MS);
-    });
+  async #awaitEnd(worker: PoolWorker, { tasks, stopped }: State, task: Task, limitMs: number): Promise<void> {
+    const { clock } = this.#system;
+    const others = () => [...tasks].filter(({ settled }) => !settled);
+    // The stopped task cannot end while another one has the thread, so that time does not count.
+    const isHeld = () => others().some(({ ticket }) => worker.tickets.holdsThread(ticket));
+    let wasHeld: boolean;
+    do {
+      wasHeld = isHeld();
+      // If the node was busy, timers run before the answers that have arrived meanwhile.
+      await new Promise<void>((resolve) => clock.setTimeout(() => clock.setImmediate(resolve), limitMs));
+      if (!stopped.has(task) || !this.#workers.has(worker)) return;
+    } while (wasHeld || isHeld());
+    for (const other of others()) if (worker.tickets.withdraw(other.ticket)) other.runAgain();
+    this.#replace(worker, task);
   }
 
   #replace(worker: PoolWorker, task: Task): void {
@@ -590,9 +617,9 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     this.#spare = undefined;
     this.#workers.set(worker, {
       tasks: new Set(),
-      hasDeferred: false,
+      deferred: new Set(),
+      stopped: new Set(),
       readyMs: Number.POSITIVE_INFINITY,
-      isStopping: false,
       timer: undefined,
     });
     this.#startActor(worker);
@@ -636,7 +663,6 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     if (state === undefined) return;
     this.#system.clock.clearTimeout(state.timer);
     state.readyMs = this.#system.clock.nowMs();
-    state.hasDeferred = false;
     this.#name = worker.name!;
     this.#feed(worker);
     this.#tellChange();

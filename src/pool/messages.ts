@@ -56,6 +56,8 @@ export type ToWorker =
       /** The process that writes the output. */
       readonly user: Packed;
       readonly args: Packed;
+      /** See `tickets.ts`. */
+      readonly tickets: Uint8Array | undefined;
     }
   /** More numbers for processes. */
   | { readonly kind: 'numbers'; readonly first: Number }
@@ -68,6 +70,8 @@ export type ToWorker =
       readonly data: Packed;
       /** The caller, if it is a process. */
       readonly from?: Packed;
+      /** Of a task that may have to wait in the worker: see `tickets.ts`. */
+      readonly ticket?: number;
       /** The trace and the context of the caller. */
       readonly trace?: string | undefined;
     }
@@ -130,6 +134,8 @@ export type FromWorker =
     }
   /** The answer to a `call`. With neither result nor error, the process had ended before the call arrived. */
   | { readonly kind: 'answer'; readonly id: number; readonly result?: Packed; readonly error?: Packed }
+  /** The handler of a task with a ticket has ended, and the answer comes later. */
+  | { readonly kind: 'deferred'; readonly id: number }
   /** A process does something outside of the worker: see `operations.ts`. */
   | {
       readonly kind: 'do';

@@ -33,12 +33,15 @@ import { operate } from './operations.ts';
 import type { ResolvedPoolOptions } from './options.ts';
 import { type Answered, StandIn, type StandInWorker, standInFor } from './stand-in.ts';
 import type { Task } from './task.ts';
+import { Tickets } from './tickets.ts';
 import { takeTransfers } from './transfer.ts';
 
 /** The pool that a worker belongs to. */
 export interface WorkerOwner {
   /** The actor's `setup` is done. */
   ready(worker: PoolWorker): void;
+  /** The actor has gone on to its next message, and answers this task later. */
+  deferred(worker: PoolWorker, task: Task): void;
   /**
    * The actor has ended, but the thread or the operating system process still runs.
    * @param wasReady - false if `setup` has failed
@@ -84,6 +87,7 @@ export class PoolWorker implements StandInWorker {
   /** How many streams of its tasks are open. */
   streams = 0;
   idleSinceMs = 0;
+  readonly tickets: Tickets;
   readonly #o: PoolWorkerOptions;
   readonly #worker: Worker;
   readonly #answers = new Map<number, Sent>();
@@ -102,7 +106,8 @@ export class PoolWorker implements StandInWorker {
 
   constructor(options: PoolWorkerOptions) {
     this.#o = options;
-    const { isolation, memoryMb } = options.options;
+    const { isolation, memoryMb, tasksPerWorker } = options.options;
+    this.tickets = new Tickets(tasksPerWorker, isolation === 'thread');
     this.#worker = options.workers.start({
       url: options.url,
       isolation,
@@ -137,6 +142,7 @@ export class PoolWorker implements StandInWorker {
       numbers: this.#numbers,
       user: pack(system.groupLeaderOf(process)),
       args: pack(options.args),
+      tickets: this.tickets.memory,
     });
   }
 
@@ -146,11 +152,18 @@ export class PoolWorker implements StandInWorker {
     const id = this.#lastCall + 1;
     const { method, args, trace } = task;
     const data = pack(args);
-    this.send({ kind: 'call', id, process: process.number, method, data, trace }, takeTransfers(args));
+    const call = { kind: 'call', id, process: process.number, method, data, trace } as const;
+    const ticket = this.#o.options.tasksPerWorker > 1 || this.streams > 0 ? this.tickets.take() : undefined;
+    try {
+      this.send(ticket === undefined ? call : { ...call, ticket }, takeTransfers(args));
+    } catch (error) {
+      this.tickets.giveBack(ticket);
+      throw error;
+    }
     this.#lastCall = id;
     this.#remember(id, task, process.number, method);
     this.running += 1;
-    task.begin(this);
+    task.begin(this, id, ticket);
   }
 
   ask(
@@ -235,6 +248,11 @@ export class PoolWorker implements StandInWorker {
         if (message.error !== undefined) answered?.reject(unpack(message.error));
         else if (message.result !== undefined) answered?.resolve(unpack(message.result));
         else answered?.missed?.();
+        return;
+      }
+      case 'deferred': {
+        const task = this.#answers.get(message.id)?.answered;
+        if (task !== undefined) this.#o.owner.deferred(this, task as Task);
         return;
       }
       case 'loaded':

@@ -40,6 +40,11 @@ export class Task implements Answered {
   readonly context = activeContext();
   /** Undefined while the task waits in the queue. */
   worker: PoolWorker | undefined = undefined;
+  /** The id of its call in that worker, and its ticket there: see `tickets.ts`. */
+  id = 0;
+  ticket: number | undefined = undefined;
+  /** Whether it is a task of `map()`, to which the limits of the queue do not apply. */
+  isMapped = false;
   /** When the task came into the queue. */
   queuedMs = 0;
   settled = false;
@@ -117,12 +122,14 @@ export class Task implements Answered {
     this.#endLimit = limitWait([], end, limit);
   }
 
-  begin(worker: PoolWorker): void {
+  begin(worker: PoolWorker, id: number, ticket: number | undefined): void {
     this.worker = worker;
+    this.id = id;
+    this.ticket = ticket;
     this.#endLimit?.();
   }
 
-  /** The worker is about to end, but the actor has not begun this task. */
+  /** The worker is about to end, and the pool has withdrawn this task from it. */
   runAgain(): void {
     this.#shouldRunAgain = true;
   }

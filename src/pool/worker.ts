@@ -36,6 +36,7 @@ import {
   unpack,
 } from './messages.ts';
 import { takeTransfers } from './transfer.ts';
+import { Turns } from './turns.ts';
 import { type Parent, WorkerSystem } from './worker-system.ts';
 
 /** How many references a worker can make. */
@@ -67,6 +68,7 @@ function actorIn(module: { readonly default?: unknown }): AnyActor {
 }
 
 type Start = Extract<ToWorker, { kind: 'start' }>;
+type Call = Extract<ToWorker, { kind: 'call' }>;
 
 /** What a worker needs from the network: nothing, because the node sends for it. */
 const NO_NETWORK = new Proxy({} as SignalSink, { get: () => undefined });
@@ -77,6 +79,7 @@ class Worker implements Parent {
   readonly #asked = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void }>();
   /** The calls of the node that have no answer yet. */
   readonly #calls = new Map<number, PendingCall>();
+  readonly #turns: Turns;
   #lastAsked = 0;
   /** The process number of the actor, until the actor has taken it. */
   #actorNumber: number | undefined;
@@ -87,10 +90,11 @@ class Worker implements Parent {
 
   constructor(
     port: WorkerPort,
-    { node, creation, process, numbers, user, asyncContext }: Start,
+    { node, creation, process, numbers, user, asyncContext, tickets }: Start,
     tracing: Tracing | undefined,
   ) {
     this.#port = port;
+    this.#turns = new Turns(tickets, (id) => this.#send({ kind: 'deferred', id }));
     this.#nextNumber = numbers;
     this.#endOfNumbers = numbers + NUMBERS;
     const { clock, random, rejections, whenCollected } = platformEnv();
@@ -119,17 +123,18 @@ class Worker implements Parent {
   start(actor: AnyActor, { process: number, args }: Start): void {
     this.#actorNumber = number;
     const process = this.#system.start(actor, unpack(args) as unknown[]);
+    this.#turns.watch(process);
     process.extra.onReady = () => this.#send({ kind: 'ready', process: number });
   }
 
   receive(message: Exclude<ToWorker, Start>): void {
     switch (message.kind) {
       case 'call':
-        void this.#call(message);
+        this.#call(message);
         return;
       case 'abort': {
         const call = this.#calls.get(message.id);
-        if (call !== undefined) this.#system.calls.pending.cancel(call, KILLED);
+        if (call !== undefined && this.#turns.stop(call)) this.#system.calls.pending.cancel(call, KILLED);
         return;
       }
       case 'done': {
@@ -173,14 +178,16 @@ class Worker implements Parent {
     }
   }
 
-  async #call({
-    id,
-    process,
-    method,
-    data,
-    from,
-    trace,
-  }: Extract<ToWorker, { kind: 'call' }>): Promise<void> {
+  #call(message: Call): void {
+    const { id, ticket } = message;
+    const answered = this.#answer(message);
+    if (ticket === undefined) return;
+    // The actor takes the call in a later microtask.
+    const call = this.#calls.get(id);
+    if (call !== undefined) this.#turns.add(id, ticket, call, answered);
+  }
+
+  async #answer({ id, process, method, data, from, trace, ticket }: Call): Promise<void> {
     const system = this.#system;
     const value = unpack(data);
     const caller: Caller = {
@@ -205,6 +212,7 @@ class Worker implements Parent {
     } catch (error) {
       this.#send({ kind: 'answer', id, error: packAnyway(error) });
     }
+    if (ticket !== undefined) this.#turns.delete(this.#calls.get(id));
     this.#calls.delete(id);
   }
 
