@@ -23,6 +23,26 @@ it("calls and casts to a worker's pid keep their order with async middleware", a
   expect(await Promise.all([client.defer(), client.release()])).toEqual(['released', undefined]);
 });
 
+it('middleware that holds a call lets the next one pass when the caller gives up', async () => {
+  let next: (() => Promise<unknown>) | undefined;
+  const hooked = await nodes.start({
+    aroundCall: ({ args }, run) => {
+      if (args[0] !== 'held') return run();
+      next = run;
+      return new Promise(() => {});
+    },
+  });
+  await using pool = await openGates(hooked);
+  const [pid, controller] = [pool.pids()[0]!, new AbortController()];
+  const given = hooked.client(pid, { signal: controller.signal }).note('held');
+  await expect.poll(() => next).toBeDefined();
+  controller.abort();
+  await expect(given).rejects.toThrow();
+  await hooked.client(pid).note('later');
+  await expect(next!()).rejects.toThrow('no longer waits');
+  expect(await hooked.client(pid).seen()).toEqual(['later']);
+});
+
 it('a cast or a message that cannot be sent to a worker is dropped and logged', async () => {
   await using pool = await openGates(node);
   const pid = pool.pids()[0]!;

@@ -10,16 +10,12 @@ describe('a task beside a stopped task', () => {
   it('fails and does not run again if it has begun', async () => {
     await using pool = await openGates(node, { tasksPerWorker: 2 });
     const [gate, controller] = [closedGate(), new AbortController()];
-    const stopped = errorOf(pool.client({ signal: controller.signal }).defer());
-    const outcome = errorOf(pool.client().passLater(gate));
+    const outcome = errorOf(pool.client().defer());
+    void errorOf(pool.client({ signal: controller.signal }).pass(gate));
     await reached(gate);
-    const [pid] = pool.pids();
     controller.abort();
-    await stopped;
-    await expect.poll(() => pool.pids()).not.toContain(pid);
-    openGate(gate);
     expect(await outcome).toMatchObject({ code: 'ExitError', mayHaveRun: true });
-    expect(gate[0]).toBe(1);
+    expect(pool.running + pool.waiting).toBe(0);
   });
 
   it('runs once if the node was too busy to read its answer', async () => {
@@ -134,6 +130,31 @@ describe('a stream', () => {
       expect(await Promise.all([behind, pool.client().seen()])).toEqual([[], []]);
     },
   );
+
+  it('that blocks its thread is stopped by its timeout after its reader has left', {
+    tags: 'slow',
+  }, async () => {
+    await using pool = await openGates(node);
+    const gate = closedGate();
+    for await (const _ of pool.client({ timeout: 1_000 }).passInStream(gate)) {
+      await reached(gate);
+      break;
+    }
+    expect(await pool.client({ timeout: 10_000 }).seen()).toEqual([]);
+  });
+
+  it('does not end a task that blocks the thread after an await', { tags: 'slow' }, async () => {
+    await using pool = await openGates(node);
+    const [gate, controller] = [closedGate(), new AbortController()];
+    const items = await pool.client({ signal: controller.signal }).waitInStream();
+    await items.next();
+    const other = pool.client().passLater(gate);
+    await reached(gate);
+    controller.abort();
+    // This timer fires after the one that would end the worker.
+    setTimeout(() => openGate(gate), 1_200);
+    expect(await other).toBe(1);
+  });
 
   it('that only awaits keeps its worker when it is stopped', async () => {
     await using pool = await openGates(node);

@@ -234,9 +234,11 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
    * stopped task can also still begin, behind a task that never awaits.
    *
    * A stream and a task with a deferred reply have a second instead of 100 ms. If their worker does not
-   * yield in that time, it ends, with its other streams.
+   * yield in that time, it ends, with its other streams and deferred tasks. Time does not count while
+   * another task may run there, so give that one a `timeout` too.
    *
-   * The time of `timeout` starts when the actor begins the task. `queue.timeout` limits the time before that.
+   * The time of `timeout` starts when the actor begins the task. `queue.timeout` limits the time in the
+   * queue. Nothing limits `aroundCall`, and `stop()` does not wait for the tasks that it still holds.
    *
    * Only a native function that blocks its thread cannot be stopped. Its thread ends when the function
    * returns. With `isolation: 'process'`, it can be stopped too.
@@ -387,10 +389,10 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const { method, args, context } = task;
     const worker = task.worker!;
     let isOpen = true;
-    const gaveUp = (): void => {
-      if (isOpen) this.#endSoon(worker, task, BACKGROUND_MS);
+    const gaveUp = (limitMs = BACKGROUND_MS): void => {
+      if (isOpen) this.#endSoon(worker, task, limitMs);
     };
-    const unlisten = limitWait([limits.signal], gaveUp);
+    const unlisten = limitWait([limits.signal], () => gaveUp());
     worker.streams += 1;
     void system.ended(producerOf(handle)).then(() => {
       isOpen = false;
@@ -408,8 +410,14 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       { target: 'the pool', method, args, context },
       limits,
     );
-    if (limits.timeout === undefined) return reader;
-    const { next } = reader;
+    const { timeout = Number.POSITIVE_INFINITY } = limits;
+    if (timeout === Number.POSITIVE_INFINITY) return reader;
+    const { next, return: close } = reader;
+    // After a `break`, the generator still has the time of one item.
+    reader.return = (value) => {
+      gaveUp(Math.max(timeout, BACKGROUND_MS));
+      return close(value);
+    };
     reader.next = () =>
       next().catch((error) => {
         if (error instanceof CallTimeoutError) gaveUp();
@@ -568,7 +576,10 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const { clock } = this.#system;
     const others = () => [...tasks].filter(({ settled }) => !settled);
     // The stopped task cannot end while another one has the thread, so that time does not count.
-    const isHeld = () => others().some(({ ticket }) => worker.tickets.holdsThread(ticket));
+    // Beside a stream or a deferred task, that can be any task that has begun, also after an `await`.
+    const holds = ({ ticket }: Task): boolean =>
+      tasks.has(task) ? worker.tickets.holdsThread(ticket) : worker.tickets.mayHaveBegun(ticket);
+    const isHeld = () => others().some(holds);
     let wasHeld: boolean;
     do {
       wasHeld = isHeld();

@@ -5,6 +5,7 @@ import { type CallContext, inContext, toHeader } from '../platform/call-context.
 import { runAround } from '../process/around-call.ts';
 import {
   type AnyActor,
+  abortError,
   type Behaviour,
   Cast,
   Down,
@@ -138,7 +139,7 @@ export class StandIn implements Behaviour {
       });
     if (process.system.aroundCall === undefined) send();
     else
-      this.#around(method, args, context, send).catch((error) =>
+      this.#around(method, args, context, send).result.catch((error) =>
         process.system.logger.warn(
           'process',
           `a cast to ${process.describe()} was refused: ${messageOf(error)}`,
@@ -151,7 +152,7 @@ export class StandIn implements Behaviour {
     args: readonly unknown[],
     context: CallContext | undefined,
     send: () => unknown,
-  ): Promise<unknown> {
+  ): { readonly result: Promise<unknown>; readonly decided: () => void } {
     let decide!: () => void;
     const undecided = new Promise<void>((resolve) => {
       decide = resolve;
@@ -167,7 +168,7 @@ export class StandIn implements Behaviour {
     };
     const result = (async () => inContext(context, () => runAround(this.#process, method, args, next)))();
     result.then(decided, decided);
-    return result;
+    return { result, decided };
   }
 
   /** Passes on a call of this node. */
@@ -255,16 +256,23 @@ export class StandIn implements Behaviour {
       );
     };
     const hooked = aroundCall && (method ?? methodOf(request));
-    if (hooked === undefined) send(answered);
-    else {
-      const next = () => new Promise((resolve, reject) => send({ resolve, reject }));
-      this.#around(hooked, method === undefined ? argsOf(request) : args, context, next).then(
-        answered.resolve,
-        answered.reject,
-      );
-    }
-    return () => {
+    const abort = (): void => {
       if (id !== undefined && process.alive) this.#worker.send({ kind: 'abort', id });
+    };
+    if (hooked === undefined) {
+      send(answered);
+      return abort;
+    }
+    let isCancelled = false;
+    const next = () =>
+      new Promise((resolve, reject) => (isCancelled ? reject(abortError()) : send({ resolve, reject })));
+    const given = method === undefined ? argsOf(request) : args;
+    const { result, decided } = this.#around(hooked, given, context, next);
+    result.then(answered.resolve, answered.reject);
+    return () => {
+      isCancelled = true;
+      decided();
+      abort();
     };
   }
 }

@@ -38,6 +38,10 @@ export class Tickets {
     return Atomics.compareExchange(this.memory, ticket, WAITING, WITHDRAWN) < BEGUN;
   }
 
+  mayHaveBegun(ticket: number | undefined): boolean {
+    return this.memory === undefined || ticket === undefined || Atomics.load(this.memory, ticket) >= BEGUN;
+  }
+
   holdsThread(ticket: number | undefined): boolean {
     return (
       this.memory !== undefined && ticket !== undefined && Atomics.load(this.memory, ticket) === HOLDS_THREAD

@@ -59,7 +59,7 @@ export {
   topKeys,
 } from './call-numbers.ts';
 export type { CallTiming, StorageTime } from './call-timing.ts';
-export { isAbort, whenCancelled } from './cancel.ts';
+export { abortError, isAbort, whenCancelled } from './cancel.ts';
 export { makeClient } from './client.ts';
 export {
   type AnyDestination,
