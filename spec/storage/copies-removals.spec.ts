@@ -106,3 +106,41 @@ describe('a keeper', () => {
     expect(c!.answer('keys', ['cart/'])).toEqual([]);
   });
 });
+
+it('a removal does not delete what its first writer saves later in a partition', {
+  tags: 'slow',
+}, async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const options = {
+    state: { n: 0 },
+    storage: copies(2),
+    idleTimeout: 3_000,
+    merge: (one, other) => ({ n: one.n + other.n }),
+  };
+  const Cart = entity('cart', options, (self) => ({
+    add: (n = 1) => (self.state.n += n),
+    remove: () => self.remove(),
+  }));
+  const keys = Array.from({ length: 24 }, (_, i) => `k${i}`);
+  const all = (use: (cart) => unknown) =>
+    cluster.run(
+      Promise.all(
+        keys.map((key) => use(cluster.node(C).client(Cart(key), { retry: true, timeout: 30_000 }))),
+      ),
+    );
+  for (const name of [C, D]) await cluster.start(name, { entities: [Cart] });
+  await cluster.advance(8_000);
+  for (let i = 0; i < 5; i += 1) await all((cart) => cart.add());
+  for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
+  await cluster.advance(15_000);
+  await all((cart) => cart.add());
+  await all((cart) => cart.remove());
+  await cluster.advance(8_000);
+  cluster.partition([A, B, D], [C]);
+  await cluster.advance(25_000);
+  await all((cart) => cart.add(100));
+  await cluster.advance(8_000);
+  cluster.heal();
+  await cluster.advance(20_000);
+  expect(await all((cart) => cart.add(0))).toEqual(keys.map(() => 100));
+});

@@ -149,6 +149,11 @@ export class CopyKeeper {
   readonly #oldHosts = new Set<string>();
   #isLeaving = false;
   #isStopped = false;
+  /**
+   * Of all saves of this node. A key counts on from here, because in a partition `open` may find none of the
+   * earlier saves, and the copies that include those would seem to include the new one.
+   */
+  #highestCount = 0;
   #isRestoring = false;
   #restoredFor: string | undefined;
   /** The hosts for which `#repeatRemovals` runs or has run. */
@@ -304,7 +309,7 @@ export class CopyKeeper {
       for (const { copies } of answers.values()) for (const copy of copies) found = withCopy(found, copy);
       const token: Token = {
         opening,
-        count: Math.max(0, ...found.map((copy) => copy.count)),
+        count: Math.max(this.#highestCount, ...found.map((copy) => copy.count)),
         includes: unionOf(found),
         holders: found[0]?.holders ?? [],
         outdated: [...answers].flatMap(([node, { copies }]) => (copies.length > 0 ? [node] : [])),
@@ -366,6 +371,7 @@ export class CopyKeeper {
     token.mayExist ||= exists(bytes);
     token.count += 1;
     const { count } = token;
+    this.#highestCount = Math.max(this.#highestCount, count);
     const includes = { ...token.includes, [this.#self]: count };
     token.includes = includes;
     let copy = sendable({ opening, count, includes, bytes, shard, alarm, wanted, holders: [] });
