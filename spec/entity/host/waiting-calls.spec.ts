@@ -167,6 +167,15 @@ describe('a crash', () => {
     expect(events).toEqual(['alarm']);
   });
 
+  it('of the next process too does not delay an alarm that is overdue at its start', async () => {
+    const { client } = await start(withOnSave());
+    await cluster.run(client('k').arm(5_000));
+    await expect(cluster.run(client('k').fail(5_500))).rejects.toThrow('broken');
+    await expect(cluster.run(client('k').fail())).rejects.toThrow('broken');
+    await cluster.advance(3_000);
+    expect(events).toEqual(['alarm']);
+  });
+
   it('does not start a key again for an alarm that its setup could not store', async () => {
     const Count = entity(
       'count',

@@ -118,8 +118,7 @@ export class KeyAlarms {
 
   /** Tells the host when the stored key is due, as a save does, in case that this process crashes before. */
   loaded(dueMs: number | undefined): void {
-    if (dueMs !== undefined && dueMs > this.#system.clock.wallMs())
-      this.#owner.alarms.set(this.#life.key, dueMs);
+    if (dueMs !== undefined) this.#owner.alarms.set(this.#life.key, dueMs);
   }
 
   /** Returns whether an alarm was ringing. It is repeated then. */
@@ -133,8 +132,9 @@ export class KeyAlarms {
       return true;
     }
     // The setup may fail each time. So it is not tried each second, but when the storage is asked for alarms.
-    // That does not concern an alarm that has become due behind the handler of a message.
-    const message = this.#life.process.mailbox?.handling;
+    // That does not concern an alarm that has waited behind the handler of a message.
+    const { current, mailbox } = this.#life.process;
+    const message = current ?? mailbox?.handling;
     if ((message === undefined || isOwn(message)) && alarms.times.get(this.#life.key)! <= nowMs)
       alarms.set(this.#life.key, undefined);
     return false;
