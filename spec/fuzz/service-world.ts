@@ -445,7 +445,8 @@ export class World {
         expect(await node.call(Plain(key), 'echo', round)).toBe(round);
       }
       expect(await node.entityKeys(Counter)).toEqual(expect.arrayContaining(this.#keys));
-      expect([A, B]).toContain((await node.locate(Counter(this.#keys[0]!))).node);
+      const hosts = [A, B, C].filter((name) => this.cluster.isRunning(name));
+      expect(hosts).toContain((await node.locate(Counter(this.#keys[0]!))).node);
     }
     const broadcast = new Promise((resolve) => this.#pubsubs.get(A)!.subscribe(`round ${round}`, resolve));
     this.#pubsubs.get(B)!.broadcast(`round ${round}`, round);

@@ -268,6 +268,17 @@ it('a call that is queued or repeated sends its arguments as they were when it w
   expect((await nextSocket()).hello(NEW).calls[0][5]).toEqual(args);
 });
 
+it('the copy of an argument calls no constructor of a subclass of Array', () => {
+  class Stack extends Array {
+    constructor(...items: unknown[]) {
+      super();
+      this.push(...items);
+    }
+  }
+  void outcome(start().room('a').save(new Stack()));
+  expect(last().hello(NEW).calls[0][5]).toEqual([[]]);
+});
+
 it('an argument may be a proxy, and one that cannot be sent fails only its call', async () => {
   const room = start().room('a');
   last().hello(NEW);

@@ -34,7 +34,7 @@ function swapped(value: unknown, swap: (blob: Blob) => unknown, depth = 0): unkn
   const inner = (one: unknown): never => swapped(one, swap, depth + 1) as never;
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Blob) return swap(value);
-  if (Array.isArray(value)) return value.map(inner);
+  if (Array.isArray(value)) return Array.from(value, inner);
   if (value instanceof Date) return new Date(value.getTime());
   if (value instanceof Map) return new Map(inner([...value]));
   if (value instanceof Set) return new Set(inner([...value]));

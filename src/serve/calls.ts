@@ -104,8 +104,8 @@ export class Calls {
       const args = readArgs();
       const given = convert === toTerm ? (fromTerm(args) as unknown[]) : args;
       const fn = known ?? (await this.#modules.find(call.name));
-      // A Node.js stream emits its error in the next tick. If the function runs in a microtask, `#stream` reads
-      // the stream before that.
+      // A Node.js stream emits its error in the next tick. If the function runs in a microtask, `#stream`
+      // reads the stream before that.
       if ((flags & Flag.STREAM) !== 0) await undefined;
       if (call.isAborted) throw new Error('the caller is no longer waiting');
       const run =

@@ -8,7 +8,7 @@ interface Pipeable {
 
 interface Parts {
   next(): IteratorResult<unknown> | Promise<IteratorResult<unknown>>;
-  /** Ends the source early. A stream ends at once, even while `next()` waits; a generator at its next `yield`. */
+  /** A stream ends at once, even while `next()` waits; a generator at its next `yield`. */
   close(reason: unknown): Promise<unknown>;
 }
 
