@@ -143,6 +143,18 @@ describe('a stream', () => {
     expect(await pool.client({ timeout: 10_000 }).seen()).toEqual([]);
   });
 
+  it('is stopped by its signal after a break, before its timeout', { tags: 'slow' }, async () => {
+    await using pool = await openGates(node);
+    const [gate, controller] = [closedGate(), new AbortController()];
+    for await (const _ of pool.client({ timeout: 600_000, signal: controller.signal }).passInStream(gate)) {
+      await reached(gate);
+      break;
+    }
+    controller.abort();
+    const [pid] = pool.pids();
+    await expect.poll(() => pool.pids(), { timeout: 15_000 }).not.toContain(pid);
+  });
+
   it('does not end a task that blocks the thread after an await', { tags: 'slow' }, async () => {
     await using pool = await openGates(node);
     const [gate, controller] = [closedGate(), new AbortController()];

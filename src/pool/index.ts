@@ -94,8 +94,11 @@ interface State {
   readonly tasks: Set<Task>;
   /** The tasks that have had their turn, and get a deferred reply. */
   readonly deferred: Set<Task>;
-  /** The stopped tasks that must end soon, or whose streams must. Meanwhile the worker gets no task. */
-  readonly stopped: Set<Task>;
+  /**
+   * The stopped tasks, with the milliseconds in which they or their streams must end. Meanwhile the worker
+   * gets no task.
+   */
+  readonly stopped: Map<Task, number>;
   /** When the actor became ready. `Infinity` while it is not ready. */
   readyMs: number;
   /** Ends the worker if it does not get ready, or starts the actor again after a pause. */
@@ -566,13 +569,16 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
   /** Replaces the worker, unless a stopped task or its stream ends soon. */
   #endSoon(worker: PoolWorker, task: Task, limitMs = ANSWER_MS): void {
     const state = this.#workers.get(worker);
-    if (state === undefined || state.stopped.has(task)) return;
-    state.stopped.add(task);
+    if (state === undefined) return;
+    const earlierMs = state.stopped.get(task);
+    state.stopped.set(task, Math.min(limitMs, earlierMs ?? limitMs));
+    if (earlierMs !== undefined) return;
     this.#unfree(worker);
-    void this.#awaitEnd(worker, state, task, limitMs);
+    // In steps, so that no long timer keeps the program running.
+    void this.#awaitEnd(worker, state, task, Math.min(limitMs, BACKGROUND_MS));
   }
 
-  async #awaitEnd(worker: PoolWorker, { tasks, stopped }: State, task: Task, limitMs: number): Promise<void> {
+  async #awaitEnd(worker: PoolWorker, { tasks, stopped }: State, task: Task, stepMs: number): Promise<void> {
     const { clock } = this.#system;
     const others = () => [...tasks].filter(({ settled }) => !settled);
     // The stopped task cannot end while another one has the thread, so that time does not count.
@@ -580,13 +586,13 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const holds = ({ ticket }: Task): boolean =>
       tasks.has(task) ? worker.tickets.holdsThread(ticket) : worker.tickets.mayHaveBegun(ticket);
     const isHeld = () => others().some(holds);
-    let wasHeld: boolean;
-    do {
-      wasHeld = isHeld();
+    for (let waitedMs = 0; waitedMs < stopped.get(task)!; ) {
+      const wasHeld = isHeld();
       // If the node was busy, timers run before the answers that have arrived meanwhile.
-      await new Promise<void>((resolve) => clock.setTimeout(() => clock.setImmediate(resolve), limitMs));
+      await new Promise<void>((resolve) => clock.setTimeout(() => clock.setImmediate(resolve), stepMs));
       if (!stopped.has(task) || !this.#workers.has(worker)) return;
-    } while (wasHeld || isHeld());
+      if (!wasHeld && !isHeld()) waitedMs += stepMs;
+    }
     for (const other of others()) if (worker.tickets.withdraw(other.ticket)) other.runAgain();
     this.#replace(worker, task);
   }
@@ -629,7 +635,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     this.#workers.set(worker, {
       tasks: new Set(),
       deferred: new Set(),
-      stopped: new Set(),
+      stopped: new Map(),
       readyMs: Number.POSITIVE_INFINITY,
       timer: undefined,
     });

@@ -626,8 +626,7 @@ export class CopyKeeper {
     const isMine = ({ holders }: Copy): boolean => holders.find((one) => live.includes(one)) === this.#self;
     const removals: Entry[] = [];
     for (const [key, { copies }] of this.#known)
-      for (const copy of copies)
-        if (!exists(copy.bytes) && copy.count > 1 && isMine(copy)) removals.push([key, copy]);
+      for (const copy of copies) if (!exists(copy.bytes) && isMine(copy)) removals.push([key, copy]);
     for (let at = 0; at < removals.length && this.#repeatedFor === round; at += DROPS_AT_ONCE)
       await Promise.all(
         removals.slice(at, at + DROPS_AT_ONCE).map((entry) => this.#dropOlder(hosts, ...entry)),

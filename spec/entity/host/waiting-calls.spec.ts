@@ -176,6 +176,24 @@ describe('a crash', () => {
     expect(events).toEqual(['alarm']);
   });
 
+  it('that the setup causes by a message does not start a key with an overdue alarm each second', async () => {
+    const Count = entity('count', { state: {}, storage: memory() }, (self) => {
+      if (failsToSave) self.cast(self.pid, 'quit');
+      events.push('started');
+      self.onAlarm(() => {});
+      return {
+        arm: (ms: number) => self.alarm({ in: ms }),
+        quit: () => Promise.resolve().then(() => self.exit('broken')),
+      };
+    });
+    const { node, client } = await start(Count);
+    await cluster.run(client('k').arm(5_000));
+    failsToSave = true;
+    node.cast(Count('k'), 'quit');
+    await cluster.advance(45_000);
+    expect(events.length).toBeLessThan(8);
+  });
+
   it('does not start a key again for an alarm that its setup could not store', async () => {
     const Count = entity(
       'count',

@@ -116,9 +116,14 @@ export class KeyAlarms {
     this.#alarms?.stop();
   }
 
-  /** Tells the host when the stored key is due, as a save does, in case that this process crashes before. */
+  /**
+   * Tells the host when the stored key is due, as a save does, in case that this process crashes before. Not
+   * if it has started for that alarm: a crash would then start it each second.
+   */
   loaded(dueMs: number | undefined): void {
-    if (dueMs !== undefined) this.#owner.alarms.set(this.#life.key, dueMs);
+    const isAsked = Boolean(this.#life.process.mailbox?.length);
+    if (dueMs !== undefined && (isAsked || dueMs > this.#system.clock.wallMs()))
+      this.#owner.alarms.set(this.#life.key, dueMs);
   }
 
   /** Returns whether an alarm was ringing. It is repeated then. */
