@@ -155,6 +155,23 @@ describe('a stream', () => {
     await expect.poll(() => pool.pids(), { timeout: 15_000 }).not.toContain(pid);
   });
 
+  it('does not end a task that has begun between its break and its signal', { tags: 'slow' }, async () => {
+    await using pool = await openGates(node);
+    const [first, gate, controller] = [closedGate(), closedGate(), new AbortController()];
+    const items = await pool.client({ timeout: 600_000, signal: controller.signal }).waitInStream();
+    await items.next();
+    void node.client(pool.pids()[0]!, { timeout: 30_000 }).pass(first);
+    await reached(first);
+    const other = pool.client().passLater(gate);
+    void items.return();
+    // Each of these timers fires after the next one of the pool.
+    setTimeout(() => openGate(first), 1_200);
+    await reached(gate);
+    controller.abort();
+    setTimeout(() => openGate(gate), 1_200);
+    expect(await other).toBe(1);
+  });
+
   it('does not end a task that blocks the thread after an await', { tags: 'slow' }, async () => {
     await using pool = await openGates(node);
     const [gate, controller] = [closedGate(), new AbortController()];

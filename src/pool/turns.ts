@@ -37,7 +37,7 @@ export class Turns {
       const turn = this.#turns.get(message);
       return turn === undefined ? handle(message) : this.#run(turn, process, handle);
     };
-    // A `receive` may take any call that it sees.
+    // A `receive` may take any call that it sees, so a task counts as begun as soon as one looks at it.
     behaviour.hides = (message) => {
       const turn = this.#turns.get(message);
       return (turn !== undefined && !claim(this.#memory, turn.ticket)) || hides?.(message) === true;
