@@ -4,9 +4,6 @@
  * When a process of an entity starts, it calls `open`, which asks all connected nodes. Each node returns its
  * copies, and promises to refuse saves of earlier processes. So the process finds every state whose `save`
  * has resolved.
- *
- * A removal is a copy too: one without bytes, or the journal of an absent key that still has receipts. Any
- * other host may have an older copy, so they all get a `drop`: at the removal, and whenever the hosts change.
  */
 import { ExitError, FencedError } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -14,9 +11,19 @@ import { isUnsendable, NOCONNECTION, stoppedError } from '../process/index.ts';
 import { AlarmIndex } from './alarm-index.ts';
 import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToAppend } from './appended.ts';
 import type { AskHosts } from './copies-reader.ts';
-import { type Copy, compareOpenings, isIncluded, type Opening, sendable, unionOf, withCopy } from './copy.ts';
+import {
+  type Copy,
+  compareOpenings,
+  isIncluded,
+  type Opening,
+  olderThan,
+  sendable,
+  unionOf,
+  withCopy,
+} from './copy.ts';
+import { exists, Removals } from './copy-removals.ts';
 import type { SaveDetails } from './index.ts';
-import { compacted, entriesOf, expiryIn, extended, isJournal, isOfAbsentKey, Journal } from './journal.ts';
+import { compacted, entriesOf, expiryIn, extended, isJournal, Journal } from './journal.ts';
 import { shardsOf } from './shards.ts';
 import type { StateCodec } from './state-codec.ts';
 import { type Sweeper, sweepInMemory } from './sweeper.ts';
@@ -114,9 +121,6 @@ const REMEMBERED_MS = 3_600_000;
 const SWEEP_MS = 600_000;
 const PART_BYTES = 1024 * 1024;
 const COPY_BYTES = 200;
-const DROPS_AT_ONCE = 100;
-
-const exists = (bytes: Uint8Array | undefined): boolean => bytes !== undefined && !isOfAbsentKey(bytes);
 
 const journalOf = ({ bytes }: Copy): Buffer | undefined =>
   bytes && isJournal(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) : undefined;
@@ -128,12 +132,6 @@ function expiryOf([, known]: readonly [string, Known]): number {
 
 const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
   copy.count === count && compareOpenings(copy.opening, opening) === 0;
-
-/** Includes the states from which the copy was made, but not the copy: `#restore` may just have sent it. */
-const olderThan = ({ includes, opening, count }: Copy): Copy['includes'] => ({
-  ...includes,
-  [opening[1]]: count - 1,
-});
 
 export class CopyKeeper {
   readonly #links: CopyLinks;
@@ -156,14 +154,16 @@ export class CopyKeeper {
   #highestCount = 0;
   #isRestoring = false;
   #restoredFor: string | undefined;
-  /** The hosts for which `#repeatRemovals` runs or has run. */
-  #repeatedFor: string | undefined;
+  readonly #removals: Removals;
   #sweptMs: number;
 
   constructor(links: CopyLinks) {
     this.#links = links;
     this.#self = holderOf(links.node, links.creation);
     this.#sweptMs = links.clock.nowMs();
+    this.#removals = new Removals(this.#self, this.#known, (host, key, includes) =>
+      links.call(nodeOf(host), 'drop', [key, includes]),
+    );
   }
 
   get node(): string {
@@ -234,7 +234,7 @@ export class CopyKeeper {
       this.#set(key, known, copies);
       // `#restore` may have given the copy to a host that has already had this request.
       for (const host of this.#links.hosts())
-        if (holders.includes(host)) void this.#drop(host, key, includes);
+        if (holders.includes(host)) void this.#removals.drop(host, key, includes);
     },
     due: (shard, until, ofAll) =>
       ofAll === true ? { shards: this.#alarms.dueShards(until) } : this.#alarms.due(shard, until),
@@ -414,10 +414,7 @@ export class CopyKeeper {
     token.holders = copy.holders;
     if (!token.mayExist || exists(bytes)) return;
     token.mayExist = false;
-    const hosts = this.#links.hosts();
-    // A host may be missing now, and back before the next tick.
-    if (hosts.join() !== this.#repeatedFor) this.#repeatedFor = undefined;
-    await this.#dropOlder(hosts, key, copy);
+    await this.#removals.announce(this.#links.hosts(), key, copy);
   }
 
   /** @param added - the end of the bytes, if the host should have the rest */
@@ -539,7 +536,7 @@ export class CopyKeeper {
     if (this.#absent.size > 0) this.#isAnyAbsent();
     if (this.#known.size === 0) return;
     if (clock.nowMs() - this.#sweptMs > SWEEP_MS) this.#sweep();
-    if (connected.join() !== this.#repeatedFor) void this.#repeatRemovals(connected);
+    void this.#removals.repeat(connected);
     const hosts = this.#takers().join();
     if (hosts === this.#restoredFor || this.#isRestoring || this.#isLeaving) return;
     this.#restoredFor = hosts;
@@ -610,39 +607,6 @@ export class CopyKeeper {
 
   #has([key, { opening, count }]: Entry): boolean {
     return this.#known.get(key)?.copies.some((copy) => isSave(copy, opening, count)) === true;
-  }
-
-  // ---- Removals ----
-
-  /**
-   * Deletes the copies of removed keys on hosts that were away. For each removal, the first connected node in
-   * `holders` does this. It sends `drop` and not the removal itself, which would hide the alarms and fence
-   * the process of a state that another part of a split cluster has saved.
-   */
-  async #repeatRemovals(hosts: readonly string[]): Promise<void> {
-    const round = hosts.join();
-    this.#repeatedFor = round;
-    const live = [this.#self, ...hosts];
-    const isMine = ({ holders }: Copy): boolean => holders.find((one) => live.includes(one)) === this.#self;
-    const removals: Entry[] = [];
-    for (const [key, { copies }] of this.#known)
-      for (const copy of copies) if (!exists(copy.bytes) && isMine(copy)) removals.push([key, copy]);
-    for (let at = 0; at < removals.length && this.#repeatedFor === round; at += DROPS_AT_ONCE)
-      await Promise.all(
-        removals.slice(at, at + DROPS_AT_ONCE).map((entry) => this.#dropOlder(hosts, ...entry)),
-      );
-  }
-
-  /** If a host does not answer, the next tick repeats the removals. */
-  async #dropOlder(hosts: readonly string[], key: string, removal: Copy): Promise<void> {
-    const others = hosts.filter((host) => !removal.holders.includes(host));
-    const answers = await Promise.all(others.map((host) => this.#drop(host, key, olderThan(removal))));
-    if (answers.includes(false)) this.#repeatedFor = undefined;
-  }
-
-  /** Returns false if the request should be repeated. */
-  #drop(host: string, key: string, includes: Copy['includes']): Promise<boolean> {
-    return this.#links.call(nodeOf(host), 'drop', [key, includes]).then(() => true, isUnsendable);
   }
 
   #sweep(): void {

@@ -70,3 +70,8 @@ export function unionOf(copies: readonly Copy[]): Record<string, number> {
   const latest = Object.entries(union).sort(([, one], [, other]) => other - one);
   return Object.fromEntries(latest.slice(0, MAX_NODES));
 }
+
+/** Includes the states from which the copy was made, but not the copy, which a host may just have got. */
+export function olderThan({ includes, opening, count }: Copy): Copy['includes'] {
+  return { ...includes, [opening[1]]: count - 1 };
+}
