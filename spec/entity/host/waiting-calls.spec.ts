@@ -176,23 +176,52 @@ describe('a crash', () => {
     expect(events).toEqual(['alarm']);
   });
 
-  it('that the setup causes by a message does not start a key with an overdue alarm each second', async () => {
+  it('of the process that has started for an overdue alarm delays it by seconds at most', async () => {
     const Count = entity('count', { state: {}, storage: memory() }, (self) => {
-      if (failsToSave) self.cast(self.pid, 'quit');
-      events.push('started');
-      self.onAlarm(() => {});
+      if (events.at(-1) === 'quit') self.cast(Count('k'), 'quit', 'again');
+      self.onAlarm(() => void events.push('alarm'));
       return {
         arm: (ms: number) => self.alarm({ in: ms }),
-        quit: () => Promise.resolve().then(() => self.exit('broken')),
+        quit: async (what: string, afterMs = 0) => {
+          await sleep(afterMs);
+          events.push(what);
+          self.exit('broken');
+        },
       };
     });
     const { node, client } = await start(Count);
     await cluster.run(client('k').arm(5_000));
-    failsToSave = true;
-    node.cast(Count('k'), 'quit');
-    await cluster.advance(45_000);
-    expect(events.length).toBeLessThan(8);
+    node.cast(Count('k'), 'quit', 'quit', 5_500);
+    await cluster.advance(10_000);
+    expect(events).toEqual(['quit', 'again', 'alarm']);
   });
+
+  it.each(['self.pid', 'its address'])(
+    'that the setup causes by a cast to %s does not start a key with an overdue alarm each second',
+    async (to) => {
+      const Count = entity(
+        'count',
+        async (self) => {
+          events.push('started');
+          self.onSave(() => ({ starts: events.length }));
+          self.onAlarm(() => void events.push('alarm'));
+          if (failsToSave) self.cast(to === 'self.pid' ? self.pid : Count('k'), 'quit');
+          await self.save();
+          return { arm: (ms: number) => self.alarm({ in: ms }), quit: () => self.exit('broken') };
+        },
+        { storage: memory() },
+      );
+      const { node, client } = await start(Count);
+      await cluster.run(client('k').arm(5_000));
+      failsToSave = true;
+      node.cast(Count('k'), 'quit');
+      await cluster.advance(45_000);
+      expect(events.length).toBeLessThan(8);
+      failsToSave = false;
+      await cluster.advance(60_000);
+      expect(events.at(-1)).toBe('alarm');
+    },
+  );
 
   it('does not start a key again for an alarm that its setup could not store', async () => {
     const Count = entity(

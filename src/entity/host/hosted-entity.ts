@@ -454,10 +454,8 @@ export class HostedEntity implements KeyHost {
   }
 
   claimed(shards: readonly number[]): void {
-    // Another host may have changed these keys since they were here.
     const taken = new Set(shards);
-    this.alarms.claimedMs = this.#links.system.clock.wallMs();
-    for (const key of this.alarms.stuck) if (taken.has(this.shardOf(key))) this.alarms.stuck.delete(key);
+    this.alarms.claimed((key) => taken.has(this.shardOf(key)));
     if (this.storage !== undefined) this.#search.search(shards);
     this.#startSingleton();
   }

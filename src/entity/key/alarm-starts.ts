@@ -9,6 +9,10 @@ import type { Pacer } from './pacer.ts';
 const FAR_MS = 120_000;
 /** With more keys in `times`, a far alarm is left to that search. */
 const MAX_TIMES = 20_000;
+/** The pause after a process that has crashed before its alarm could ring. A message may have caused that. */
+const FIRST_PAUSE_MS = 1_000;
+/** The pause if that happens again within this time. Then the setup is the likely cause. */
+const LONG_PAUSE_MS = 60_000;
 
 interface Host {
   readonly hasStorage: boolean;
@@ -54,6 +58,8 @@ export class AlarmStarts {
   readonly #host: Host;
   /** The keys whose start waits in the pacer. */
   readonly #starting = new Set<string>();
+  /** The keys whose start has failed lately, with the end of their pause on the node's clock. */
+  readonly #pauses = new Map<string, number>();
   #isWalking = false;
 
   constructor(host: Host) {
@@ -75,14 +81,33 @@ export class AlarmStarts {
     return hasStorage && this.times.size >= MAX_TIMES && atMs > clock.wallMs() + FAR_MS;
   }
 
+  /** Called when a process that no message has started crashes before an alarm has rung in it. */
+  startFailed(key: string): void {
+    const { clock } = this.#host;
+    if ((this.times.get(key) ?? Number.POSITIVE_INFINITY) > clock.wallMs() + BEAT_MS) return;
+    const pauseMs = this.#pauses.has(key) ? LONG_PAUSE_MS : FIRST_PAUSE_MS;
+    this.#pauses.set(key, clock.nowMs() + pauseMs);
+    this.times.set(key, clock.wallMs() + pauseMs + BEAT_MS);
+  }
+
+  /** Called when this host has got shards or new code. */
+  claimed(isClaimed: (key: string) => boolean): void {
+    this.claimedMs = this.#host.clock.wallMs();
+    // Another host may have changed these keys since they were here.
+    for (const key of this.stuck) if (isClaimed(key)) this.stuck.delete(key);
+    for (const key of this.#pauses.keys()) if (isClaimed(key)) this.#pauses.delete(key);
+  }
+
   /** Called once a second. */
   tick(): void {
-    const { pacer, owns } = this.#host;
+    const { pacer, owns, clock } = this.#host;
     if (!this.#isWalking) pacer.walk('alarms', 'start', this.#startDue());
     for (const key of this.failing.keys()) if (!owns(key)) this.failing.forget(key, () => true);
     for (const key of this.lostWrites.keys()) if (!owns(key)) this.lostWrites.delete(key);
     for (const key of this.stuckAlarms.keys()) if (!owns(key)) this.stuckAlarms.delete(key);
     for (const key of this.stuckSends.keys()) if (!owns(key)) this.stuckSends.delete(key);
+    for (const [key, endMs] of this.#pauses)
+      if (endMs + LONG_PAUSE_MS < clock.nowMs()) this.#pauses.delete(key);
   }
 
   /** The process sets its own timer, so it starts a tick early. */
@@ -99,6 +124,7 @@ export class AlarmStarts {
 
   start(key: string): void {
     if (this.#starting.has(key) || this.stuck.has(key) || !this.#isNeeded(key)) return;
+    if (this.#pauses.get(key)! > this.#host.clock.nowMs()) return;
     this.#starting.add(key);
     this.#host.pacer.add('alarms', 'start', () => {
       this.#starting.delete(key);

@@ -15,7 +15,7 @@ import type { Blame } from './deaths/watch.ts';
 import { alarmIn, describeWork, whyStuck } from './deaths/work.ts';
 import type { Leave } from './key-machine.ts';
 import { type Life, mayHaveRival, type StateOwner } from './life.ts';
-import { Due, isOwn } from './own-messages.ts';
+import { Due } from './own-messages.ts';
 import { warn } from './warnings.ts';
 
 /** To fire this many takes seconds, and twice as many four times as long. */
@@ -43,6 +43,8 @@ export class KeyAlarms {
   #onAlarm: AlarmHandler | undefined;
   /** Of the last handler. */
   #origin: Blame | undefined;
+  /** Whether the process has started without a message, and no alarm has rung since. */
+  #isStartedForAlarm = false;
 
   constructor(life: Life, owner: StateOwner, kind: AlarmRunner) {
     this.#life = life;
@@ -116,33 +118,23 @@ export class KeyAlarms {
     this.#alarms?.stop();
   }
 
-  /**
-   * Tells the host when the stored key is due, as a save does, in case that this process crashes before. Not
-   * if it has started for that alarm: a crash would then start it each second.
-   */
+  /** Tells the host when the stored key is due, as a save does, in case that this process crashes before. */
   loaded(dueMs: number | undefined): void {
-    const isAsked = Boolean(this.#life.process.mailbox?.length);
-    if (dueMs !== undefined && (isAsked || dueMs > this.#system.clock.wallMs()))
-      this.#owner.alarms.set(this.#life.key, dueMs);
+    this.#isStartedForAlarm = !this.#life.process.mailbox?.length;
+    if (dueMs !== undefined) this.#owner.alarms.set(this.#life.key, dueMs);
   }
 
   /** Returns whether an alarm was ringing. It is repeated then. */
   crashed(reason: unknown): boolean {
     const { alarms } = this.#owner;
-    const nowMs = this.#system.clock.wallMs();
     const alarm = this.#alarms?.attempted;
-    if (alarm !== undefined) {
-      this.#alarmFailed(alarm, reason);
-      alarms.set(this.#life.key, nowMs);
-      return true;
+    if (alarm === undefined) {
+      if (this.#isStartedForAlarm) alarms.startFailed(this.#life.key);
+      return false;
     }
-    // The setup may fail each time. So it is not tried each second, but when the storage is asked for alarms.
-    // That does not concern an alarm that has waited behind the handler of a message.
-    const { current, mailbox } = this.#life.process;
-    const message = current ?? mailbox?.handling;
-    if ((message === undefined || isOwn(message)) && alarms.times.get(this.#life.key)! <= nowMs)
-      alarms.set(this.#life.key, undefined);
-    return false;
+    this.#alarmFailed(alarm, reason);
+    alarms.set(this.#life.key, this.#system.clock.wallMs());
+    return true;
   }
 
   /**
@@ -264,6 +256,7 @@ export class KeyAlarms {
 
   callHandler(name: string): unknown {
     const { alarms, logError, deathWatch } = this.#owner;
+    this.#isStartedForAlarm = false;
     if (this.#onAlarm === undefined)
       logError(`${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
     const call = (): unknown =>
