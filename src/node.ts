@@ -761,8 +761,9 @@ export class Node {
    * side, as a call would. A key that cannot start, because its value is damaged or its `upgrade` fails, is
    * left out and logged.
    *
-   * A page of keys is slower if many keys agree in their first 200 characters (with `postgres()`), or have
-   * half of a surrogate pair.
+   * Take `after` from the end of the previous page: backends differ in the order of emoji, and `postgres()`
+   * with `where` does not sort keys that agree in their first 200 characters. Many such keys, or keys with
+   * half of a surrogate pair, make a page slower.
    *
    * @throws OptionsError if the entity has no `storage` or is a singleton, or an option is wrong
    * @example

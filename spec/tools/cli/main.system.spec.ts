@@ -325,6 +325,8 @@ describe('the command', () => {
         ['entities', 'shop@127.0.0.1', 'shed'],
         /no connected node has shed .*; known entities: account, queue$/m,
       ],
+      [['call', 'shop@127.0.0.1', 'stock', 'add', '9007199254740993'], /JSON would round/, 2],
+      [['send', 'shop@127.0.0.1', 'stock', '[9007199254740993]'], /JSON would round/, 2],
       [['entities', 'shop@127.0.0.1', '--after', 'a'], /--limit and --after need an ENTITY/, 2],
       [['ping', 'gone@127.0.0.1'], /cannot connect to gone.*run: beamish doctor gone@127\.0\.0\.1$/m, 3],
       [['ping', 'shop@127.0.0.1', '--cookie', 'wrong'], /handshake/, 3],

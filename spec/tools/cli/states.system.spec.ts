@@ -197,6 +197,7 @@ it('a wrong command line has exit code 2', async () => {
     [['copy', storage, storage, '--as', 'b'], 'exactly one ENTITY'],
     [['put', storage, 'a/b', fileWith('{"items":[]}')], 'expected { "state"'],
     [['put', storage, 'a/b', fileWith('{"state":')], 'cannot use'],
+    [['put', storage, 'a/b', fileWith('{"state":9007199254740993}')], 'JSON would round'],
   ];
   for (const [args, text] of wrong)
     expect(await runStates(...args)).toEqual({ code: 2, out: [], err: expect.stringContaining(text) });

@@ -4,6 +4,7 @@ import { Inspector } from '../inspect/index.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command } from './command.ts';
 import { UsageError } from './errors.ts';
+import { checkIntegers } from './integers.ts';
 import { toResultLine } from './output.ts';
 
 export const call: Command = {
@@ -34,6 +35,7 @@ export const call: Command = {
         throw new UsageError(`call: argument ${index + 1} of ${method} is not JSON: ${text}; ${advice}`);
       }
     });
+    for (const json of rest) checkIntegers(json);
     const print = (value: unknown): void =>
       io.out(input.on('json') ? toResultLine(value) : plainText(toText(value)));
     const ask = async (inspector: Inspector): Promise<unknown> => {

@@ -2,6 +2,7 @@ import { Inspector } from '../inspect/index.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command } from './command.ts';
 import { UsageError } from './errors.ts';
+import { checkIntegers } from './integers.ts';
 
 export const send: Command = {
   name: 'send',
@@ -25,6 +26,7 @@ export const send: Command = {
         `send: the message is not JSON: ${json}; if it is a string, write '${JSON.stringify(json)}'`,
       );
     }
+    checkIntegers(json);
     await withClient(input, peer, async ({ node, timeoutMs }) => {
       const pid = await new Inspector(node, timeoutMs).pid(peer, process);
       node.send(pid, message);

@@ -10,6 +10,7 @@ import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
+import { checkIntegers } from './integers.ts';
 import { print, printable, table } from './output.ts';
 import { checkNodes } from './states-hosts.ts';
 import { isModule, withStorage } from './states-storage.ts';
@@ -257,7 +258,9 @@ async function readDocument(file: string): Promise<Record<string, unknown>> {
     const bytes = file === '-' ? await readAll(process.stdin) : await readFile(file);
     // PowerShell redirects output as UTF-16. The decoder drops a byte order mark.
     const decoder = new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : 'utf-8', { fatal: true });
-    const document: Record<string, unknown> = JSON.parse(decoder.decode(bytes)) ?? {};
+    const json = decoder.decode(bytes);
+    const document: Record<string, unknown> = JSON.parse(json) ?? {};
+    checkIntegers(json);
     const known = ['state', 'version', ...KEPT_FIELDS];
     if (!Object.hasOwn(document, 'state') || Object.keys(document).some((name) => !known.includes(name)))
       throw new Error(`expected { "state": … } with no other fields than ${known.join(', ')}`);
