@@ -78,6 +78,12 @@ it('an error of the client or the check fails the run, also without faults', asy
   expect(failed.message).toMatch(/^seed 1: fetch failed/);
 });
 
+it('a rejection without a reason fails the run', async () => {
+  const check = () => new Promise((_, reject) => setTimeout(reject, 1_000));
+  const error = await failureOf({ programs: { idle: () => {} }, client: () => {}, check }, { seeds: 1 });
+  expect(error.message).toMatch(/^seed 1: undefined/);
+});
+
 it('names the first line that differs if the same seed gives two runs', async () => {
   let runs = 0;
   const programs = () => {

@@ -266,8 +266,8 @@ async function search(
         seed % TWICE_EVERY === 0 && first.failure === undefined
           ? differenceOf(first.timeline, (await tryRun(seed)).timeline)
           : undefined;
-      const failure = difference ?? first.failure?.error;
-      if (failure !== undefined) runs.fail({ seed, message: messageOf(failure) });
+      const failure = difference === undefined ? first.failure : { error: difference };
+      if (failure !== undefined) runs.fail({ seed, message: messageOf(failure.error) });
       runs.note(seed, first.seen.failedRuns);
       if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
       if (shared !== undefined) {
