@@ -257,24 +257,26 @@ async function search(
     progress.exclude(performance.now() - startMs);
     if (failed !== undefined) throw await explainer.explain(failed, '', progress);
   };
+  const trySeed = async (seed: number): Promise<void> => {
+    const first = await tryRun(seed);
+    const difference =
+      seed % TWICE_EVERY === 0 && first.failure === undefined
+        ? differenceOf(first.timeline, (await tryRun(seed)).timeline)
+        : undefined;
+    const failure = difference === undefined ? first.failure : { error: difference };
+    if (failure !== undefined) runs.fail({ seed, message: messageOf(failure.error) });
+    runs.note(seed, first.seen.failedRuns);
+    if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
+  };
   try {
     if (crashPoints === true) await tryCrashPoints();
     for (let at = runs.take(); at !== undefined; at = runs.take()) {
-      const seed = at + 1;
-      const first = await tryRun(seed);
-      const difference =
-        seed % TWICE_EVERY === 0 && first.failure === undefined
-          ? differenceOf(first.timeline, (await tryRun(seed)).timeline)
-          : undefined;
-      const failure = difference === undefined ? first.failure : { error: difference };
-      if (failure !== undefined) runs.fail({ seed, message: messageOf(failure.error) });
-      runs.note(seed, first.seen.failedRuns);
-      if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
+      await trySeed(at + 1);
       if (shared !== undefined) {
         if (isLarge()) shared.retire();
         continue;
       }
-      progress.show(runs.begun, failure === undefined ? 0 : 1);
+      progress.show(runs.begun, runs.failed === undefined ? 0 : 1);
       const isLong = progress.elapsedMs * (seeds / runs.begun - 1) > ALONE_MS;
       if (isLong && processes > 1) others ??= runs.startOthers(processes - 1);
     }
@@ -283,6 +285,10 @@ async function search(
       return points.explored;
     }
     if (runs.failed === undefined) await others?.finish();
+    for (const seed of runs.unfinished) {
+      if (runs.failed !== undefined) break;
+      await trySeed(seed);
+    }
     for (const [seed, failedRuns] of runs.notes) points.noteFailed(failedRuns, `first with seed ${seed}`);
     const { failed } = runs;
     if (failed !== undefined)

@@ -171,9 +171,15 @@ export class SharedRuns {
     return text === '' ? undefined : (JSON.parse(text) as FailedRun);
   }
 
-  /** Leaves lines about a seed for the first process. */
+  /** Tells the first process that a seed is finished, and leaves lines about it. */
   note(seed: number, lines: readonly string[]): void {
-    if (lines.length > 0) this.#create(`${NOTE}${seed}`, lines.join('\n'));
+    this.#create(`${NOTE}${seed}`, lines.join('\n'));
+  }
+
+  /** The seeds without a note. Another process may end during a run, as at the timeout of its test runner. */
+  get unfinished(): number[] {
+    const names = new Set(readdirSync(this.#folder));
+    return Array.from({ length: this.#total }, (_, at) => at + 1).filter((seed) => !names.has(NOTE + seed));
   }
 
   /** By seed. */
