@@ -23,6 +23,16 @@ it.each([
   expect(node.inspect()).toMatchObject({ name: 'a@a.sim', hidden: true });
 });
 
+it('restart() starts the node whose name as() has used since its crash', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.start('a', { hidden: true });
+  cluster.crash('a');
+  await cluster.as('a', () => {});
+  const node = await cluster.restart('a');
+  expect(node.inspect()).toMatchObject({ name: 'a@a.sim', hidden: true });
+  expect(cluster.node('a')).toBe(node);
+});
+
 it('a clock stays wrong when program() deploys another version of a service', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const aheadMs = async () =>

@@ -70,6 +70,8 @@ export class SimCluster {
   readonly #loseUnsynced: boolean;
   /** In the order of their first start. Stopped nodes stay in this list. */
   readonly #members = new Map<string, Member>();
+  /** For a program of `as`: the dead node whose name it has taken. */
+  readonly #replaced = new WeakMap<Member, Member>();
   readonly #mappers = new Map<string, SimEpmd>();
   readonly #always = new Set<Predicate>();
   readonly #recorder: Recorder;
@@ -287,6 +289,7 @@ export class SimCluster {
     const known = this.#members.get(fullName(name));
     const program =
       known instanceof Program ? known : this.#add(new Program(fullName(name), this.network, undefined, {}));
+    if (known !== undefined && known !== program) this.#replaced.set(program, known);
     if (!program.isAlive) await this.run(program.launch());
     return this.run(program.call(fn), options);
   }
@@ -322,7 +325,8 @@ export class SimCluster {
   async restart(name: string): Promise<Node> {
     const member = this.#known(name);
     if (member.isAlive) this.crash(name);
-    return this.#launch(member);
+    const node = this.#replaced.get(member);
+    return this.#launch(node === undefined ? member : this.#add(node));
   }
 
   /**
