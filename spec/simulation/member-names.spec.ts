@@ -60,3 +60,18 @@ it('a program has its name while its modules still load', async () => {
   expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected', 'fulfilled']);
   expect(starts).toBe(1);
 });
+
+it.each(['partition', 'partitionOneWay', 'hold', 'release', 'link', 'reset', 'halfOpen'] as const)(
+  '%s() refuses a part of the name of a node, and takes a name that starts later',
+  async (method) => {
+    await using cluster = new SimCluster({ seed: 1 });
+    await cluster.program('a@one.sim', service);
+    await cluster.program('b', service);
+    const fault = (one: string, other: string) => () => cluster[method](one, other, {});
+    expect(fault('b', 'a')).toThrow(/a means a@a.sim, which was never started. Write a@one.sim/);
+    expect(fault('b.sim', 'a@one.sim')).toThrow(/Write b@b.sim/);
+    expect(cluster.canReach('a@a.sim', 'b')).toBe(true);
+    expect(fault('later', 'b')).not.toThrow();
+    expect(fault('a@a.sim', 'b')).not.toThrow();
+  },
+);

@@ -531,7 +531,7 @@ export class SimCluster {
 
   /** Breaks the connections between two nodes. Both get an error, as when a firewall resets connections. */
   reset(name: string, other: string): void {
-    const [one, two] = [fullName(name), fullName(other)];
+    const [one, two] = [this.#endOfLink(name), this.#endOfLink(other)];
     this.timeline.record('network', 'reset', `${one} | ${two}`);
     this.network.breakStreams(one, two);
   }
@@ -541,7 +541,7 @@ export class SimCluster {
    * and gets an error when it next sends something.
    */
   halfOpen(name: string, other: string): void {
-    const [one, two] = [fullName(name), fullName(other)];
+    const [one, two] = [this.#endOfLink(name), this.#endOfLink(other)];
     this.timeline.record(
       'network',
       'half_open',
@@ -552,7 +552,7 @@ export class SimCluster {
 
   /** Whether the network between two nodes is open in both directions: neither cut nor held. */
   canReach(name: string, other: string): boolean {
-    const [one, two] = [fullName(name), fullName(other)];
+    const [one, two] = [this.#endOfLink(name), this.#endOfLink(other)];
     return !this.network.isCut(one, two) && !this.network.isCut(two, one);
   }
 
@@ -560,12 +560,26 @@ export class SimCluster {
     this.timeline.record(
       'network',
       event,
-      `${toList(from).join(', ')}${sign}${toList(to).join(', ')}${rest}`,
+      `${this.#ends(from).join(', ')}${sign}${this.#ends(to).join(', ')}${rest}`,
     );
   }
 
   #each(from: Names, to: Names, act: (one: string, other: string) => void): void {
-    for (const one of toList(from)) for (const other of toList(to)) if (one !== other) act(one, other);
+    const others = this.#ends(to);
+    for (const one of this.#ends(from)) for (const other of others) if (one !== other) act(one, other);
+  }
+
+  #ends(names: Names): readonly string[] {
+    return (typeof names === 'string' ? [names] : names).map((name) => this.#endOfLink(name));
+  }
+
+  /** A fault may come before its node starts. So only a part of the name of another node is refused. */
+  #endOfLink(given: string): string {
+    const name = fullName(given);
+    if (name === given || this.#members.has(name)) return name;
+    const meant = this.names().find((one) => one.split('@').includes(given));
+    if (meant === undefined) return name;
+    throw new OptionsError('name', `${given} means ${name}, which was never started. Write ${meant}`);
   }
 
   // ---- time
@@ -713,6 +727,3 @@ export class SimCluster {
     return this.#recorder.take();
   }
 }
-
-const toList = (names: Names): readonly string[] =>
-  (typeof names === 'string' ? [names] : names).map(fullName);
