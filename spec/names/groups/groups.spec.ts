@@ -150,6 +150,39 @@ describe('groups on one node', () => {
     expect(() => groups.on('joined' as never, () => {})).toThrow(OptionsError);
   });
 
+  it('report changes in their order if a listener changes the group', async () => {
+    const node = await start('a');
+    const { groups } = node;
+    const changes: string[] = [];
+    groups.on('join', (group, pids) => groups.leave(group, pids));
+    groups.monitor('room', ({ change }) => changes.push(change));
+    await groups.join('room', idle(node));
+    expect(changes).toEqual(['join', 'leave']);
+  });
+
+  it('report the join of an ended process before its leave, if a listener reads the members', async () => {
+    const node = await start('a');
+    const { groups } = node;
+    const pid = idle(node);
+    end(node, pid);
+    const changes: string[] = [];
+    groups.monitor('room', () => groups.members('room'));
+    groups.monitor('room', ({ change }) => changes.push(change));
+    await groups.join('room', pid);
+    expect(changes).toEqual(['join', 'leave']);
+  });
+
+  it('report only later changes to a monitor that a listener starts', async () => {
+    const node = await start('a');
+    const { groups } = node;
+    const pid = idle(node);
+    const seen: unknown[] = [];
+    groups.on('join', (group) => seen.push(groups.monitor(group, ({ change }) => seen.push(change)).members));
+    await groups.join('room', pid);
+    await groups.leave('room', pid);
+    expect(seen).toEqual([[pid], 'leave']);
+  });
+
   it('are separate in each scope', async () => {
     const node = await start('a');
     const pid = idle(node);

@@ -53,6 +53,12 @@ export class Scope implements api.Scope {
   readonly #timers = new Set<TimerHandle>();
   readonly #listeners = { join: new Set<GroupListener>(), leave: new Set<GroupListener>() };
   readonly #groupListeners = new TermMap<Set<(event: GroupEvent) => unknown>>();
+  /** Changes that wait for their turn to be reported to the listeners. */
+  readonly #unreported: GroupEvent[] = [];
+  #isReporting = false;
+  /** Changes are numbered from 1. These are the numbers of the newest, and of the one that is reported. */
+  #lastChange = 0;
+  #reportedChange = 0;
   /** Calls that wait for the scope process to start. */
   #waiting: { readonly resolve: () => void; readonly reject: (error: unknown) => void }[] = [];
   #failure: unknown = undefined;
@@ -111,8 +117,9 @@ export class Scope implements api.Scope {
     const members = this.members(kept);
     const listeners = this.#groupListeners.get(kept) ?? new Set();
     this.#groupListeners.set(kept, listeners);
-    // Each call needs its own function here, because the same listener may be passed twice.
-    const notify = (event: GroupEvent) => listener(event);
+    // If a listener calls this method, `members` already contains changes that are still to be reported.
+    const known = this.#lastChange;
+    const notify = (event: GroupEvent) => (this.#reportedChange > known ? listener(event) : undefined);
     listeners.add(notify);
     const stop = (): void => {
       listeners.delete(notify);
@@ -227,6 +234,7 @@ export class Scope implements api.Scope {
   #step(event: ScopeEvent): number {
     const actions = this.#machine.step(event);
     for (const action of actions) this.#perform(action);
+    this.#report();
     return actions.length;
   }
 
@@ -254,7 +262,8 @@ export class Scope implements api.Scope {
         return;
       }
       case 'notify':
-        this.#notify(action);
+        this.#unreported.push(action);
+        this.#lastChange += 1;
         return;
       case 'ignore':
         this.#o.telemetry.count(`groups.ignored.${action.why}`);
@@ -269,6 +278,24 @@ export class Scope implements api.Scope {
     // A message to a disconnected node would connect it again. When the node is back, it is discovered again.
     if (!this.#o.isConnected(node)) return;
     this.#self?.send(to instanceof Pid ? to : new At(to, atom(this.name)), message);
+  }
+
+  /**
+   * A listener can cause another step, by changing a group or through `#catchUp`. The changes of that step
+   * wait, so that no listener learns of a leave before the join.
+   */
+  #report(): void {
+    if (this.#isReporting) return;
+    this.#isReporting = true;
+    try {
+      while (this.#unreported.length > 0)
+        for (const event of this.#unreported.splice(0)) {
+          this.#reportedChange += 1;
+          this.#notify(event);
+        }
+    } finally {
+      this.#isReporting = false;
+    }
   }
 
   #notify(event: GroupEvent): void {
