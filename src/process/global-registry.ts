@@ -94,6 +94,7 @@ export interface GlobalRegistry {
    *
    * @throws CallTimeoutError after `timeout` ms
    * @throws ExitError if this node stops
+   * @throws OptionsError if this node has no global names, as a hidden node
    */
   whenRegistered<N extends keyof GlobalNames>(name: N, options?: WaitOptions): Promise<Pid<GlobalNames[N]>>;
   whenRegistered<T = unknown>(name: GlobalName | unknown, options?: WaitOptions): Promise<Pid<T>>;

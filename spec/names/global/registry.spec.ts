@@ -48,6 +48,7 @@ describe('a node without global names', () => {
     await expect(node.global.reRegister('x', idle(node))).rejects.toMatchObject(refused);
     await expect(node.global.unregister('x')).rejects.toMatchObject(refused);
     await expect(node.global.sync()).rejects.toMatchObject(refused);
+    await expect(node.global.whenRegistered('x', { timeout: 1 })).rejects.toMatchObject(refused);
     await expect(node.global.setLock('x')).rejects.toMatchObject(refused);
     await expect(node.global.trans('x', () => 1)).rejects.toMatchObject(refused);
     expect(node.global.whereis('x')).toBeUndefined();

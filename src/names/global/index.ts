@@ -181,6 +181,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
   whenRegistered<N extends keyof GlobalNames>(name: N, options?: WaitOptions): Promise<Pid<GlobalNames[N]>>;
   whenRegistered<T = unknown>(name: GlobalName | unknown, options?: WaitOptions): Promise<Pid<T>>;
   async whenRegistered(name: unknown, options: WaitOptions = {}): Promise<Pid> {
+    this.#requirePresence();
     checkOptions('', options, CHANGE_OPTIONS);
     const { timeout = Number.POSITIVE_INFINITY, signal } = options;
     checkMs('timeout', timeout, Number.POSITIVE_INFINITY);
