@@ -78,7 +78,8 @@ export interface GlobalRegistry {
   members(): string[];
 
   /**
-   * Waits until other nodes have the same names as this node. Does not wait for nodes that are disconnected.
+   * Waits until other nodes have the same names as this node, or disconnect. A node in `nodes` that has not
+   * connected yet is awaited too.
    *
    * @param options.nodes - names of nodes; by default all connected visible nodes
    */
@@ -212,7 +213,8 @@ export type Resolve = 'random_exit' | 'random_notify' | 'notify_all' | ResolverF
 /** Options of `global.setLock()`, `global.delLock()` and `global.trans()`. */
 export interface LockOptions {
   /**
-   * The nodes on which the lock is set or freed.
+   * The nodes on which the lock is set or freed. Those that do not answer are skipped. If none answers, no
+   * lock is set, and the call rejects with an `ExitError`.
    * @default this node and all connected visible nodes; for `delLock` all nodes on which the lock is set
    */
   readonly nodes?: readonly string[];

@@ -477,7 +477,7 @@ export class SimCluster {
 
   /**
    * Cuts the network between two groups of nodes, in both directions, until `heal`. Links within a group
-   * stay.
+   * stay. Like all faults of the network, it accepts the name of a node that starts later.
    */
   partition(groupA: Names, groupB: Names): void {
     this.#record('partition', groupA, groupB, ' | ');

@@ -446,6 +446,17 @@ describe('a lock on several nodes', () => {
     expect(await a!.global.setLock('x', { nodes: [b!.name], retries: 0, holder: idle(a!) })).toBe(true);
   });
 
+  it('sets no lock if none of the nodes answers', async () => {
+    const [a] = await cluster('a');
+    const gone = nodes.name('gone');
+    let runs = 0;
+    await expect(a!.global.trans('x', () => ++runs, { nodes: [gone] })).rejects.toThrow(
+      `no answer from ${gone}`,
+    );
+    expect(runs).toBe(0);
+    expect(await a!.global.setLock('x', { nodes: [gone, a!.name] })).toBe(true);
+  });
+
   it('aborts the signal of the running function when its holder ends', async () => {
     const [a] = await cluster('a', 'b');
     const holder = idle(a!);

@@ -6,10 +6,18 @@
  * late. The holders end with the lock or with the owner.
  */
 import { checkNumber, checkOptions, show, wrongOption } from '../../checks.ts';
-import { NameTakenError } from '../../errors.ts';
+import { ExitError, NameTakenError } from '../../errors.ts';
 import { waitFor } from '../../platform/wait.ts';
 import type { LockOptions } from '../../process/global-registry.ts';
-import { At, deadError, describePid, NORMAL, type Process, type ProcessSystem } from '../../process/index.ts';
+import {
+  At,
+  deadError,
+  describePid,
+  NOCONNECTION,
+  NORMAL,
+  type Process,
+  type ProcessSystem,
+} from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { copyTerm } from '../../term/index.ts';
@@ -130,7 +138,8 @@ export class UserLocks {
   }
 
   /**
-   * Locks the boss first (see `bossOf`), then all other nodes at once. Nodes that do not answer are ignored.
+   * Locks the boss first (see `bossOf`), then all other nodes at once. Nodes that do not answer are ignored,
+   * unless none answers.
    * @param holders - receives the holders, even if a node refuses
    */
   async #try(lock: Lock, nodes: readonly string[], owner: Process, holders: Holders): Promise<boolean> {
@@ -148,7 +157,9 @@ export class UserLocks {
       }
       if ([...replies.values()].some((reply) => reply !== true)) return false;
     }
-    return true;
+    if (holders.size > 0) return true;
+    const names = nodes.join(', ');
+    throw new ExitError(NOCONNECTION, names, `cannot set the lock: no answer from ${names}. Check \`nodes\``);
   }
 
   #startHolder(owner: Process): Process {

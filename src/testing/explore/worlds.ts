@@ -23,7 +23,10 @@ export interface Exploration<Result> {
    * make what the programs share, such as an empty database.
    */
   readonly programs: ExploredPrograms | (() => ExploredPrograms | Promise<ExploredPrograms>);
-  /** The next release of some of the programs. It replaces them at each crash point. @default none */
+  /**
+   * The next release of some of the programs. It replaces them at each crash point, so it never runs if no
+   * entity writes. @default none
+   */
   readonly deploy?: ExploredPrograms;
   /** Uses the programs while faults happen. An error that it throws fails the run. */
   readonly client: () => Result | Promise<Result>;
