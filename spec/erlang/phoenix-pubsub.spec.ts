@@ -39,6 +39,19 @@ describe('the pool of a Phoenix.PubSub', () => {
   });
 });
 
+it('a second call of unsubscribe leaves later subscribers of the topic subscribed', async () => {
+  await using cluster = await pair();
+  const pubsub = phoenixPubSub(cluster.a, 'Shop.PubSub');
+  const got: unknown[] = [];
+  const unsubscribe = pubsub.subscribe('orders', () => got.push('unsubscribed'));
+  unsubscribe();
+  pubsub.subscribe('orders', (order) => got.push(order));
+  unsubscribe();
+  await pubsub.broadcast('orders', 7);
+  await cluster.advance(1_000);
+  expect(got).toEqual([7]);
+});
+
 describe('a burst of broadcasts', () => {
   async function burst(isDirect = false) {
     const cluster = await pair();

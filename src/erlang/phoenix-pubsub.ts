@@ -106,8 +106,8 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
       const listeners = subscribers.get(topic) ?? new Set();
       subscribers.set(topic, listeners.add(listener));
       return () => {
-        listeners.delete(listener);
-        if (listeners.size === 0) subscribers.delete(topic);
+        // On a second call, the topic may have a new set of listeners.
+        if (listeners.delete(listener) && listeners.size === 0) subscribers.delete(topic);
       };
     },
     broadcast(topic, message, dispatcher) {
