@@ -37,6 +37,10 @@ const exports = {
       this.spawn((other) => other.exit(this.pid, 'kill'));
       return new Promise<never>(() => {});
     },
+    trapping(this: Self, fails: boolean) {
+      this.trapExit = true;
+      return fails ? this.exit(atom('failed')) : 'done';
+    },
     nothing: () => undefined,
     unsendable: () => Symbol('no term'),
   },
@@ -77,6 +81,12 @@ describe.each([
       tuple(atom('nocatch'), 'a text'),
     );
     expect((await rejection(node.rpc(there, 'sums', 'die'))).reason).toBe(atom('killed'));
+  });
+
+  it('rpc gets the result or the failure of a function that has set trapExit', async () => {
+    const { node, there } = await pair();
+    expect(await node.rpc(there, 'sums', 'trapping', [false])).toBe('done');
+    expect((await rejection(node.rpc(there, 'sums', 'trapping', [true]))).reason).toBe(atom('failed'));
   });
 
   it('rpc rejects for a function that is not exported, as if it did not exist', async () => {

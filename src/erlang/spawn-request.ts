@@ -64,7 +64,10 @@ async function rpc(
   code: (self: Self) => Promise<unknown>,
   processes: ProcessSystem,
 ): Promise<void> {
-  processes.exit(self.pid, await code(self));
+  const reason = await code(self);
+  // If the function has set `trapExit`, the signal would become a message, and the reason would be lost.
+  if (processes.isAlive(self.pid)) self.trapExit = false;
+  processes.exit(self.pid, reason);
 }
 
 /**
