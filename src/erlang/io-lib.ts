@@ -56,7 +56,7 @@ export function ioFormat(format: unknown, args: unknown): string {
     const directive = {
       width: size(width),
       precision: size(precision),
-      pad: pad === '*' ? String.fromCodePoint(Number(next())) : (pad ?? ' '),
+      pad: pad === '*' ? character('~..*', next()) : (pad ?? ' '),
       letter: letter!,
     };
     // Each `K` has an argument, which says how to order the keys of maps.
@@ -76,18 +76,20 @@ function plain(between: string): string {
 
 function shown(directive: Directive, next: () => unknown): string {
   const { width, precision, letter } = directive;
+  if (precision !== undefined && precision < 0 && 'cswW'.includes(letter))
+    throw new FormatError(`~${letter}: expected a precision of at least 0, got ${precision}`);
   switch (letter) {
     case '~':
-      return '~'.repeat(width ?? 1);
+      return '~'.repeat(Math.abs(width ?? 1));
     case 'n':
+      if (width !== undefined && width < 0)
+        throw new FormatError(`~n: expected a width of at least 0, got ${width}`);
       return '\n'.repeat(width ?? 1);
     case 'i':
       next();
       return '';
     case 'c': {
-      const code = next();
-      if (!isCodePoint(code)) throw new FormatError(`~c: expected a character, got ${inspectTerm(code)}`);
-      const repeated = String.fromCodePoint(code).repeat(precision ?? Math.abs(width ?? 1));
+      const repeated = character('~c', next()).repeat(precision ?? Math.abs(width ?? 1));
       return adjusted([...repeated], width, directive.pad);
     }
     case 's':
@@ -192,8 +194,10 @@ function float(letter: string, value: number, precision: number): string {
   return value.toExponential(Math.max(1, precision - 1));
 }
 
-function isCodePoint(value: unknown): value is number {
-  return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 0x10ffff;
+function character(directive: string, code: unknown): string {
+  if (typeof code !== 'number' || !Number.isInteger(code) || code < 0 || code > 0x10ffff)
+    throw new FormatError(`${directive}: expected a character, got ${inspectTerm(code)}`);
+  return String.fromCodePoint(code);
 }
 
 function chars(value: unknown): string {
