@@ -52,6 +52,14 @@ it('a second call of unsubscribe leaves later subscribers of the topic subscribe
   expect(got).toEqual([7]);
 });
 
+it('a name with the prefix `Elixir.` is the same PubSub', async () => {
+  await using cluster = await pair();
+  const pubsub = phoenixPubSub(cluster.a, 'Elixir.Shop.PubSub');
+  phoenixPubSub(cluster.b, 'Shop.PubSub');
+  await cluster.advance(1_000);
+  expect(pubsub.nodes()).toHaveLength(2);
+});
+
 describe('a burst of broadcasts', () => {
   async function burst(isDirect = false) {
     const cluster = await pair();

@@ -20,7 +20,7 @@ import {
   UNDEF,
   unsendableReason,
 } from '../process/index.ts';
-import { Atom, atom } from '../term/atom.ts';
+import { Atom, atom, labelAtom } from '../term/atom.ts';
 import { atoms } from '../term/atom-map.ts';
 import { Pid } from '../term/identifiers.ts';
 import { charlist } from '../term/list.ts';
@@ -249,7 +249,7 @@ export function dictionaryOf({ system, label, extras }: Process): Tuple[] {
   const parent = extras?.parent;
   const name = parent && system.lookup(parent)?.extras?.names?.[0];
   return [
-    tuple(atom('$initial_call'), tuple(atom(label), atom('init'), 1)),
+    tuple(atom('$initial_call'), tuple(labelAtom(label), atom('init'), 1)),
     tuple(atom('$ancestors'), parent === undefined ? [] : [name === undefined ? parent : atom(name)]),
   ];
 }

@@ -16,7 +16,7 @@ import {
 } from '../process/index.ts';
 import { processBytes } from '../process/long-mailboxes.ts';
 import { BodyBehaviour } from '../process/program.ts';
-import { type Atom, atom } from '../term/atom.ts';
+import { type Atom, atom, labelAtom } from '../term/atom.ts';
 import { atoms } from '../term/atom-map.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
@@ -214,9 +214,9 @@ export function translatedInitialCallOf(process: Process): Tuple {
 export function shownNameOf(process: Process): Atom | Tuple {
   const name = process.extras?.names?.[0];
   if (name !== undefined) return atom(name);
-  return isActorProcess(process) ? translatedInitialCallOf(process) : atom(process.label);
+  return isActorProcess(process) ? translatedInitialCallOf(process) : labelAtom(process.label);
 }
 
 function mfa(module: string, fn: string, arity: number): Tuple {
-  return tuple(atom(module), atom(fn), arity);
+  return tuple(labelAtom(module), atom(fn), arity);
 }

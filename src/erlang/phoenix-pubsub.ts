@@ -15,6 +15,9 @@ const MAX_BACKOFF_MS = 1_000;
 /** After this many broadcasts, a sender waits for one turn of the event loop, so that it blocks nothing. */
 const BROADCASTS_PER_TURN = 256;
 
+/** As in Elixir, `Elixir.MyApp` is the same module as `MyApp`. */
+const moduleOf = (name: string): string => (name.startsWith('Elixir.') ? name : `Elixir.${name}`);
+
 /** The parts of a `Node` that `phoenixPubSub()` uses. */
 export interface PubSubNode {
   /** The name of the node. */
@@ -35,7 +38,7 @@ export interface PubSubNode {
 export interface PhoenixPubSub {
   /**
    * Calls `listener` with each message of the topic, from any node. If the listener throws, the error is
-   * logged, and other listeners still get the message.
+   * logged, and other listeners still get the message. A function is subscribed to a topic at most once.
    * @returns a function that unsubscribes
    */
   subscribe<M = unknown>(topic: string, listener: (message: M) => unknown): () => void;
@@ -80,7 +83,7 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
   // the same name as the process. A broadcast takes one of the groups, and sends
   // `{:forward_to_local, Topic, Message, Dispatcher}` to its members on other nodes.
   const scope = node.groups.scope('Elixir.Phoenix.PubSub');
-  const adapter = `Elixir.${name}.Adapter`;
+  const adapter = `${moduleOf(name)}.Adapter`;
   const subscribers = new Map<string, Set<(message: never) => unknown>>();
   const deliver = (topic: string, message: unknown): void => {
     // Each listener runs in a process of its own, so that it can fail alone.
@@ -100,7 +103,7 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
   const pace = pacer(node);
 
   const forward = (topic: string, message: unknown, dispatcher = 'Phoenix.PubSub') =>
-    tuple(FORWARD, topic, message, atom(`Elixir.${dispatcher}`));
+    tuple(FORWARD, topic, message, atom(moduleOf(dispatcher)));
   return {
     subscribe(topic, listener) {
       const listeners = subscribers.get(topic) ?? new Set();

@@ -2,7 +2,7 @@ import { actor } from '../actor/actor.ts';
 import { SUPERVISES } from '../actor/child.ts';
 import type { ChildInfo, SupervisorMethods } from '../actor/supervisor.ts';
 import { type AnyActor, type Process, type ProcessSystem, SHUTDOWN } from '../process/index.ts';
-import { atom } from '../term/atom.ts';
+import { atom, labelAtom } from '../term/atom.ts';
 import { Pid } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 
@@ -49,7 +49,7 @@ export function userSupervisor(processes: ProcessSystem): AnyActor {
           .roots()
           .reverse()
           .map((process) =>
-            tuple(atom('undefined'), process.pid, atom(typeOf(process)), [atom(process.label)]),
+            tuple(atom('undefined'), process.pid, atom(typeOf(process)), [labelAtom(process.label)]),
           ),
       count_children: () => Object.entries(count()).map(([key, value]) => tuple(atom(key), value)),
       terminate_child: (pid: unknown) => {

@@ -89,6 +89,11 @@ export function atom(name: string): Atom {
   return made;
 }
 
+/** For tools that show a label, such as the key of an entity: cuts or replaces what an atom cannot hold. */
+export function labelAtom(label: string): Atom {
+  return atom((fitsAtom(label) ? label : label.slice(0, MAX_ATOM_CHARACTERS)).toWellFormed());
+}
+
 /**
  * The JavaScript values `true`, `false`, `null` and `undefined` are sent as these atoms, and these atoms
  * arrive as the values.
