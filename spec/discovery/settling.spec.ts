@@ -298,3 +298,26 @@ it('a strategy whose start hangs holds back no other, and the node for 30 s', as
   const starting = cluster.start('b@b.sim', { discovery });
   expect((await starting).nodes()).toEqual([old.name]);
 });
+
+describe('a host whose program is busy right after its start', () => {
+  const Cart = entity('cart', { state: { count: 0 }, storage: copies() }, (self) => ({
+    add: () => ++self.state.count,
+  }));
+
+  /** Returns what the new host gets for a key that the old one has changed once. */
+  async function addAfter(busyMs: number, options: { readonly discovery?: Strategy } = {}): Promise<number> {
+    await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
+    const old = await cluster.start('old@10.0.0.1', { entities: [Cart], ...options });
+    await cluster.run(old.client(Cart('a')).add());
+    await cluster.advance(3_000);
+    const fresh = await cluster.start('new@10.0.0.2', { entities: [Cart], ...options });
+    cluster.pause(fresh.name);
+    await cluster.advance(busyMs);
+    cluster.resume(fresh.name);
+    return await cluster.run(fresh.client(Cart('a'), { timeout: 60_000 }).add());
+  }
+
+  it.each([2_100, 2_900])('for %i ms awaits the answers to its first heartbeat', async (busyMs) => {
+    expect(await addAfter(busyMs)).toBe(2);
+  });
+});

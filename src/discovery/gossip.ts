@@ -186,7 +186,10 @@ class GossipDriver {
   #sockets: { readonly socket: DatagramSocket; readonly targets: readonly string[] }[] = [];
   /** Number of the latest attempt to open the sockets. Sockets of earlier attempts are closed at once. */
   #attempt = 0;
-  /** While no socket is open, a starting node cannot know that it is alone. */
+  /**
+   * While no socket is open, a starting node cannot know that it is alone. The first one opens late if the
+   * program is busy after `startNode()`.
+   */
   #firstLookup: FirstLookup | undefined;
   /** When the node stops listening for a first heartbeat of another node. 0 once it has received one. */
   #listensUntilMs: number;
@@ -218,6 +221,7 @@ class GossipDriver {
     this.#context = context;
     this.#received = context.telemetry.event('gossip.heard');
     const { clock, random } = context.env;
+    this.#firstLookup = context.firstLookup?.();
     this.#listensUntilMs = clock.nowMs() + QUIET_MS;
     const longestMs = options.heartbeatPause ?? GOSSIP_DEFAULTS.heartbeatPause;
     machine ??= makeGossipMachine(xstate);
@@ -313,7 +317,10 @@ class GossipDriver {
     logger.debug('discovery', () => `gossip is open on port ${this.#plan?.port}, ${this.#describe()}`);
     const first = this.#firstLookup;
     this.#firstLookup = undefined;
-    if (first?.isAwaited()) this.#context.env.clock.setTimeout(() => first.answered(), QUIET_MS);
+    if (first?.isAwaited()) {
+      first.listens();
+      this.#listensUntilMs = this.#context.env.clock.nowMs() + QUIET_MS;
+    }
     this.#actor.send({ type: 'opened' });
   }
 

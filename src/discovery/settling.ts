@@ -51,6 +51,11 @@ export class FirstSearch {
         else lookup.answered();
       },
       answered: () => void this.#lookups.delete(lookup),
+      listens: () => {
+        lookup.answered();
+        this.#hasReported = false;
+        this.#startedMs = this.#clock.nowMs();
+      },
     };
     this.#hasReported = true;
     if (this.#phase !== 'over') this.#lookups.add(lookup);

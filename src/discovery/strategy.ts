@@ -147,6 +147,8 @@ export interface FirstLookup {
   /** If the failure may pass, the node awaits the next attempt. */
   failed(error: unknown): void;
   answered(): void;
+  /** Ends the lookup without an answer. From now on, the strategy has 2 seconds to find a node. */
+  listens(): void;
 }
 
 /** This node, which looks for other nodes. */
