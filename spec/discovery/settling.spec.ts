@@ -320,4 +320,8 @@ describe('a host whose program is busy right after its start', () => {
   it.each([2_100, 2_900])('for %i ms awaits the answers to its first heartbeat', async (busyMs) => {
     expect(await addAfter(busyMs)).toBe(2);
   });
+
+  it('asks a port mapper again whose answer has timed out meanwhile', async () => {
+    expect(await addAfter(6_000, { discovery: hosts(['10.0.0.1']) })).toBe(2);
+  });
 });

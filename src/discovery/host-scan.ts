@@ -23,6 +23,8 @@ const MAX_ADDRESSES_PER_HOST = 4;
 /** Less than the time after which a node that has found no other counts as alone. */
 const SLOW_LOOKUP_MS = 1_000;
 const JOIN_CHECK_MS = 100;
+/** The wait for the first scans takes so long only if the event loop is blocked. */
+const BLOCKED_MS = 2 * QUIET_MS;
 
 export interface HostScanOptions {
   /** The `kind` of the strategy, for its counter `kind.failed`. */
@@ -90,6 +92,7 @@ class HostScan {
   /** Only while the node waits for the first lookup. */
   #questions: OpenQuestions | undefined;
   #scanned: (() => void) | undefined;
+  #failures = 0;
   #isStopped = false;
 
   constructor(context: StrategyContext, options: HostScanOptions) {
@@ -100,12 +103,15 @@ class HostScan {
   /**
    * As `update`, and waits for the scans. An address without any sign of life gets `QUIET_MS`. A connection
    * to one of the hosts ends the wait, because its node leads to all others.
-   * @throws if DNS or a port mapper that runs has not answered by then
+   * @throws if DNS or a port mapper that runs has not answered by then, or if a scan has failed while the
+   *   event loop was blocked
    */
   async updateFirst(hosts: readonly string[]): Promise<void> {
     const { env, peers } = this.#context;
     const { named = [] } = this.#options;
     const questions = this.#questions ?? new OpenQuestions(this.#context);
+    const beganMs = env.clock.nowMs();
+    const failures = this.#failures;
     this.update(hosts, questions);
     const names = [...new Set(named)].filter((host) => familyOf(host) === undefined).slice(0, MAX_SCANS);
     const scans = new Promise<void>((resolve) => {
@@ -121,8 +127,12 @@ class HostScan {
       peers().some(({ name, address }) => listed.has(hostOf(name)) || listed.has(address));
     for (let ms = 0; ms < QUIET_MS && !hasEnded && !hasJoined(); ms += JOIN_CHECK_MS)
       await atMost(env.clock, JOIN_CHECK_MS, all);
+    if (hasJoined()) return;
     const [problem] = [...listed].flatMap((host) => questions.problemOf(host) ?? []);
-    if (problem !== undefined && !hasJoined()) throw new Error(problem);
+    if (problem !== undefined) throw new Error(problem);
+    // Timers come before reads, so a request may have timed out although its answer has arrived.
+    if (this.#failures > failures && env.clock.nowMs() - beganMs >= BLOCKED_MS)
+      throw new Error('the event loop was blocked while a port mapper was asked');
   }
 
   /** Reports the nodes of these hosts, and forgets all other hosts. */
@@ -256,6 +266,7 @@ class HostScan {
   #failed(host: string, error: unknown): void {
     // Requests fail when the node stops, or when a deploy has removed the host.
     if (!this.#hosts.has(host)) return;
+    this.#failures++;
     const { topology, telemetry, logger, ignored } = this.#context;
     const reason = `cannot get the nodes of ${host} from its port mapper: ${messageOf(error)}`;
     telemetry.count(`${this.#options.kind}.failed`);
