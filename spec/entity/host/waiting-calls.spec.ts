@@ -196,6 +196,24 @@ describe('a crash', () => {
     expect(events).toEqual(['quit', 'again', 'alarm']);
   });
 
+  it('before an alarm does not count after that alarm has fired', async () => {
+    const Count = entity('count', { state: {}, storage: memory() }, (self) => {
+      events.push('started');
+      self.onAlarm(() => void events.push('alarm'));
+      return { arm: (ms: number) => self.alarm({ in: ms }), quit: () => self.exit('broken') };
+    });
+    const { node, client } = await start(Count);
+    for (let round = 0; round < 2; round += 1) {
+      await cluster.run(client('k').arm(5_000));
+      events = [];
+      node.cast(Count('k'), 'quit');
+      await cluster.until(() => events.includes('started'), { withinMs: 6_000 });
+      node.cast(Count('k'), 'quit');
+      await cluster.advance(5_000);
+      expect(events).toEqual(['started', 'started', 'alarm']);
+    }
+  });
+
   it.each(['self.pid', 'its address'])(
     'that the setup causes by a cast to %s does not start a key with an overdue alarm each second',
     async (to) => {

@@ -90,6 +90,11 @@ export class AlarmStarts {
     this.times.set(key, clock.wallMs() + pauseMs + BEAT_MS);
   }
 
+  /** Called when an alarm rings, so that earlier crashes do not count any more. */
+  startSucceeded(key: string): void {
+    this.#pauses.delete(key);
+  }
+
   /** Called when this host has got shards or new code. */
   claimed(isClaimed: (key: string) => boolean): void {
     this.claimedMs = this.#host.clock.wallMs();

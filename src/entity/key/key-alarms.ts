@@ -257,6 +257,7 @@ export class KeyAlarms {
   callHandler(name: string): unknown {
     const { alarms, logError, deathWatch } = this.#owner;
     this.#isStartedForAlarm = false;
+    alarms.startSucceeded(this.#life.key);
     if (this.#onAlarm === undefined)
       logError(`${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
     const call = (): unknown =>

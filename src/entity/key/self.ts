@@ -176,7 +176,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * The new time replaces the old one of this name, even if that is overdue. Only the setup and the alarm's
    * own handler set the next alarm without cancelling the one that is due. If this method rejects, either
    * time may hold. After downtime, an overdue alarm may fire before the first call arrives. Alarms that are
-   * due together fire as fast as the storage backend can write, and calls go first.
+   * due together fire as fast as the storage backend can write, and calls go first. An alarm waits behind
+   * the messages in the mailbox, so calls that keep crashing the process delay it until they stop.
    *
    * A cron expression has five fields, or six with seconds first, in the syntax of
    * [Croner](https://github.com/Hexagon/croner). If daylight saving time skips a scheduled time, the alarm
