@@ -52,6 +52,8 @@ export interface CopyLinks {
    * they have saved.
    */
   hasLease(): boolean;
+  /** True while a node without other hosts does not take their keys yet, as when it connects at its start. */
+  expectsHosts(): boolean;
   call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
 }
 
@@ -489,14 +491,16 @@ export class CopyKeeper {
    * @throws ExitError if this node has stopped, because its own copies may be stale
    */
   async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
-    const { node: self, isHost, connected, hosts, heardLately, hasLease, call } = this.#links;
+    const { node: self, isHost, connected, hosts, heardLately, hasLease, expectsHosts, call } = this.#links;
     const answers = new Map([[self, this.answer(method, args) as Answer]]);
     const skipped = new Set<string>();
+    // The other requests concern keys that this node has been given.
+    const isSure = (): boolean => hasLease() && !(method === 'keys' && expectsHosts());
     for (;;) {
       if (this.#isStopped) throw stoppedError(self);
       const missing = connected().filter((node) => !answers.has(node) && !skipped.has(node));
       const isAlone = isHost && hosts().length === 0;
-      if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || hasLease())) return answers;
+      if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || isSure())) return answers;
       let mustWait = missing.length === 0;
       await Promise.all(
         missing.map(async (node) => {
