@@ -69,9 +69,14 @@ it.each(['partition', 'partitionOneWay', 'hold', 'release', 'link', 'reset', 'ha
     await cluster.program('b', service);
     const fault = (one: string, other: string) => () => cluster[method](one, other, {});
     expect(fault('b', 'a')).toThrow(/a means a@a.sim, which was never started. Write a@one.sim/);
-    expect(fault('b.sim', 'a@one.sim')).toThrow(/Write b@b.sim/);
+    expect(fault('one.sim', 'b')).not.toThrow();
     expect(cluster.canReach('a@a.sim', 'b')).toBe(true);
     expect(fault('later', 'b')).not.toThrow();
     expect(fault('a@a.sim', 'b')).not.toThrow();
   },
 );
+
+it('until() refuses an async predicate', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await expect(cluster.until(async () => true, { withinMs: 10 })).rejects.toThrow(/must not be async/);
+});

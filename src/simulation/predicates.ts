@@ -1,6 +1,7 @@
 /** Statements about a cluster that tests can wait for, such as `converged`. */
 import type { Node } from '../node.ts';
 import { runtimeOf } from '../node.ts';
+import { isPromise } from '../platform/listeners.ts';
 import { Pid } from '../term/identifiers.ts';
 import type { SimCluster } from './cluster.ts';
 
@@ -31,6 +32,8 @@ export type Predicate = (cluster: SimCluster) => boolean | string;
 /** Returns what is wrong, or an empty string if the predicate holds. @internal */
 export function findReason(predicate: Predicate, cluster: SimCluster): string {
   const answer = predicate(cluster);
+  if (isPromise(answer))
+    throw new TypeError(`${nameOf(predicate)} must not be async, but returned a promise`);
   if (answer === true) return '';
   return answer || 'it returned false';
 }

@@ -11,6 +11,8 @@ export function checkIntegers(json: string): void {
     if (isInString || !/^-?\d{16,}$/.test(token)) continue;
     const number = Number(token);
     const isKept = String(number) === token || (Number.isFinite(number) && BigInt(number) === BigInt(token));
-    if (!isKept) throw new UsageError(`JSON would round ${token} to ${number}; write it as a string`);
+    if (isKept) continue;
+    const advice = `write it as a string, or in a state as {"$bigint":"${token}"}`;
+    throw new UsageError(`JSON would round ${token} to ${number}; ${advice}`);
   }
 }
