@@ -299,20 +299,22 @@ it('a strategy whose start hangs holds back no other, and the node for 30 s', as
   expect((await starting).nodes()).toEqual([old.name]);
 });
 
-it.each(['entityKeys', 'entityStates'] as const)(
-  '%s() with copies() awaits a host that is found and not connected yet',
-  async (method) => {
-    const Cart = entity('cart', { state: { count: 0 }, storage: copies() }, (self) => ({
-      add: () => ++self.state.count,
-    }));
-    await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
-    const options = { entities: [Cart], discovery: hosts(['old@10.0.0.1']) };
-    const old = await cluster.start('old@10.0.0.1', options);
-    await cluster.run(old.client(Cart('a')).add());
-    const fresh = await cluster.start('new@10.0.0.2', options);
-    expect(await cluster.run(fresh[method](Cart))).toHaveLength(1);
-  },
-);
+it.each([
+  ['entityKeys', ['c@10.0.0.3']],
+  ['entityStates', ['c@10.0.0.3']],
+  ['entityKeys', ['b@10.0.0.2', 'c@10.0.0.3']],
+] as const)('%s() with copies() awaits a host that is slow to connect to %j', async (method, names) => {
+  const Cart = entity('cart', { state: { count: 0 }, storage: copies() }, (self) => ({
+    add: () => ++self.state.count,
+  }));
+  await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
+  const options = { entities: [Cart], discovery: hosts(['old@10.0.0.1', ...names]) };
+  const old = await cluster.start('old@10.0.0.1', options);
+  await cluster.run(old.client(Cart('a'), { timeout: 60_000 }).add());
+  cluster.link(old.name, names, { latencyMs: 100 });
+  for (const name of names) await cluster.start(name, options);
+  expect(await cluster.run(cluster.node('c@10.0.0.3')[method](Cart))).toHaveLength(1);
+});
 
 describe('a host whose program is busy right after its start', () => {
   const Cart = entity('cart', { state: { count: 0 }, storage: copies() }, (self) => ({

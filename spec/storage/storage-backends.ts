@@ -63,7 +63,7 @@ export function copyKeepers(
       heardLately: () => others,
       isAnyUnknown: () => false,
       hasLease: () => true,
-      expectsHosts: () => false,
+      hasJoined: () => true,
       call: async (to, method, args) => {
         await onCall(to, method, args);
         return structuredClone(keepers[names.indexOf(to)]!.answer(method, structuredClone(args)));

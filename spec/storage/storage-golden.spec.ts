@@ -40,7 +40,7 @@ it('copies() answers each message of format 1 as the first release did', () => {
       heardLately: none,
       isAnyUnknown: () => false,
       hasLease: () => true,
-      expectsHosts: () => false,
+      hasJoined: () => true,
       call: async () => undefined,
     });
   // The other nodes have also saved states of their own, so only the node c gives the same answers without them.

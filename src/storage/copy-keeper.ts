@@ -52,8 +52,8 @@ export interface CopyLinks {
    * they have saved.
    */
   hasLease(): boolean;
-  /** True while a node without other hosts does not take their keys yet, as when it connects at its start. */
-  expectsHosts(): boolean;
+  /** False while a host that starts may not know all other hosts yet. */
+  hasJoined(): boolean;
   call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
 }
 
@@ -491,16 +491,16 @@ export class CopyKeeper {
    * @throws ExitError if this node has stopped, because its own copies may be stale
    */
   async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
-    const { node: self, isHost, connected, hosts, heardLately, hasLease, expectsHosts, call } = this.#links;
+    const { node: self, isHost, connected, hosts, heardLately, hasLease, hasJoined, call } = this.#links;
+    // A list would silently lack the keys of hosts that are still connecting.
+    while (method === 'keys' && isHost && !hasJoined() && !this.#isStopped) await this.#pause();
     const answers = new Map([[self, this.answer(method, args) as Answer]]);
     const skipped = new Set<string>();
-    // The other requests concern keys that this node has been given.
-    const isSure = (): boolean => hasLease() && !(method === 'keys' && expectsHosts());
     for (;;) {
       if (this.#isStopped) throw stoppedError(self);
       const missing = connected().filter((node) => !answers.has(node) && !skipped.has(node));
       const isAlone = isHost && hosts().length === 0;
-      if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || isSure())) return answers;
+      if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || hasLease())) return answers;
       let mustWait = missing.length === 0;
       await Promise.all(
         missing.map(async (node) => {

@@ -125,11 +125,6 @@ export class HostMachine {
     return this.coordinator !== undefined;
   }
 
-  /** Whether this node coordinates, and still expects hosts that may own shards. */
-  get expectsHosts(): boolean {
-    return this.coordinator?.isSettled === false;
-  }
-
   /** What this node declares in a handshake. */
   get role(): 'no host' | 'host' | 'leaving' {
     if (!this.isHost) return 'no host';
