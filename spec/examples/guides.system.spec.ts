@@ -31,8 +31,16 @@ const CHECKED_ELSEWHERE = [
   'docs/testing/services.md',
 ];
 
-/** These programs run hundreds of simulations. `system` compiles them, and `deep` runs them. */
-const SLOW = ['docs/concepts/tasks.md 3', 'src/testing/check.ts 1', 'src/testing/explore/index.ts 1'];
+/** These programs run many simulations. `system` compiles them, and `deep` runs them. */
+const SLOW = [
+  'docs/concepts/tasks.md 3',
+  'src/testing/arbitrary/plans.ts 1',
+  'src/testing/check.ts 1',
+  'src/testing/entities.ts 2',
+  'src/testing/entities.ts 3',
+  'src/testing/explore/index.ts 1',
+  'src/testing/explore/index.ts 2',
+];
 /** The test of the tutorial fails at first. `following.system.spec.ts` runs it. */
 const runsHere = ({ name, file }: Block): boolean =>
   !file.endsWith('tutorial/check.ts') &&

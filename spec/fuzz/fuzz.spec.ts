@@ -22,7 +22,7 @@ describe('the decoders', () => {
     }
   });
 
-  it('get the same frames for the same seed', async () => {
+  it('get the same frames for the same seed', { tags: 'slow' }, async () => {
     const one = (seed: number) => fuzz(makeTargets(), 2_000, seed);
     expect(await one(7)).toEqual(await one(7));
     expect(await one(7)).not.toEqual(await one(8));

@@ -103,7 +103,7 @@ describe('erl_call', needs('Erlang'), () => {
 });
 
 describe('Jinterface', needs('Erlang', 'Java', 'Jinterface'), () => {
-  it('a Java node can ping, call, link, and get messages', async () => {
+  it('a Java node can ping, call, link, and get messages', { tags: 'slow' }, async () => {
     const program = await compileJava(join(FIXTURES, 'Client.java'), work);
     const { stdout } = await run('java', [...program, node.name, lab.cookie], {
       env: env(),

@@ -75,7 +75,9 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     return found!;
   }
 
-  it('shows the links of an Erlang node and what its processes do, but not the cookie', async () => {
+  it('shows the links of an Erlang node and what its processes do, but not the cookie', {
+    tags: 'slow',
+  }, async () => {
     const { nodes: found } = await follow(
       node,
       ({ sample, links }) => sample !== undefined && links[0]?.roundTripMs !== undefined,

@@ -312,6 +312,7 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
 
     it.runIf(!IS_CONTROL)(
       'frees the names and locks of a node that is killed while it registers names',
+      { tags: 'slow' },
       async () => {
         const found = (victim: string) => async () =>
           Object.values((await hosts[0]!.names()).holders).includes(victim);

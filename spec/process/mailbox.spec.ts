@@ -22,7 +22,9 @@ describe('a mailbox', () => {
     expect(Array.from({ length: mailbox.length }, (_, i) => mailbox.at(i))).toEqual(model);
   });
 
-  it('keeps its messages in order, and apart from those of other mailboxes, however many arrive at once', () => {
+  it('keeps its messages in order, and apart from those of other mailboxes, however many arrive at once', {
+    tags: 'slow',
+  }, () => {
     const step = fc.record({
       box: fc.nat(2),
       burst: fc.constantFrom(1, 3, 200, 300, 1_100, 2_100, 5_000),

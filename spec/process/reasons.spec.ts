@@ -29,7 +29,7 @@ describe('the text of an exit reason', () => {
     expect(text).toMatch(/^\{big, <<(255,){63}255\.\.\. 5000000 bytes>>\}$/);
   });
 
-  it('has a maximum length for every kind of reason', () => {
+  it('has a maximum length for every kind of reason', { tags: 'slow' }, () => {
     let deep: unknown = 1;
     for (let level = 0; level < 100_000; level++) deep = tuple(deep);
     for (const reason of [

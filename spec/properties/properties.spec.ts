@@ -62,7 +62,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
 };
 
 /**
- * Only `deep` has the time for all of `FOUND`. `quick` tries one or two seeds of a cheap property. Of a costly one it tries the last in
+ * Only `deep` has the time for all of `FOUND`. `quick` tries one seed of a cheap property. Of a costly one it tries the last in
  * `FOUND`, whatever `BEAMISH_SEED` says, and leaves it out if it has none there.
  */
 function seedsOf(name: string): number[] {
@@ -70,12 +70,15 @@ function seedsOf(name: string): number[] {
   const found = FOUND[name] ?? [];
   if (isDeep) return seedsFor(count, found);
   const isCostly = name.startsWith('dense') || name === 'limitsHold';
-  return isCostly ? found.slice(-1) : seedsFor(count);
+  return isCostly ? found.slice(-1) : seedsFor(1);
 }
+
+const SLOW = ['costsAreBounded', 'portMapperOutagesEnd', 'restartsKeepStates', 'splitEntitiesMerge'];
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
     const seeds = seedsOf(name);
-    if (seeds.length > 0) it(name, { timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
+    const tags = SLOW.includes(name) ? ['slow'] : [];
+    if (seeds.length > 0) it(name, { tags, timeout: timeoutFor(seeds) }, () => overSeeds(seeds, property));
   }
 });

@@ -3,17 +3,21 @@ import { expect, it } from 'vitest';
 import { connectAll } from './scale.ts';
 import { HEAD, LOSSES, PAGE, plot, RULES, SIZES, table } from './scale-report.ts';
 
-it.each([0, 0.1])('sixty nodes connect when this share of datagrams is lost: %s', async (loss) => {
-  const result = await connectAll({ nodes: 60, loss, rule: 'beamish', seed: 3 });
-  // Heartbeats come at least every 5 s. So a lost heartbeat costs up to 5 s. A lost TCP packet costs 0.2 or 1 s, and more if it is
-  // lost again.
-  expect(result.convergedMs).toBeLessThan(loss === 0 ? 1_000 : 30_000);
-  const pairs = (60 * 59) / 2;
-  expect(result.attempts).toBeGreaterThanOrEqual(pairs);
-  // At most, each of the two nodes of a pair tries to connect once.
-  expect(result.attempts).toBeLessThan(2 * pairs);
-  expect(await connectAll({ nodes: 60, loss, rule: 'beamish', seed: 3 })).toEqual(result);
-});
+it.each([0, 0.1])(
+  'sixty nodes connect when this share of datagrams is lost: %s',
+  { tags: 'slow' },
+  async (loss) => {
+    const result = await connectAll({ nodes: 60, loss, rule: 'beamish', seed: 3 });
+    // Heartbeats come at least every 5 s. So a lost heartbeat costs up to 5 s. A lost TCP packet costs 0.2 or 1 s, and more if it is
+    // lost again.
+    expect(result.convergedMs).toBeLessThan(loss === 0 ? 1_000 : 30_000);
+    const pairs = (60 * 59) / 2;
+    expect(result.attempts).toBeGreaterThanOrEqual(pairs);
+    // At most, each of the two nodes of a pair tries to connect once.
+    expect(result.attempts).toBeLessThan(2 * pairs);
+    expect(await connectAll({ nodes: 60, loss, rule: 'beamish', seed: 3 })).toEqual(result);
+  },
+);
 
 it('SCALE.md has a row for every number of nodes, share of lost datagrams, and rule for heartbeats', () => {
   const page = readFileSync(PAGE, 'utf8');

@@ -30,7 +30,7 @@ it('a program that fails after its simulation shows how to repeat that', { tags:
   expect(replaysOf('await simulate(7);')).toEqual([]);
 });
 
-it('with node:test, only the simulation of the failed test is shown', () => {
+it('with node:test, only the simulation of the failed test is shown', { tags: 'slow' }, () => {
   const tests = `import { it } from 'node:test';
     it('is fine', () => simulate(8));
     it('fails', async () => { await simulate(9); throw new Error('wrong'); });

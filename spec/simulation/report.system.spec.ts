@@ -68,7 +68,7 @@ describe('the report of a simulation', needs('Chromium'), () => {
     await page.mouse.up();
   }
 
-  it('shows a partition and its recovery when the timeline is dragged', async () => {
+  it('shows a partition and its recovery when the timeline is dragged', { tags: 'slow' }, async () => {
     const cluster = new SimCluster({ seed: 42, replay: 'npm test -- </script><b>' });
     for (const name of NAMES) await cluster.start(name, { netTickTime: 8_000 });
     await cluster.until(converged, { withinMs: 30_000 });

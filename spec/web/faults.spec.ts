@@ -104,7 +104,7 @@ async function client() {
   return { readers, confirmed };
 }
 
-it('no event is lost, doubled or out of order', async () => {
+it('no event is lost, doubled or out of order', { tags: 'slow' }, async () => {
   const seeds = seedsFor(25, [240_579_591]);
   let events = 0;
   onTestFinished(() => void vi.unstubAllEnvs());

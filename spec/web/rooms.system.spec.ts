@@ -380,6 +380,8 @@ async function play(seed: number): Promise<void> {
 
 const seeds = seedsFor(80, [83319038]);
 
-it('readers see what the host has, whatever they and the nodes do', { timeout: timeoutFor(seeds) }, () =>
-  overSeeds(seeds, play),
+it(
+  'readers see what the host has, whatever they and the nodes do',
+  { tags: 'slow', timeout: timeoutFor(seeds) },
+  () => overSeeds(seeds, play),
 );

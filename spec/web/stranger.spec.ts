@@ -129,7 +129,7 @@ async function guest() {
 
 const seeds = seedsFor(60);
 
-it('a stranger harms only itself', { timeout: timeoutFor(seeds) }, async () => {
+it('a stranger harms only itself', { tags: 'slow', timeout: timeoutFor(seeds) }, async () => {
   await overSeeds(seeds, async (seed) => {
     using cluster = simulate(seed, { latencyMs: 2, record: false });
     const entities = [Room.with({ storage: memory() })];

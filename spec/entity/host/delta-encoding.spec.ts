@@ -65,7 +65,9 @@ it('a report is short only for a node that has confirmed an outline and still kn
   expect(await report([1, 2])).toEqual(['reportAgain', 'report']);
 });
 
-it('what an idle connection carries grows neither with the entities nor with the nodes', async () => {
+it('what an idle connection carries grows neither with the entities nor with the nodes', {
+  tags: 'slow',
+}, async () => {
   const bytesOf = async (nodes: number, types: number): Promise<number> => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const names = Array.from({ length: nodes }, (_, at) => `n${at}@n${at}.sim`);

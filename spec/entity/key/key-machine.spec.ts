@@ -102,7 +102,7 @@ it('an event in the wrong phase fails an assertion that names both', () => {
   expect(() => key().step({ type: 'opened' })).toThrow('the event "opened" in the phase "absent"');
 });
 
-it('after any events, a key has at most one process, and comes to rest', () => {
+it('after any events, a key has at most one process, and comes to rest', { tags: 'slow' }, () => {
   const host = fc.constantFrom('b', 'c');
   const event = fc.oneof<fc.Arbitrary<KeyEvent>[]>(
     fc.constantFrom<KeyEvent[]>(

@@ -105,7 +105,7 @@ it('a call does not wait behind the alarms, also if its key has one', async () =
   expect(rung.length).toBeLessThan(KEYS.length - 100);
 });
 
-it('alarms go on while calls fill the storage', async () => {
+it('alarms go on while calls fill the storage', { tags: 'slow' }, async () => {
   await using cluster = new SimCluster({ seed: 1, record: false });
   const { Job, node, rung } = await world(cluster, {});
   await cluster.run(node.call(Job('late'), 'add'));
@@ -158,6 +158,7 @@ describe('on a storage that calls to new keys keep busy', () => {
 
   it.each(['state', 'onSave'] as const)(
     'idle stops of keys with %s keep up, and delay no alarm',
+    { tags: 'slow' },
     async (kind) => {
       await using cluster = new SimCluster({ seed: 1, record: false });
       const { Job, node, crawl, lateMs } = await busyWorld(cluster, kind, 1_000);

@@ -49,24 +49,28 @@ function world() {
   return { a, b, c, report, follow, leave, holders };
 }
 
-it.each([false, true])('one host gets the shard, in any order of reports (c leaves: %s)', (leaves) => {
-  for (let seed = SEED; seed < SEED + runs(5_000, 500); seed += 1) {
-    const random = new SeededRandom(seed);
-    const { a, b, c, report, follow, leave, holders } = world();
-    const leavesAt = leaves ? random.between(0, 8) : -1;
-    // A coordinator never returns to its term.
-    const endsAt = random.between(3, 12);
-    for (let turn = 0; turn < 16; turn += 1) {
-      if (turn === leavesAt) leave(c);
-      const host = [a, a, b, c][random.between(0, 3)]!;
-      const followsB = turn < endsAt && (host === b || (host === a && random.chance(0.5)));
-      for (let left = random.between(1, 3); left > 0; left -= 1) report(host, followsB ? b : c);
-      if (holders().length > 1) expect.fail(`seed ${seed}: a and b hold the shard in turn ${turn}`);
+it.each([false, true])(
+  'one host gets the shard, in any order of reports (c leaves: %s)',
+  { tags: 'slow' },
+  (leaves) => {
+    for (let seed = SEED; seed < SEED + runs(5_000, 500); seed += 1) {
+      const random = new SeededRandom(seed);
+      const { a, b, c, report, follow, leave, holders } = world();
+      const leavesAt = leaves ? random.between(0, 8) : -1;
+      // A coordinator never returns to its term.
+      const endsAt = random.between(3, 12);
+      for (let turn = 0; turn < 16; turn += 1) {
+        if (turn === leavesAt) leave(c);
+        const host = [a, a, b, c][random.between(0, 3)]!;
+        const followsB = turn < endsAt && (host === b || (host === a && random.chance(0.5)));
+        for (let left = random.between(1, 3); left > 0; left -= 1) report(host, followsB ? b : c);
+        if (holders().length > 1) expect.fail(`seed ${seed}: a and b hold the shard in turn ${turn}`);
+      }
+      follow(c, [a, b, c]);
+      expect(holders(), `seed ${seed}`).toHaveLength(1);
     }
-    follow(c, [a, b, c]);
-    expect(holders(), `seed ${seed}`).toHaveLength(1);
-  }
-});
+  },
+);
 
 it('a host that has left does not get the answer to an earlier report that has come late', () => {
   const { a, b, c, report, leave } = world();

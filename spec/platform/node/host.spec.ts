@@ -35,7 +35,9 @@ describe('the host', () => {
     expect(host.variable('BEAMISH_SURELY_UNSET')).toBeUndefined();
   });
 
-  it('writes output, and the program continues when the output is no longer read', async () => {
+  it('writes output, and the program continues when the output is no longer read', {
+    tags: 'slow',
+  }, async () => {
     const program = `
       import { host } from './src/platform/node/host.ts';
       for (let i = 0; i < 20; i++) host.output('line ' + i + '\\n');

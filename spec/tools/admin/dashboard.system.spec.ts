@@ -545,7 +545,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('finds one of 10,000 processes by its name, also on a phone', async () => {
+  it('finds one of 10,000 processes by its name, also on a phone', { tags: 'slow' }, async () => {
     const node = await nodes.start({ admin: {} });
     for (let i = 0; i < 10_000; i++) node.spawn(Stock, [i], { name: `stock-${i}` });
     const { page, errors } = await open(node.adminUrl!, 390);

@@ -39,7 +39,7 @@ describeNetns('beamish doctor on one of two machines', () => {
       expect(names).toContain('another node, at 10.77.1.2, is called app@127.0.0.1 too');
     });
 
-  it('reports that no machine answers at an address', async () => {
+  it('reports that no machine answers at an address', { tags: 'slow' }, async () => {
     const failures = await ask('app@10.77.1.9', '--no-gossip');
     expect(failures).toEqual({
       'port mapper': expect.stringContaining('no firewall blocks TCP port 5369'),

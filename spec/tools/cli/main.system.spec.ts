@@ -282,7 +282,7 @@ describe('the command', () => {
     );
   });
 
-  it('`debug` changes the log of a running node', async () => {
+  it('`debug` changes the log of a running node', { tags: 'slow' }, async () => {
     expect((await run('debug', 'shop@127.0.0.1', 'discovery', 'on')).out).toBe(
       'shop@127.0.0.1: debug discovery on\n',
     );
@@ -295,7 +295,9 @@ describe('the command', () => {
     );
   });
 
-  it('`epmd` lists the nodes of a machine, and `nodes` lists the connections of a node', async () => {
+  it('`epmd` lists the nodes of a machine, and `nodes` lists the connections of a node', {
+    tags: 'slow',
+  }, async () => {
     const depot = new Running(['--name', 'depot@127.0.0.1', '--no-gossip']);
     await depot.eventOf('up');
     expect((await run('epmd')).out).toMatch(/^depot {2}\d+\nshop {3}\d+\n$/);
@@ -392,7 +394,7 @@ describe('`beamish start`', () => {
     expect(await node.end('SIGTERM')).toBe(0);
   });
 
-  it('prints events when other nodes connect and disconnect', async () => {
+  it('prints events when other nodes connect and disconnect', { tags: 'slow' }, async () => {
     const node = new Running(['--name', 'watch@127.0.0.1', '--no-gossip']);
     await node.eventOf('up');
     await run('ping', 'watch@127.0.0.1');
@@ -414,24 +416,28 @@ it('`beamish start` writes log lines of level info and above to stderr', async (
   expect(log).not.toContain(' debug ');
 });
 
-it.runIf(existsSync('/dev/full'))('a full disk causes an error on stderr and the exit code 1', async () => {
-  const full = openSync('/dev/full', 'w');
-  const end = async (argument: string, stdout: 'pipe' | number, stderr: 'pipe' | number) => {
-    const child = spawn(process.execPath, [compiled('src/tools/cli/main'), argument], {
-      cwd: ROOT,
-      stdio: ['ignore', stdout, stderr],
+it.runIf(existsSync('/dev/full'))(
+  'a full disk causes an error on stderr and the exit code 1',
+  { tags: 'slow' },
+  async () => {
+    const full = openSync('/dev/full', 'w');
+    const end = async (argument: string, stdout: 'pipe' | number, stderr: 'pipe' | number) => {
+      const child = spawn(process.execPath, [compiled('src/tools/cli/main'), argument], {
+        cwd: ROOT,
+        stdio: ['ignore', stdout, stderr],
+      });
+      const [err, [code]] = await Promise.all([text(child.stderr), once(child, 'close')]);
+      return { err, code };
+    };
+    expect(await end('--help', full, 'pipe')).toEqual({
+      err: 'beamish: cannot write the output: ENOSPC\n',
+      code: 1,
     });
-    const [err, [code]] = await Promise.all([text(child.stderr), once(child, 'close')]);
-    return { err, code };
-  };
-  expect(await end('--help', full, 'pipe')).toEqual({
-    err: 'beamish: cannot write the output: ENOSPC\n',
-    code: 1,
-  });
-  expect(await end('dance', 'pipe', full)).toEqual({ err: '', code: 2 });
-  expect(await end('--help', 'pipe', full)).toEqual({ err: '', code: 0 });
-  closeSync(full);
-});
+    expect(await end('dance', 'pipe', full)).toEqual({ err: '', code: 2 });
+    expect(await end('--help', 'pipe', full)).toEqual({ err: '', code: 0 });
+    closeSync(full);
+  },
+);
 
 describeContainer('as process 1 of a container, the command line', () => {
   it('ends by a signal for which a command does not listen', async () => {
