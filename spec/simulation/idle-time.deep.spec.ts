@@ -17,7 +17,11 @@ async function run(seed: number, skipIdle: boolean) {
     self.onAlarm((name) => note(`${key} rings ${name} ${++self.state.count}`));
     return { set: (name: string, atMs: number) => self.alarm(atMs, name) };
   });
-  const warn = (...line: unknown[]) => void seen.push(JSON.stringify(line));
+  // A heartbeat or the next connection reveals a crash, whichever is first. Skips shift the heartbeats, so the cause may differ.
+  const warn = (text: string, ...rest: unknown[]) =>
+    void seen.push(
+      /^lost \S+(?= \((replaced|connection_closed)\))/.exec(text)?.[0] ?? JSON.stringify([text, ...rest]),
+    );
   const log = { debug() {}, info() {}, warn, error: warn };
   const storage = seed % 2 === 0 ? memory() : copies();
   for (const name of NODES) await cluster.start(name, { entities: [Timer], storage, log });
