@@ -241,6 +241,24 @@ describe('a crash', () => {
     },
   );
 
+  it('that the setup of a key with state causes does not start it for an overdue alarm each second', async () => {
+    const Count = entity('count', { state: {}, storage: memory() }, (self) => {
+      if (failsToSave) self.cast(self.pid, 'quit');
+      events.push('started');
+      self.onAlarm(() => {});
+      return {
+        arm: (ms: number) => self.alarm({ in: ms }),
+        quit: () => Promise.resolve().then(() => self.exit('broken')),
+      };
+    });
+    const { node, client } = await start(Count);
+    await cluster.run(client('k').arm(5_000));
+    failsToSave = true;
+    node.cast(Count('k'), 'quit');
+    await cluster.advance(45_000);
+    expect(events.length).toBeLessThan(8);
+  });
+
   it('does not start a key again for an alarm that its setup could not store', async () => {
     const Count = entity(
       'count',
