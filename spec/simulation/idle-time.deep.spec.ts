@@ -17,7 +17,7 @@ async function run(seed: number, skipIdle: boolean) {
     self.onAlarm((name) => note(`${key} rings ${name} ${++self.state.count}`));
     return { set: (name: string, atMs: number) => self.alarm(atMs, name) };
   });
-  // A heartbeat or the next connection reveals a crash, whichever is first. Skips shift the heartbeats, so the cause may differ.
+  // A connection's tick or the next connection reveals a crash, whichever is first. Skips shift the ticks, so the cause may differ.
   const warn = (text: string, ...rest: unknown[]) =>
     void seen.push(
       /^lost \S+(?= \((replaced|connection_closed)\))/.exec(text)?.[0] ?? JSON.stringify([text, ...rest]),

@@ -69,7 +69,7 @@ it.each(['partition', 'partitionOneWay', 'hold', 'release', 'link', 'reset', 'ha
     await cluster.program('b', service);
     const fault = (one: string, other: string) => () => cluster[method](one, other, {});
     expect(fault('b', 'a')).toThrow(/a means a@a.sim, which was never started. Write a@one.sim/);
-    expect(fault('one.sim', 'b')).not.toThrow();
+    expect(fault('one.sim', 'b')).toThrow(/Write a@one.sim/);
     expect(cluster.canReach('a@a.sim', 'b')).toBe(true);
     expect(fault('later', 'b')).not.toThrow();
     expect(fault('a@a.sim', 'b')).not.toThrow();
@@ -79,4 +79,11 @@ it.each(['partition', 'partitionOneWay', 'hold', 'release', 'link', 'reset', 'ha
 it('until() refuses an async predicate', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   await expect(cluster.until(async () => true, { withinMs: 10 })).rejects.toThrow(/must not be async/);
+});
+
+it.each([1, {}])('until() refuses a predicate that returns %j', async (answer) => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await expect(cluster.until(() => answer, { withinMs: 10 })).rejects.toThrow(
+    /must return a boolean or a string/,
+  );
 });

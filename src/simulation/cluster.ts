@@ -573,11 +573,12 @@ export class SimCluster {
     return (typeof names === 'string' ? [names] : names).map((name) => this.#endOfLink(name));
   }
 
-  /** A fault may come before its node starts. So only the beginning of another node's name is refused. */
+  /** A fault may come before its node starts. So only a part of another node's name is refused. */
   #endOfLink(given: string): string {
     const name = fullName(given);
     if (name === given || this.#members.has(name)) return name;
-    const meant = this.names().find((one) => one.startsWith(`${given}@`));
+    const isHost = (one: string): boolean => given.includes('.') && hostOf(one) === given;
+    const meant = this.names().find((one) => one.startsWith(`${given}@`) || isHost(one));
     if (meant === undefined) return name;
     throw new OptionsError('name', `${given} means ${name}, which was never started. Write ${meant}`);
   }

@@ -1,4 +1,5 @@
 /** Statements about a cluster that tests can wait for, such as `converged`. */
+import { show } from '../checks.ts';
 import type { Node } from '../node.ts';
 import { runtimeOf } from '../node.ts';
 import { isPromise } from '../platform/listeners.ts';
@@ -35,6 +36,10 @@ export function findReason(predicate: Predicate, cluster: SimCluster): string {
   if (isPromise(answer))
     throw new TypeError(`${nameOf(predicate)} must not be async, but returned a promise`);
   if (answer === true) return '';
+  if (answer && typeof answer !== 'string')
+    throw new TypeError(
+      `${nameOf(predicate)} must return a boolean or a string, but returned ${show(answer)}`,
+    );
   return answer || 'it returned false';
 }
 

@@ -33,8 +33,10 @@ interface OnNode {
  * survives the loss of one node, and after that time the loss of a second node. The states are gone when all
  * nodes stop. A key with its feeds and idempotency keys must fit into one message.
  *
- * During a network partition, each side has the states that its nodes keep. When both sides have saved the
- * same key, `merge` gets both states. Without `merge`, the state of the process that started last is kept.
+ * During a network partition, each side has and lists only the states that its nodes keep, also without a
+ * quorum. When both sides have saved the same key, `merge` gets both states. Without `merge`, the state of
+ * the process that started last is kept. After its start or a pause, a host lists keys only when it expects
+ * no further host, which can take seconds.
  *
  * A host that returns from a partition or a pause deletes its copies of the keys that were removed meanwhile.
  * It can bring such a key back if it still runs the key's process, if it was away for over an hour, or if all
@@ -55,7 +57,7 @@ export function copies(count = 2): Storage {
     if (last !== undefined) return last;
     throw new OptionsError(
       'storage',
-      'copies() keeps states on nodes: first start a node that hosts the entity',
+      'copies() keeps states on nodes: first start a node that hosts the entity in this OS process',
     );
   };
   const storage: AppendingStorage = {

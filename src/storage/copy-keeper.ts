@@ -52,7 +52,7 @@ export interface CopyLinks {
    * they have saved.
    */
   hasLease(): boolean;
-  /** False while a host that starts may not know all other hosts yet. */
+  /** False while a host may not know all other hosts yet, after its start or a pause. */
   hasJoined(): boolean;
   call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
 }
@@ -492,12 +492,18 @@ export class CopyKeeper {
    */
   async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
     const { node: self, isHost, connected, hosts, heardLately, hasLease, hasJoined, call } = this.#links;
-    // A list would silently lack the keys of hosts that are still connecting.
-    while (method === 'keys' && isHost && !hasJoined() && !this.#isStopped) await this.#pause();
-    const answers = new Map([[self, this.answer(method, args) as Answer]]);
+    const answers = new Map<string, Answer>();
     const skipped = new Set<string>();
     for (;;) {
       if (this.#isStopped) throw stoppedError(self);
+      // A list would silently lack the keys of hosts that are still connecting.
+      if (method === 'keys' && isHost && !hasJoined()) {
+        answers.clear();
+        skipped.clear();
+        await this.#pause();
+        continue;
+      }
+      if (!answers.has(self)) answers.set(self, this.answer(method, args) as Answer);
       const missing = connected().filter((node) => !answers.has(node) && !skipped.has(node));
       const isAlone = isHost && hosts().length === 0;
       if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || hasLease())) return answers;

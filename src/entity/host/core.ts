@@ -103,7 +103,7 @@ export class HostCore implements Host {
       heardLately: () => this.machine.detector.heardLately(),
       isAnyUnknown: () => this.machine.peers.isAnyTakerAwaited(this.upkeep.nowMs()),
       hasLease: () => this.upkeep.nowMs() < this.machine.leaseMs,
-      hasJoined: () => this.routes.hasLoaded,
+      hasJoined: () => this.machine.hasJoined,
       call: (to, method, args) => this.peers.call(to, 'copies', [method, args]),
     });
   }

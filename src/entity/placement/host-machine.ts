@@ -60,6 +60,11 @@ export class HostMachine {
   leaseMs = Number.NEGATIVE_INFINITY;
   /** Entities that no other host can take over. */
   stay: readonly string[] = [];
+  /**
+   * Whether this host has got a table since its start or its last pause. A coordinator sends one only when it
+   * expects no further host.
+   */
+  hasJoined = false;
   private readonly node: string;
   private readonly creation: number;
   private readonly weight: number;
@@ -275,6 +280,7 @@ export class HostMachine {
       this.detector.clear(nowMs, hasLost);
       this.peers.awaitAll(nowMs);
       this.listensSince = { atMs: nowMs, isAfterPause: true };
+      this.hasJoined = false;
       this.coordinator = undefined;
     }
     this.awakeMs = nowMs;
@@ -397,7 +403,7 @@ export class HostMachine {
       part: this.part && { id: this.part.id, ageMs: nowMs - this.part.startMs },
       neighbours: this.detector.mutual(),
       entities: Object.fromEntries([...this.entities].map(([name, holdings]) => [name, holdings.report()])),
-      table: around.table(),
+      table: this.hasJoined ? around.table() : '',
     };
     this.asked = { report, atMs: nowMs };
     const reply = this.serve(report, 0, undefined, around);
@@ -507,7 +513,10 @@ export class HostMachine {
       if (reply.evicted?.includes(entity)) this.do({ type: 'evicted', entity });
       if (this.voter.lacksQuorum(entity, reply, askedMs)) this.do({ type: 'too few', entity });
     }
-    if (reply.table !== undefined) this.do({ type: 'table', table: reply.table });
+    if (reply.table !== undefined) {
+      this.hasJoined ||= askedMs >= this.listensSince.atMs;
+      this.do({ type: 'table', table: reply.table });
+    }
     this.do({ type: 'retry messages' });
   }
 

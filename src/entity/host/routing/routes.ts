@@ -12,8 +12,6 @@ export class Routes {
   #entities = new Map<string, { readonly hosts: string[]; readonly owners: number[] }>();
   /** Empty if this node needs the whole table. */
   version = '';
-  /** A coordinator sends its first table only when it expects no further host. */
-  hasLoaded = false;
   #isDoubted = false;
   #doubtedMs = Number.NEGATIVE_INFINITY;
   /**
@@ -46,7 +44,6 @@ export class Routes {
 
   load({ version, entities }: TableData): void {
     this.version = version;
-    this.hasLoaded = true;
     this.#isDoubted = false;
     this.#entities = new Map(
       Object.entries(entities).map(([name, { hosts, owners }]) => [

@@ -76,9 +76,13 @@ export class Scan {
     return await this.#limited(reader, address, read());
   }
 
-  #readerOf({ options }: Definition): Reader | undefined {
+  /** With `copies()`, the node that lists the keys also reads them: this one, or a host in this OS process. */
+  #readerOf({ name, options }: Definition): Reader | undefined {
+    const { hosted, copies } = this.#host;
     const storage = options.storage!;
-    return isCopies(storage) ? copiesReader(this.#host.copies.askHosts) : inspectionOf(storage)?.reader();
+    return isCopies(storage) && hosted.has(name)
+      ? copiesReader(copies.askHosts)
+      : inspectionOf(storage)?.reader();
   }
 
   /** Waits for a read. The reader is closed when the read ends, which may be after the time limit. */
