@@ -50,20 +50,29 @@ it.each([
   cluster.reset(name, far);
   await cluster.advance(100);
   cluster.link(name, near, { latencyMs });
-  cluster.link(name, far, { latencyMs: 50 });
+  cluster.link(name, far, { latencyMs: 300 });
   cluster.resume(name);
   await cluster.advance(afterMs);
   expect(await lengths(cluster.node(name), Cart)).toEqual([KEYS, KEYS, KEYS]);
 });
 
-it('on a host that is alone after a pause', async () => {
+it('on a host that is alone, and often paused', async () => {
   const Cart = await startHosts();
   for (const name of NAMES.slice(1)) await cluster.run(cluster.node(name).stop({ drain: 10_000 }));
-  cluster.pause(NAMES[0]);
-  await cluster.advance(4_000);
-  cluster.resume(NAMES[0]);
-  await cluster.advance(20);
-  expect(await lengths(cluster.node(NAMES[0]), Cart)).toEqual([KEYS, KEYS, KEYS]);
+  await cluster.advance(15_000);
+  let listed: readonly string[] = [];
+  for (let round = 0; round < 3; round += 1) {
+    cluster.pause(NAMES[0]);
+    await cluster.advance(4_000);
+    cluster.resume(NAMES[0]);
+    await cluster.advance(20);
+    void cluster
+      .node(NAMES[0])
+      .entityKeys(Cart)
+      .then((found) => (listed = found));
+    await cluster.advance(1_000);
+  }
+  expect(listed).toHaveLength(KEYS);
 });
 
 it('on a node without entities that shares the storage with a host', async () => {

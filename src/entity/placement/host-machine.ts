@@ -61,8 +61,8 @@ export class HostMachine {
   /** Entities that no other host can take over. */
   stay: readonly string[] = [];
   /**
-   * Whether this host has got a table since its start or its last pause. A coordinator sends one only when it
-   * expects no further host.
+   * Whether this host has got a table since its start, and since its last pause if it had other hosts then. A
+   * new coordinator sends its first table only when it expects no further host.
    */
   hasJoined = false;
   private readonly node: string;
@@ -274,13 +274,13 @@ export class HostMachine {
    */
   private wake({ nowMs, missing }: Around): number {
     if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
+      if (this.detector.heardLately().length > 0) this.hasJoined = false;
       const hasLost =
         this.detector.heardLately().some((node) => !this.peers.has(node)) ||
         missing().some(({ isAlive }) => isAlive);
       this.detector.clear(nowMs, hasLost);
       this.peers.awaitAll(nowMs);
       this.listensSince = { atMs: nowMs, isAfterPause: true };
-      this.hasJoined = false;
       this.coordinator = undefined;
     }
     this.awakeMs = nowMs;
@@ -514,6 +514,7 @@ export class HostMachine {
       if (this.voter.lacksQuorum(entity, reply, askedMs)) this.do({ type: 'too few', entity });
     }
     if (reply.table !== undefined) {
+      // The report may be from before a pause.
       this.hasJoined ||= askedMs >= this.listensSince.atMs;
       this.do({ type: 'table', table: reply.table });
     }

@@ -76,7 +76,7 @@ export class Scan {
     return await this.#limited(reader, address, read());
   }
 
-  /** With `copies()`, the node that lists the keys also reads them: this one, or a host in this OS process. */
+  /** With `copies()`, the node that lists the keys reads them: this one, or a host in this OS process. */
   #readerOf({ name, options }: Definition): Reader | undefined {
     const { hosted, copies } = this.#host;
     const storage = options.storage!;
