@@ -59,6 +59,7 @@ it.each([
 it('on a host that is alone, and often paused', async () => {
   const Cart = await startHosts();
   for (const name of NAMES.slice(1)) await cluster.run(cluster.node(name).stop({ drain: 10_000 }));
+  // Until the host no longer expects the others.
   await cluster.advance(15_000);
   let listed: readonly string[] = [];
   for (let round = 0; round < 3; round += 1) {

@@ -214,6 +214,15 @@ describe('a crash', () => {
     }
   });
 
+  async function expectFewStarts(Count) {
+    const { node, client } = await start(Count);
+    await cluster.run(client('k').arm(5_000));
+    failsToSave = true;
+    node.cast(Count('k'), 'quit');
+    await cluster.advance(45_000);
+    expect(events.length).toBeLessThan(8);
+  }
+
   it.each(['self.pid', 'its address'])(
     'that the setup causes by a cast to %s does not start a key with an overdue alarm each second',
     async (to) => {
@@ -229,12 +238,7 @@ describe('a crash', () => {
         },
         { storage: memory() },
       );
-      const { node, client } = await start(Count);
-      await cluster.run(client('k').arm(5_000));
-      failsToSave = true;
-      node.cast(Count('k'), 'quit');
-      await cluster.advance(45_000);
-      expect(events.length).toBeLessThan(8);
+      await expectFewStarts(Count);
       failsToSave = false;
       await cluster.advance(60_000);
       expect(events.at(-1)).toBe('alarm');
@@ -251,12 +255,7 @@ describe('a crash', () => {
         quit: () => Promise.resolve().then(() => self.exit('broken')),
       };
     });
-    const { node, client } = await start(Count);
-    await cluster.run(client('k').arm(5_000));
-    failsToSave = true;
-    node.cast(Count('k'), 'quit');
-    await cluster.advance(45_000);
-    expect(events.length).toBeLessThan(8);
+    await expectFewStarts(Count);
   });
 
   it('does not start a key again for an alarm that its setup could not store', async () => {
