@@ -220,10 +220,11 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       return value;
     };
     const thrown = (error: unknown): never => {
-      if (keyed !== undefined)
-        keyed.outcome = { error: error instanceof ReplyError ? copyOfError(error) : error };
       // Middleware may have answered without waiting for the method.
       if (handlers.running === call) handlers.undo();
+      // After the undo, because the error's `data` may be a part of the state.
+      if (keyed !== undefined)
+        keyed.outcome = { error: error instanceof ReplyError ? copyOfError(error) : error };
       throw error;
     };
     return function (this: unknown, ...args) {
