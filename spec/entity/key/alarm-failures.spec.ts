@@ -5,7 +5,7 @@ import { SimCluster } from '../../../src/testing/index.ts';
 const [A, B] = ['a@a.sim', 'b@b.sim'];
 
 /** The alarm `mail` takes 200 ms, changes the state, and fails as long as `mail.isDown`. */
-async function world(cluster: SimCluster, options: EntityOptions = { storage: memory() }) {
+async function world(cluster: SimCluster, options: EntityOptions = { storage: memory() }, log = 'silent') {
   const mail = { isDown: true, how: 'throws' };
   const rings: { name: string; attempt: number; second: number }[] = [];
   let startMs = 0;
@@ -34,7 +34,7 @@ async function world(cluster: SimCluster, options: EntityOptions = { storage: me
     },
     options,
   );
-  const node = await cluster.start(A, { entities: [Order], log: 'silent' });
+  const node = await cluster.start(A, { entities: [Order], log });
   const order = node.client(Order('17'));
   await cluster.run(order.read());
   startMs = cluster.nowMs;
@@ -189,4 +189,14 @@ describe('a failing alarm', () => {
     expect(node.inspect().entities.hosted.order).toMatchObject({ keysWithFailingAlarms: 1, failingAlarms });
     expect(await cluster.run(caller.locate(Order('17')))).toMatchObject({ failingAlarms });
   });
+});
+
+it('without a storage, the log says that the alarm of a killed process is lost', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const { mail, rings } = await world(cluster, {}, 'warn');
+  mail.how = 'is killed';
+  await cluster.advance(10_000);
+  expect(rings).toHaveLength(1);
+  expect(cluster.timeline.toString()).toMatch(/the alarm "mail" of order\/17 .* is lost/);
+  expect(cluster.timeline.toString()).not.toContain('is repeated');
 });

@@ -263,7 +263,9 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    *
    * A key has one handler for all its alarms. A second call replaces the first, and logs a warning.
    *
-   * The command line, the dashboard and the metrics show failing alarms too.
+   * The command line, the dashboard and the metrics show failing alarms too. An alarm that cannot ring
+   * because the setup crashes is not among them: the log has those crashes, and from the second one on, each
+   * delays the alarm by a minute.
    *
    * @param handler - `attempt` counts from 1, and again from 1 on another node
    */
