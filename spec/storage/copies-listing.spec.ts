@@ -82,3 +82,25 @@ it('on a node without entities that shares the storage with a host', async () =>
   expect(node.nodes()).toEqual([]);
   expect(await lengths(node, Cart)).toEqual([KEYS, KEYS, KEYS]);
 });
+
+it('fails on a node without entities if the host that lists for it is frozen', async () => {
+  const Cart = await startHosts();
+  const node = await cluster.start('x@10.0.0.9', { discovery: hosts([]) });
+  cluster.pause(NAMES[2]);
+  await expect(lengths(node, Cart)).rejects.toThrow('cannot list the keys of cart within 50 s');
+});
+
+it('fails while pauses keep a host from finding the others, and works after them', async () => {
+  const Cart = await startHosts();
+  const node = cluster.node(NAMES[0]);
+  let listed: Promise<unknown> | undefined;
+  for (let round = 0; round < 15; round++) {
+    cluster.pause(node.name);
+    await cluster.advance(4_000);
+    cluster.resume(node.name);
+    await cluster.advance(200);
+    listed ??= node.entityKeys(Cart).catch((error) => error);
+  }
+  expect(await cluster.run(listed)).toMatchObject({ code: 'CallTimeoutError' });
+  expect(await lengths(node, Cart)).toEqual([KEYS, KEYS, KEYS]);
+});

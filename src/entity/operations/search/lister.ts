@@ -1,7 +1,9 @@
 /**
  * Lists the keys of an entity in order. With `sqlite()` and `postgres()`, it reads only what is asked for.
  */
-import { indexOf } from '../../../storage/abilities.ts';
+import { CallTimeoutError } from '../../../errors.ts';
+import { within } from '../../../platform/wait.ts';
+import { indexOf, isCopies } from '../../../storage/abilities.ts';
 import { type Envelope, open } from '../../../storage/envelope.ts';
 import type { KeyPage, Listed } from '../../../storage/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
@@ -17,6 +19,8 @@ export const proposed = ({ key, read }: Listed): Proposed => ({ key, read: () =>
 
 /** How many keys a scan reads at a time. */
 export const PARALLEL = 32;
+/** Longer than a starting host waits for its first lookup, and then for a host that is cut off. */
+const COPIES_MS = 50_000;
 
 export class Lister {
   readonly #host: Host;
@@ -29,7 +33,13 @@ export class Lister {
 
   /** In any order. */
   async all({ name, isSingleton, options }: Definition): Promise<readonly string[]> {
-    return isSingleton ? [''] : await (this.#host.hosted.get(name)?.storage ?? options.storage!).keys(name);
+    if (isSingleton) return [''];
+    const { hosted, system } = this.#host;
+    const keys = (hosted.get(name)?.storage ?? options.storage!).keys(name);
+    if (!isCopies(options.storage!)) return await keys;
+    const text = `cannot list the keys of ${name} within ${COPIES_MS / 1_000} s: copies() waits for all hosts. Look for a host that is frozen, or keeps blocking its event loop`;
+    const late = (): Error => new CallTimeoutError(text, COPIES_MS);
+    return await within([], () => keys, { clock: system.clock, timeoutMs: COPIES_MS, late });
   }
 
   /** Gives pages that are not empty, until the keys end. `limit` is how many the caller probably needs. */
