@@ -10,6 +10,7 @@ import type { ServiceRecord } from '../platform/index.ts';
 import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
 import { watchEscapes } from './escapes.ts';
+import { FaultTargets } from './fault-targets.ts';
 import { onStandstill, tellOfStandstill, withTestGlobals } from './functions/index.ts';
 import { IdleTime } from './idle-time.ts';
 import type { LinkSettings } from './links.ts';
@@ -70,6 +71,8 @@ export class SimCluster {
   readonly #loseUnsynced: boolean;
   /** In the order of their first start. Stopped nodes stay in this list. */
   readonly #members = new Map<string, Member>();
+  /** @internal */
+  readonly faultTargets = new FaultTargets(this.#members);
   /** For a program of `as`: the dead node whose name it has taken. */
   readonly #replaced = new WeakMap<Member, Member>();
   readonly #mappers = new Map<string, SimEpmd>();
@@ -376,6 +379,7 @@ export class SimCluster {
   #removeRest(): void {
     for (const mapper of this.#mappers.values()) mapper.kill();
     for (const member of this.#members.values()) if (member instanceof Program) member.removeFolder();
+    this.faultTargets.warnOfUnknown(this.seed);
     this.#closed();
   }
 
@@ -477,7 +481,8 @@ export class SimCluster {
 
   /**
    * Cuts the network between two groups of nodes, in both directions, until `heal`. Links within a group
-   * stay. Like all faults of the network, it accepts the name of a node that starts later.
+   * stay. Like all faults of the network, it accepts the name of a node that starts later. If that never
+   * starts, the cluster prints a warning when it is disposed.
    */
   partition(groupA: Names, groupB: Names): void {
     this.#record('partition', groupA, groupB, ' | ');
@@ -531,7 +536,7 @@ export class SimCluster {
 
   /** Breaks the connections between two nodes. Both get an error, as when a firewall resets connections. */
   reset(name: string, other: string): void {
-    const [one, two] = [this.#endOfLink(name), this.#endOfLink(other)];
+    const [one, two] = [this.faultTargets.add(name), this.faultTargets.add(other)];
     this.timeline.record('network', 'reset', `${one} | ${two}`);
     this.network.breakStreams(one, two);
   }
@@ -541,7 +546,7 @@ export class SimCluster {
    * and gets an error when it next sends something.
    */
   halfOpen(name: string, other: string): void {
-    const [one, two] = [this.#endOfLink(name), this.#endOfLink(other)];
+    const [one, two] = [this.faultTargets.add(name), this.faultTargets.add(other)];
     this.timeline.record(
       'network',
       'half_open',
@@ -552,7 +557,7 @@ export class SimCluster {
 
   /** Whether the network between two nodes is open in both directions: neither cut nor held. */
   canReach(name: string, other: string): boolean {
-    const [one, two] = [this.#endOfLink(name), this.#endOfLink(other)];
+    const [one, two] = [this.faultTargets.resolve(name), this.faultTargets.resolve(other)];
     return !this.network.isCut(one, two) && !this.network.isCut(two, one);
   }
 
@@ -570,17 +575,7 @@ export class SimCluster {
   }
 
   #ends(names: Names): readonly string[] {
-    return (typeof names === 'string' ? [names] : names).map((name) => this.#endOfLink(name));
-  }
-
-  /** A fault may come before its node starts. So only a part of another node's name is refused. */
-  #endOfLink(given: string): string {
-    const name = fullName(given);
-    if (name === given || this.#members.has(name)) return name;
-    const isHost = (one: string): boolean => given.includes('.') && hostOf(one) === given;
-    const meant = this.names().find((one) => one.startsWith(`${given}@`) || isHost(one));
-    if (meant === undefined) return name;
-    throw new OptionsError('name', `${given} means ${name}, which was never started. Write ${meant}`);
+    return (typeof names === 'string' ? [names] : names).map((name) => this.faultTargets.add(name));
   }
 
   // ---- time

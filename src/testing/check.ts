@@ -38,7 +38,7 @@ export interface CheckOptions {
    * hold. @default 0
    */
   readonly quietMs?: number;
-  /** Called at the end if all predicates held. An error that it throws fails the check. */
+  /** Called at the end if all predicates held. The check fails if it throws, or returns `false`. */
   readonly finally?: (cluster: SimCluster) => void | Promise<void>;
   /**
    * If the check fails, it writes a report into this file, as `SimCluster.report` does. fast-check looks for
@@ -139,7 +139,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
           reason,
         );
     }
-    await Promise.race([failed, options.finally?.(cluster)]);
+    failIfFalse('finally', await Promise.race([failed, options.finally?.(cluster)]));
   } catch (error) {
     if (!(error instanceof ConvergenceError)) cluster.timeline.record('network', 'failed', messageOf(error));
     if (error instanceof Error)
@@ -149,6 +149,11 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
     moves();
     cluster.dispose();
   }
+}
+
+/** A callback may be written as a predicate, instead of with assertions. */
+export function failIfFalse(callback: string, result: unknown): void {
+  if (result === false) throw new Error(`${callback} returned false. If that is no failure, return nothing`);
 }
 
 const HOW_TO_REPORT = "checkConvergence(plan, { report: 'story.html' }) writes an HTML report of this run";
@@ -200,6 +205,7 @@ export function inject(
   step: FaultStep,
   restart: (name: string) => void,
 ): void {
+  if ('node' in step) cluster.faultTargets.add(step.node);
   switch (step.fault) {
     case 'crash':
       if (cluster.isAlive(step.node)) cluster.crash(step.node, { silently: step.silently });

@@ -249,6 +249,7 @@ async function search(
   const progress = new Progress(seeds);
   const { exitCode } = process;
   let others: ReturnType<SharedRuns['startOthers']> | undefined;
+  let hasDeploy = false;
   /** Only the first process tries them, once. */
   const tryCrashPoints = async (): Promise<void> => {
     if (shared !== undefined || points.explored.runs > 0) return;
@@ -259,6 +260,7 @@ async function search(
   };
   const trySeed = async (seed: number): Promise<void> => {
     const first = await tryRun(seed);
+    hasDeploy ||= first.hasDeploy;
     const difference =
       seed % TWICE_EVERY === 0 && first.failure === undefined
         ? differenceOf(first.timeline, (await tryRun(seed)).timeline)
@@ -301,5 +303,9 @@ async function search(
   }
   const reached = describeExplored(points.explored);
   if (reached !== undefined) progress.tell(reached);
+  if (hasDeploy && points.explored.crashPoints.length === 0) {
+    const why = crashPoints === false ? 'crashPoints is false' : 'no entity with state has written';
+    progress.tell(`deploy was not tested, because ${why}. It runs only at crash points`);
+  }
   return points.explored;
 }

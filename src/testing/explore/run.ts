@@ -11,7 +11,7 @@ import { replayCommand } from '../../simulation/replay.ts';
 import { writeReport } from '../../simulation/report.ts';
 import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
 import { toText } from '../../term/print.ts';
-import { describeStep, ignoreFailure, inject } from '../check.ts';
+import { describeStep, failIfFalse, ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import { type AnswerPoint, Answers, type StepAnswer } from './answers.ts';
 import { describePoint, type Point, Watch, type Write } from './watch.ts';
@@ -223,6 +223,7 @@ class Run {
     if (cluster.nowMs < recoveredMs()) await this.#wait(recoveredMs() - cluster.nowMs);
     await world
       .check(cluster, client?.result, withinMs)
+      .then((result) => failIfFalse('check', result))
       .catch((error) => this.#fail(error, watch.describeOpen()));
   }
 

@@ -32,7 +32,7 @@ export interface Exploration<Result> {
   readonly client: () => Result | Promise<Result>;
   /**
    * Runs after the faults, with the result of the client. It can use the programs, too. An error that it
-   * throws fails the run.
+   * throws fails the run, and so does the result `false`.
    */
   readonly check?: (result: Result, cluster: SimCluster) => unknown;
 }
@@ -61,7 +61,8 @@ export interface EntityExploration<Result = unknown> {
   readonly client: (node: Node) => Result | Promise<Result>;
   /**
    * Runs when the faults are over and all tasks have ended, with the node and the result of the client. An
-   * error that it throws fails the run.
+   * error that it throws fails the run, and so does the result `false`. An alarm whose handler keeps throwing
+   * fails no run, so check its effect here.
    */
   readonly check?: (node: Node, result: Result, cluster: SimCluster) => unknown;
 }
@@ -165,6 +166,7 @@ export function worldOfEntities<Result>(exploration: EntityExploration<Result>, 
     async start(cluster) {
       if (hasDatabase) {
         database = new Database(cluster.network);
+        cluster.faultTargets.allow(DATABASE);
         cluster.network.settleMs = SETTLE_MS;
       }
       await startPrograms(cluster, programs);

@@ -1,0 +1,51 @@
+/**
+ * The names that faults were given. A fault may come before its node starts, so a misspelled name shows only
+ * at the end of the simulation.
+ */
+import process from 'node:process';
+import { OptionsError } from '../errors.ts';
+import { hostOf } from '../node-name.ts';
+import { fullName } from './machine.ts';
+
+export class FaultTargets {
+  readonly #started: ReadonlyMap<string, unknown>;
+  readonly #targets = new Set<string>();
+  readonly #allowed = new Set<string>();
+
+  /** @param started - the nodes and programs that were ever started, by name */
+  constructor(started: ReadonlyMap<string, unknown>) {
+    this.#started = started;
+  }
+
+  /** Returns the full name. @throws OptionsError for a part of a started node's name */
+  resolve(given: string): string {
+    const name = fullName(given);
+    if (name === given || this.#started.has(name)) return name;
+    const isHost = (one: string): boolean => given.includes('.') && hostOf(one) === given;
+    const meant = [...this.#started.keys()].find((one) => one.startsWith(`${given}@`) || isHost(one));
+    if (meant === undefined) return name;
+    throw new OptionsError('name', `${given} means ${name}, which was never started. Write ${meant}`);
+  }
+
+  /** As `resolve`, for a name that gets a fault. */
+  add(given: string): string {
+    const name = this.resolve(given);
+    this.#targets.add(name);
+    return name;
+  }
+
+  /** For something that has links and never starts, such as the database of `explore`. */
+  allow(name: string): void {
+    this.#allowed.add(name);
+  }
+
+  /** It does not throw, because that would hide the error of a test that has failed before a start. */
+  warnOfUnknown(seed: number): void {
+    const unknown = [...this.#targets].filter((name) => !this.#started.has(name) && !this.#allowed.has(name));
+    this.#targets.clear();
+    if (unknown.length === 0) return;
+    process.stderr.write(
+      `In the simulation with seed ${seed}, the faults of ${unknown.join(', ')} had no effect, because it has never started such a node. Check the spelling. Started: ${[...this.#started.keys()].join(', ') || 'none'}\n`,
+    );
+  }
+}
