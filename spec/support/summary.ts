@@ -77,6 +77,8 @@ export default class Summary implements Reporter {
     saveReport(process.env.BEAMISH_REPORT ?? join(root, '.reports', `${name}.json`), report);
     if (testNamePattern === undefined) printSkipped(modules);
     if (tagsFilter?.includes('!slow')) printSlow(modules);
+    for (const seed of new Set(modules.map(({ project }) => project.config.env.BEAMISH_SEED)))
+      if (seed !== '1') console.log(`\nThe first seed: BEAMISH_SEED=${seed}`);
     printReport(report);
   }
 
