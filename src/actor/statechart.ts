@@ -20,7 +20,8 @@ export interface StatechartMethods<Logic extends StatechartLogic> {
   snapshot(): StatechartSnapshot<Logic>;
   /**
    * A stream of snapshots: the current one, then the latest after each change, until the machine is done.
-   * Unlike `node.watch()`, it also works from a browser.
+   * Unlike `node.watch()`, it also works from a browser. A slow reader first gets those that the stream has
+   * buffered.
    */
   snapshots(): AsyncIterableIterator<StatechartSnapshot<Logic>>;
   /** Sends an event. The call is answered when the machine has handled it. */
