@@ -3,7 +3,7 @@ import { hosts } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
 it.each(['register', 'reRegister'])(
-  '%s keeps its function resolve if it succeeds after its caller has given up',
+  '%s keeps its function resolve if it succeeds after its caller has given up, unlike one that never began',
   async (method) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 10 });
     const start = (name: string) => cluster.start(name, { discovery: hosts([]) });
@@ -15,6 +15,8 @@ it.each(['register', 'reRegister'])(
     a.global.on('registered', () => waiting.abort(new Error('too late')));
     const registering = a.global[method]('x', ours, { resolve: () => ours, signal: waiting.signal });
     await expect(cluster.run(registering)).rejects.toThrow('too late');
+    const neverBegun = a.global[method]('x', ours, { resolve: () => theirs, signal: waiting.signal });
+    await expect(cluster.run(neverBegun)).rejects.toThrow('too late');
 
     await cluster.run(a.connect(c.name));
     await cluster.advance(10_000);

@@ -124,7 +124,7 @@ export class KeyAlarms {
     if (dueMs !== undefined) this.#owner.alarms.set(this.#life.key, dueMs);
   }
 
-  /** Returns whether an alarm was ringing. With a storage, it is repeated then. */
+  /** Returns whether an alarm was ringing. It is repeated then. */
   crashed(reason: unknown): boolean {
     const { alarms } = this.#owner;
     const alarm = this.#alarms?.attempted;
@@ -132,7 +132,7 @@ export class KeyAlarms {
       if (this.#isStartedForAlarm) alarms.startFailed(this.#life.key);
       return false;
     }
-    this.#alarmFailed(alarm, reason, this.#owner.storage === undefined);
+    this.#alarmFailed(alarm, reason);
     alarms.set(this.#life.key, this.#system.clock.wallMs());
     return true;
   }
@@ -276,16 +276,13 @@ export class KeyAlarms {
     this.forgetFailures();
   }
 
-  #alarmFailed(name: string, reason: unknown, isLost = false): void {
+  #alarmFailed(name: string, reason: unknown): void {
     const { alarms, definition } = this.#owner;
     const { telemetry, logger } = this.#system;
     alarms.failing.add(this.#life.key, name, describeReason(reason));
     telemetry.count(`entity.alarm_failed.${definition.name}`);
-    const fate = isLost
-      ? 'is lost with its process, unless the setup sets it again. Give the entity a storage backend'
-      : 'is repeated. `beamish entities` lists the failing alarms';
-    const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and ${fate}`;
-    logger.oncePerMinute('process', `${isLost ? 'lost' : 'failing'} alarms of ${definition.name}`, line);
+    const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
+    logger.oncePerMinute('process', `failing alarms of ${definition.name}`, line);
   }
 
   /** Forgets the failures of the alarms that are no longer due. */

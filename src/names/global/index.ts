@@ -295,13 +295,15 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
       throw new ExitError(NOPROC, text, `cannot register ${text}: the process has ended`);
     }
     const resolver = this.#resolvers.toTerm(resolve, pid);
+    const before = this.#table.get(kept);
     try {
       const outcome = await this.#change({ kind, name: kept, pid, resolver }, options);
       if (outcome.done && isLocal) this.#resolvers.registered(kept, pid, resolve);
       return outcome;
     } catch (error) {
       // A change that has reached this node's table is finished without its caller.
-      if (typeof resolve === 'function' && this.#table.get(kept)?.pid === pid)
+      const entry = this.#table.get(kept);
+      if (typeof resolve === 'function' && entry !== before && entry?.pid === pid)
         this.#resolvers.registered(kept, pid, resolve);
       throw error;
     }
