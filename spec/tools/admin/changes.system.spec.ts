@@ -151,6 +151,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await panel.getByLabel('Arguments').fill('two');
     await panel.getByRole('button', { name: 'Call', exact: true }).click();
     await panel.getByText('The arguments are not JSON').waitFor();
+    await panel.getByLabel('Arguments').fill('9007199254740993');
+    await panel.getByRole('button', { name: 'Call', exact: true }).click();
+    await panel.getByText('JSON would round 9007199254740993').waitFor();
     const watchers = async () => (await ask<ProcessView>(node, 'process', place)).monitoredBy.length;
     expect(await watchers()).toBe(2);
     await page.keyboard.press('Escape');

@@ -1,5 +1,6 @@
 /** What the page can change, if the server allows it. */
 import { useState } from 'preact/hooks';
+import { findRounding } from '../../inspect/rounded-numbers.ts';
 import type { CallAnswer, ProcessView } from '../dashboard/messages.ts';
 import { change } from './data.ts';
 import type { ProcessId } from './process.tsx';
@@ -166,11 +167,15 @@ export function Call({ id, language, methods, draft, setDraft }: CallProps) {
 }
 
 function valuesOf(args: string): unknown {
+  let values: unknown;
   try {
-    return JSON.parse(`[${args}]`);
+    values = JSON.parse(`[${args}]`);
   } catch {
     throw new Error(
       'The arguments are not JSON. Put strings in double quotes, and commas between arguments.',
     );
   }
+  const rounding = findRounding(`[${args}]`);
+  if (rounding !== undefined) throw new Error(`${rounding}. Write it as a string.`);
+  return values;
 }
