@@ -197,6 +197,29 @@ it('without a storage, the log says that the alarm of a killed process is lost',
   mail.how = 'is killed';
   await cluster.advance(10_000);
   expect(rings).toHaveLength(1);
-  expect(cluster.timeline.toString()).toMatch(/the alarm "mail" of order\/17 .* is lost/);
+  expect(cluster.timeline.toString()).toContain('order/17 has ended, and its alarms are lost');
   expect(cluster.timeline.toString()).not.toContain('is repeated');
 });
+
+it.each([
+  ['crash', undefined, true],
+  ['crash', memory, false],
+  ['remove', undefined, false],
+  ['read', undefined, false],
+])(
+  'after %s() with the storage %o, a pending alarm is logged as lost: %s',
+  async (method, storage, isLost) => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const Clock = entity('clock', (self) => {
+      self.onSave(() => 0);
+      self.onAlarm(() => {});
+      self.alarm({ in: 60_000 });
+      return { crash: () => self.exit('broken'), remove: () => self.remove(), read: () => {} };
+    });
+    const node = await cluster.start(A, { entities: [Clock], storage: storage?.() });
+    await cluster.run(Promise.allSettled([node.client(Clock('a'))[method]()]));
+    await cluster.advance(100);
+    await cluster.stop(A);
+    expect(cluster.timeline.toString().includes('its alarms are lost')).toBe(isLost);
+  },
+);

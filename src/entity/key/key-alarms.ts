@@ -124,17 +124,24 @@ export class KeyAlarms {
     if (dueMs !== undefined) this.#owner.alarms.set(this.#life.key, dueMs);
   }
 
-  /** Returns whether an alarm was ringing. It is repeated then. */
+  /** Returns whether an alarm was ringing. With a storage, it is repeated then. */
   crashed(reason: unknown): boolean {
-    const { alarms } = this.#owner;
+    const { alarms, storage } = this.#owner;
     const alarm = this.#alarms?.attempted;
+    if (storage === undefined && this.exist && !this.#system.stopping) this.#warnOfLoss();
     if (alarm === undefined) {
       if (this.#isStartedForAlarm) alarms.startFailed(this.#life.key);
       return false;
     }
     this.#alarmFailed(alarm, reason);
+    if (storage !== undefined) this.#warnOfRepeat(alarm);
     alarms.set(this.#life.key, this.#system.clock.wallMs());
     return true;
+  }
+
+  #warnOfLoss(): void {
+    const line = `the process of ${this.#life.fullKey} has ended, and its alarms are lost. To keep them, give the entity a storage backend`;
+    this.#system.logger.oncePerHour('process', `lost alarms of ${this.#owner.definition.name}`, line, 'warn');
   }
 
   /**
@@ -271,6 +278,7 @@ export class KeyAlarms {
   repeat(name: string, error: unknown): void {
     this.#owner.logError(`an alarm of ${this.#life.fullKey} failed: ${describeThrown(error)}`, error);
     this.#alarmFailed(name, reasonOf(error));
+    this.#warnOfRepeat(name);
     this.#alarms!.attempted = undefined;
     this.#alarms!.failed();
     this.forgetFailures();
@@ -278,11 +286,14 @@ export class KeyAlarms {
 
   #alarmFailed(name: string, reason: unknown): void {
     const { alarms, definition } = this.#owner;
-    const { telemetry, logger } = this.#system;
     alarms.failing.add(this.#life.key, name, describeReason(reason));
-    telemetry.count(`entity.alarm_failed.${definition.name}`);
+    this.#system.telemetry.count(`entity.alarm_failed.${definition.name}`);
+  }
+
+  #warnOfRepeat(name: string): void {
+    const { alarms, definition } = this.#owner;
     const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
-    logger.oncePerMinute('process', `failing alarms of ${definition.name}`, line);
+    this.#system.logger.oncePerMinute('process', `failing alarms of ${definition.name}`, line);
   }
 
   /** Forgets the failures of the alarms that are no longer due. */
