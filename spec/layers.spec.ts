@@ -131,6 +131,7 @@ const OUTSIDE_FILES = [
   'storage/sqlite/group-commit.ts',
   'storage/sqlite/index.ts',
   'storage/sqlite/sharing.ts',
+  'simulation/fault-targets.ts',
   'simulation/first-files.ts',
   'simulation/program.ts',
   'simulation/program-process.ts',

@@ -33,11 +33,12 @@ it('checkConvergence fails if finally returns false', async () => {
 });
 
 it.each([
-  [true, 'no entity with state has written'],
+  [undefined, 'no entity with state has written'],
   [false, 'crashPoints is false'],
 ])('explore with crashPoints: %s says why it has not tried the deploy', async (crashPoints, why) => {
   await explore({ ...shop, deploy: { shop: service } }, { ...ONE_SEED, crashPoints });
   expect(printed).toContain(`deploy was not tested, because ${why}`);
+  expect(printed.includes('crash points: 0')).toBe(crashPoints !== false);
 });
 
 it('explore does not warn of a deploy that has run, or of outages of its database', {

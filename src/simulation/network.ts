@@ -57,7 +57,7 @@ export interface Held {
  * nodes reach it unless they are cut off from every node there.
  *
  * `SimCluster` creates a network for you. Use this class directly, with `simEnv`, to test code below the
- * level of nodes.
+ * level of nodes. Its methods need full names, such as `a@a.sim`, and do not check them.
  */
 export class SimNetwork {
   /** The seed from which all random numbers of the simulation follow. */

@@ -39,7 +39,7 @@ export interface CheckOptions {
    */
   readonly quietMs?: number;
   /** Called at the end if all predicates held. The check fails if it throws, or returns `false`. */
-  readonly finally?: (cluster: SimCluster) => void | Promise<void>;
+  readonly finally?: (cluster: SimCluster) => unknown;
   /**
    * If the check fails, it writes a report into this file, as `SimCluster.report` does. fast-check looks for
    * shorter plans after a failure, so in the end the file shows the shortest plan that fails. @default no

@@ -187,7 +187,8 @@ export async function explore<Result>(
       'give explore a function that returns them: explore(() => ({ entities, client }))',
     );
   const world = worldsOfPrograms(given);
-  await search(world, { ...(given.deploy && { crashPoints: true }), ...options }, FOR_PROGRAMS, file);
+  const forDeploy = given.deploy && { crashPoints: options.crashPoints ?? true };
+  await search(world, { ...options, ...forDeploy }, FOR_PROGRAMS, file);
   return undefined;
 }
 
@@ -304,7 +305,10 @@ async function search(
   const reached = describeExplored(points.explored);
   if (reached !== undefined) progress.tell(reached);
   if (hasDeploy && points.explored.crashPoints.length === 0) {
-    const why = crashPoints === false ? 'crashPoints is false' : 'no entity with state has written';
+    const why =
+      crashPoints === false
+        ? 'crashPoints is false'
+        : 'no entity with state has written since the client began';
     progress.tell(`deploy was not tested, because ${why}. It runs only at crash points`);
   }
   return points.explored;
