@@ -258,6 +258,9 @@ export class NotSpawnableError extends BeamishError {
  * Compare `code`, because a subclass reaches only a caller on the same node. The body of a task and a
  * repeated call get neither the subclass nor its other fields.
  *
+ * In an entity with `state`, the error undoes the method's changes, also in the objects of the state that
+ * `data` refers to. To send what they held before the undo, use `structuredClone()`.
+ *
  * A caller on an Erlang or Elixir node receives `{error, Data}`, or `{error, Message}` if there is no `data`.
  * A `cast()` has no answer, so there the error is logged as a warning.
  */

@@ -52,7 +52,7 @@ export interface CopyLinks {
    * they have saved.
    */
   hasLease(): boolean;
-  /** False while a host may not know all other hosts yet, after its start or a pause among others. */
+  /** False while a host that has started, or has paused and was not alone, may not know all hosts yet. */
   hasJoined(): boolean;
   call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
 }

@@ -37,7 +37,7 @@ export class Lister {
     const { hosted, system } = this.#host;
     const keys = (hosted.get(name)?.storage ?? options.storage!).keys(name);
     if (!isCopies(options.storage!)) return await keys;
-    const text = `cannot list the keys of ${name} within ${COPIES_MS / 1_000} s: copies() waits for all hosts. Look for a host that is frozen, or keeps blocking its event loop`;
+    const text = `cannot list the keys of ${name} within ${COPIES_MS / 1_000} s: copies() waits for all hosts. Look for a host that is down or frozen, or keeps blocking its event loop`;
     const late = (): Error => new CallTimeoutError(text, COPIES_MS);
     return await within([], () => keys, { clock: system.clock, timeoutMs: COPIES_MS, late });
   }
