@@ -4,16 +4,10 @@ import { entity } from '../../src/index.ts';
 import { checkConvergence, explore, SimCluster } from '../../src/testing/index.ts';
 import { failureOf, ONE_SEED } from './explore/support.ts';
 
-let printed: string;
-beforeEach(() => {
-  printed = '';
-  vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
-    printed += text;
-    return true;
-  });
-});
+beforeEach(() => void vi.spyOn(process.stderr, 'write').mockReturnValue(true));
 afterEach(() => vi.restoreAllMocks());
 
+const printed = () => vi.mocked(process.stderr.write).mock.calls.join('');
 const service = () => void setInterval(() => {}, 1_000);
 const shop = { programs: { shop: service }, client: () => false };
 const plan = { seed: 1, nodes: ['a@a.sim', 'b@b.sim'], link: {}, steps: [] };
@@ -25,7 +19,7 @@ it.each([() => false, async () => false])('explore fails for the check %s', asyn
 
 it.each([true, undefined, 0])('explore passes if the check returns %s', async (result) => {
   await explore({ ...shop, check: () => result }, ONE_SEED);
-  expect(printed).not.toContain('deploy');
+  expect(printed()).not.toContain('deploy');
 });
 
 it('checkConvergence fails if finally returns false', async () => {
@@ -37,8 +31,8 @@ it.each([
   [false, 'crashPoints is false'],
 ])('explore with crashPoints: %s says why it has not tried the deploy', async (crashPoints, why) => {
   await explore({ ...shop, deploy: { shop: service } }, { ...ONE_SEED, crashPoints });
-  expect(printed).toContain(`deploy was not tested, because ${why}`);
-  expect(printed.includes('crash points: 0')).toBe(crashPoints !== false);
+  expect(printed()).toContain(`deploy was not tested, because ${why}`);
+  expect(printed().includes('crash points: 0')).toBe(crashPoints !== false);
 });
 
 it('explore does not warn of a deploy that has run, or of outages of its database', {
@@ -47,8 +41,8 @@ it('explore does not warn of a deploy that has run, or of outages of its databas
   const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
   const client = (node) => node.client(Counter('a'), { retry: true, timeout: 600_000 }).add();
   await explore(() => ({ entities: [Counter], deploy: [Counter], client }), { seeds: 10, processes: 1 });
-  expect(printed).toContain('crash points: 1');
-  expect(printed).not.toMatch(/not tested|never started/);
+  expect(printed()).toContain('crash points: 1');
+  expect(printed()).not.toMatch(/not tested|had no effect/);
 });
 
 it.each([
@@ -60,7 +54,7 @@ it.each([
   { fault: 'partition', from: ['a'], to: ['c'] },
 ])('a plan whose $fault names a node that never starts prints a warning', async (step) => {
   await checkConvergence({ ...plan, steps: [{ ...step, thenMs: 1 }] });
-  expect(printed).toMatch(/faults of c@c.sim had no effect.* Started: a@a.sim, b@b.sim\n$/);
+  expect(printed()).toMatch(/faults of c@c.sim had no effect.* Started: a@a.sim, b@b.sim\n$/);
 });
 
 it.each(['dispose', 'stopAll', Symbol.asyncDispose])('%s names a misspelled node once', async (end) => {
@@ -69,8 +63,8 @@ it.each(['dispose', 'stopAll', Symbol.asyncDispose])('%s names a misspelled node
   cluster.canReach('shop', 'other');
   for (const name of ['shop', 'bank']) await cluster.program(name, service);
   await cluster[end]();
-  expect(printed).toContain('the faults of bnak@bnak.sim had no effect');
-  printed = '';
+  expect(printed()).toContain('the faults of bnak@bnak.sim had no effect');
+  vi.clearAllMocks();
   cluster.dispose();
-  expect(printed).toBe('');
+  expect(printed()).toBe('');
 });

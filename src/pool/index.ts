@@ -238,8 +238,8 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
    *
    * A stream and a task with a deferred reply have a second instead of 100 ms. If their worker does not
    * yield in that time, it ends, with its other streams and deferred tasks. Time does not count while
-   * another task may run there, so give that one a `timeout` too. A `break` stops a generator that never
-   * yields again only if its call has a `timeout`.
+   * another task may run there, so give that one a `timeout` too. A generator in an endless loop blocks its
+   * worker even after a `break`, unless its call has a `timeout`.
    *
    * The time of `timeout` starts when the actor begins the task. `queue.timeout` limits the time in the
    * queue. Nothing limits `aroundCall`, and `stop()` does not wait for the tasks that it still holds.

@@ -45,7 +45,7 @@ export class FaultTargets {
     this.#targets.clear();
     if (unknown.length === 0) return;
     process.stderr.write(
-      `In the simulation with seed ${seed}, the faults of ${unknown.join(', ')} had no effect, because that node was never started. Check the spelling. Started: ${[...this.#started.keys()].join(', ') || 'none'}\n`,
+      `In the simulation with seed ${seed}, the faults of ${unknown.join(', ')} had no effect, because no such node has started. Check the spelling. Started: ${[...this.#started.keys()].join(', ') || 'none'}\n`,
     );
   }
 }

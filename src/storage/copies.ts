@@ -36,9 +36,9 @@ interface OnNode {
  * During a network partition, each side has and lists only the states that its nodes keep, also without a
  * quorum. Frozen hosts count as the other side. When both sides have saved the same key, `merge` gets both
  * states. Without `merge`, the state of the process that started last is kept. After its start or a pause, a
- * host lists keys only when it expects no further host, which can take 15 seconds if one is cut off. After 50
- * seconds, `entityKeys()` and `entityStates()` fail. A host that was alone before its pause lists at once,
- * without the keys of a host that has started meanwhile and is not connected yet.
+ * host lists keys only when it expects no further host, which can take 15 seconds if one is cut off. If
+ * `entityKeys()` or `entityStates()` has waited 50 seconds, it fails with a `CallTimeoutError`. A host that
+ * was alone before its pause lists at once, without the keys of a new host that is not connected yet.
  *
  * A host that returns from a partition or a pause deletes its copies of the keys that were removed meanwhile.
  * It can bring such a key back if it still runs the key's process, if it was away for over an hour, or if all

@@ -183,8 +183,9 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * [Croner](https://github.com/Hexagon/croner). If daylight saving time skips a scheduled time, the alarm
    * fires at the end of the gap. When the clocks go back, a daily time fires once.
    *
-   * Without `storage`, an alarm is kept only when the process moves because a node joins or stops. So without
-   * `storage`, a process that has an alarm does not stop when it is idle.
+   * Without `storage`, an alarm is kept only when the process moves because a node joins or drains, and only
+   * if its handler does not outlast the drain. So without `storage`, a process that has an alarm does not
+   * stop when it is idle.
    *
    * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now.
    *   `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` repeats, by default in UTC. Setting the same
@@ -264,8 +265,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * A key has one handler for all its alarms. A second call replaces the first, and logs a warning.
    *
    * The command line, the dashboard and the metrics show failing alarms too. An alarm that cannot ring
-   * because the setup crashes is not among them: the log has those crashes, and from the second one on, each
-   * delays the alarm by a minute.
+   * because the setup crashes is not among them: the log has those crashes. With `storage`, each but the
+   * first delays the alarm by a minute.
    *
    * @param handler - `attempt` counts from 1, and again from 1 on another node
    */
