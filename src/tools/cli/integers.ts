@@ -1,7 +1,7 @@
 import { findRounding } from '../inspect/rounded-numbers.ts';
 import { UsageError } from './errors.ts';
 
-/** @throws UsageError if this valid JSON has an integer that `JSON.parse` rounds, or a number that overflows */
+/** @throws UsageError if `JSON.parse` rounds an integer in this valid JSON, or a number overflows */
 export function checkIntegers(json: string): void {
   const rounding = findRounding(json);
   if (rounding !== undefined)
