@@ -1,10 +1,9 @@
-import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import type { Nodes } from './nodes.ts';
 
-const executablePath = spawnSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).stdout.trim();
+const executablePath = fileURLToPath(new URL('chromium.sh', import.meta.url));
 
 /** Without these flags, Chromium connects to servers of Google. */
 const OFFLINE = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
