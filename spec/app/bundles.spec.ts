@@ -116,7 +116,9 @@ it('nodes of one cluster, with other entities, or one after the other get no suc
   expect(warnings().filter((line) => line.includes('appNode'))).toEqual([]);
 });
 
-it('a node that has yet to connect causes no such warning, and neither does a mesh that is forming', async () => {
+it('a node that has yet to connect causes no such warning, and neither does a mesh that is forming', {
+  tags: 'slow',
+}, async () => {
   const [one, two] = [await startWith(first), await startWith(first)];
   await one.node.connect(two.node.name);
   const late = await startWith(second);

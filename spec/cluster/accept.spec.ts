@@ -53,6 +53,7 @@ describe('a node that accepts connections', () => {
 
   it.each([undefined, 'cookie'] as const)(
     'logs a single line, of level info, about a node of another cluster, with tls: %s',
+    { tags: 'slow' },
     async (tls) => {
       const gossiping = {
         ...(tls && { tls }),

@@ -82,7 +82,7 @@ describe("two nodes with tls: 'cookie'", () => {
     expect(await b.ping(a.name)).toBe('pong');
   });
 
-  it('keep one connection if they connect to each other at the same time', async () => {
+  it('keep one connection if they connect to each other at the same time', { tags: 'slow' }, async () => {
     const [a, b] = [await start('a'), await start('b')];
     for (let round = 0; round < 20; round++) {
       await Promise.all([a.connect(b.name), b.connect(a.name)]);

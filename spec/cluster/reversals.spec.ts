@@ -64,7 +64,7 @@ it('a node that receives much opens the socket itself, and no message, link or m
   expect(downs).toEqual([]);
 });
 
-it('the connection stays as it is if as much goes back', async () => {
+it('the connection stays as it is if as much goes back', { tags: 'slow' }, async () => {
   const [a, b] = [await start(), await start()];
   for (let i = 0; i < 100; i++) await a.call(at<typeof Sink>(b.name, 'sink'), 'echo', LONG);
   expect([reversals(a), reversals(b)]).toEqual([0, 0]);

@@ -5,7 +5,7 @@ import { SimCluster } from '../../src/testing/index.ts';
 import { type Answer, failure, lab, page, pod, SHOP } from './kubernetes-lab.ts';
 
 describe('a look-up of kubernetes()', () => {
-  it('gives up on pages without end', async () => {
+  it('gives up on pages without end', { tags: 'slow' }, async () => {
     const { look } = await lab({ plain: true });
     expect(await look(page([], 'again'))).toEqual([failure('more than 300 pages')]);
   });

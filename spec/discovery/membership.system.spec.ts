@@ -87,7 +87,9 @@ describe('nodes with gossip', () => {
     }
   });
 
-  it('do not connect to a node with another cookie, and this node tries less and less often', async () => {
+  it('do not connect to a node with another cookie, and this node tries less and less often', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await started(names(2, true), { seed: 7 });
     const other = await cluster.start('x@x.sim', { cookie: 'other' });
     await cluster.advance(600_000);
@@ -166,7 +168,9 @@ describe('a crashed node', () => {
     await cluster.until(converged, { withinMs: 50 });
   });
 
-  it('can start again under its name, before or after the other nodes have noticed the crash', async () => {
+  it('can start again under its name, before or after the other nodes have noticed the crash', {
+    tags: 'slow',
+  }, async () => {
     for (const seed of SEEDS)
       for (const awayMs of [0, 5_000, 90_000])
         for (const apart of [false, true]) {

@@ -89,7 +89,9 @@ it.each(STORAGES)('%s, a key answers if the host that takes it over answers too 
   const states = await cluster.run(Promise.all(lists.map((list) => list.read())));
   for (const state of states) expect(state).toEqual([A]);
 });
-it('with copies(), what one part has saved is merged although its process was replaced before the hosts agreed', async () => {
+it('with copies(), what one part has saved is merged although its process was replaced before the hosts agreed', {
+  tags: 'slow',
+}, async () => {
   const lists = await savedInBothParts({ storage: copies(2) });
   cluster.heal();
   for (let i = 0; i < 100; i += 1) {

@@ -144,7 +144,7 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     expect(names).toContainEqual(expect.objectContaining({ name: '<<"ÿ">>', node: beam.name }));
   });
 
-  it('does not copy the state of a process with very much memory', async () => {
+  it('does not copy the state of a process with very much memory', { tags: 'slow' }, async () => {
     await beam.eval('sys:replace_state(till, fun(_) -> lists:seq(1, 4000000) end), ok');
     const process = await ask<ProcessView>(node, 'process', { node: beam.name, pid: 'till' });
     expect(process).toMatchObject({ name: 'till', state: expect.stringContaining('more than 50 MB') });
@@ -202,7 +202,7 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     await expect.poll(handlers).toBe(before);
   });
 
-  it('recognizes a Beamish node that has the name of an earlier Erlang node', async () => {
+  it('recognizes a Beamish node that has the name of an earlier Erlang node', { tags: 'slow' }, async () => {
     const inspector = new Inspector(node, 60_000);
     await inspector.summary(beam.name);
     expect(inspector.isErlang(beam.name)).toBe(true);

@@ -98,7 +98,7 @@ describeBeam('large messages', () => {
     });
   });
 
-  it('of 100 MB from an Erlang node do not block small calls', async () => {
+  it('of 100 MB from an Erlang node do not block small calls', { tags: 'slow' }, async () => {
     const sum = await beam.eval(`
       Bin = binary:copy(<<255, 254, (crypto:strong_rand_bytes(1048574))/binary>>, 100),
       register(thrower, spawn(fun F() -> receive {throw_to, Pid} -> Pid ! Bin, F() end end)),

@@ -117,7 +117,9 @@ describeNetns('hosts on one network', () => {
     },
   );
 
-  it('disconnect when the network splits, and connect again when it is whole again', async () => {
+  it('disconnect when the network splits, and connect again when it is whole again', {
+    tags: 'slow',
+  }, async () => {
     const hosts = [host(1), host(2), host(3)];
     await startAll(hosts, { gossip, ...TICK });
     await fullMesh(hosts);

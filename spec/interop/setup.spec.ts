@@ -21,6 +21,7 @@ describeBeam('connections with an Erlang node', () => {
     // The connection from the node with the greater name stays. `alpha` is smaller than the name of the Erlang node, `omega` is greater.
     it.each(['alpha', 'omega'])(
       'have one connection and lose no message in each of 150 attempts, if the Beamish node has the name %s',
+      { tags: 'slow' },
       async (alive) => {
         const node = await lab.node(alive);
         await beam.eval(`

@@ -145,7 +145,9 @@ it('one slow call that has timed out does not make an idle process refuse quick 
   expect(failed.slice(-5)).toEqual([0, 0, 0, 0, 0]);
 });
 
-it('a difference between the clocks of two nodes refuses no call, and does not prevent refusals', async () => {
+it('a difference between the clocks of two nodes refuses no call, and does not prevent refusals', {
+  tags: 'slow',
+}, async () => {
   for (const offsetMs of [-3_600_000, 3_600_000]) {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { offer } = await world(cluster, 'an entity', 'another node');

@@ -73,7 +73,17 @@ function seedsOf(name: string): number[] {
   return isCostly ? found.slice(-1) : seedsFor(1);
 }
 
-const SLOW = ['costsAreBounded', 'portMapperOutagesEnd', 'restartsKeepStates', 'splitEntitiesMerge'];
+const SLOW = [
+  'clustersSurviveRestarts',
+  'costsAreBounded',
+  'crashedNodesAreRemoved',
+  'locksAreFreed',
+  'lostPermitsEnd',
+  'plannedMovesFailNoCall',
+  'portMapperOutagesEnd',
+  'restartsKeepStates',
+  'splitEntitiesMerge',
+];
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {

@@ -173,7 +173,9 @@ describe('idle time', () => {
     expect(skipping.skippedMs).toBeGreaterThan(5 * MINUTE);
   });
 
-  it('the other host takes over the alarms of a node that dies after days, and days are skipped again', async () => {
+  it('the other host takes over the alarms of a node that dies after days, and days are skipped again', {
+    tags: 'slow',
+  }, async () => {
     const run = async () => {
       const { cluster, start } = simulate();
       const { Reminder, lateMs } = reminders();

@@ -26,7 +26,9 @@ it('a test that waits while virtual time stands still ends with the reason', asy
   expect(text).toContain(HINT);
 });
 
-it('checkConvergence fails if its function waits while virtual time stands still', async () => {
+it('checkConvergence fails if its function waits while virtual time stands still', {
+  tags: 'slow',
+}, async () => {
   const text = await run(`await checkConvergence(randomPlan(new SeededRandom(1), { nodes: 2, steps: 1 }), {
       finally: async (cluster) => {
         const [one, other] = cluster.nodes();

@@ -40,7 +40,7 @@ describe('an event at keep 10,000 costs at most twice the bytes of one at keep 1
     await expectCostIgnoresKeep(memory(), EVENTS, () => bytes);
   });
 
-  it('in the messages of copies()', async () => {
+  it('in the messages of copies()', { tags: 'slow' }, async () => {
     let bytes = 0;
     const keepers = copyKeepers(['a', 'b'], (_, method, [, copy]) => {
       if (method === 'put' || method === 'append') bytes += (copy as Copy).bytes!.length;

@@ -143,6 +143,7 @@ describe('a state with two copies', () => {
 
   it.each(['have stopped', 'go on in one part'])(
     'is merged after a split in which both parts have saved it, if its processes %s',
+    { tags: 'slow' },
     async (how) => {
       const Room = entity(
         'room',

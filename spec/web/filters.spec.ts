@@ -40,7 +40,9 @@ async function start() {
   return { node, live, room: node.client(Room('tea')), cut };
 }
 
-it('filtered feeds and topics go on after a lost connection, and a feed keeps its floor', async () => {
+it('filtered feeds and topics go on after a lost connection, and a feed keeps its floor', {
+  tags: 'slow',
+}, async () => {
   const { node, live, room, cut } = await start();
   await room.say('ada: hidden');
   const page = live.room('tea');

@@ -241,7 +241,9 @@ it('a ticket opens nothing of another history of its key', async () => {
   expect(await read()).toEqual(['welcome', 1]);
 });
 
-it('after a lost history, a browser that follows only new events resumes without a gap again', async () => {
+it('after a lost history, a browser that follows only new events resumes without a gap again', {
+  tags: 'slow',
+}, async () => {
   const { node, room } = await start();
   const [first, second] = [await listen(node), await listen(node)];
   const live = connect<typeof actors>([`${first.url}?Ben`, `${second.url}?Ben`], { WebSocket });

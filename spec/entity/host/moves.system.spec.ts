@@ -129,7 +129,7 @@ describe('a node that stops', () => {
   });
 });
 
-it('many long states move when their node stops', async () => {
+it('many long states move when their node stops', { tags: 'slow' }, async () => {
   const Text = entity('text', (self: EntitySelf<string>, _key, saved = '') => {
     let text = saved;
     self.onSave(() => text);

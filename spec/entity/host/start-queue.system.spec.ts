@@ -122,7 +122,7 @@ it.each([
   ['300 ms', () => 300],
   ['2 s', () => 2_000],
   ['5 to 500 ms', (key: string) => 5 + ((Number.parseInt(key.slice(6), 10) * 37) % 495 || 0)],
-])('a storage that has room and takes %s is not overloaded', async (_, ms) => {
+])('a storage that has room and takes %s is not overloaded', { tags: 'slow' }, async (_, ms) => {
   await using cluster = new SimCluster();
   const { burst } = await start(cluster, Number.POSITIVE_INFINITY, ms);
   expect(await cluster.run(burst(800))).toMatchObject({ succeeded: 800 });
@@ -237,12 +237,16 @@ it('calls without a time limit wait for their turn', async () => {
   expect(await cluster.run(burst(200, 'add', Number.POSITIVE_INFINITY))).toMatchObject({ succeeded: 200 });
 });
 
-it.each([150, 200])('patient calls all succeed on a storage that serves one call in %i ms', async (ms) => {
-  await using cluster = new SimCluster();
-  const { burst } = await start(cluster, 1, () => ms);
-  const counts = await cluster.run(burst(400, 'add', Number.POSITIVE_INFINITY), { withinMs: 600_000 });
-  expect(counts).toMatchObject({ succeeded: 400 });
-});
+it.each([150, 200])(
+  'patient calls all succeed on a storage that serves one call in %i ms',
+  { tags: 'slow' },
+  async (ms) => {
+    await using cluster = new SimCluster();
+    const { burst } = await start(cluster, 1, () => ms);
+    const counts = await cluster.run(burst(400, 'add', Number.POSITIVE_INFINITY), { withinMs: 600_000 });
+    expect(counts).toMatchObject({ succeeded: 400 });
+  },
+);
 
 it('keys wait without processes, and an urgent call overtakes any number of patient ones', async () => {
   await using cluster = new SimCluster({ record: false });

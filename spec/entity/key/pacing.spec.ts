@@ -61,7 +61,7 @@ describe('work that nobody waits for has few calls at the storage', () => {
     ['keys without a process', { idleTimeout: 1_000 }, 0],
     ['running keys', {}, 0],
     ['handlers that take a second and then save', {}, 1_000],
-  ])('in a burst of alarms of %s', async (_, options, handlerMs) => {
+  ])('in a burst of alarms of %s', { tags: 'slow' }, async (_, options, handlerMs) => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { all, load, rung } = await world(cluster, options, handlerMs);
     const atMs = cluster.clock.wallMs() + 20_000;
@@ -71,7 +71,9 @@ describe('work that nobody waits for has few calls at the storage', () => {
     expect(load.most).toBeLessThan(MOST);
   });
 
-  it('when changed keys move during a burst of alarms, each of which rings once', async () => {
+  it('when changed keys move during a burst of alarms, each of which rings once', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { node, nodeOptions, all, load, rung } = await world(cluster, {});
     const atMs = cluster.clock.wallMs() + 1_200;

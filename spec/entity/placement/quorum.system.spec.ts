@@ -80,7 +80,7 @@ describe('no key runs twice', () => {
     },
   );
 
-  it('if a node changes sides while the other two stay apart', async () => {
+  it('if a node changes sides while the other two stay apart', { tags: 'slow' }, async () => {
     const { overlaps, work, settle, answerMs } = world(3);
     await settle([A, B, C]);
     cluster.partition(B, [A, C]);
@@ -93,7 +93,9 @@ describe('no key runs twice', () => {
     await answerMs(B);
   });
 
-  it('if the coordinator restarts, and then reaches only a node that was cut off', async () => {
+  it('if the coordinator restarts, and then reaches only a node that was cut off', {
+    tags: 'slow',
+  }, async () => {
     const { overlaps, work, settle, answerMs } = world(3);
     await settle([A, B, C]);
     cluster.partition(B, [A, C]);

@@ -68,7 +68,7 @@ describe('`npm start`', { timeout: 600_000 }, () => {
   });
 
   // These tests share one run, because a start is slow.
-  describe('with `--plain`', () => {
+  describe('with `--plain`', { tags: 'slow' }, () => {
     let run: ReturnType<typeof launch>;
     let erl: string;
     beforeAll(async () => {

@@ -446,7 +446,7 @@ describe('a lock on several nodes', () => {
     expect(await a!.global.setLock('x', { nodes: [b!.name], retries: 0, holder: idle(a!) })).toBe(true);
   });
 
-  it('sets no lock if none of the nodes answers', async () => {
+  it('sets no lock if none of the nodes answers', { tags: 'slow' }, async () => {
     const [a] = await cluster('a');
     const gone = nodes.name('gone');
     let runs = 0;

@@ -75,7 +75,9 @@ describe('with asyncContext, an unhandled rejection', () => {
     expect(code).toBe(0);
   });
 
-  it('is ignored if it comes from a loop that goes on after its actor has ended, or after the node has stopped', async () => {
+  it('is ignored if it comes from a loop that goes on after its actor has ended, or after the node has stopped', {
+    tags: 'slow',
+  }, async () => {
     expect(await play('loops', 'on')).toEqual({ said: ['goes on'], stderr: '', code: 0 });
     expect(await play('loops', 'off')).toMatchObject({ said: [], code: 1 });
   });
@@ -103,6 +105,7 @@ describe('with asyncContext, an unhandled rejection', () => {
 
   it.each(['throw', 'strict', 'warn', 'none', 'warn-with-error-code'])(
     'outside of all processes has the same effect as in a program without a node: %s',
+    { tags: 'slow' },
     async (mode) => {
       const flag = `--unhandled-rejections=${mode}`;
       const [program, alone] = await Promise.all([play('program', 'on', flag), play('alone', 'on', flag)]);
@@ -130,7 +133,7 @@ describe('with asyncContext, an unhandled rejection', () => {
     expect(catches.code).toBe(0);
   });
 
-  it('ends its process even if the program has two copies of this package', async () => {
+  it('ends its process even if the program has two copies of this package', { tags: 'slow' }, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'rejections-'));
     try {
       const banner = {

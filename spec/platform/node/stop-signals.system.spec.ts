@@ -51,7 +51,7 @@ function tests(isContainer: boolean): void {
     },
   );
 
-  it('does the same if the nodes belong to two copies of the package', async () => {
+  it('does the same if the nodes belong to two copies of the package', { tags: 'slow' }, async () => {
     const copy = join(process.env.BEAMISH_COMPILED!, 'second-copy.js');
     const settings = { bundle: true, packages: 'external', platform: 'node', format: 'esm' } as const;
     await build({ ...settings, entryPoints: ['src/index.ts'], outfile: copy });
@@ -82,7 +82,7 @@ function tests(isContainer: boolean): void {
     expect(await ended).toEqual(by('SIGTERM'));
   });
 
-  it('also ends a program that waits for other nodes, without an error', async () => {
+  it('also ends a program that waits for other nodes, without an error', { tags: 'slow' }, async () => {
     const { send, ended } = await start('joins', isContainer);
     send('SIGTERM');
     expect(await ended).toEqual(by('SIGTERM'));

@@ -38,7 +38,7 @@ describe('states in PostgreSQL', needs('PostgreSQL'), () => {
     return expectRepair(storageIn(schema), () => server.query(damage));
   });
 
-  it('more keys than a page are listed, by a role that may only read', async () => {
+  it('more keys than a page are listed, by a role that may only read', { tags: 'slow' }, async () => {
     const [schema, source] = [newSchema(), memory()];
     for (let i = 0; i < 5_100; i += 1)
       await source.save(`n/${i}`, i, (await source.open(`n/${i}`)).token, { shard: 0, alarm: undefined });

@@ -45,7 +45,7 @@ describe('a query of states in postgres()', needs('PostgreSQL', 'PgBouncer'), ()
     expect(await places()).toEqual([]);
   });
 
-  it('lets several hosts index at once', async () => {
+  it('lets several hosts index at once', { tags: 'slow' }, async () => {
     const schema = newSchema();
     await putAll(at(schema), manyItems(1_500));
     const nodes = await Promise.all([1, 2, 3].map(() => startWith(at(schema))));

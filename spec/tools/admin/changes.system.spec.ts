@@ -64,7 +64,9 @@ describeBeam('the dashboard with the option write, on an Erlang node', () => {
     await beam.eval('sys:resume(auth)');
   });
 
-  it('asks a process for its state only once while the process hangs, so that the questions do not fill its mailbox', async () => {
+  it('asks a process for its state only once while the process hangs, so that the questions do not fill its mailbox', {
+    tags: 'slow',
+  }, async () => {
     await beam.eval(`begin
       Self = self(),
       spawn(fun() -> erlang:suspend_process(whereis(till)), Self ! suspended, receive stop -> ok end end),

@@ -346,14 +346,14 @@ describe('the server of the dashboard', () => {
     expect({ total, lines }).toMatchObject({ total: 1, lines: [{ process: { actor: 'cart/eve' } }] });
   });
 
-  it('finds a process that started after 20,000 others', async () => {
+  it('finds a process that started after 20,000 others', { tags: 'slow' }, async () => {
     const [shop, depot] = await pair();
     for (let i = 0; i < 20_000; i++) depot.spawn((self) => self.receive());
     for (const node of [shop, depot]) node.spawn(Printer, [], { name: 'Last' });
     expect(await ask<ProcessList>(shop, 'processes', { search: 'last' })).toMatchObject({ total: 2 });
   });
 
-  it('finds one of 100,000 saved keys without reading their list', async () => {
+  it('finds one of 100,000 saved keys without reading their list', { tags: 'slow' }, async () => {
     const storage = memory();
     const keys = vi.spyOn(storage, 'keys');
     const Cart = entity('cart', () => ({}), { storage });
@@ -689,7 +689,9 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  it('shows a node that has ended before the page was opened, until it is back', async () => {
+  it('shows a node that has ended before the page was opened, until it is back', {
+    tags: 'slow',
+  }, async () => {
     const shop = await nodes.start({ admin: {} });
     const depot = await nodes.start({ name: 'depot@127.0.0.1' });
     await depot.connect(shop.name);

@@ -82,7 +82,9 @@ describe('the dashboard of a cluster with missing nodes', () => {
     });
   });
 
-  it('says nothing about the option allow if a node refuses only the temporary node that checks it', async () => {
+  it('says nothing about the option allow if a node refuses only the temporary node that checks it', {
+    tags: 'slow',
+  }, async () => {
     const name = 'shop@127.0.0.1';
     const office = await nodes.start({ cookie: 'another', allow: [name] });
     const shut = await nodes.start({ allow: ['boss@127.0.0.1'] });

@@ -176,7 +176,7 @@ describe('beamish start --cores', () => {
   });
 });
 
-it('a command prints its whole output to a slow reader', async () => {
+it('a command prints its whole output to a slow reader', { tags: 'slow' }, async () => {
   const storage = join(directory, 'large');
   await states(files(storage)).put('cart/large', { text: 'x'.repeat(2_000_000) });
   const child = launch(['states', 'show', `files:${storage}`, 'cart/large']);
@@ -241,7 +241,7 @@ describe('the command', () => {
     );
   });
 
-  it('`call` prints tuples in Erlang syntax', async () => {
+  it('`call` prints tuples in Erlang syntax', { tags: 'slow' }, async () => {
     expect((await run('call', 'shop@127.0.0.1', 'stock', 'pair')).out).toBe('{ok,8}\n');
     expect((await run('call', 'shop@127.0.0.1', 'stock', 'pair', '--json')).out).toBe('{"term":"{ok,8}"}\n');
   });
@@ -351,7 +351,9 @@ describe('the command', () => {
 });
 
 describe('`beamish start`', () => {
-  it('stops cleanly on SIGINT, SIGTERM and SIGHUP, also while a function of a loaded module runs', async () => {
+  it('stops cleanly on SIGINT, SIGTERM and SIGHUP, also while a function of a loaded module runs', {
+    tags: 'slow',
+  }, async () => {
     const file = await moduleFile('endless.mjs', 'export default () => new Promise(() => {});');
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
       const node = new Running(['--name', 'brief@127.0.0.1', '--no-gossip', '--load', file]);
@@ -360,7 +362,9 @@ describe('`beamish start`', () => {
     }
   });
 
-  it('ends when its node is stopped from outside, also if a loaded module keeps a timer', async () => {
+  it('ends when its node is stopped from outside, also if a loaded module keeps a timer', {
+    tags: 'slow',
+  }, async () => {
     const file = await moduleFile('timer.mjs', 'export default () => void setInterval(() => {}, 1_000);');
     const node = new Running(['--name', 'busy@127.0.0.1', '--no-gossip', '--load', file]);
     await node.eventOf('up');
@@ -369,7 +373,7 @@ describe('`beamish start`', () => {
     expect(await closed).toEqual([0, null]);
   });
 
-  it('adds an address of this machine to a name without a host', async () => {
+  it('adds an address of this machine to a name without a host', { tags: 'slow' }, async () => {
     const node = new Running(['--name', 'nearby', '--no-gossip']);
     expect(await node.eventOf('up')).toMatchObject({ name: 'nearby@127.0.0.1' });
     await node.end('SIGTERM');

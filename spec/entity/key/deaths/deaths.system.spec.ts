@@ -42,6 +42,7 @@ it('with asyncContext, the first death names its alarm', async () => {
 
 it.each(['step', 'alarm'] as const)(
   'a %s that kills after its success is named, without a promise',
+  { tags: 'slow' },
   async (kind) => {
     const program = start({ storage: ['files', folder()], kind, death: 'forgotten', isFirst: true });
     expect(await program.closed).toBe(1);

@@ -60,7 +60,9 @@ export function rowCases(make: () => Storage): void {
     });
   });
 
-  it('a copy notices each row that differs, and overwrite leaves no other rows', async () => {
+  it('a copy notices each row that differs, and overwrite leaves no other rows', {
+    tags: 'slow',
+  }, async () => {
     const [source, storage] = [states(await boards()), await withBoards(make())];
     const changes: ((rows: unknown[][]) => unknown)[] = [
       (rows) => rows.pop(),

@@ -194,7 +194,9 @@ describe('call()', () => {
     },
   );
 
-  it('a cancelled parent waits for all children, also if one refuses, and looks at each step a few times', async () => {
+  it('a cancelled parent waits for all children, also if one refuses, and looks at each step a few times', {
+    tags: 'slow',
+  }, async () => {
     const ended: string[] = [];
     const Child = entity('child', { state: {} }, (self, key) => {
       const work = self.task('work', async ({ sleep, update }) => {

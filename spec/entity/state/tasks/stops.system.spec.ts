@@ -70,6 +70,7 @@ const ENDS = { value: 'result', refusal: 'no funds', cancel: /was cancelled/, bu
 
 it.each(Object.entries(ENDS))(
   'the caller of a run gets its %s, whichever write fails',
+  { tags: 'slow' },
   async (end, wanted) => {
     // The first write starts the run.
     for (let failing = 2, most = 2; failing <= most; failing += 1)
