@@ -11,7 +11,7 @@ import Summary from './spec/support/summary.ts';
 const NEW_SEED = String(randomInt(1_000, 900_000_000));
 
 /**
- * A new folder in which the suites of one `.ci/run` share transformed modules. A lasting one would go stale,
+ * A new folder in which the suites of plain `.ci/run` share transformed modules. A lasting one would go stale,
  * because `plainExports` puts names from other files into each module.
  */
 const TRANSFORMS = process.env.BEAMISH_TRANSFORMS;

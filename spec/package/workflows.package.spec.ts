@@ -10,7 +10,7 @@ describe('the scripts of CI', needsConda, () => {
     expect((await run('actionlint', [], ROOT)).stdout).toBe('');
   });
 
-  it('shellcheck finds nothing in .ci/run', async () => {
-    expect((await run('shellcheck', ['.ci/run'], ROOT)).stdout).toBe('');
+  it('shellcheck finds nothing in the scripts', async () => {
+    expect((await run('shellcheck', ['.ci/run', 'spec/support/chromium.sh'], ROOT)).stdout).toBe('');
   });
 });

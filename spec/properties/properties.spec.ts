@@ -78,7 +78,6 @@ const SLOW = [
   'costsAreBounded',
   'crashedNodesAreRemoved',
   'locksAreFreed',
-  'lostPermitsEnd',
   'plannedMovesFailNoCall',
   'portMapperOutagesEnd',
   'restartsKeepStates',

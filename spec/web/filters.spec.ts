@@ -40,9 +40,7 @@ async function start() {
   return { node, live, room: node.client(Room('tea')), cut };
 }
 
-it('filtered feeds and topics go on after a lost connection, and a feed keeps its floor', {
-  tags: 'slow',
-}, async () => {
+it('filtered feeds and topics go on after a lost connection, and a feed keeps its floor', async () => {
   const { node, live, room, cut } = await start();
   await room.say('ada: hidden');
   const page = live.room('tea');

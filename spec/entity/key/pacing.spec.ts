@@ -61,7 +61,7 @@ describe('work that nobody waits for has few calls at the storage', () => {
     ['keys without a process', { idleTimeout: 1_000 }, 0],
     ['running keys', {}, 0],
     ['handlers that take a second and then save', {}, 1_000],
-  ])('in a burst of alarms of %s', { tags: 'slow' }, async (_, options, handlerMs) => {
+  ])('in a burst of alarms of %s', async (_, options, handlerMs) => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { all, load, rung } = await world(cluster, options, handlerMs);
     const atMs = cluster.clock.wallMs() + 20_000;

@@ -32,7 +32,7 @@ const savedCount = () =>
 
 describe('a node that joins', () => {
   for (const latencyMs of variants([500, 20, 50, 150], 4))
-    it(`calls the processes that run, with a latency of ${latencyMs} ms`, { tags: 'slow' }, async () => {
+    it(`calls the processes that run, with a latency of ${latencyMs} ms`, async () => {
       for (const joins of names) {
         await using cluster = new SimCluster({ seed: 1, latencyMs });
         const options = { entities: [Count], discovery: hosts(names) };

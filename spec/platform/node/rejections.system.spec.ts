@@ -105,7 +105,6 @@ describe('with asyncContext, an unhandled rejection', () => {
 
   it.each(['throw', 'strict', 'warn', 'none', 'warn-with-error-code'])(
     'outside of all processes has the same effect as in a program without a node: %s',
-    { tags: 'slow' },
     async (mode) => {
       const flag = `--unhandled-rejections=${mode}`;
       const [program, alone] = await Promise.all([play('program', 'on', flag), play('alone', 'on', flag)]);

@@ -107,26 +107,22 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     };
 
     // An error without a listener would fail the whole run.
-    it.each(Object.keys(uses))(
-      'of %s ends no program, and the next statement works',
-      { tags: 'slow' },
-      async (name) => {
-        await storageAt(running.server.url, { schema }).open('room/1');
-        for (let cutAt = 1, hasCut = true; hasCut; cutAt += 1)
-          await Promise.all(
-            (cutAt % 3 === 0 ? (['terminates', 'closes', 'resets'] as const) : (['terminates'] as const)).map(
-              async (how) => {
-                using cutter = await startCutter(running.server.port, cutAt, how);
-                const { use, close } = uses[name as keyof typeof uses](cutter.url);
-                await use().catch((error) => expect(error.message).toContain('postgres() cannot use'));
-                hasCut = cutter.hasCut();
-                if (hasCut) await expect.poll(() => use().then(() => true)).toBe(true);
-                await close();
-              },
-            ),
-          );
-      },
-    );
+    it.each(Object.keys(uses))('of %s ends no program, and the next statement works', async (name) => {
+      await storageAt(running.server.url, { schema }).open('room/1');
+      for (let cutAt = 1, hasCut = true; hasCut; cutAt += 1)
+        await Promise.all(
+          (cutAt % 3 === 0 ? (['terminates', 'closes', 'resets'] as const) : (['terminates'] as const)).map(
+            async (how) => {
+              using cutter = await startCutter(running.server.port, cutAt, how);
+              const { use, close } = uses[name as keyof typeof uses](cutter.url);
+              await use().catch((error) => expect(error.message).toContain('postgres() cannot use'));
+              hasCut = cutter.hasCut();
+              if (hasCut) await expect.poll(() => use().then(() => true)).toBe(true);
+              await close();
+            },
+          ),
+        );
+    });
   });
 
   describe('synchronous_commit', () => {

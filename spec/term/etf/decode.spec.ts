@@ -221,7 +221,7 @@ describe('the caches of a decoder', () => {
     expect(new TermDecoder().decode(encoded(pid), 0, encoded(pid).length)).toBe(pid);
   });
 
-  test('do not mix up pids, atoms and keys with the same hash', { tags: 'slow' }, () => {
+  test('do not mix up pids, atoms and keys with the same hash', () => {
     const decoder = new TermDecoder();
     const parts = [1, 257];
     const pids = ['a@h', 'b@h'].flatMap((node) =>

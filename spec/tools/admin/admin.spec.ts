@@ -38,9 +38,7 @@ async function metricsOf(node: Node): Promise<(name: string) => Family> {
   return (name) => families.get(`beamish_${name}`)!;
 }
 
-it('/metrics has the latency of entities by method, without keys and without names that callers make up', {
-  tags: 'slow',
-}, async () => {
+it('/metrics has the latency of entities by method, without keys and without names that callers make up', async () => {
   const names = Array.from({ length: 250 }, (_, i) => `m${i}`);
   const Room = entity('room', () => Object.fromEntries(names.map((name) => [name, () => 1])));
   const node = await nodes.start({ admin: {}, entities: [Room] });

@@ -132,7 +132,6 @@ describe('in a cluster', () => {
 
   it.each(['starts', 'moves to a new node', 'moves from a node that stops'])(
     "a slow read of a user's storage does not fence a key that %s meanwhile",
-    { tags: 'slow' },
     async (event) => {
       const { storage, slow, refused } = slowReads();
       const keys = KEYS.slice(0, 20);
