@@ -62,7 +62,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
 };
 
 /**
- * Only `deep` has the time for all of `FOUND`. `quick` tries one seed of a cheap property. Of a costly one it tries the last in
+ * Only `deep` has the time for all of `FOUND`. `system` tries one seed of a cheap property. Of a costly one it tries the last in
  * `FOUND`, whatever `BEAMISH_SEED` says, and leaves it out if it has none there.
  */
 function seedsOf(name: string): number[] {
@@ -73,16 +73,7 @@ function seedsOf(name: string): number[] {
   return isCostly ? found.slice(-1) : seedsFor(1);
 }
 
-const SLOW = [
-  'clustersSurviveRestarts',
-  'costsAreBounded',
-  'crashedNodesAreRemoved',
-  'locksAreFreed',
-  'plannedMovesFailNoCall',
-  'portMapperOutagesEnd',
-  'restartsKeepStates',
-  'splitEntitiesMerge',
-];
+const SLOW = ['costsAreBounded', 'portMapperOutagesEnd', 'restartsKeepStates', 'splitEntitiesMerge'];
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {
