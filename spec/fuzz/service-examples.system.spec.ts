@@ -1,4 +1,4 @@
-/** Messages that have ended a process or a connection. `services.spec.ts` searches for more. */
+/** Messages that have ended a process or a connection. `services.system.spec.ts` searches for more. */
 
 import { pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';

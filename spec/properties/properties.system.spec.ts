@@ -73,6 +73,7 @@ function seedsOf(name: string): number[] {
   return isCostly ? found.slice(-1) : seedsFor(1);
 }
 
+/** Properties that `.ci/run` leaves to `--all`, to keep its time limit. */
 const SLOW = ['costsAreBounded', 'portMapperOutagesEnd', 'restartsKeepStates', 'splitEntitiesMerge'];
 
 describe('in a simulated cluster', () => {

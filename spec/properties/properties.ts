@@ -1,7 +1,7 @@
 /**
  * Statements about a cluster that must be true whatever happens. Each statement is a function that gets a seed, runs a simulated
  * cluster through random faults, and rejects if the statement is false. `properties.system.spec.ts` runs them with many seeds.
- * `mutants.spec.ts` puts bugs into the code and checks that the statements become false.
+ * `mutants.deep.spec.ts` puts bugs into the code and checks that the statements become false.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
