@@ -22,7 +22,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^calls by 64 callers|^local calls|^local sends|^pool, heavy tasks|^workloads of actor-ts, ask/,
-    'The ratio lies near its goal, and differs between runs by more than it misses it.',
+    'The ratio differs between runs by more than it misses its goal.',
   ],
   [
     /^spawn and exit/,
@@ -110,7 +110,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^entity calls, on another node/,
-    'Both nodes look up the key, and the call passes one more process on its way. The ratio differs between runs, from 0.5 to 0.85.',
+    'Both nodes look up the key, and the call passes one more process on its way. The ratio differs between runs, from 0.5 to 1.1.',
   ],
   [
     /^key whose process was stopped/,
