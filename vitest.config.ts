@@ -30,7 +30,7 @@ const ROOM_FOR_GARBAGE = ['--min-semi-space-size=32', '--max-semi-space-size=64'
 const V8_FLAGS: Readonly<Record<Suite, string[]>> = {
   // Short tests gain little from optimized code. With less compiling and collecting, they take another tenth less CPU time.
   quick: [...ROOM_FOR_GARBAGE, '--no-turbo-inlining', '--no-flush-bytecode', '--initial-old-space-size=1024'],
-  // Such flags gain only 2 % here.
+  // V8 flags save only 2 % in this suite.
   system: [],
   package: [],
   deep: ROOM_FOR_GARBAGE,

@@ -14,7 +14,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^one-way small, BEAM to Beamish/,
-    'The Erlang sender is the limit, as it is towards another Erlang node. So the ratio cannot be much above 1, and is often lower.',
+    'The Erlang sender keeps the ratio from being much above 1. Why it is often lower is not known.',
   ],
   [
     /^calls by 64 callers, Beamish to Beamish: .*moleculer/,
@@ -22,7 +22,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^calls by 64 callers|^local calls|^local sends|^pool, heavy tasks|^workloads of actor-ts, ask/,
-    'The ratio differs between runs by more than it misses its goal.',
+    'The ratio differs between runs, and some runs meet the goal.',
   ],
   [
     /^spawn and exit/,
@@ -50,12 +50,9 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^durable calls, HTTP, .*local/,
-    'The ratio lies near its goal, and differs between runs by more than it misses it. More than half of the CPU time is `node:http`.',
+    'The ratio differs between runs, and some runs meet the goal. More than half of the CPU time is `node:http`.',
   ],
-  [
-    /^durable calls, .*HTTP/,
-    'Bare `node:http` waits for no disk: batched SQL behind it misses this goal too. Against the peers, the CPU time of HTTP, the node and the server adds to each sync.',
-  ],
+  [/^durable calls, .*HTTP/, 'The CPU time of HTTP, the node and the server adds to each sync.'],
   [
     /^rooms: an event/,
     'The node of the room commits each event, which `ws` does not. The web server spends three fifths of its time writing to sockets, and no function of ours has more than 2 %.',
@@ -106,7 +103,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^entity calls, on this node/,
-    'Each handler runs in an async context of its own, which takes a quarter of the time. The ratio differs between runs, from 0.3 to 0.6.',
+    'Each handler runs in an async context of its own, which takes a quarter of the time. The ratio differs between runs, from 0.3 to 0.75.',
   ],
   [
     /^entity calls, on another node/,
@@ -114,11 +111,11 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^key whose process was stopped/,
-    'Most measurements give 180 bytes. A few give 380, and fall to 180 within five seconds. What holds the rest meanwhile is not known.',
+    'A measurement gives about 180 bytes, or 380 that fall to 180 within five seconds. What holds the rest meanwhile is not known.',
   ],
   [
     /^heartbeats of/,
-    'About half is waking up for each datagram, as the row of the bare socket shows. `node:dgram` cannot read several at once.',
+    'The row of the bare socket shows what waking up for each datagram costs. `node:dgram` cannot read several at once.',
   ],
   [
     /^idle node/,
