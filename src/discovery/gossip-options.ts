@@ -59,9 +59,10 @@ export interface GossipOptions {
   /**
    * Longest pause between two heartbeats, in ms, from 1,000 to 600,000. The shortest pause grows with the
    * number of connected nodes, up to four fifths of the longest. With more than the default, nodes with
-   * libcluster find this node later. Without `seal`, a node that restarts after failed connections to nodes
-   * that have 10 connections or more, hidden ones included, must hear one of their heartbeats within 2
-   * seconds, or it runs keys as in a partition.
+   * libcluster find this node later.
+   *
+   * Nodes also answer the heartbeat of one that is not connected: within 100 ms, or 10 ms for each of their
+   * connections if that is longer.
    * @default 5000
    */
   readonly heartbeatPause?: number;

@@ -263,17 +263,18 @@ class GossipDriver {
     };
   }
 
-  /** In a large cluster, the regular heartbeats are frequent enough. */
+  /** A large cluster spreads its answers over a longer time, so that their rate does not grow with it. */
   #announce(): void {
     const { env, connectedNodes } = this.#context;
-    if (this.#announces || connectedNodes() >= SLOWEST_AT_NODES) return;
+    if (this.#announces) return;
+    const withinMs = Math.round(ANNOUNCE_WITHIN_MS * Math.max(1, connectedNodes() / SLOWEST_AT_NODES));
     this.#announces = true;
     env.clock.setTimeout(
       () => {
         this.#announces = false;
         this.#sendHeartbeat();
       },
-      env.random.between(0, ANNOUNCE_WITHIN_MS),
+      env.random.between(0, withinMs),
     );
   }
 

@@ -101,6 +101,21 @@ describe('a node that gossip finds again after failed attempts runs no key alone
       expect(await cluster.run(joining.call(Count('k'), 'add', 1)), `seed ${seed}`).toBe(11);
     }
   });
+
+  it('if the only host has 12 hidden connections', async () => {
+    for (const seed of seedsFor(3)) {
+      await using cluster = new SimCluster({ seed, latencyMs: 20 });
+      const node = await cluster.start(A, options());
+      for (let at = 0; at < 12; at += 1) {
+        const tool = await cluster.start(`tool${at}`, { hidden: true, discovery: hosts([]) });
+        await cluster.run(tool.connect(A));
+      }
+      await cluster.run(node.call(Count('k'), 'add', 10));
+      await failures['it had a wrong cookie']!(cluster, seed);
+      const joining = await cluster.start(B, options());
+      expect(await cluster.run(joining.call(Count('k'), 'add', 1)), `seed ${seed}`).toBe(11);
+    }
+  });
 });
 
 it('two nodes with different cookies do not keep answering each other by gossip', async () => {
