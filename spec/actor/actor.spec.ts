@@ -413,7 +413,8 @@ describe('actor()', () => {
       ['late', 'value[0]'],
     ]) {
       const failed = system.ask(system.outside, pid, method as string, []);
-      const { reason } = (await failed.catch((error: unknown) => error)) as ExitError;
+      const { reason, message } = (await failed.catch((error: unknown) => error)) as ExitError;
+      expect(message).toMatch(/failed: a value to or from .* cannot be sent/);
       expect((reason as Tuple).elements[0]).toBe(atom('encode_error'));
       expect(String((reason as Tuple).elements[1])).toContain(path);
     }

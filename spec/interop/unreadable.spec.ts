@@ -3,7 +3,8 @@ import { actor, type Node } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { Lab } from './lab.ts';
 
-const Echo = actor('echo', () => ({
+const Echo = actor('echo', (self) => ({
+  user: () => self.whereis('user'),
   echo: (value: unknown) => value,
   power: (bits: number) => 1n << BigInt(bits),
 }));
@@ -37,5 +38,14 @@ describeBeam('a call between an Erlang node and a Beamish node that is above a l
     // The port is a value that has another form for each release.
     expect(await call('{echo, hd(erlang:ports())}')).toBe(await beam.eval('hd(erlang:ports())'));
     expect(await beam.eval('receive {nodedown, Node} -> Node after 0 -> up end')).toBe('up');
+  });
+
+  it('fails to print too much to a Beamish node, instead of waiting for the reply', async () => {
+    const user = `gen_server:call({echo, '${node.name}'}, {user})`;
+    const text = 'binary:copy(<<"a">>, 2000000)';
+    expect(await beam.eval(`try io:put_chars(${user}, ${text}) catch error:_ -> failed end`)).toBe('failed');
+    expect(await beam.eval(`io:request(${user}, {put_chars, unicode, ${text}})`)).toMatch(
+      /limits\.frameBytes/,
+    );
   });
 });

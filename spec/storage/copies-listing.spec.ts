@@ -104,3 +104,8 @@ it('fails while pauses keep a host from finding the others, and works after them
   expect(await cluster.run(listed)).toMatchObject({ code: 'CallTimeoutError' });
   expect(await lengths(node, Cart)).toEqual([KEYS, KEYS, KEYS]);
 });
+
+it('tells a node without entities and storage to ask on a host', async () => {
+  const node = await cluster.start('x@10.0.0.9', { discovery: hosts([]) });
+  await expect(node.entityKeys(entity('cart', () => ({})))).rejects.toThrow('ask on a host');
+});

@@ -2,6 +2,8 @@ import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
 import {
   asService,
+  IO_REPLY,
+  IO_REQUEST,
   isUnsendable,
   type ProcessSystem,
   type Self,
@@ -13,7 +15,7 @@ import { encodeTerm } from '../term/index.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { exitReason, invoke, type Outcome, reportFailedCast, rexResult } from './erpc.ts';
 import type { ExportedFunctions } from './exports.ts';
-import { answerIoRequest, IO_REPLY, IO_REQUEST } from './user.ts';
+import { answerIoRequest } from './user.ts';
 
 const REX = atom('rex');
 const CALL = atom('call');

@@ -12,7 +12,15 @@ import { actor } from '../actor/actor.ts';
 import type { ActorSelf } from '../actor/actor-self.ts';
 import { ExitError } from '../errors.ts';
 import type { Host } from '../platform/index.ts';
-import { asService, describePid, describeReason, NOPROC, type Output } from '../process/index.ts';
+import {
+  asService,
+  describePid,
+  describeReason,
+  IO_REPLY,
+  IO_REQUEST,
+  NOPROC,
+  type Output,
+} from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { bytes } from '../term/binary.ts';
 import { Pid, Ref } from '../term/identifiers.ts';
@@ -21,8 +29,6 @@ import { inspectTerm } from '../term/print.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { charData, FormatError, ioFormat } from './io-lib.ts';
 
-export const IO_REQUEST = atom('io_request');
-export const IO_REPLY = atom('io_reply');
 const PUT_CHARS = atom('put_chars');
 const UNICODE = atom('unicode');
 const OK = atom('ok');

@@ -25,6 +25,9 @@ import { isHandle } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
 
 const ERROR = atom('error');
+/** Erlang's I/O protocol: see `erlang/user.ts`. */
+export const IO_REQUEST = atom('io_request');
+export const IO_REPLY = atom('io_reply');
 
 type Answering = Caller & Pick<Process, 'fromBeam'>;
 
@@ -205,13 +208,15 @@ export class Answers {
     this.refuseTerm(from, caller, tag, isTold ? notRunReason(reason) : reason);
   }
 
-  /** Refuses a dropped message if it is a call, so that the caller does not wait for its timeout. */
+  /** Refuses a dropped message if its sender waits for an answer. */
   refuseDropped(message: unknown, reason: unknown): void {
-    if (!(message instanceof Tuple) || message.elements[0] !== GEN_CALL) return;
-    const from = message.elements[1];
-    if (from instanceof Tuple && from.elements[0] instanceof Pid) {
+    if (!(message instanceof Tuple)) return;
+    const [kind, from, replyAs] = message.elements;
+    if (kind === GEN_CALL && from instanceof Tuple && from.elements[0] instanceof Pid)
       this.refuseUnbegun(this.#system.outside, from.elements[0], from.elements[1], reason);
-    }
+    // Erlang's `io` has no timeout. Its `ReplyAs` is a reference, so the reply can always be sent.
+    if (kind === IO_REQUEST && from instanceof Pid && replyAs instanceof Ref)
+      this.#system.send(from, tuple(IO_REPLY, replyAs, tuple(ERROR, reason)), this.#system.outside);
   }
 }
 

@@ -26,6 +26,7 @@ import {
   describeReason,
   exitError,
   HEAP_FULL,
+  isUnsendableReason,
   NOPROC,
   replyErrorOf,
   STORAGE_FAILED,
@@ -135,6 +136,7 @@ function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: 
   if (kind === UNDONE)
     return `${target} threw an error, and has undone its changes since the last commit point`;
   if (kind === STORAGE_FAILED) return `the storage of ${target} failed, so the changes may be stored or not`;
+  if (isUnsendableReason(reason)) return `a value to or from ${target} cannot be sent`;
   const deadlock = describeDeadlock(reason);
   if (deadlock !== undefined) return deadlock;
   if (isMissingMethod(reason))

@@ -198,7 +198,7 @@ export type ResolverFunction = (
  * - `notify_all`: neither process keeps the name. Both get `{global_name_conflict, Name, OtherPid}`.
  * - a function: it decides.
  *
- * Only the choice of one side counts, so give both the same.
+ * Only one side's `resolve` is used, so give both the same.
  *
  * These are the functions `random_exit_name/3`, `random_notify_name/3` and `notify_all_name/3` of Erlang's
  * module `global`.

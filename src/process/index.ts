@@ -49,6 +49,8 @@
  * The names below. Some folders still import other files of this one. `spec/layers.spec.ts` counts these
  * imports, and lets their number only fall.
  */
+
+export { IO_REPLY, IO_REQUEST } from './answers.ts';
 export { asService } from './as-service.ts';
 export { checkMethod, isMissingMethod } from './call-errors.ts';
 export {
@@ -139,6 +141,7 @@ export {
   exitError,
   exitReasonOf,
   isHookError,
+  isOfThrow,
   isOwnExit,
   isRefusal,
   isUnsendable,

@@ -92,7 +92,7 @@ export interface ReceiveOptions {
 
 /** Bounds a mailbox, for backpressure. */
 export interface MailboxOptions {
-  /** The largest number of messages that may wait. */
+  /** The largest number of messages that may wait. A cancelled call can count until its turn. */
   readonly max: number;
   /**
    * What happens to a message when the mailbox is full. `drop`: the message is lost. A call fails at once

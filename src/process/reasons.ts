@@ -184,6 +184,12 @@ export function unreachableError(what: string, destination: string, cause: unkno
   return new ExitError(NOCONNECTION, destination, `${what} (noconnection): ${messageOf(cause)}`, { cause });
 }
 
+/** Whether the reason says that JavaScript code has thrown, on this node or another. */
+export function isOfThrow(reason: unknown): boolean {
+  const [what] = reason instanceof Tuple ? reason.elements : [];
+  return what === UNDONE || what === NOCATCH || (what instanceof Tuple && what.elements[0] === JS_ERROR);
+}
+
 function thrownOf(reason: unknown): unknown {
   if (!(reason instanceof Tuple) || reason.length !== 2) return undefined;
   const [what, value] = reason.elements;

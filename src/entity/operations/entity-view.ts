@@ -82,7 +82,10 @@ export interface EntityPlace {
    * is known.
    */
   readonly node: string | undefined;
-  /** Whether the key has a process now. If not, the next message starts one. */
+  /**
+   * Whether the key has a process now. If not, the next message starts one. With `unavailable`, false can
+   * also mean that its host cannot be asked.
+   */
   readonly isRunning: boolean;
   /** When the process has started, in milliseconds since 1970. Undefined if no process runs. */
   readonly since: number | undefined;

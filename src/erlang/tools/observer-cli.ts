@@ -1,3 +1,4 @@
+import { IO_REPLY, IO_REQUEST } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { text } from '../../term/binary.ts';
 import { inspectTerm } from '../../term/print.ts';
@@ -5,7 +6,6 @@ import { Tuple, tuple } from '../../term/tuple.ts';
 import { shownNameOf } from '../erlang-process-info.ts';
 import type { ExportedModules } from '../exports.ts';
 import { otpModule } from '../otp-module.ts';
-import { IO_REPLY, IO_REQUEST } from '../user.ts';
 import { type BackendView, schedulerWallTime } from './observer-backend.ts';
 import { receiveWithin } from './receive.ts';
 import { printedPid } from './supervision.ts';

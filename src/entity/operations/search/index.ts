@@ -111,7 +111,11 @@ export class Search {
     const hosted = this.#host.hosted.get(name)?.definition;
     const storage = hosted?.options.storage ?? options.storage ?? this.#host.storage;
     if (storage === undefined)
-      throw refuse('has no storage, so nothing lists its keys. Give it the option storage');
+      throw refuse(
+        hosted === undefined
+          ? 'has no storage on this node, so nothing lists its keys. Give this node the storage of the hosts. With copies() or memory(), ask on a host'
+          : 'has no storage, so nothing lists its keys. Give it the option storage',
+      );
     return hosted?.options.storage ? hosted : { ...given, options: { ...options, storage } };
   }
 
