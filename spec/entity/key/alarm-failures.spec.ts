@@ -219,7 +219,6 @@ it.each([
     const node = await cluster.start(A, { entities: [Clock], storage: storage?.() });
     await cluster.run(Promise.allSettled([node.client(Clock('a'))[method]()]));
     await cluster.advance(100);
-    await cluster.stop(A);
     expect(cluster.timeline.toString().includes('its alarms are lost')).toBe(isLost);
   },
 );

@@ -498,6 +498,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   terminate(reason: unknown): unknown {
+    this.#warnOfLostAlarms();
     return this.state.actor?.terminate(reason);
   }
 
@@ -548,6 +549,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       this.#step({ type: 'stays' });
       return;
     }
+    if ((why === 'shutdown' || why === 'partition') && this.newOwner === undefined) this.#warnOfLostAlarms();
     const envelope = await this.state.stop(
       left?.envelope,
       async () => {
@@ -566,6 +568,14 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     if (!process.alive) return;
     this.state.stopTimers();
     this.#owner.left(this, this.order ?? why, envelope, this.#takeMessages());
+  }
+
+  /** Called if no next process gets the state, and before `onStop`, in which a statechart ends its delays. */
+  #warnOfLostAlarms(): void {
+    const { storage, definition } = this.#owner;
+    if (storage !== undefined || !this.state.hasAlarms) return;
+    const line = `the process of ${this.fullKey} has ended, and its alarms are lost. To keep them, give the entity a storage backend`;
+    this.process.system.logger.oncePerHour('process', `lost alarms of ${definition.name}`, line, 'warn');
   }
 
   #takeMessages(): unknown[] {
@@ -591,6 +601,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     this.#owner.starts.ended(process);
     this.#owner.idleStops.budget.ended(this);
     if (this.#machine.process !== process) return;
+    this.#warnOfLostAlarms();
     let rest = state.crashed(process.exit!.reason) || this.#isAbandoned ? this.#takeMessages() : [];
     if (state.repeatsCalls) rest = takeRepeatable(process);
     this.#owner.crashed(this.key, rest);

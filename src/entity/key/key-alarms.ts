@@ -128,7 +128,6 @@ export class KeyAlarms {
   crashed(reason: unknown): boolean {
     const { alarms, storage } = this.#owner;
     const alarm = this.#alarms?.attempted;
-    if (storage === undefined && this.exist && !this.#system.stopping) this.#warnOfLoss();
     if (alarm === undefined) {
       if (this.#isStartedForAlarm) alarms.startFailed(this.#life.key);
       return false;
@@ -137,11 +136,6 @@ export class KeyAlarms {
     if (storage !== undefined) this.#warnOfRepeat(alarm);
     alarms.set(this.#life.key, this.#system.clock.wallMs());
     return true;
-  }
-
-  #warnOfLoss(): void {
-    const line = `the process of ${this.#life.fullKey} has ended, and its alarms are lost. To keep them, give the entity a storage backend`;
-    this.#system.logger.oncePerHour('process', `lost alarms of ${this.#owner.definition.name}`, line, 'warn');
   }
 
   /**
