@@ -1,7 +1,7 @@
 /** A test that has not checked what its author meant must not pass in silence. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { entity } from '../../src/index.ts';
-import { checkConvergence, explore, SimCluster } from '../../src/testing/index.ts';
+import { checkConvergence, explore, SimCluster, simEnv } from '../../src/testing/index.ts';
 import { failureOf, ONE_SEED } from './explore/support.ts';
 
 beforeEach(() => void vi.spyOn(process.stderr, 'write').mockReturnValue(true));
@@ -42,7 +42,7 @@ it('explore does not warn of a deploy that has run, or of outages of its databas
   const client = (node) => node.client(Counter('a'), { retry: true, timeout: 600_000 }).add();
   await explore(() => ({ entities: [Counter], deploy: [Counter], client }), { seeds: 10, processes: 1 });
   expect(printed()).toContain('crash points: 1');
-  expect(printed()).not.toMatch(/not tested|had no effect/);
+  expect(printed()).not.toMatch(/not tested|had no effect|logged/);
 });
 
 it.each([
@@ -68,3 +68,17 @@ it.each(['dispose', 'stopAll', Symbol.asyncDispose])('%s names a misspelled node
   cluster.dispose();
   expect(printed()).toBe('');
 });
+
+it.each(['cut', 'restore', 'holdBack', 'release', 'setLink', 'breakStreams'])(
+  'cluster.network.%s() warns of each name that no process has',
+  async (method) => {
+    const cluster = new SimCluster({ seed: 1 });
+    await cluster.program('shop', service);
+    simEnv(cluster.network, 'raw@raw.sim');
+    const settings = method === 'setLink' ? { latencyMs: 5 } : undefined;
+    cluster.network[method]('shop', 'raw@raw.sim', settings);
+    cluster.network[method]('shop@shop.sim', 'bnak@bank.sim', settings);
+    cluster.dispose();
+    expect(printed()).toContain('the faults of shop, bnak@bank.sim had no effect');
+  },
+);

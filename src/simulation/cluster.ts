@@ -72,7 +72,7 @@ export class SimCluster {
   /** In the order of their first start. Stopped nodes stay in this list. */
   readonly #members = new Map<string, Member>();
   /** @internal */
-  readonly faultTargets = new FaultTargets(this.#members);
+  readonly faultTargets: FaultTargets;
   /** For a program of `as`: the dead node whose name it has taken. */
   readonly #replaced = new WeakMap<Member, Member>();
   readonly #mappers = new Map<string, SimEpmd>();
@@ -98,6 +98,7 @@ export class SimCluster {
     checkOneOf('escapes', escapes, ['virtual', 'error', 'record', 'ignore']);
     const seed = replayedSeed() ?? network.seed;
     this.network = new SimNetwork(seed === undefined ? network : { ...network, seed });
+    this.faultTargets = new FaultTargets(this.#members, this.network);
     this.replay = replay ?? replayCommand(this.seed, callersFile());
     showIfItFails(this.replay);
     this.#encodeLocal = checkBoolean('encodeLocal', encodeLocal);
@@ -379,7 +380,7 @@ export class SimCluster {
   #removeRest(): void {
     for (const mapper of this.#mappers.values()) mapper.kill();
     for (const member of this.#members.values()) if (member instanceof Program) member.removeFolder();
-    this.faultTargets.warnOfUnknown(this.seed);
+    this.faultTargets.warnOfUnknown();
     this.#closed();
   }
 

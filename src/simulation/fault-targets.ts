@@ -6,14 +6,16 @@ import process from 'node:process';
 import { OptionsError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
 import { fullName } from './machine.ts';
+import type { SimNetwork } from './network.ts';
 
 export class FaultTargets {
   readonly #started: ReadonlyMap<string, unknown>;
-  readonly #targets = new Set<string>();
+  readonly #network: SimNetwork;
   readonly #allowed = new Set<string>();
 
   /** @param started - the nodes and programs that were ever started, by name */
-  constructor(started: ReadonlyMap<string, unknown>) {
+  constructor(started: ReadonlyMap<string, unknown>, network: SimNetwork) {
+    this.#network = network;
     this.#started = started;
   }
 
@@ -30,7 +32,7 @@ export class FaultTargets {
   /** As `resolve`, for a name that gets a fault. */
   add(given: string): string {
     const name = this.resolve(given);
-    this.#targets.add(name);
+    this.#network.faulted.add(name);
     return name;
   }
 
@@ -40,9 +42,13 @@ export class FaultTargets {
   }
 
   /** It does not throw, because that would hide the error of a test that has failed before a start. */
-  warnOfUnknown(seed: number): void {
-    const unknown = [...this.#targets].filter((name) => !this.#started.has(name) && !this.#allowed.has(name));
-    this.#targets.clear();
+  warnOfUnknown(): void {
+    const { seed, faulted, machines } = this.#network;
+    // `simEnv` starts processes that the cluster does not know.
+    const processes = machines.flatMap((machine) => machine.processes.map(({ name }) => name));
+    const known = new Set([...this.#started.keys(), ...this.#allowed, ...processes]);
+    const unknown = [...faulted].filter((name) => !known.has(name));
+    faulted.clear();
     if (unknown.length === 0) return;
     process.stderr.write(
       `In the simulation with seed ${seed}, the faults of ${unknown.join(', ')} had no effect, because no such node has started. Check the spelling. Started: ${[...this.#started.keys()].join(', ') || 'none'}\n`,

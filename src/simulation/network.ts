@@ -57,7 +57,8 @@ export interface Held {
  * nodes reach it unless they are cut off from every node there.
  *
  * `SimCluster` creates a network for you. Use this class directly, with `simEnv`, to test code below the
- * level of nodes. Its methods need full names, such as `a@a.sim`, and do not check them.
+ * level of nodes. Its methods need full names, such as `a@a.sim`. At its end, a `SimCluster` warns of
+ * faults for names that no process had.
  */
 export class SimNetwork {
   /** The seed from which all random numbers of the simulation follow. */
@@ -86,6 +87,8 @@ export class SimNetwork {
    * the next one opens.
    */
   readonly #streams = new Map<string, OpenStream[]>();
+  /** The names that faults were given. @internal */
+  readonly faulted = new Set<string>();
   /** Each is called once, when a node, a link or a DNS record changes. @internal */
   readonly onNextChange = new Set<() => void>();
   #version = 0;
@@ -238,6 +241,11 @@ export class SimNetwork {
     return link;
   }
 
+  #linkForFault(from: string, to: string): Link {
+    this.faulted.add(from).add(to);
+    return this.link(from, to);
+  }
+
   /** Whether the link from one process to another has the setting `wholeWrites`. @internal */
   keepsWritesWhole(from: SimProcess, to: SimProcess): boolean {
     return (this.#links.get(`${from.name} > ${to.name}`)?.settings ?? this.#defaults).wholeWrites;
@@ -245,7 +253,7 @@ export class SimNetwork {
 
   /** Changes the settings of the link from one node to another. @throws OptionsError */
   setLink(from: string, to: string, settings: Partial<LinkSettings>): void {
-    const link = this.link(from, to);
+    const link = this.#linkForFault(from, to);
     link.settings = { ...link.settings, ...checkLinkSettings(settings) };
     this.changed();
   }
@@ -255,13 +263,13 @@ export class SimNetwork {
    * afterwards.
    */
   cut(from: string, to: string): void {
-    this.link(from, to).isCut = true;
+    this.#linkForFault(from, to).isCut = true;
     this.changed();
   }
 
   /** Delays everything in one direction until `release` or `heal`. */
   holdBack(from: string, to: string): void {
-    this.link(from, to).isHeld = true;
+    this.#linkForFault(from, to).isHeld = true;
     this.changed();
   }
 
@@ -276,13 +284,13 @@ export class SimNetwork {
 
   /** Ends a cut of one direction. */
   restore(from: string, to: string): void {
-    this.link(from, to).isCut = false;
+    this.#linkForFault(from, to).isCut = false;
     this.#releaseHeld();
   }
 
   /** Ends a hold of one direction. */
   release(from: string, to: string): void {
-    this.link(from, to).release();
+    this.#linkForFault(from, to).release();
     this.#releaseHeld();
   }
 
@@ -291,6 +299,7 @@ export class SimNetwork {
    * @param only - breaks them at the end of this node only; the other node is not notified
    */
   breakStreams(name: string, other: string, only?: string): number {
+    for (const one of [name, other, only ?? name]) this.faulted.add(one);
     const broken = this.#openStreams(name, other);
     for (const stream of broken) stream.breakEnds(only);
     this.changed();

@@ -4,6 +4,7 @@
  * one more run for each fault covers a point.
  */
 import type { AnswerPoint, StepAnswer } from './answers.ts';
+import { LoggedErrors } from './logged-errors.ts';
 import type { Progress } from './progress.ts';
 import type { Outcome, Plan } from './run.ts';
 import { NO_FAULTS, type Runner } from './runner.ts';
@@ -91,6 +92,7 @@ const isCancelledSoon = ({ cancelledAfterMs = Infinity }: StepAnswer): boolean =
   cancelledAfterMs <= MAX_CANCEL_MS;
 
 export class CrashPoints {
+  readonly errors = new LoggedErrors();
   /** By their text: the first run in which each has failed. */
   readonly #failedRuns = new Map<string, string>();
   readonly #runner: Runner;
@@ -145,7 +147,9 @@ export class CrashPoints {
       if ((held?.cancelledAfterMs ?? Infinity) < point.waitsMs) this.#metByCancel.add(nameOfAnswer(held!));
     }
     for (const step of outcome.seen.steps) this.#steps.add(step);
-    this.noteFailed(outcome.seen.failedRuns, point ? `first when ${outcome.point}` : 'without any fault');
+    const when = point ? `first when ${outcome.point}` : 'without any fault';
+    this.noteFailed(outcome.seen.failedRuns, when);
+    this.errors.note(outcome.seen.errors, when);
     return outcome;
   }
 
@@ -182,9 +186,12 @@ const listIfAny = (title: string, all: readonly string[]): string[] =>
   all.length > 0 ? list(title, all) : [];
 
 /** Returns undefined if there is nothing to say. */
-export function describeExplored(explored: Explored): string | undefined {
+export function describeExplored({ explored, errors }: CrashPoints): string | undefined {
   const { runs, steps, crashPoints, answers, cancellations, failedRuns } = explored;
-  const failed = listIfAny('runs of tasks that ended as failed', failedRuns);
+  const failed = [
+    ...listIfAny('runs of tasks that ended as failed', failedRuns),
+    ...listIfAny('errors that nodes have logged', errors.lines),
+  ];
   if (runs === 0) return failed.length === 0 ? undefined : ['with random faults:', ...failed].join('\n');
   return [
     `reached in ${runs} ${runs === 1 ? 'run' : 'runs'}:`,

@@ -223,7 +223,7 @@ async function search(
   const runner = new Runner(script, { kinds: faults, weather, isBasic: isBasic(options) });
   const tryRun = (seed: number) => runner.run({ seed });
   const points = new CrashPoints(runner, !isBasic(options));
-  const explainer = new Explainer(runner, report, () => describeExplored(points.explored));
+  const explainer = new Explainer(runner, report, () => describeExplored(points));
 
   const replayed = replayedSeed();
   if (replayed !== undefined) {
@@ -270,6 +270,8 @@ async function search(
     if (failure !== undefined) runs.fail({ seed, message: messageOf(failure.error) });
     runs.note(seed, first.seen.failedRuns);
     if (crashPoints === undefined && first.seen.hasTasks) await tryCrashPoints();
+    // Random faults cause errors also in correct code, so one such run counts only if there is no other.
+    if (seed === 1 && points.explored.runs === 0) points.errors.note(first.seen.errors, 'first with seed 1');
   };
   try {
     if (crashPoints === true) await tryCrashPoints();
@@ -302,7 +304,7 @@ async function search(
       progress.end();
     }
   }
-  const reached = describeExplored(points.explored);
+  const reached = describeExplored(points);
   if (reached !== undefined) progress.tell(reached);
   if (hasDeploy && points.explored.crashPoints.length === 0) {
     const why =

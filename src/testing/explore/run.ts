@@ -3,6 +3,7 @@
  * end.
  */
 import { messageOf } from '../../errors.ts';
+import { isOfThrow } from '../../process/index.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
 import { onStandstill } from '../../simulation/functions/index.ts';
 import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
@@ -14,6 +15,7 @@ import { toText } from '../../term/print.ts';
 import { describeStep, failIfFalse, ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import { type AnswerPoint, Answers, type StepAnswer } from './answers.ts';
+import { errorsIn } from './logged-errors.ts';
 import { describePoint, type Point, Watch, type Write } from './watch.ts';
 import { CLIENT, type World } from './worlds.ts';
 
@@ -61,6 +63,7 @@ export interface Outcome {
     readonly answers: readonly StepAnswer[];
     readonly steps: readonly string[];
     readonly failedRuns: readonly string[];
+    readonly errors: readonly string[];
     readonly hasTasks: boolean;
   };
 }
@@ -171,6 +174,7 @@ class Run {
     if (failure !== undefined)
       cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
     const timeline = cluster.timeline.toString();
+    const errors = errorsIn(cluster.timeline.events);
     const { writes, steps, failedRuns, hasTasks, reached } = this.#watch;
     const point = reached ? describePoint(this.#atWrite!.fault, reached) : this.#answers.reached;
     const excerpt = failure && (hasTasks || point) ? excerptOf(cluster.timeline.events) : undefined;
@@ -190,7 +194,14 @@ class Run {
       point,
       excerpt,
       hasDeploy: this.#world.deployed.length > 0,
-      seen: { writes, answers: this.#answers.all, steps: [...steps], failedRuns: [...failedRuns], hasTasks },
+      seen: {
+        writes,
+        answers: this.#answers.all,
+        steps: [...steps],
+        failedRuns: [...failedRuns],
+        errors,
+        hasTasks,
+      },
     };
   }
 
@@ -314,8 +325,8 @@ function excerptOf(all: readonly TimelineEvent[]): string {
 }
 
 function hintForClient(error: unknown): string | undefined {
-  const { code } = (error ?? {}) as { readonly code?: unknown };
-  return code === 'CallTimeoutError' || code === 'ExitError'
+  const { code, reason } = (error ?? {}) as Record<string, unknown>;
+  return code === 'CallTimeoutError' || (code === 'ExitError' && !isOfThrow(reason))
     ? 'a call of an entity with `state` outlasts crashes and partitions with the options { retry: true, timeout: 600_000 }'
     : undefined;
 }

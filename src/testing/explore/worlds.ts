@@ -61,8 +61,8 @@ export interface EntityExploration<Result = unknown> {
   readonly client: (node: Node) => Result | Promise<Result>;
   /**
    * Runs when the faults are over and all tasks have ended, with the node and the result of the client. An
-   * error that it throws fails the run, and so does the result `false`. An alarm whose handler keeps throwing
-   * fails no run, so check its effect here.
+   * error that it throws fails the run, and so does the result `false`. An error that a node only logs, as
+   * that of an alarm or a cast, is printed and fails no run: check the effect here.
    */
   readonly check?: (node: Node, result: Result, cluster: SimCluster) => unknown;
 }

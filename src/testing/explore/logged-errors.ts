@@ -1,0 +1,36 @@
+/**
+ * The errors that nodes log in the runs of `explore`. One that reaches no caller, as that of an alarm or a
+ * cast, fails no run, because a test may cause it on purpose. So `explore` prints them.
+ */
+import { plainText } from '../../plain-text.ts';
+import type { TimelineEvent } from '../../simulation/timeline.ts';
+import { cut } from '../../term/print.ts';
+
+/** The level and the area, with which a log line begins in the timeline. */
+const ERROR_PREFIX = /^error \S+ /;
+const LINE_CHARACTERS = 300;
+
+/** Returns the first line of each different error. */
+export function errorsIn(events: readonly TimelineEvent[]): string[] {
+  const lines = events
+    .filter(({ event, detail }) => event === 'log' && ERROR_PREFIX.test(detail))
+    .map(({ detail }) => detail.replace(ERROR_PREFIX, '').split('\n', 1)[0]!);
+  return Array.from(new Set(lines), (line) => plainText(cut(line, LINE_CHARACTERS)));
+}
+
+export class LoggedErrors {
+  /** By their text without pids and numbers, which differ from run to run. */
+  readonly #lines = new Map<string, string>();
+
+  /** @param when - describes the run */
+  note(errors: readonly string[], when: string): void {
+    for (const error of errors) {
+      const kind = error.replace(/<[^<>]*>|\d+/g, '');
+      if (!this.#lines.has(kind)) this.#lines.set(kind, `${error} (${when})`);
+    }
+  }
+
+  get lines(): string[] {
+    return [...this.#lines.values()];
+  }
+}
