@@ -27,8 +27,9 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
-   * The client repeats it for at most a day, and does not know of a shorter `idempotencyTtl`. A feed that
-   * has opened resumes without the key, so its method runs again.
+   * If a call that may have run reconnects over a minute after its `timeout`, it fails with a
+   * `ConnectionError`: you can repeat it within the entity's `idempotencyTtl`. A feed that has opened
+   * resumes without the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -73,10 +74,10 @@ const PASSING: readonly string[] = [
 /** How long a generator waits after `reconnect()` to hear that it still ran. */
 const STOPPING_MS = 5_000;
 
-/** The longest timeout that a key may have. By default, an entity remembers the app's own key this long. */
+/** The longest timeout that a key may have. */
 const LONGEST_REPEAT_MS = 86_400_000;
 /**
- * An entity remembers a key of `retry` for two minutes beyond the timeout (`process/once.ts`). A repeat
+ * An entity remembers a key for at least two minutes beyond the timeout (`process/once.ts`). A repeat
  * leaves this much of the key's time for its way, and for clocks that differ.
  */
 const MARGIN_MS = 60_000;
@@ -194,8 +195,7 @@ export class Call implements Queued {
     const isExplicit = this.#options.idempotencyKey !== undefined;
     const repeatMs = Math.min(this.#timeoutMs, LONGEST_REPEAT_MS);
     if (!this.#mayHaveRun) this.#sentMs = Date.now();
-    const isExpired =
-      Date.now() - this.#sentMs > (isExplicit ? LONGEST_REPEAT_MS - MARGIN_MS : repeatMs + MARGIN_MS);
+    const isExpired = Date.now() - this.#sentMs > repeatMs + MARGIN_MS;
     // A resume runs the method again, which the receipt of its key would refuse.
     let key = this.isAwaited ? this.#key : undefined;
     // With the ticket of a run, the key only names that run.
