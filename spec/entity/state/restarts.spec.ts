@@ -231,3 +231,13 @@ describe('an update', () => {
     expect(await lab.end()).toContain('the state has changed since');
   });
 });
+
+it('a change of an Error that keys share is logged, and its replacement is not', async () => {
+  using lab = await start(undefined, { state: { last: new Error('none') } });
+  await lab.run((self) => self.state.balance--);
+  await lab.run((self) => set(self.state, { last: new Error('declined') }));
+  await lab.run((self) => self.state.balance--);
+  expect(lab.log).toEqual([]);
+  await lab.run((self) => set(self.state.last, { message: 'declined' }), 'bob');
+  expect(lab.log).toEqual([expect.stringContaining('account/bob has changed an Error in self.state.last')]);
+});

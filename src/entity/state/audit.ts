@@ -43,6 +43,10 @@ export function audit(life: Life, shadow: Shadow, before: Shadow | undefined, pa
   const old = before?.object === object ? before : undefined;
   if (kind === 'other') {
     auditPrototype(life, object, path);
+    if (old !== undefined && isError(object)) {
+      const what = `has changed an Error in ${path}, which keys and callers may share`;
+      warn(life, { what, cure: 'Replace it, or store plain data' });
+    }
     return;
   }
   // A shadow keeps the array of values until the object itself changes.

@@ -14,6 +14,7 @@ import {
 import type { Receipt } from '../../storage/appended.ts';
 import type { StoredCaller } from '../../storage/stored-sends.ts';
 import { copyOf } from '../../term/copy.ts';
+import { warn } from '../key/warnings.ts';
 import type { Output } from './gate.ts';
 import type { Handler } from './handlers.ts';
 import type { KeyParts } from './parts.ts';
@@ -24,7 +25,7 @@ import { STARTED } from './tasks/children.ts';
 export interface CallParts extends KeyParts {
   /** Stores a receipt as a commit point of its own. */
   addReceipt(receipt: Receipt): void;
-  readonly tasks: { readonly changes: { warnOfStart(): void } } | undefined;
+  readonly tasks: { readonly changes: { warnOfStart(): boolean } } | undefined;
 }
 
 export interface CallOwner {
@@ -97,7 +98,7 @@ export class Call implements Handler {
   }
 
   returned(result: unknown): unknown {
-    const [keyed, { transaction, gate, tasks }] = [this.#keyed, this.#owner.parts];
+    const [keyed, { transaction, gate }] = [this.#keyed, this.#owner.parts];
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
@@ -109,7 +110,7 @@ export class Call implements Handler {
     else if (result instanceof StartedRun) value = this.#commitRun(result);
     else if (this.#ofUser !== undefined) return void transaction.commit(this.begun);
     else {
-      if (tasks !== undefined && isStream(result) && RESUMES in result) tasks.changes.warnOfStart();
+      if (isStream(result) && RESUMES in result) this.#warnOfChanges();
       value = copyOf(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }
@@ -117,6 +118,16 @@ export class Call implements Handler {
     this.#reachesGate();
     gate.pass(this.#output({ value }));
     return undefined;
+  }
+
+  /** For a method whose stream resumes by another call of it. */
+  #warnOfChanges(): void {
+    const { life, transaction, tasks } = this.#owner.parts;
+    if (tasks?.changes.warnOfStart() || !transaction.hasUnstored()) return;
+    warn(life, {
+      what: 'has changed its data in a method whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change',
+      cure: 'Make the change in one method, and return the stream from another',
+    });
   }
 
   /** From now on, the answer waits only for the storage. */

@@ -175,7 +175,12 @@ export class Keyed {
 
   /** Whether the receipt of an earlier attempt may have expired. */
   get mayBeForgotten(): boolean {
-    return this.#clock.wallMs() > (this.durable?.sinceMs ?? Infinity) + this.#keepMs - SKEW_MS;
+    return this.isOlderThan(this.#keepMs - SKEW_MS);
+  }
+
+  /** Whether an earlier attempt of a send or `call()` may have committed that long ago. */
+  isOlderThan(ms: number): boolean {
+    return this.#clock.wallMs() > (this.durable?.sinceMs ?? Infinity) + ms;
   }
 
   /** Returns the record of this call for a run that it starts. */

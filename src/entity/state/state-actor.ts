@@ -31,10 +31,11 @@ import {
 import type { Receipt } from '../../storage/appended.ts';
 import { copyArgs, copyOf } from '../../term/copy.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
+import { warn } from '../key/warnings.ts';
 import { Call, type CallOwner, type CallParts, copyOfError } from './call.ts';
 import { GatedSelf } from './gated-self.ts';
 import { type OwnParts, ownMethodOf } from './own-methods.ts';
-import { hashOfCall, Keyed, type Receipts, Unanswered } from './receipts.ts';
+import { DAY_MS, hashOfCall, Keyed, type Receipts, Unanswered } from './receipts.ts';
 import { StepScope } from './scopes.ts';
 import type { SelfParts } from './state-self.ts';
 import { HAS_RUN, StartedRun } from './tasks/callers.ts';
@@ -186,6 +187,12 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       const keyed = new Keyed(once, hash, life.process.system.clock, life.definition.options.idempotencyTtl);
       if (keyed.mayBeForgotten)
         return [new Call(this, caller, true), () => this.#refuse(IDEMPOTENCY_FORGOTTEN)];
+      // No record says which `idempotencyTtl` held at an earlier attempt. It may have been the default.
+      if (keyed.isOlderThan(DAY_MS))
+        warn(life, {
+          what: `runs ${name}() for a send or call() that was first tried over a day ago`,
+          cure: 'If you have raised idempotencyTtl since then, check whether it commits twice',
+        });
       const call = new Call(this, caller, true, keyed);
       return [call, this.#observed(method, call, keyed)];
     } catch (error) {

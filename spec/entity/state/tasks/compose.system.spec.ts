@@ -272,6 +272,35 @@ describe('call()', () => {
     expect(count).toBe(2);
   });
 
+  it.each([
+    [2, 1],
+    [30, 2],
+  ])(
+    'is logged if it may commit twice because idempotencyTtl was raised after %i hours',
+    async (hours, runs) => {
+      let count = 0;
+      const Bank = entity('bank', { state: { paid: 0 } }, (self) => ({
+        async pay() {
+          self.state.paid = ++count;
+          await sleep(1_000);
+        },
+      }));
+      const Parent = parentOf(({ call }) => call('pay', Bank('1')).pay());
+      await using w = await world([Parent], [Bank]);
+      await w.run(w.client(Parent('1')).start());
+      await w.cluster.advance(500);
+      w.cluster.crash('a@a.sim');
+      await w.cluster.advance(2_000);
+      for (const name of NAMES.slice(1)) await w.cluster.stop(name);
+      await w.cluster.advance(hours * HOUR);
+      const entities = [Parent, Bank.with({ idempotencyTtl: 100 * HOUR })];
+      await w.cluster.start('c@c.sim', { entities, storage: w.storage });
+      await w.cluster.advance(60_000);
+      expect(count).toBe(runs);
+      expect(/warn .*bank\/1 runs pay\(\).*commits twice/.test(w.cluster.timeline.toString())).toBe(runs > 1);
+    },
+  );
+
   it('cancels a child that its method has committed before it refuses', async () => {
     const Child = entity('child', { state: {} }, (self) => {
       const work = self.task('work', ({ sleep }) => sleep('work', HOUR));

@@ -169,12 +169,13 @@ export class TaskChanges {
     return started;
   }
 
-  /** Called when the running method returns a stream that resumes. */
-  warnOfStart(): void {
+  /** Called when the running method returns a stream that resumes. Returns whether it has started a task. */
+  warnOfStart(): boolean {
     const start = this.#lastStart;
-    if (start === undefined || start.origin !== this.#state.handlers.origin) return;
+    if (start === undefined || start.origin !== this.#state.handlers.origin) return false;
     const what = `has started the task "${start.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;
     warn(this.#state.life, { what, cure: TWO_METHODS });
+    return true;
   }
 
   #lastChange(task: Task): Change['type'] | undefined {
