@@ -238,11 +238,12 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
    *
    * A stream and a task with a deferred reply have a second instead of 100 ms. If their worker does not
    * yield in that time, it ends, with its other streams and deferred tasks. Time does not count while
-   * another task may run there, so give that one a `timeout` too. A generator in an endless loop blocks its
-   * worker even after a `break`, unless its call has a `timeout`.
+   * another task may run there, so give that one a `timeout` too. A generator that loops without `yield` or
+   * `await` blocks its worker even after a `break`, unless its call has a `timeout` or its `signal` aborts.
    *
    * The time of `timeout` starts when the actor begins the task. `queue.timeout` limits the time in the
    * queue. Nothing limits `aroundCall`, and `stop()` does not wait for the tasks that it still holds.
+   * Messages to a worker's pid wait for the `aroundCall` of the one before, so await no call to it there.
    *
    * Only a native function that blocks its thread cannot be stopped. Its thread ends when the function
    * returns. With `isolation: 'process'`, it can be stopped too.
