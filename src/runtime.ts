@@ -32,6 +32,7 @@ import {
 import { Discovery, type Whereabouts } from './discovery/index.ts';
 import { type JoinedOptions, type JoiningNode, joined } from './discovery/joined.ts';
 import { Entities } from './entity/index.ts';
+import type { MissingHost } from './entity/placement/host-events.ts';
 import type { NodeToRegister } from './epmd/client.ts';
 import { EpmdKeeper } from './epmd/keeper.ts';
 import { alwaysExported } from './erlang/always.ts';
@@ -498,21 +499,7 @@ export class Runtime {
       hasDiscovery: Object.keys(discovery).length > 0,
       isSettled: () => this.discovery?.isSettled === true,
       whyUnsettled: () => this.discovery?.whyUnsettled,
-      missing: () => {
-        const found = (this.discovery?.missing() ?? []).map(({ name, error, origin, phase }) => {
-          // `from` is the sender of a datagram.
-          const hasSent = origin.whereabouts?.from !== undefined && error === undefined;
-          const isAnswering = this.connections.isAnswering(name);
-          return {
-            name,
-            isAlive: hasSent || isAnswering,
-            isConnecting: (hasSent && phase === 'trying') || isAnswering,
-          };
-        });
-        return this.connections.hasVisitors
-          ? [...found, { name: '', isAlive: true, isConnecting: true }]
-          : found;
-      },
+      missing: () => this.#missingHosts(),
       port: () => this.port,
       drained: (nodeName) => this.drained(nodeName),
       renewConnection: (nodeName) => this.connections.renew(nodeName),
@@ -520,6 +507,25 @@ export class Runtime {
       isGone: async (nodeName, port) =>
         !(await isListening(this.env.streams, this.env.clock, this.addresses.hostOf(nodeName), port)),
     });
+  }
+
+  #missingHosts(): MissingHost[] {
+    const found = (this.discovery?.missing() ?? []).map(({ name, error, origin, phase }) => {
+      // `from` is the sender of a datagram.
+      const hasSent = origin.whereabouts?.from !== undefined && error === undefined;
+      const isAnswering = this.connections.isAnswering(name);
+      return {
+        name,
+        isAlive: hasSent || isAnswering,
+        isConnecting: (hasSent && phase === 'trying') || isAnswering,
+      };
+    });
+    // A connected node names the members of its cluster when it syncs. Then this node connects to them.
+    for (const name of this.global.unsynced) found.push({ name, isAlive: false, isConnecting: false });
+    for (const name of this.global.members())
+      if (this.connections.up(name) === undefined)
+        found.push({ name, isAlive: this.connections.isAnswering(name), isConnecting: false });
+    return this.connections.hasVisitors ? [...found, { name: '', isAlive: true, isConnecting: true }] : found;
   }
 
   #registry(): Registry {

@@ -20,7 +20,7 @@ export const BURST_AT_MS: readonly number[] = [0, 100, 300, 700, 1_500];
 /** libcluster's shortest and longest pause between two heartbeats. */
 export const MIN_HEARTBEAT_PAUSE_MS = 1;
 export const MAX_HEARTBEAT_PAUSE_MS = 5_000;
-export const SLOWEST_AT_NODES = 10;
+const SLOWEST_AT_NODES = 10;
 /**
  * The shortest pause is never more than this share of the longest pause. So all pauses stay random, and the
  * nodes do not all send at the same time.

@@ -21,13 +21,7 @@ import { type IgnoredCause, plainFormat } from '../wire/gossip/datagram.ts';
 import { encryptedFormat } from '../wire/gossip/encrypted.ts';
 import { sealedFormat } from '../wire/gossip/sealed.ts';
 import { GossipWire } from '../wire/gossip/wire.ts';
-import {
-  echoLostMs,
-  makeGossipMachine,
-  reopenPauseMs,
-  SLOWEST_AT_NODES,
-  shortestPauseMs,
-} from './gossip-machine.ts';
+import { echoLostMs, makeGossipMachine, reopenPauseMs, shortestPauseMs } from './gossip-machine.ts';
 import {
   checkGossipOptions,
   GOSSIP_DEFAULTS,
@@ -167,7 +161,7 @@ const EXPLANATIONS: Readonly<Record<Exclude<IgnoredCause, Foreign>, string>> = {
 };
 
 /**
- * The nodes of a small cluster answer the first heartbeat of a new node within this time. The delay is
+ * Up to 100 nodes answer the first heartbeat of a new node within this time. The delay is
  * random, so they do not answer together.
  */
 const ANNOUNCE_WITHIN_MS = 100;
@@ -263,11 +257,11 @@ class GossipDriver {
     };
   }
 
-  /** A large cluster spreads its answers over a longer time, so that their rate does not grow with it. */
+  /** A large cluster spreads its answers over 1 ms for each node, which limits their rate. */
   #announce(): void {
     const { env, connectedNodes } = this.#context;
     if (this.#announces) return;
-    const withinMs = Math.round(ANNOUNCE_WITHIN_MS * Math.max(1, connectedNodes() / SLOWEST_AT_NODES));
+    const withinMs = Math.max(ANNOUNCE_WITHIN_MS, connectedNodes());
     this.#announces = true;
     env.clock.setTimeout(
       () => {

@@ -102,12 +102,12 @@ describe('a node that gossip finds again after failed attempts runs no key alone
     }
   });
 
-  it('if the only host has 12 hidden connections', async () => {
+  it.each([true, false])('if the only host has 12 connections to nodes with hidden: %s', async (hidden) => {
     for (const seed of seedsFor(3)) {
       await using cluster = new SimCluster({ seed, latencyMs: 20 });
       const node = await cluster.start(A, options());
       for (let at = 0; at < 12; at += 1) {
-        const tool = await cluster.start(`tool${at}`, { hidden: true, discovery: hosts([]) });
+        const tool = await cluster.start(`tool${at}`, { hidden, discovery: hidden ? hosts([]) : gossip() });
         await cluster.run(tool.connect(A));
       }
       await cluster.run(node.call(Count('k'), 'add', 10));
@@ -117,6 +117,23 @@ describe('a node that gossip finds again after failed attempts runs no key alone
     }
   });
 });
+
+it.each([1, 20, 60])(
+  'a host that finds only a node without entities runs no key alone, at a latency of %i ms',
+  async (latencyMs) => {
+    for (const seed of seedsFor(5)) {
+      await using cluster = new SimCluster({ seed, latencyMs });
+      const [A, B, WEB] = names;
+      const options = () => ({ entities: [Count], discovery: hosts([WEB]) });
+      await cluster.start(WEB, { discovery: hosts([]) });
+      const node = await cluster.start(A, options());
+      await cluster.run(node.call(Count('k'), 'add', 10));
+      await cluster.advance(5_000);
+      const joining = await cluster.start(B, options());
+      expect(await cluster.run(joining.call(Count('k'), 'add', 1)), `seed ${seed}`).toBe(11);
+    }
+  },
+);
 
 it('two nodes with different cookies do not keep answering each other by gossip', async () => {
   await using cluster = new SimCluster({ seed: 1, latencyMs: 20 });

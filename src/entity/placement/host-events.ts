@@ -4,7 +4,10 @@ import type { Beat } from './failure-detector.ts';
 import type { DECLARED, PeerState } from './peer-states.ts';
 import type { Give, Reply, Report, TableData } from './reports.ts';
 
-/** A node that discovery has found, or that is connecting to this node, and whose handshake has not ended. */
+/**
+ * A node whose handshake has not ended: discovery has found it, a connected node has named it, or it is
+ * connecting to this node. Until a connected node has named the others, it stands for them, as not alive.
+ */
 export interface MissingHost {
   /** Empty if the node has not said its name yet. */
   readonly name: string;
@@ -25,7 +28,6 @@ export interface Around {
   readonly hasDiscovery: boolean;
   /** The connected Beamish nodes. */
   peers(): readonly string[];
-  /** Nodes that discovery has found and that are not connected. */
   missing(): readonly MissingHost[];
   /** The version of the table of owners that this node has. */
   table(): string;

@@ -162,6 +162,11 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     return this.#machine?.known ?? [];
   }
 
+  /** The connected nodes with which this one has not exchanged names and members yet. @internal */
+  get unsynced(): readonly string[] {
+    return this.#machine?.unsynced ?? [];
+  }
+
   async sync(options: ChangeOptions & { readonly nodes?: readonly string[] } = {}): Promise<void> {
     this.#requirePresence();
     checkOptions('', options, ['nodes', ...CHANGE_OPTIONS]);
@@ -323,7 +328,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
 
   /** Connected nodes must join first, so that they also get the next change of a name. */
   async #joined(signal: AbortSignal | undefined): Promise<void> {
-    const unsynced = this.#machine?.unsynced ?? [];
+    const { unsynced } = this;
     for (const node of this.#notJoining) if (!unsynced.includes(node)) this.#notJoining.delete(node);
     const joining = unsynced.filter((node) => !this.#notJoining.has(node));
     if (joining.length === 0) return;
@@ -331,8 +336,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
       await this.sync({ nodes: joining, timeout: JOIN_WAIT_MS, ...(signal === undefined ? {} : { signal }) });
     } catch (error) {
       if (!(error instanceof CallTimeoutError)) throw error;
-      for (const node of this.#machine?.unsynced ?? [])
-        if (joining.includes(node)) this.#notJoining.add(node);
+      for (const node of this.unsynced) if (joining.includes(node)) this.#notJoining.add(node);
     }
   }
 
