@@ -30,6 +30,7 @@ import {
   Exit,
   GEN_CALL,
   GEN_CAST,
+  isOfProgram,
   isUnsendable,
   methodOf,
   PendingCall,
@@ -273,7 +274,7 @@ export class ActorBehaviour implements Behaviour {
   #handleGenCast(message: Tuple): unknown {
     const request = message.elements[1];
     const method = methodOf(request);
-    if (method === undefined) return this.#dropCast();
+    if (method === undefined) return this.#dropCast(undefined);
     return this.#handleCast(method, argsOf(request), this.#process.system.answers.contextOf(message));
   }
 
@@ -406,7 +407,7 @@ export class ActorBehaviour implements Behaviour {
   #handleCast(method: string, args: readonly unknown[], context: CallContext | undefined): unknown {
     const handlers = this.#handlers;
     const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
-    if (typeof handler !== 'function') return this.#dropCast();
+    if (typeof handler !== 'function') return this.#dropCast(method);
     try {
       return this.#survive(this.invoke(handler as Method, method, args, context));
     } catch (error) {
@@ -414,8 +415,15 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
-  #dropCast(): undefined {
-    this.#process.system.telemetry.count('actor.unknown_cast');
+  #dropCast(method: string | undefined): undefined {
+    const { system, label } = this.#process;
+    system.telemetry.count('actor.unknown_cast');
+    // Our own processes may get casts that only a later release knows.
+    if (!isOfProgram(this.#process)) return undefined;
+    const why =
+      method === undefined ? 'the cast names no method' : `it has no method ${JSON.stringify(method)}`;
+    const line = `${label} has dropped a cast, because ${why}. Check the name, and that both sides run the same version of your program`;
+    system.logger.oncePerHour('process', `unknown cast to ${label.split('/', 1)[0]}`, line, 'warn');
     return undefined;
   }
 

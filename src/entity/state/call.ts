@@ -48,7 +48,8 @@ const isOfAncestor = (error: unknown): boolean =>
   error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR;
 
 export class Call implements Handler {
-  readonly begun: Handler['begun'];
+  /** The name of its method, for warnings. */
+  method = '';
   /** What `task.run()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
@@ -62,6 +63,8 @@ export class Call implements Handler {
   #ofUser: Deferred | undefined;
   /** What `task.run()` has returned. */
   #run: StartedRun | undefined;
+  /** Whether a commit point in the middle of the handler had a change. */
+  #hasCommitted = false;
 
   /** @param keyed - undefined if the call has no idempotency key, or its receipt answers it */
   constructor(owner: CallOwner, caller?: Asker, isRepeatable = false, keyed?: Keyed) {
@@ -69,7 +72,13 @@ export class Call implements Handler {
     this.#caller = caller;
     this.#isRepeatable = isRepeatable;
     this.#keyed = keyed;
-    this.begun = keyed && ((hasChanged) => keyed.receipt(hasChanged));
+  }
+
+  get begun(): Handler['begun'] {
+    return (hasChanged) => {
+      this.#hasCommitted ||= hasChanged;
+      return this.#keyed?.receipt(hasChanged);
+    };
   }
 
   /** False for a cast, a message, or a send of an outbox. */
@@ -123,10 +132,10 @@ export class Call implements Handler {
   /** For a method whose stream resumes by another call of it. */
   #warnOfChanges(): void {
     const { life, transaction, tasks } = this.#owner.parts;
-    if (tasks?.changes.warnOfStart() || !transaction.hasUnstored()) return;
+    if (tasks?.changes.warnOfStart() || !(this.#hasCommitted || transaction.hasChanges())) return;
     warn(life, {
-      what: 'has changed its data in a method whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change',
-      cure: 'Make the change in one method, and return the stream from another',
+      what: `has changed or sent something in ${this.method}(), whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change`,
+      cure: `Let ${this.method}() only return the stream, and make the change in another method`,
     });
   }
 

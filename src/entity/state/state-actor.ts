@@ -103,8 +103,10 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     const { caller } = this;
     if (name.startsWith(OWN_METHOD))
       return this.parts.handlers.run(() => method(...copyArgs(args)), new Call(this, caller));
-    const run = (call: Call, inner: Method): unknown =>
-      this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
+    const run = (call: Call, inner: Method): unknown => {
+      call.method = name;
+      return this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
+    };
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
       return run(call, this.#process.system.aroundCall === undefined ? method : this.#observed(method, call));
