@@ -29,6 +29,16 @@ const test = (world, options = {}) =>
 it.each([
   ['an alarm', { entities: [Broken] }, /an alarm of mail\/a failed: .*no mail server \(without any fault\)/],
   ['an alarm without a handler', { entities: [mail(() => {})] }, /mail\/a has no handler for its alarm/],
+  [
+    'a cast to a missing method',
+    { client: (node) => node.cast(Mail('a'), 'gone') },
+    /mail\/a .*no method "gone"/,
+  ],
+  [
+    'casts to two keys',
+    { client: (node) => ['a', 'b'].map((key) => node.cast(Mail(key), 'fail')) },
+    /no mail server/,
+  ],
   ['a cast', { client: (node) => node.cast(Mail('a'), 'fail') }, /no mail server/],
   ['an alarm of the next release', { deploy: [Broken] }, /no mail server \(first when a rolling deploy/],
   [
@@ -38,8 +48,11 @@ it.each([
   ],
 ])('explore prints the error of %s once', async (_, world, text) => {
   await test(world);
-  expect(printed()).toContain('errors that nodes have logged: 1\n');
-  expect(printed()).toMatch(text);
+  expect(
+    printed()
+      .split('\n')
+      .filter((line) => text.test(line)),
+  ).toHaveLength(1);
 });
 
 it('explore without crash points prints the errors of its first seed', async () => {

@@ -190,7 +190,7 @@ export function describeExplored({ explored, errors }: CrashPoints): string | un
   const { runs, steps, crashPoints, answers, cancellations, failedRuns } = explored;
   const failed = [
     ...listIfAny('runs of tasks that ended as failed', failedRuns),
-    ...listIfAny('errors that nodes have logged', errors.lines),
+    ...listIfAny('errors and warnings that nodes have logged', errors.lines),
   ];
   if (runs === 0) return failed.length === 0 ? undefined : ['with random faults:', ...failed].join('\n');
   return [

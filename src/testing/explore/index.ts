@@ -134,6 +134,9 @@ const ALONE_MS = 3_000;
  * A task may be stuck on a node that a deploy has not replaced yet, if it goes on within `recoverMs` after
  * the deploy.
  *
+ * It prints the errors that nodes log at crash points, or without those in the first seed, and the warnings
+ * of the runs without faults. It does not see what a program passes to a logger of its own.
+ *
  * @param setup - called before each run, so that each run has fakes of its own
  * @returns what it has reached, and the runs of tasks that have failed. It also prints them
  * @throws ExploreError with the seed and the crash point; OptionsError for invalid options

@@ -7,25 +7,29 @@ import type { TimelineEvent } from '../../simulation/timeline.ts';
 import { cut } from '../../term/print.ts';
 
 /** The level and the area, with which a log line begins in the timeline. */
-const ERROR_PREFIX = /^error \S+ /;
+const OF_ERRORS = /^error \S+ /;
+const WITH_WARNINGS = /^(?:error|warn) \S+ /;
+/** Pids, the keys of entities, and words with digits, such as ids. */
+const VARYING = /<[^<>]*>|\/\S+|[\w-]*\d[\w-]*/g;
 const LINE_CHARACTERS = 300;
 
-/** Returns the first line of each different error. */
-export function errorsIn(events: readonly TimelineEvent[]): string[] {
+/** Returns the first line of each different error. Warnings count only without faults, which cause many. */
+export function errorsIn(events: readonly TimelineEvent[], hasFaults: boolean): string[] {
+  const prefix = hasFaults ? OF_ERRORS : WITH_WARNINGS;
   const lines = events
-    .filter(({ event, detail }) => event === 'log' && ERROR_PREFIX.test(detail))
-    .map(({ detail }) => detail.replace(ERROR_PREFIX, '').split('\n', 1)[0]!);
+    .filter(({ event, detail }) => event === 'log' && prefix.test(detail))
+    .map(({ detail }) => detail.replace(prefix, '').split('\n', 1)[0]!);
   return Array.from(new Set(lines), (line) => plainText(cut(line, LINE_CHARACTERS)));
 }
 
 export class LoggedErrors {
-  /** By their text without pids and numbers, which differ from run to run. */
+  /** By their text without what differs from run to run. */
   readonly #lines = new Map<string, string>();
 
   /** @param when - describes the run */
   note(errors: readonly string[], when: string): void {
     for (const error of errors) {
-      const kind = error.replace(/<[^<>]*>|\d+/g, '');
+      const kind = error.replace(VARYING, '');
       if (!this.#lines.has(kind)) this.#lines.set(kind, `${error} (${when})`);
     }
   }

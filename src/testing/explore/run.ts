@@ -174,7 +174,8 @@ class Run {
     if (failure !== undefined)
       cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
     const timeline = cluster.timeline.toString();
-    const errors = errorsIn(cluster.timeline.events);
+    const hasFaults = this.#plan.point !== undefined || this.#plan.steps.length > 0;
+    const errors = errorsIn(cluster.timeline.events, hasFaults);
     const { writes, steps, failedRuns, hasTasks, reached } = this.#watch;
     const point = reached ? describePoint(this.#atWrite!.fault, reached) : this.#answers.reached;
     const excerpt = failure && (hasTasks || point) ? excerptOf(cluster.timeline.events) : undefined;

@@ -62,7 +62,8 @@ export interface EntityExploration<Result = unknown> {
   /**
    * Runs when the faults are over and all tasks have ended, with the node and the result of the client. An
    * error that it throws fails the run, and so does the result `false`. An error that a node only logs, as
-   * that of an alarm or a cast, is printed and fails no run: check the effect here.
+   * that of an alarm or a cast, fails no run: check the effect here. No run waits for alarms beyond
+   * `recoverMs`.
    */
   readonly check?: (node: Node, result: Result, cluster: SimCluster) => unknown;
 }
