@@ -28,8 +28,8 @@ export interface LiveCallOptions {
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
    * If a call that may have run reconnects over a minute after its `timeout`, it fails with a
-   * `ConnectionError`: you can repeat it within the entity's `idempotencyTtl`. A feed that has opened
-   * resumes without the key, so its method runs again.
+   * `ConnectionError`, unless it waits for a run. You can repeat it within the entity's `idempotencyTtl`.
+   * A feed that has opened resumes without the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**

@@ -185,7 +185,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    *
    * Without `storage`, an alarm is kept only when a dev server swaps the code, or when the process moves
    * because a node joins or drains, and no handler of the key outlasts the drain. The log warns if a crash
-   * of the process or a stop loses alarms. Such a process does not stop when it is idle.
+   * of the process or a stop loses alarms. Without `storage`, a process that has an alarm does not stop when
+   * it is idle.
    *
    * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now.
    *   `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` repeats, by default in UTC. Setting the same
