@@ -55,6 +55,15 @@ it.each([
   ).toHaveLength(1);
 });
 
+it('explore prints errors that differ only in a path', async () => {
+  const Api = entity('api', { state: {} }, () => ({
+    post: (path) => Promise.reject(new Error(`POST api/${path} failed`)),
+  }));
+  const client = (node) => ['charge', 'refund'].map((path) => node.cast(Api('a'), 'post', path));
+  await test({ entities: [Api], client });
+  expect(printed()).toMatch(/api\/charge failed.*\n.*api\/refund failed/);
+});
+
 it('explore without crash points prints the errors of its first seed', async () => {
   await test({ entities: [Broken] }, { crashPoints: false });
   expect(printed()).toContain('no mail server (first with seed 1)');

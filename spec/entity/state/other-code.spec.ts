@@ -133,7 +133,7 @@ describe('a timer, while a method awaits and then returns,', () => {
     using lab = await start(
       inTimer((self) => {
         lab.mail(self, 'second');
-        self.cast(self.pid, 'none', self.state.balance);
+        self.send(self.pid, self.state.balance);
       }),
     );
     await lab.run((self) => lab.mail(self, 'first') && sleep(6_000));

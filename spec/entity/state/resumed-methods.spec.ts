@@ -27,6 +27,11 @@ describe.each([
     ['saves a change', ({ self }) => self.state.balance-- && self.save(), 'in run(), whose stream resumes'],
     ['commits a change', ({ self }) => self.commit(() => self.state.balance--), 'may then repeat the change'],
     ['sends a message', ({ self }) => self.send(self.pid, 'hello'), 'may then repeat the change'],
+    [
+      'sends and saves',
+      ({ self }) => self.send(self.pid, 'hello') && self.save(),
+      'may then repeat the change',
+    ],
     ['starts a task', ({ task }) => task.start(), 'may then start the task again'],
   ])('is logged once if it %s', async (_, change, text) => {
     const log = await logOf(async (parts) => {

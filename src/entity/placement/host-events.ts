@@ -5,8 +5,9 @@ import type { DECLARED, PeerState } from './peer-states.ts';
 import type { Give, Reply, Report, TableData } from './reports.ts';
 
 /**
- * A node whose handshake has not ended: discovery has found it, a connected node has named it, or it is
- * connecting to this node. Until a connected node has named the others, it stands for them, as not alive.
+ * A reason to expect another host:
+ * - a node whose handshake has not ended. Discovery has found it, a peer has named it, or it connects to us.
+ * - a peer that has not named the members of its cluster yet. `isAlive` is false, because there may be none.
  */
 export interface MissingHost {
   /** Empty if the node has not said its name yet. */

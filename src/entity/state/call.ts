@@ -63,7 +63,7 @@ export class Call implements Handler {
   #ofUser: Deferred | undefined;
   /** What `task.run()` has returned. */
   #run: StartedRun | undefined;
-  /** Whether a commit point in the middle of the handler had a change. */
+  /** Whether a commit point in the middle of the handler had a change or an output. */
   #hasCommitted = false;
 
   /** @param keyed - undefined if the call has no idempotency key, or its receipt answers it */
@@ -76,7 +76,7 @@ export class Call implements Handler {
 
   get begun(): Handler['begun'] {
     return (hasChanged) => {
-      this.#hasCommitted ||= hasChanged;
+      this.#hasCommitted ||= hasChanged || this.#owner.parts.gate.held > 0;
       return this.#keyed?.receipt(hasChanged);
     };
   }

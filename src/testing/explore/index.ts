@@ -134,8 +134,9 @@ const ALONE_MS = 3_000;
  * A task may be stuck on a node that a deploy has not replaced yet, if it goes on within `recoverMs` after
  * the deploy.
  *
- * It prints the errors that nodes log at crash points, or without those in the first seed, and the warnings
- * of the runs without faults. It does not see what a program passes to a logger of its own.
+ * It prints the errors that nodes log while it tries crash points, and the warnings of the runs without
+ * faults. If it tries no crash points, it prints only the errors of the first seed. It does not see what a
+ * program passes to a logger of its own.
  *
  * @param setup - called before each run, so that each run has fakes of its own
  * @returns what it has reached, and the runs of tasks that have failed. It also prints them

@@ -1,6 +1,6 @@
 /**
- * The errors that nodes log in the runs of `explore`. One that reaches no caller, as that of an alarm or a
- * cast, fails no run, because a test may cause it on purpose. So `explore` prints them.
+ * The errors and warnings that nodes log in the runs of `explore`. An error that reaches no caller, as that
+ * of an alarm or a cast, fails no run, because a test may cause it on purpose. So they are printed.
  */
 import { plainText } from '../../plain-text.ts';
 import type { TimelineEvent } from '../../simulation/timeline.ts';
@@ -9,8 +9,10 @@ import { cut } from '../../term/print.ts';
 /** The level and the area, with which a log line begins in the timeline. */
 const OF_ERRORS = /^error \S+ /;
 const WITH_WARNINGS = /^(?:error|warn) \S+ /;
-/** Pids, the keys of entities, and words with digits, such as ids. */
-const VARYING = /<[^<>]*>|\/\S+|[\w-]*\d[\w-]*/g;
+/** As `/42` in `order/42`. A line names its key before the text of the error. */
+const FIRST_KEY = /\b\/\S+/;
+/** Pids, and words with digits, such as ids. */
+const VARYING = /<[^<>]*>|[\w-]*\d[\w-]*/g;
 const LINE_CHARACTERS = 300;
 
 /** Returns the first line of each different error. Warnings count only without faults, which cause many. */
@@ -29,7 +31,7 @@ export class LoggedErrors {
   /** @param when - describes the run */
   note(errors: readonly string[], when: string): void {
     for (const error of errors) {
-      const kind = error.replace(VARYING, '');
+      const kind = error.replace(FIRST_KEY, '').replace(VARYING, '');
       if (!this.#lines.has(kind)) this.#lines.set(kind, `${error} (${when})`);
     }
   }
