@@ -284,7 +284,12 @@ describe('for Erlang terms', () => {
         const state = { terms: terms.map((make) => make()) };
         const [shadow, before] = [capture(state, undefined, PATH), encoded(state)];
         expect(isSame(shadow)).toBe(true);
-        for (const change of changes) apply(state, change, partsOfTerm);
+        try {
+          for (const change of changes) apply(state, change, partsOfTerm);
+        } catch (error) {
+          // One change has emptied an improper list, and a later one cannot copy it.
+          expect(error).toBeInstanceOf(EncodeError);
+        }
         let after: string | undefined;
         try {
           after = encoded(state);
