@@ -7,7 +7,8 @@ import type { Give, Reply, Report, TableData } from './reports.ts';
 /**
  * A reason to expect another host:
  * - a node whose handshake has not ended. Discovery has found it, a peer has named it, or it connects to us.
- * - a peer that has not named the members of its cluster yet. `isAlive` is false, because there may be none.
+ * - a peer that has not named the members of its cluster yet. The entry stands for those members, which
+ *   may not exist, so its `isAlive` is false.
  */
 export interface MissingHost {
   /** Empty if the node has not said its name yet. */

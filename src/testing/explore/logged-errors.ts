@@ -9,7 +9,7 @@ import { cut } from '../../term/print.ts';
 /** The level and the area, with which a log line begins in the timeline. */
 const OF_ERRORS = /^error \S+ /;
 const WITH_WARNINGS = /^(?:error|warn) \S+ /;
-/** As `/42` in `order/42`. A line names its key before the text of the error. */
+/** The entity's key, as `/42` in `order/42`. Later matches are part of the error's text, and stay. */
 const FIRST_KEY = /\b\/\S+/;
 /** Pids, and words with digits, such as ids. */
 const VARYING = /<[^<>]*>|[\w-]*\d[\w-]*/g;

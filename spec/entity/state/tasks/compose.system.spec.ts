@@ -241,24 +241,31 @@ describe('call()', () => {
     expect([await w.run(result), got, amount]).toEqual([1, [1], 2]);
   });
 
-  it('stays refused as too old when a deploy raises idempotencyTtl', async () => {
-    let count = 0;
-    const Bank = entity('bank', { state: { paid: 0 }, idempotencyTtl: 600_000 }, (self) => ({
+  /** The parent's node crashes while the bank runs its call. */
+  async function lostPayment(options: { idempotencyTtl?: number } = {}) {
+    const paid = { count: 0 };
+    const Bank = entity('bank', { state: { paid: 0 }, ...options }, (self) => ({
       async pay() {
-        self.state.paid = ++count;
+        self.state.paid = ++paid.count;
         await sleep(1_000);
       },
     }));
     const Parent = parentOf(({ call }) => call('pay', Bank('1')).pay());
-    await using w = await world([Parent], [Bank]);
+    const w = await world([Parent], [Bank]);
     await w.run(w.client(Parent('1')).start());
     await w.cluster.advance(500);
     w.cluster.crash('a@a.sim');
+    return Object.assign(w, { Bank, Parent, paid });
+  }
+
+  it('stays refused as too old when a deploy raises idempotencyTtl', async () => {
+    await using w = await lostPayment({ idempotencyTtl: 600_000 });
+    const { Bank, Parent, paid } = w;
     await w.cluster.advance(HOUR);
     const afterRestart = async () => {
       await w.cluster.restart('a@a.sim');
       await w.cluster.advance(60_000);
-      return [await w.run(w.client(Parent('1')).peek()), count];
+      return [await w.run(w.client(Parent('1')).peek()), paid.count];
     };
     const refused = [['stuck', expect.stringMatching(/forgotten/)], 1];
     expect(await afterRestart()).toEqual(refused);
@@ -269,7 +276,7 @@ describe('call()', () => {
     expect(await afterRestart()).toEqual(refused);
     await w.run(runtimeOf(w.cluster.node('a@a.sim')).entities.tasks.command('parent', '1', 'task', 'retry'));
     await w.cluster.advance(5_000);
-    expect(count).toBe(2);
+    expect(paid.count).toBe(2);
   });
 
   it.each([
@@ -278,25 +285,15 @@ describe('call()', () => {
   ])(
     'is logged if it may commit twice because idempotencyTtl was raised after %i hours',
     async (hours, runs) => {
-      let count = 0;
-      const Bank = entity('bank', { state: { paid: 0 } }, (self) => ({
-        async pay() {
-          self.state.paid = ++count;
-          await sleep(1_000);
-        },
-      }));
-      const Parent = parentOf(({ call }) => call('pay', Bank('1')).pay());
-      await using w = await world([Parent], [Bank]);
-      await w.run(w.client(Parent('1')).start());
-      await w.cluster.advance(500);
-      w.cluster.crash('a@a.sim');
+      await using w = await lostPayment();
+      const { Bank, Parent, paid } = w;
       await w.cluster.advance(2_000);
       for (const name of NAMES.slice(1)) await w.cluster.stop(name);
       await w.cluster.advance(hours * HOUR);
       const entities = [Parent, Bank.with({ idempotencyTtl: 100 * HOUR })];
       await w.cluster.start('c@c.sim', { entities, storage: w.storage });
       await w.cluster.advance(60_000);
-      expect(count).toBe(runs);
+      expect(paid.count).toBe(runs);
       expect(/warn .*bank\/1 runs pay\(\).*commits twice/.test(w.cluster.timeline.toString())).toBe(runs > 1);
     },
   );
