@@ -209,8 +209,7 @@ describe('a call with a key whose answer is lost', () => {
     [{ retry: true }, 60_000],
     [{ retry: true, timeout: 600_000 }, 600_000],
     [{ retry: true, timeout: Number.POSITIVE_INFINITY }, 86_000_000],
-    [{ idempotencyKey: 'k' }, 60_000],
-    [{ idempotencyKey: 'k', timeout: Number.POSITIVE_INFINITY }, 86_000_000],
+    [{ idempotencyKey: 'k' }, 86_000_000],
   ])('is repeated only while the server remembers the key: %o', async (options, keptMs) => {
     const call = failure(start().room('a', options).pay());
     hello(last());

@@ -214,6 +214,7 @@ it.each([
   '["more",1,-1]',
   '["call",1,"room","tea","who",[{"$":"x"}]]',
   '["call",1,"room","tea","who",[{"$":"undefined","x":1}]]',
+  `["call",1,"room","tea","who",[]${',{"$":"undefined"}'.repeat(3)},{"ageMs":"old"}]`,
   '['.repeat(100_000),
 ])('a malformed message costs only its connection: %.20s', async (message) => {
   const { url, page } = await start();

@@ -4,7 +4,8 @@
  * A call that may have run is sent again in four cases: its stream resumes, it waits for a run
  * (`web/runs.ts`), it has an idempotency key, or a loop waits for its stream. In the last case it is marked,
  * and the server decides (`web/repeats.ts`). Only a stream that is known not to have ended is ever sent again
- * as another user. A key is sent again only while the entity still has its receipt.
+ * as another user. A key of `retry` is sent again only while the entity still has its receipt. Only the
+ * entity knows how long it keeps the app's own key, so a late repeat tells its age.
  */
 import { type FeedProgress, Inbox, isIterated, iterable, OPENING_MS } from '../inbox.ts';
 import { LiveError } from './error.ts';
@@ -27,9 +28,9 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
-   * If a call that may have run reconnects over a minute after its `timeout`, it fails with a
-   * `ConnectionError`, unless it waits for a run. You can repeat it within the entity's `idempotencyTtl`.
-   * A feed that has opened resumes without the key, so its method runs again.
+   * The client repeats it for at most a day, as after a sleep. If the entity may have forgotten the key by
+   * then (`idempotencyTtl`), the call fails with a `ConnectionError`. A feed that has opened resumes without
+   * the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -74,10 +75,10 @@ const PASSING: readonly string[] = [
 /** How long a generator waits after `reconnect()` to hear that it still ran. */
 const STOPPING_MS = 5_000;
 
-/** The longest timeout that a key may have. */
+/** The longest timeout that a key may have. By default, an entity remembers the app's own key this long. */
 const LONGEST_REPEAT_MS = 86_400_000;
 /**
- * An entity remembers a key for at least two minutes beyond the timeout (`process/once.ts`). A repeat
+ * An entity remembers a key of `retry` for two minutes beyond the timeout (`process/once.ts`). A repeat
  * leaves this much of the key's time for its way, and for clocks that differ.
  */
 const MARGIN_MS = 60_000;
@@ -195,7 +196,8 @@ export class Call implements Queued {
     const isExplicit = this.#options.idempotencyKey !== undefined;
     const repeatMs = Math.min(this.#timeoutMs, LONGEST_REPEAT_MS);
     if (!this.#mayHaveRun) this.#sentMs = Date.now();
-    const isExpired = Date.now() - this.#sentMs > repeatMs + MARGIN_MS;
+    const ageMs = Date.now() - this.#sentMs;
+    const isExpired = ageMs > (isExplicit ? LONGEST_REPEAT_MS - MARGIN_MS : repeatMs + MARGIN_MS);
     // A resume runs the method again, which the receipt of its key would refuse.
     let key = this.isAwaited ? this.#key : undefined;
     // With the ticket of a run, the key only names that run.
@@ -207,6 +209,7 @@ export class Call implements Queued {
     if ((isRepeat && !features) || (this.#hasRun && !scope)) return this.#failAsLost();
     if (key !== undefined && !knowsOnce)
       return this.#refuse('OptionsError', 'the server does not know idempotencyKey and retry. Update it');
+    const isLate = isExplicit && ageMs > repeatMs;
     const message: FromPage = [
       'call',
       this.#id,
@@ -214,7 +217,9 @@ export class Call implements Queued {
       this.#progress?.position,
       this.#ticket,
       key === undefined ? key : [key, isExplicit, repeatMs],
-      features && (isRepeat || round !== undefined) ? { round, isRepeat } : undefined,
+      features && (isRepeat || isLate || round !== undefined)
+        ? { round, isRepeat, ...(isLate && { ageMs }) }
+        : undefined,
     ];
     let frame: string | Uint8Array;
     try {

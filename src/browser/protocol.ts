@@ -70,6 +70,8 @@ export interface Marks {
   readonly round?: number | undefined;
   /** A loop repeats a call that may have run, and does not know whether its stream resumes. */
   readonly isRepeat?: boolean | undefined;
+  /** For an `idempotencyKey` after its timeout: the time since the first attempt. 0.1.0 ignores it. */
+  readonly ageMs?: number;
 }
 
 export type FromPage =

@@ -4,7 +4,8 @@
  *
  * Between nodes, the request is `{'$beamish:once', Id, KeepMs, IsExplicit, Request}`. A release that does not
  * know this form finds no such method, and so refuses the call. The same holds for a send of an outbox and a
- * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`.
+ * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`. A browser's late repeat has
+ * `SinceMs` after its request, which 0.1.0 ignores.
  */
 import { hash } from 'node:crypto';
 import { atom } from '../term/atom.ts';
@@ -51,6 +52,8 @@ export class Once {
   /** How often the storage has failed for it. */
   failures = 0;
   durable: Durable | undefined;
+  /** As `Durable.sinceMs`, for a call that a browser repeats after its timeout. */
+  sinceMs: number | undefined;
 
   constructor(id: string, keepMs: number, isExplicit: boolean, nowMs: number) {
     this.id = id;
@@ -72,18 +75,20 @@ export class Once {
 
   /** Returns the key of a request, if it has one, and the request without it. */
   static unwrap(request: unknown, nowMs: number): readonly [Once | undefined, unknown] {
-    const [form, id, keepMs, detail, inner] = request instanceof Tuple ? request.elements : [];
+    const [form, id, keepMs, detail, inner, sinceMs] = request instanceof Tuple ? request.elements : [];
     const isDurable = form === DURABLE && Number.isFinite((detail as Partial<Durable> | undefined)?.sinceMs);
     const isOnce = isDurable || (form === ONCE && typeof detail === 'boolean');
     if (!isOnce || typeof id !== 'string' || !Number.isFinite(keepMs)) return [undefined, request];
     const once = new Once(id, keepMs as number, detail !== false, nowMs);
     if (isDurable) once.durable = detail as Durable;
+    if (typeof sinceMs === 'number') once.sinceMs = sinceMs;
     return [once, inner];
   }
 
   wrap(request: unknown): Tuple {
     this.isUnseen = false;
-    const { id, keepMs, durable, isExplicit } = this;
+    const { id, keepMs, durable, isExplicit, sinceMs } = this;
+    if (sinceMs !== undefined) return tuple(ONCE, id, keepMs, isExplicit, request, sinceMs);
     return tuple(durable === undefined ? ONCE : DURABLE, id, keepMs, durable ?? isExplicit, request);
   }
 }

@@ -13,6 +13,7 @@ import {
   DRAINING,
   describeThrown,
   IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_FORGOTTEN,
   IDEMPOTENCY_UNSUPPORTED,
   isHookError,
   isMissingMethod,
@@ -26,6 +27,8 @@ import type { PageOptions } from './page.ts';
 
 export const NO_METHOD = 'there is no such method';
 const SEE_LOG = 'the log of the server says why';
+const FORGOTTEN =
+  'its answer was lost, and the entity may have forgotten its key since (idempotencyTtl). Read the state before you call again';
 export const NO_STATE = 'only an entity with state takes idempotencyKey and retry';
 
 export class Refusal extends Error {
@@ -118,6 +121,8 @@ export function failureOf({ system, settings, log }: PageOptions, what: string, 
       log.write({ topic: `missing methods of ${actor}`, subject: what, text });
     return failed('unknown', NO_METHOD);
   }
+  if (error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN)
+    return failed('ConnectionError', FORGOTTEN);
   const reason = error instanceof OptionsError ? error.cause : undefined;
   if (reason === IDEMPOTENCY_UNSUPPORTED) return failed('OptionsError', NO_STATE);
   if (reason === IDEMPOTENCY_CONFLICT)

@@ -1,5 +1,5 @@
 /** Checks the form of what a browser sends. */
-import { decode, type Failure, type FromPage, unpack } from '../browser/protocol.ts';
+import { decode, type Failure, type FromPage, type Marks, unpack } from '../browser/protocol.ts';
 import { LONGEST_REPEAT_MS } from '../process/index.ts';
 
 export type CallMessage = Extract<FromPage, readonly ['call', ...unknown[]]>;
@@ -30,12 +30,13 @@ export function read(data: string | Uint8Array): FromPage | undefined {
   }
   if (!Array.isArray(message)) return undefined;
   const [what, id, ...rest] = message.slice(0, 12) as unknown[];
-  const [actor, key, method, args, from, ticket, once] = rest;
+  const [actor, key, method, args, from, ticket, once, marks] = rest;
   const isCall = () =>
     [actor, key, method].every((part) => typeof part === 'string') &&
     Array.isArray(args) &&
     [from, ticket].every((part) => part === undefined || isShort(part)) &&
-    (once === undefined || isOnce(once));
+    (once === undefined || isOnce(once)) &&
+    isCount((marks as Marks | undefined)?.ageMs ?? 0);
   const isRight =
     what === 'tick' ||
     what === 'ping' ||

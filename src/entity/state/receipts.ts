@@ -178,9 +178,9 @@ export class Keyed {
     return this.isOlderThan(this.#keepMs - SKEW_MS);
   }
 
-  /** Whether an earlier attempt of a send or `call()` may have committed that long ago. */
+  /** Whether an earlier attempt may have committed that long ago. */
   isOlderThan(ms: number): boolean {
-    return this.#clock.wallMs() > (this.durable?.sinceMs ?? Infinity) + ms;
+    return this.#clock.wallMs() > (this.durable?.sinceMs ?? this.#once.sinceMs ?? Infinity) + ms;
   }
 
   /** Returns the record of this call for a run that it starts. */
