@@ -209,7 +209,6 @@ describe('a call with a key whose answer is lost', () => {
     [{ retry: true }, 60_000],
     [{ retry: true, timeout: 600_000 }, 600_000],
     [{ retry: true, timeout: Number.POSITIVE_INFINITY }, 86_000_000],
-    [{ idempotencyKey: 'k' }, 86_000_000],
   ])('is repeated only while the server remembers the key: %o', async (options, keptMs) => {
     const call = failure(start().room('a', options).pay());
     hello(last());
@@ -217,6 +216,20 @@ describe('a call with a key whose answer is lost', () => {
     expect((await sleepOffline(keptMs)).calls).toMatchObject([{ 8: key }]);
     expect((await sleepOffline(keptMs)).calls).toEqual([]);
     expect(await call).toEqual(['ConnectionError', true]);
+  });
+
+  it.each([
+    [{ idempotencyKey: 'k' }, 3 * 86_400_000],
+    [{ idempotencyKey: 'k', timeout: 600_000 }, 540_000],
+    [{ retry: true, timeout: 600_000 }, 540_000],
+    [{ retry: true }, -60_000],
+  ])('tells its age, so that the entity can refuse it: %o', async (options, sleptMs) => {
+    void failure(start().room('a', options).pay());
+    hello(last());
+    const [sentMs, [first]] = [Date.now(), last().calls];
+    const [repeat] = (await sleepOffline(sleptMs)).calls;
+    expect(first[9]?.ageMs).toBeUndefined();
+    expect([repeat[8], repeat[9].ageMs]).toEqual([first[8], Math.max(0, Date.now() - sentMs)]);
   });
 
   it('counts its age from the first attempt that may have run', async () => {

@@ -4,8 +4,7 @@
  * A call that may have run is sent again in four cases: its stream resumes, it waits for a run
  * (`web/runs.ts`), it has an idempotency key, or a loop waits for its stream. In the last case it is marked,
  * and the server decides (`web/repeats.ts`). Only a stream that is known not to have ended is ever sent again
- * as another user. A key of `retry` is sent again only while the entity still has its receipt. Only the
- * entity knows how long it keeps the app's own key, so a late repeat tells its age.
+ * as another user. A repeat with a key tells its age, and the entity refuses it if the key may have expired.
  */
 import { type FeedProgress, Inbox, isIterated, iterable, OPENING_MS } from '../inbox.ts';
 import { LiveError } from './error.ts';
@@ -28,9 +27,9 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
-   * The client repeats it for at most a day, as after a sleep. If the entity may have forgotten the key by
-   * then (`idempotencyTtl`), the call fails with a `ConnectionError`. A feed that has opened resumes without
-   * the key, so its method runs again.
+   * The timeout may stand still while a laptop sleeps. If the entity may have forgotten the key by then
+   * (`idempotencyTtl`, less a minute for clocks), the call fails with a `ConnectionError`. The key does not
+   * cover the body of a generator. A feed that has opened resumes without the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -40,7 +39,8 @@ export interface LiveCallOptions {
    * either value, `reconnect()` fails a generator instead of restarting it.
    *
    * A key expires a minute after the call's `timeout`, for example while a laptop sleeps. A call that may
-   * have run then fails with a `ConnectionError`, and a loop goes on as without `retry`. @default undefined
+   * have run then fails with a `ConnectionError`, and so does a loop whose key expires on its way to the
+   * entity. Other loops go on as without `retry`. @default undefined
    */
   readonly retry?: boolean | undefined;
 }
@@ -75,7 +75,7 @@ const PASSING: readonly string[] = [
 /** How long a generator waits after `reconnect()` to hear that it still ran. */
 const STOPPING_MS = 5_000;
 
-/** The longest timeout that a key may have. By default, an entity remembers the app's own key this long. */
+/** The longest timeout that a key may have. */
 const LONGEST_REPEAT_MS = 86_400_000;
 /**
  * An entity remembers a key of `retry` for two minutes beyond the timeout (`process/once.ts`). A repeat
@@ -196,20 +196,20 @@ export class Call implements Queued {
     const isExplicit = this.#options.idempotencyKey !== undefined;
     const repeatMs = Math.min(this.#timeoutMs, LONGEST_REPEAT_MS);
     if (!this.#mayHaveRun) this.#sentMs = Date.now();
-    const ageMs = Date.now() - this.#sentMs;
-    const isExpired = ageMs > (isExplicit ? LONGEST_REPEAT_MS - MARGIN_MS : repeatMs + MARGIN_MS);
+    const ageMs = Math.max(0, Math.ceil(Date.now() - this.#sentMs));
+    const isExpired = !isExplicit && ageMs > repeatMs + MARGIN_MS;
     // A resume runs the method again, which the receipt of its key would refuse.
     let key = this.isAwaited ? this.#key : undefined;
     // With the ticket of a run, the key only names that run.
     if (isExpired && key !== undefined && !this.#hasRun) {
-      if (isExplicit || !this.#isLoop) return this.#failAsLost();
+      if (!this.#isLoop) return this.#failAsLost();
       key = this.#key = undefined;
     }
     const isRepeat = (this.#mayHaveRun && this.isAwaited && key === undefined) || undefined;
     if ((isRepeat && !features) || (this.#hasRun && !scope)) return this.#failAsLost();
     if (key !== undefined && !knowsOnce)
       return this.#refuse('OptionsError', 'the server does not know idempotencyKey and retry. Update it');
-    const isLate = isExplicit && ageMs > repeatMs;
+    const hasAge = this.#mayHaveRun && key !== undefined;
     const message: FromPage = [
       'call',
       this.#id,
@@ -217,8 +217,8 @@ export class Call implements Queued {
       this.#progress?.position,
       this.#ticket,
       key === undefined ? key : [key, isExplicit, repeatMs],
-      features && (isRepeat || isLate || round !== undefined)
-        ? { round, isRepeat, ...(isLate && { ageMs }) }
+      features && (isRepeat || hasAge || round !== undefined)
+        ? { round, isRepeat, ...(hasAge && { ageMs }) }
         : undefined,
     ];
     let frame: string | Uint8Array;

@@ -70,7 +70,7 @@ export interface Marks {
   readonly round?: number | undefined;
   /** A loop repeats a call that may have run, and does not know whether its stream resumes. */
   readonly isRepeat?: boolean | undefined;
-  /** For an `idempotencyKey` after its timeout: the time since the first attempt. 0.1.0 ignores it. */
+  /** For a repeat with a key: the time since the first attempt that may have run. 0.1.0 ignores it. */
   readonly ageMs?: number;
 }
 

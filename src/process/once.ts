@@ -4,7 +4,7 @@
  *
  * Between nodes, the request is `{'$beamish:once', Id, KeepMs, IsExplicit, Request}`. A release that does not
  * know this form finds no such method, and so refuses the call. The same holds for a send of an outbox and a
- * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`. A browser's late repeat has
+ * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`. A browser's repeat has
  * `SinceMs` after its request, which 0.1.0 ignores.
  */
 import { hash } from 'node:crypto';
@@ -52,7 +52,7 @@ export class Once {
   /** How often the storage has failed for it. */
   failures = 0;
   durable: Durable | undefined;
-  /** As `Durable.sinceMs`, for a call that a browser repeats after its timeout. */
+  /** As `Durable.sinceMs`, for a call that a browser repeats. */
   sinceMs: number | undefined;
 
   constructor(id: string, keepMs: number, isExplicit: boolean, nowMs: number) {

@@ -129,7 +129,7 @@ export class Calls {
     // With keys of its own, a user can neither read the answers of others, nor use up their keys.
     const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
     const ageMs = message[9]?.ageMs;
-    if (once && ageMs) once.sinceMs = system.clock.wallMs() - ageMs;
+    if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;
     const target = describeDestination(to);
     const repeats = Repeats.of(settings);
     const resumed = this.runs.resumedBy(message, once);

@@ -157,7 +157,8 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /**
    * For how many milliseconds each key remembers the `idempotencyKey` of a call, even after `self.remove()`.
    * A key from `retry` is stored only if the call changed something, and is kept for the call's timeout plus
-   * two minutes. @default 86_400_000
+   * two minutes. A raise restores no forgotten key, so a browser's call that has slept through it can commit
+   * twice. @default 86_400_000
    */
   readonly idempotencyTtl?: number;
   /** Merges the two states of a key after a network partition: see `EntityOptions`. */

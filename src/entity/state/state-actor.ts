@@ -190,9 +190,9 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       if (keyed.mayBeForgotten)
         return [new Call(this, caller, true), () => this.#refuse(IDEMPOTENCY_FORGOTTEN)];
       // No record says which `idempotencyTtl` held at an earlier attempt. It may have been the default.
-      if (keyed.durable && keyed.isOlderThan(DAY_MS))
+      if (keyed.isOlderThan(DAY_MS))
         warn(life, {
-          what: `runs ${name}() for a send or call() that was first tried over a day ago`,
+          what: `runs ${name}() for a send or call that was first tried over a day ago`,
           cure: 'If you have raised idempotencyTtl since then, check whether it commits twice',
         });
       const call = new Call(this, caller, true, keyed);

@@ -214,7 +214,7 @@ function textOf(key: unknown): string | undefined {
   return isText ? key.map((code) => String.fromCodePoint(code)).join('') : undefined;
 }
 
-/** The last element of a request with an idempotency key is the request itself. */
+/** Converts the request, and leaves its idempotency key as it is. */
 function onceToJson(request: unknown): unknown {
   const [once, inner] = Once.unwrap(request, 0);
   return once === undefined ? requestToJson(request) : once.wrap(requestToJson(inner));
