@@ -20,9 +20,11 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
     { ttl: undefined, commits: true, outcome: 1, sum: 1 },
     { ttl: undefined, commits: false, outcome: 1, sum: 1 },
     { ttl: 2 * HOUR, commits: true, outcome: 1, sum: 1 },
+    { ttl: 100 * HOUR, hours: 50, commits: true, outcome: 1, sum: 1 },
+    { ttl: undefined, hours: 50, commits: true, outcome: 'forgotten', sum: 1 },
     { ttl: HOUR / 2, commits: true, outcome: 'forgotten', sum: 1 },
     { ttl: HOUR / 2, commits: false, outcome: 'forgotten', sum: 0 },
-  ])('repeats after an hour: %o', async ({ ttl, commits, outcome, sum }) => {
+  ])('repeats after its sleep: %o', async ({ ttl, hours = 1, commits, outcome, sum }) => {
     let cutOff!: () => void;
     const isCut = new Promise<void>((resolve) => {
       cutOff = resolve;
@@ -48,7 +50,7 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
 
     const answer = live.till('1', { idempotencyKey: 'order 7' }).add();
     await isCut;
-    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + HOUR });
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + hours * HOUR });
 
     const forgotten = {
       code: 'ConnectionError',

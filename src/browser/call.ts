@@ -28,8 +28,9 @@ export interface LiveCallOptions {
    * For an entity with `state`: the call commits at most once, and is repeated after a lost connection until
    * its `timeout`. The key also holds after a reload, and is scoped to the user. At most 1,000 characters.
    * The timeout may stand still while a laptop sleeps. If the entity may have forgotten the key by then
-   * (`idempotencyTtl`, less a minute for clocks), the call fails with a `ConnectionError`. The key does not
-   * cover the body of a generator. A feed that has opened resumes without the key, so its method runs again.
+   * (see `idempotencyTtl`), the call fails with a `ConnectionError`, unless it already waits for a run. A new
+   * call with that key could commit again. The key does not cover the body of a generator. A feed that has
+   * opened resumes without the key, so its method runs again.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -39,8 +40,8 @@ export interface LiveCallOptions {
    * either value, `reconnect()` fails a generator instead of restarting it.
    *
    * A key expires a minute after the call's `timeout`, for example while a laptop sleeps. A call that may
-   * have run then fails with a `ConnectionError`, and so does a loop whose key expires on its way to the
-   * entity. Other loops go on as without `retry`. @default undefined
+   * have run then fails with a `ConnectionError`, and a loop goes on as without `retry`. If the key expires
+   * while the repeat waits at the server, the loop fails too. @default undefined
    */
   readonly retry?: boolean | undefined;
 }

@@ -4,8 +4,8 @@
  *
  * Between nodes, the request is `{'$beamish:once', Id, KeepMs, IsExplicit, Request}`. A release that does not
  * know this form finds no such method, and so refuses the call. The same holds for a send of an outbox and a
- * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`. A browser's repeat has
- * `SinceMs` after its request, which 0.1.0 ignores.
+ * `call()` of a task: `{'$beamish:durable', Id, KeepMs, Durable, Request}`. A browser's repeat has the
+ * first form with `SinceMs` at its end, which 0.1.0 ignores.
  */
 import { hash } from 'node:crypto';
 import { atom } from '../term/atom.ts';

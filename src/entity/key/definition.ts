@@ -157,8 +157,11 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /**
    * For how many milliseconds each key remembers the `idempotencyKey` of a call, even after `self.remove()`.
    * A key from `retry` is stored only if the call changed something, and is kept for the call's timeout plus
-   * two minutes. A raise restores no forgotten key, so a browser's call that has slept through it can commit
-   * twice. @default 86_400_000
+   * two minutes. That is also the minimum for an `idempotencyKey`.
+   *
+   * A browser's repeat with an unknown key is refused from a minute before this time ends. Raising the option
+   * restores no forgotten key, so a page that was offline until then can commit its call twice.
+   * @default 86_400_000
    */
   readonly idempotencyTtl?: number;
   /** Merges the two states of a key after a network partition: see `EntityOptions`. */

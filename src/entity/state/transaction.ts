@@ -37,7 +37,7 @@ export interface TransactionOwner {
   keptAnyway(site: Site, kept: readonly string[]): void;
 }
 
-/** Returns the receipt of the running call, if it needs one. It must change nothing that is committed. */
+/** Returns the receipt of the running call, if it needs one. It must add no change to the transaction. */
 export type ReceiptMaker = (hasChanged: boolean) => Receipt | undefined;
 
 /** A moment in a handler. */
