@@ -21,10 +21,11 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
     { ttl: undefined, commits: false, outcome: 1, sum: 1 },
     { ttl: 2 * HOUR, commits: true, outcome: 1, sum: 1 },
     { ttl: 100 * HOUR, hours: 50, commits: true, outcome: 1, sum: 1 },
+    { ttl: 100 * HOUR, hours: 50, commits: false, outcome: 1, sum: 1, warns: true },
     { ttl: undefined, hours: 50, commits: true, outcome: 'forgotten', sum: 1 },
     { ttl: HOUR / 2, commits: true, outcome: 'forgotten', sum: 1 },
     { ttl: HOUR / 2, commits: false, outcome: 'forgotten', sum: 0 },
-  ])('repeats after its sleep: %o', async ({ ttl, hours = 1, commits, outcome, sum }) => {
+  ])('repeats after its sleep: %o', async ({ ttl, hours = 1, commits, outcome, sum, warns = false }) => {
     let cutOff!: () => void;
     const isCut = new Promise<void>((resolve) => {
       cutOff = resolve;
@@ -60,5 +61,6 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
     if (outcome === 'forgotten') await expect(answer).rejects.toMatchObject(forgotten);
     else expect(await answer).toBe(outcome);
     expect(await live.till('1').sum()).toBe(sum);
+    expect(nodes.log.some(({ message }) => message.includes('whether it commits twice'))).toBe(warns);
   });
 });
