@@ -18,7 +18,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^calls by 64 callers, Beamish to Beamish: .*moleculer/,
-    'The ratio differs between runs, from 1.6 to 2.1. The cause is not known.',
+    'The ratio differs between runs, from 1.4 to 2.1. The cause is not known.',
   ],
   [
     /^calls by 64 callers|^local calls|^local sends|^pool, heavy tasks|^workloads of actor-ts, ask/,
@@ -103,7 +103,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^entity calls, on this node/,
-    'Each handler runs in an async context of its own, which takes a quarter of the time. The ratio differs between runs, from 0.3 to 0.75.',
+    'Each handler runs in an async context of its own, which takes a quarter of the time. The ratio differs between runs, from 0.3 to 0.9.',
   ],
   [
     /^entity calls, on another node/,
