@@ -13,7 +13,7 @@
  *   --only TEXT      only rows whose name contains TEXT, and the rows that they are compared with; may be repeated
  *   --save           with --only: save these rows. All other rows keep their figures
  *   --rounds N       number of rounds (default 2)
- *   --limit S        a measurement fails after S seconds, and says what each process is doing (default 120)
+ *   --limit S        a measurement fails after S seconds, and says what each process is doing (default 600)
  *   --json FILE      also write the results as JSON
  *   --markdown FILE  write the results of this run as Markdown, and save nothing
  *   --actor-ts FOLDER  a checkout of actor-ts, whose benchmark then runs with it and with Beamish
@@ -79,7 +79,7 @@ const { values: options } = parseArgs({
     page: { type: 'boolean', default: false },
     saved: { type: 'string' },
     rounds: { type: 'string', default: '2' },
-    limit: { type: 'string', default: '120' },
+    limit: { type: 'string', default: '600' },
     json: { type: 'string' },
     markdown: { type: 'string' },
     'actor-ts': { type: 'string' },
@@ -209,7 +209,7 @@ async function profileAll(
     if (row.needs.some((need) => missing.has(need))) continue;
     progress(row.name);
     try {
-      const text = await profileRow(row, limitMs);
+      const text = await profileRow(row, Math.max(limitMs, row.limitMs ?? 0));
       progress('');
       console.log(`\n${text}`);
     } catch (error) {

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- --profile`: shows for each of our processes which functions take the most time, and how
- * much memory the process allocates. Each row of the benchmark runs twice in new processes, first to warm up,
- * then with the profilers of V8.
+ * much memory the process allocates. Each row runs in new processes with the profilers of V8, after a warm-up
+ * unless the row has `once`.
  */
 import { etfWork } from './etf.ts';
 import { Fleet } from './fleet.ts';
@@ -24,8 +24,10 @@ export async function profileRow(row: Row, limitMs: number): Promise<string> {
   const fleet = new Fleet({ profiled: true });
   try {
     const guarded = (work: Promise<unknown>) => withinLimit(work, limitMs, () => fleet.describe());
-    await guarded(row.measure(fleet));
-    await fleet.startProfiles();
+    if (row.once !== true) {
+      await guarded(row.measure(fleet));
+      await fleet.startProfiles();
+    }
     await guarded(row.measure(fleet));
     const busy = (await fleet.stopProfiles()).filter(({ busyMs }) => busyMs >= BUSY_AT_LEAST_MS);
     const lines = busy.map((profile) => line(row.messages, profile));

@@ -114,6 +114,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'A measurement gives about 180 bytes, or 380 that fall to 180 within five seconds. What holds the rest meanwhile is not known.',
   ],
   [
+    /^100,000 alarms due at once, memory.*longest wait/,
+    'The figure differs between runs, from 42 to 104 ms. Where it was traced, the garbage collector was marking the heap during the longest wait.',
+  ],
+  [
     /^heartbeats of/,
     'The row of the bare socket shows what waking up for each datagram costs. `node:dgram` cannot read several at once.',
   ],

@@ -92,7 +92,6 @@ export const simulationRows: readonly Row[] = [
     needs: ['beamish'],
     goals: [{ atMost: MEMBERS_AT_MOST_S }],
     once: true,
-    limitMs: 600_000,
     async measure(fleet) {
       // The code of this simulation is in `spec/` and is TypeScript, so the worker needs `tsx`.
       const worker = fleet.worker('simulation', ['--import', import.meta.resolve('tsx')]);
