@@ -1,6 +1,6 @@
 /**
  * `npm run sim:scale`: measures how long 10 to 1,000 simulated nodes need to find each other, with the heartbeats of
- * Beamish and with those of libcluster. Writes SCALE.md and scale.svg into the folder of this file. Takes some minutes.
+ * Beamish and with those of libcluster. Writes SCALE.md and scale.svg into the folder of this file. Can take 20 minutes.
  */
 import { writeFileSync } from 'node:fs';
 import { connectAll, type Rule, type ScaleResult } from './scale.ts';
@@ -82,7 +82,8 @@ time until all nodes are connected to each other. \`scale.ts\` says what is real
 
 - **loss**: the share of datagrams and TCP packets that do not arrive. A datagram can reach some nodes and not others.
 - **rule**: when nodes send heartbeats. "beamish" sends them 0, 100, 300, 700 and 1,500 ms after the start, and then less often the
-  more nodes it is connected to. "libcluster" sends one at once, and then one after each random pause of 1 to 5,000 ms.
+  more nodes it is connected to. It also answers the heartbeats of nodes that are not connected. "libcluster" sends one at once, and
+  then one after each random pause of 1 to 5,000 ms.
 - **converged after**: the time from the start of the last node until all nodes are connected.
 - **received**: datagrams received by other nodes.
 - **attempts**: attempts to connect to another node, in total and for each pair of nodes.
