@@ -24,6 +24,7 @@ export async function profileRow(row: Row, limitMs: number): Promise<string> {
   const fleet = new Fleet({ profiled: true });
   try {
     const guarded = (work: Promise<unknown>) => withinLimit(work, limitMs, () => fleet.describe());
+    // Each worker is profiled from its start. `startProfiles` discards the profile of the warm-up.
     if (row.once !== true) {
       await guarded(row.measure(fleet));
       await fleet.startProfiles();

@@ -111,7 +111,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^key whose process was stopped/,
-    'A measurement gives about 180 bytes, or 380 that fall to 180 within five seconds. What holds the rest meanwhile is not known.',
+    'A measurement gives about 180 bytes, or up to 490. Where it was watched, it fell to 180 within five seconds. What holds the rest meanwhile is not known.',
   ],
   [
     /^100,000 alarms due at once, memory.*longest wait/,
