@@ -209,7 +209,7 @@ async function profileAll(
     if (row.needs.some((need) => missing.has(need))) continue;
     progress(row.name);
     try {
-      const text = await profileRow(row, Math.max(limitMs, row.limitMs ?? 0));
+      const text = await profileRow(row, limitOf(row, limitMs));
       progress('');
       console.log(`\n${text}`);
     } catch (error) {
@@ -319,9 +319,7 @@ async function measureAll(
         progress(round === 0 ? `warm-up: ${row.name}` : `round ${round} of ${rounds}: ${row.name}`);
         try {
           const used = fleet;
-          const value = await withinLimit(row.measure(used), Math.max(limitMs, row.limitMs ?? 0), () =>
-            used.describe(),
-          );
+          const value = await withinLimit(row.measure(used), limitOf(row, limitMs), () => used.describe());
           if (round > 0) numbers.push(value);
         } catch (error) {
           const text = error instanceof Error ? error.message : String(error);
@@ -340,6 +338,10 @@ async function measureAll(
     await fleet.end();
   }
   return measured;
+}
+
+function limitOf(row: Row, atLeastMs: number): number {
+  return Math.max(atLeastMs, row.limitMs ?? 0);
 }
 
 function progress(text: string): void {

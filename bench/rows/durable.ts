@@ -86,7 +86,7 @@ function withRetries(one: Row): Row {
       .measure(fleet)
       .catch(() => one.measure(fleet))
       .catch(() => one.measure(fleet));
-  return { ...one, measure };
+  return { ...one, measure, limitMs: 600_000 };
 }
 
 function directRows(name: string, keys: number, atLeast: { sqlite: number; postgres: number }): Row[] {
