@@ -46,7 +46,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^sequential calls, Beamish to Beamish/,
-    'Two thirds of a call are system calls and waking up, as for a bare socket. The rest is spread over encoding, decoding, the monitor, the timeout and the mailbox.',
+    'Half to two thirds of a call are system calls and waking up, as for a bare socket. The rest is spread over encoding, decoding, the monitor, the timeout and the mailbox.',
   ],
   [
     /^durable calls, HTTP, .*local/,
@@ -111,7 +111,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /^key whose process was stopped/,
-    'A measurement gives about 180 bytes, or up to 490. Where it was watched, it fell to 180 within five seconds. What holds the rest meanwhile is not known.',
+    'Measurements range from 180 to 490 bytes. A higher one that was watched fell to 180 within five seconds. What holds the extra memory is not known.',
   ],
   [
     /^100,000 alarms due at once, memory.*longest wait/,

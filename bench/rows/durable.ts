@@ -86,6 +86,7 @@ function withRetries(one: Row): Row {
       .measure(fleet)
       .catch(() => one.measure(fleet))
       .catch(() => one.measure(fleet));
+  // The retries need this time also under a short `--limit`.
   return { ...one, measure, limitMs: 600_000 };
 }
 
@@ -111,7 +112,7 @@ function httpRows(name: string, keys: number, peers: string, atLeast: number): R
   }).map(withRetries);
   const ours = DATABASES.flatMap(({ kind, byHand, label }) => {
     const batched = http(label, byHand);
-    // With one key, batched SQL on PostgreSQL itself stays below 3 times the best peer.
+    // With one key, batched SQL on PostgreSQL itself reaches only 3 to 4 times the best peer.
     const isHot = kind === 'postgres' && keys === 1;
     const goals = [
       { against: others.map((other) => other.name), ...(!isHot && { atLeast: 3 }) },
