@@ -13,6 +13,13 @@ import { TOPICS } from './topics.js';
 const FOLDER = 'docs/reference';
 const MARK = '<!-- Generated from the source by `npm run docs:reference`. Do not edit. -->';
 
+/** The one page of the folder that is not generated. */
+const KNOWN_LIMITS = {
+  file: 'known-limits.md',
+  title: 'Known limits',
+  about: 'Rare situations in which Beamish needs your help, and what to do in each.',
+};
+
 const APPENDICES = { 'options.md': variables, 'limits.md': fixedLimits };
 
 const pages = [
@@ -51,7 +58,7 @@ pages.push({
     '## API',
     list(pages.filter((page) => isApi(page) && !page.isErlang)),
     '## Configuration and operations',
-    list(pages.filter((page) => !isApi(page))),
+    list([...pages.filter((page) => !isApi(page)), KNOWN_LIMITS]),
     '## Erlang and Elixir',
     list(pages.filter((page) => page.isErlang)),
   ],
@@ -74,7 +81,8 @@ const texts = new Map(
 
 const pathOf = (file) => join(ROOT, FOLDER, file);
 mkdirSync(pathOf(''), { recursive: true });
-const stale = [...new Set([...texts.keys(), ...readdirSync(pathOf(''))])].filter(
+const present = readdirSync(pathOf('')).filter((file) => file !== KNOWN_LIMITS.file);
+const stale = [...new Set([...texts.keys(), ...present])].filter(
   (file) => !existsSync(pathOf(file)) || read(join(FOLDER, file)) !== texts.get(file),
 );
 
