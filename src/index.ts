@@ -195,6 +195,7 @@ export type { Opened, SaveDetails, Storage } from './storage/index.ts';
 export type { TableKey } from './storage/key-order.ts';
 export { local } from './storage/local.ts';
 export { memory } from './storage/memory.ts';
+export type { DiskOptions } from './storage/on-disk.ts';
 export { sqlite } from './storage/sqlite/index.ts';
 export type { DecodeOptions, EncodeOptions } from './term/index.ts';
 export {

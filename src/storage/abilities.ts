@@ -17,6 +17,7 @@
 import type { Arbiter } from './arbiter.ts';
 import type { CopyKeeper, Merge } from './copy-keeper.ts';
 import type { Storage } from './index.ts';
+import type { OnDisk } from './on-disk.ts';
 import type { Inspection, Reader } from './reader.ts';
 import type { Sweeper } from './sweeper.ts';
 import type { TermIndex } from './term-index.ts';
@@ -30,6 +31,8 @@ export interface Abilities {
   readonly prepare?: () => string;
   /** Returns a danger that it has noticed since the last call. The host logs it. */
   readonly takeWarning?: () => string | undefined;
+  /** Set if the states are in the file system, where the hosts list themselves beside them. */
+  readonly onDisk?: OnDisk | undefined;
   /** It decides which host owns which shard. */
   readonly arbiter?: Arbiter;
   /** It keeps states on the nodes. Returns the storage of one node. @param merge - unites two values */
@@ -52,6 +55,7 @@ const PROPERTIES: Readonly<Record<keyof Abilities, readonly [PropertyKey, 'inher
   format: ['format', 'inherited'],
   prepare: [Symbol.for('beamish.storage.prepare'), 'inherited'],
   takeWarning: ['takeWarning', 'inherited'],
+  onDisk: [Symbol.for('beamish.storage.onDisk'), 'inherited'],
   arbiter: [Symbol.for('beamish.storage.arbiter'), 'inherited'],
   onNode: [Symbol.for('beamish.storage.onNode'), 'inherited'],
   appends: [Symbol.for('beamish.storage.appends'), 'exclusive'],

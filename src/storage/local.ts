@@ -22,6 +22,7 @@ import { CANNOT_SYNC, isCode } from './files/disk.ts';
 import { files } from './files/index.ts';
 import { FORMAT } from './files/state-file.ts';
 import type { Storage } from './index.ts';
+import { type DiskOptions, onDiskAt } from './on-disk.ts';
 import { type Inspection, MissingStorageError, type Reader } from './reader.ts';
 import { sqliteAt } from './sqlite/index.ts';
 import { createDatabase, whyNotShared } from './sqlite/sharing.ts';
@@ -37,7 +38,8 @@ interface Choice {
 
 /**
  * Keeps states in a folder of this machine. `save` resolves when the state is on the disk: it survives a
- * crash and a power failure. Several OS processes may use the same folder.
+ * crash and a power failure. OS processes that use the same folder form a cluster:
+ * node_modules/beamish/docs/operations/processes.md.
  *
  * ```ts
  * import { entity, local, startNode } from 'beamish';
@@ -63,7 +65,7 @@ interface Choice {
  * @throws OptionsError if `folder` is not a string. `startNode()` throws it if the folder cannot be created,
  *   or has a database that this runtime or this volume cannot share safely
  */
-export function local(folder: string): Storage {
+export function local(folder: string, options: DiskOptions = {}): Storage {
   const root = resolve(checkText('folder', folder, 'the path of a folder'));
   const keys = join(root, 'keys');
   const name = `local(${JSON.stringify(folder)})`;
@@ -183,6 +185,7 @@ export function local(folder: string): Storage {
   };
   return withAbilities(storage, {
     realName: 'local()',
+    onDisk: onDiskAt('local', keys, options),
     // Also for SQLite, so that all hosts announce the same one, whichever kind the folder gets.
     format: FORMAT,
     prepare: () => `${name} uses ${chosen().kind}, because ${chosen().why}`,

@@ -20,6 +20,7 @@ import { withAbilities } from '../abilities.ts';
 import { type AppendingStorage, isAbsent, isAppended } from '../appended.ts';
 import type { Storage } from '../index.ts';
 import { entriesOf } from '../journal.ts';
+import { type DiskOptions, onDiskAt } from '../on-disk.ts';
 import { StateCodec } from '../state-codec.ts';
 import { AlarmFiles } from './alarm-files.ts';
 import { checkKind } from './disk.ts';
@@ -40,7 +41,7 @@ const CHANGES = 16;
 /**
  * Keeps each state in a file. `save` resolves when the state is on the disk: it survives a crash and a power
  * failure, and a file is never half written. Several OS processes may use the same folder, on one machine or
- * on a shared volume. They need not be connected. `local()` uses this backend where it cannot use SQLite.
+ * on a shared volume. They join each other if they can. `local()` uses this backend where it cannot use SQLite.
  *
  * A key takes one file, and two folders after it was opened, so for many small states `sqlite()` needs less
  * space. States can contain all values that can be sent between Beamish nodes, such as `Map`, `Date`,
@@ -55,7 +56,7 @@ const CHANGES = 16;
  * @throws OptionsError if `folder` is not a string. An error of the file system, such as `ENOSPC`, rejects
  *   the call that caused it
  */
-export function files(folder: string): Storage {
+export function files(folder: string, options: DiskOptions = {}): Storage {
   const root = resolve(checkText('folder', folder, 'the path of a folder'));
   const removed = new RemovedKeys(root);
   const alarms = new AlarmFiles(root, removed);
@@ -96,5 +97,12 @@ export function files(folder: string): Storage {
   };
   const inspection = inspectionOfFiles(root, codec);
   const sweeper = new FilesSweep(root, keyFiles, removed);
-  return withAbilities(storage, { realName: 'files()', format: FORMAT, appends: true, inspection, sweeper });
+  return withAbilities(storage, {
+    realName: 'files()',
+    onDisk: onDiskAt('files', join(root, 'keys'), options),
+    format: FORMAT,
+    appends: true,
+    inspection,
+    sweeper,
+  });
 }

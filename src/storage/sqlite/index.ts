@@ -22,6 +22,7 @@ import {
   withAllRows,
 } from '../appended.ts';
 import type { Storage } from '../index.ts';
+import { type DiskOptions, onDiskAt } from '../on-disk.ts';
 import { DamagedError, entityOf, type Inspection } from '../reader.ts';
 import { idsOf, missingTable, type RowPage, type RowRange, type TableHead } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
@@ -136,8 +137,9 @@ interface Token {
  * @throws OptionsError if `file` is not a string, or this Node.js has no `node:sqlite`. An error of SQLite
  *   rejects all calls of the storage that were made at the same time, because they share one transaction
  */
-export function sqlite(file: string): Storage {
-  return sqliteAt(checkText('file', file, 'the path of a file'));
+export function sqlite(file: string, options: DiskOptions = {}): Storage {
+  const onDisk = onDiskAt('sqlite', resolve(checkText('file', file, 'the path of a file')), options);
+  return withAbilities(sqliteAt(file), file === ':memory:' ? {} : { onDisk });
 }
 
 /** @param beforeConnect - may create the folder, or throw */

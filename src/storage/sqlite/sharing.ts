@@ -51,7 +51,8 @@ export function whyNotShared(file: string): string | undefined {
   return tooOld(version);
 }
 
-function whyNotLocal(file: string): string | undefined {
+/** Returns undefined if only this kernel can have the file open. */
+export function whyNotLocal(file: string): string | undefined {
   let path = file;
   while (!existsSync(path) && path !== dirname(path)) path = dirname(path);
   try {

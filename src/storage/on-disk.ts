@@ -1,0 +1,29 @@
+/** What `local()`, `sqlite()` and `files()` have in common: their option, and a place in the file system. */
+import { checkBoolean, checkOptions } from '../checks.ts';
+
+/** The options of `local()`, `sqlite()` and `files()`. */
+export interface DiskOptions {
+  /**
+   * Whether a node connects to the other OS processes that host its entities on this storage, so that each
+   * key runs only once. With `false`, the node joins and awaits nobody, and nobody awaits the node. Unless
+   * you connect such nodes yourself, reads can be stale and steps can run twice.
+   *
+   * @default true
+   */
+  readonly join?: boolean | undefined;
+}
+
+export interface OnDisk {
+  /** The function that has made the storage. */
+  readonly backend: 'local' | 'sqlite' | 'files';
+  /** The absolute path of the states: a database file, or the folder `keys`. The path may not exist yet. */
+  readonly path: string;
+  readonly join: boolean;
+}
+
+/** @throws OptionsError if the options are wrong */
+export function onDiskAt(backend: OnDisk['backend'], path: string, options: DiskOptions): OnDisk {
+  // `folders.map(files)` passes an index.
+  const { join = true } = checkOptions('', typeof options === 'number' ? {} : options, ['join']);
+  return { backend, path, join: checkBoolean('join', join) };
+}
