@@ -1,0 +1,46 @@
+/**
+ * Notices when this OS process has lost SQLite's locks. POSIX drops all locks that a process has on a file as
+ * soon as any of its code closes that file, as `fs.cp()` does. SQLite cannot see the loss. Linux lists the
+ * locks of each file descriptor in `/proc` (proc_pid_fdinfo(5)). Windows does not drop locks in this way.
+ */
+import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
+
+/** Whether this system has ever shown a lock. Some sandboxes have a `/proc` that shows none. */
+let showsLocks = false;
+
+/**
+ * Returns a function that tells whether this OS process still has a lock on each of the files. Call
+ * `lockWatch` while the files are locked. Where the system does not show locks, the answer is always true.
+ */
+export function lockWatch(files: readonly string[]): () => boolean {
+  let descriptors: string[][];
+  try {
+    const open = readdirSync('/proc/self/fd');
+    const paths = open.map(pathOf);
+    descriptors = files
+      .map((file) => realpathSync(file))
+      .map((path) => open.filter((descriptor, at) => paths[at] === path && hasLock(descriptor)));
+  } catch {
+    return () => true;
+  }
+  showsLocks ||= descriptors.some((locked) => locked.length > 0);
+  return showsLocks ? () => descriptors.every((locked) => locked.some(hasLock)) : () => true;
+}
+
+function pathOf(descriptor: string): string | undefined {
+  try {
+    return readlinkSync(`/proc/self/fd/${descriptor}`);
+  } catch {
+    // The descriptor has been closed since the folder was listed.
+    return undefined;
+  }
+}
+
+function hasLock(descriptor: string): boolean {
+  try {
+    return readFileSync(`/proc/self/fdinfo/${descriptor}`, 'utf8').includes('lock:');
+  } catch (error) {
+    // Other errors, such as a lack of file descriptors, say nothing about the lock.
+    return (error as NodeJS.ErrnoException).code !== 'ENOENT';
+  }
+}
