@@ -95,11 +95,26 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     flags: [],
     run: reindex,
   },
+  backup: {
+    synopsis: 'STORAGE PATH',
+    summary: 'writes all states of one moment to a new PATH. Nodes may run',
+    count: [1, 1],
+    flags: [],
+    run: backup,
+  },
+  restore: {
+    synopsis: 'STORAGE PATH',
+    summary: 'replaces all states with those of the backup at PATH. Stop the nodes first',
+    count: [1, 1],
+    flags: [],
+    run: restore,
+  },
 };
 
 export const states: Command = {
   name: 'states',
-  summary: 'Lists, shows, repairs, removes, copies and reindexes the saved states of entities.',
+  summary:
+    'Lists, shows, repairs, removes, copies, reindexes, backs up and restores the saved states of entities.',
   synopsis: 'ACTION STORAGE […]',
   words: Object.keys(ACTIONS),
   minArguments: 1,
@@ -127,6 +142,7 @@ export const states: Command = {
     'copy takes each key from one commit. It reads a key with tables in a transaction, which delays vacuum in PostgreSQL.',
     'Large tables are copied in pages, and their key has no state in the target until the last one.',
     'A copy to files: is the slowest, because it waits for the disk for each key.',
+    'For PostgreSQL, backup and restore only print the commands to run, and fail.',
     'The key of a singleton is its name.',
     'Changes are refused while a node hosts the entity. PostgreSQL knows its nodes. For other backends, the command asks the nodes of this machine, those of --node, and their clusters.',
     'A node that cannot be asked, for example because of its cookie, counts as a host until you add --ignore NODE.',
@@ -194,7 +210,7 @@ function checked(name: string, input: Input): Action {
     throw new UsageError('states: --table needs a postgres:// URL as the first storage');
   if (input.text('schema') !== undefined && !storages.slice(hasTable ? 1 : 0).some(isPostgresUrl))
     throw new UsageError('states: --schema needs a postgres:// URL that is not read with --table');
-  const opened = name === 'copy' || name === 'put' || name === 'remove' ? storages.at(-1)! : undefined;
+  const opened = ['copy', 'put', 'remove', 'restore'].includes(name) ? storages.at(-1)! : undefined;
   const asksNodes = storages.some(isModule) || (opened !== undefined && !isPostgresUrl(opened));
   if (input.texts('node').length + input.texts('ignore').length > 0 && !asksNodes)
     throw new UsageError(
@@ -300,6 +316,16 @@ async function reindex({ input, io, saved, args: [entity = ''] }: Context): Prom
       ? `${printable(entity)} has no index entries, so queries read its states`
       : `the next query indexes ${keysText(keys)} of ${printable(entity)} again`;
   print(input, io, { keys }, () => [line]);
+}
+
+async function backup({ input, io, saved, args: [path = ''] }: Context): Promise<void> {
+  await saved.backup(path);
+  print(input, io, { path }, () => [`wrote the backup ${printable(path)}`]);
+}
+
+async function restore({ input, io, saved, args: [path = ''] }: Context): Promise<void> {
+  await saved.restore(path);
+  print(input, io, { path }, () => [`restored the backup ${printable(path)}`]);
 }
 
 const keysText = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;

@@ -29,6 +29,7 @@ import { StateCodec } from '../../../storage/state-codec.ts';
 import type { TermIndex } from '../../../storage/term-index.ts';
 import { withoutDeleted } from '../../key/upgrade.ts';
 import { Access, forEachKey, type Hooks } from './access.ts';
+import { backup, restore } from './backup.ts';
 import { type CopyOptions, type CopyReport, copy } from './copy.ts';
 import { lacksRows } from './rows.ts';
 import { type StoredState, shown } from './shown.ts';
@@ -87,6 +88,26 @@ export interface States {
    * @throws OptionsError if the entity has no states
    */
   reindex(entity: string): Promise<number>;
+  /**
+   * Writes a backup of `local()`, `sqlite()` or `files()`, which has all keys as they were at one moment.
+   * Nodes may run meanwhile, even in this OS process. The backup appears whole or not at all, and is on the
+   * disk when the promise resolves. A backup of files rejects if the files never stop changing. See
+   * node_modules/beamish/docs/operations/backups.md.
+   *
+   * @param path - a new name. The backup is a file for `sqlite()`, and otherwise a folder
+   * @throws OptionsError if `path` is taken, or the storage does not exist or has another backend. For
+   *   `postgres()`, the message has the command to run instead
+   */
+  backup(path: string): Promise<void>;
+  /**
+   * Replaces all states of `local()`, `sqlite()` or `files()` with those of a backup. Stop all nodes first.
+   * If the backup is damaged or has no states, the promise rejects, and the storage stays as it is.
+   *
+   * @param path - the file or folder that `backup` has written
+   * @throws OptionsError if a host uses the storage, or the storage has another backend. For `postgres()`,
+   *   the message has the commands to run instead
+   */
+  restore(path: string): Promise<void>;
 }
 
 /**
@@ -168,6 +189,8 @@ export function statesIn(storage: Storage, hooks: Hooks): States {
       checkEntity('entity', entity);
       return await using(storage, (access) => reindex(access, indexOf(storage), entity));
     },
+    backup: (path) => backup(storage, path),
+    restore: (path) => restore(storage, path, hooks),
   };
 }
 
