@@ -27,6 +27,11 @@ export interface HostInfo {
 
 export interface HostRow extends HostInfo {
   readonly run: string;
+  /**
+   * Replaces `port` if the last renewal was in another database, or before the server's start. The node may
+   * belong to another cluster, so never join it. Use this port only to learn whether the node has ended.
+   */
+  readonly formerPort?: number | undefined;
   /** Of its last renewal. */
   readonly number: number;
   /** The length of its lease. @default MIN_GRANT_MS */

@@ -27,6 +27,8 @@ export class ArbiterDatabase {
   /** The nodes whose rows look like those of 0.1.0. */
   readonly earlier = new Set<string>();
   isDown = false;
+  /** When the server has started. Rows from before have another stamp. */
+  startedMs = Number.NEGATIVE_INFINITY;
   /** Of the nodes that start from now on. */
   leaseMs = 2_000;
   /** How much older than they are the rows look. */
@@ -70,7 +72,14 @@ export class ArbiterDatabase {
         const { atMs, leaseMs, cookies } = this.#declared.get(row.run)!;
         const sharesCookie = own && cookies?.some((one) => own.all().includes(one));
         const declared = this.earlier.has(row.node) ? undefined : leaseMs;
-        return { ...row, leaseMs: declared, sharesCookie, ageMs: cluster.nowMs - atMs + this.skewMs };
+        const ports = atMs < this.startedMs && { port: undefined, formerPort: row.port };
+        return {
+          ...row,
+          ...ports,
+          leaseMs: declared,
+          sharesCookie,
+          ageMs: cluster.nowMs - atMs + this.skewMs,
+        };
       });
     this.renewals += 1;
     if (after === 0 && !(joins ?? rows().every(({ sharesCookie }) => sharesCookie !== false)))

@@ -351,6 +351,15 @@ describe('the keys of a killed node', () => {
     expect(await lab.all(C, 'add')).toEqual(each(1));
   });
 
+  it('move as quickly if the database has restarted too', async () => {
+    using lab = await start([A, B]);
+    for (const name of [A, B]) lab.cluster.crash(name, { silently: false });
+    await lab.cluster.advance(50);
+    lab.db.startedMs = lab.cluster.nowMs;
+    await lab.join(C);
+    expect(await lab.all(C, 'add', 4_000)).toEqual(each(1));
+  });
+
   it('go to a node with the same name after the whole cluster was killed', async () => {
     using lab = await start();
     for (const name of [A, B, C]) lab.cluster.crash(name, { silently: false });

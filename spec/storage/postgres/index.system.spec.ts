@@ -48,7 +48,7 @@ describe('a search in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       `${schemaScript(schema, 'migrated')} REVOKE ALL ON ALL FUNCTIONS IN SCHEMA ${schema} FROM PUBLIC`,
     );
     expect(await query(`SELECT version, compatible_with FROM ${schema}.beamish_version`)).toEqual([
-      { version: 7, compatible_with: 1 },
+      { version: 8, compatible_with: 1 },
     ]);
     expect(await node.entityKeys(Order, WAITING)).toEqual(['a']);
     await writeAsVersion1(schema, 'a', { status: 'shipped' });

@@ -80,14 +80,15 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     expect(await indexesOf(schema)).toEqual(DONE);
   });
 
-  it('from version 6 to 7 waits for no open transaction', async () => {
+  it('from version 6 waits for no open transaction or vacuum outside the table hosts', async () => {
     const dump = readFileSync(new URL('../../golden/postgres-6.sql', import.meta.url));
     execFileSync(join(running.server.bin, 'psql'), ['-X', '-v', 'ON_ERROR_STOP=1', running.server.url], {
       input: dump,
     });
-    await holding(running.server, `LOCK ${TABLES.map((table) => `golden6.${table}`)} IN ROW EXCLUSIVE MODE`);
+    const tables = TABLES.filter((table) => table !== 'hosts').map((table) => `golden6.${table}`);
+    await holding(running.server, `LOCK ${tables} IN SHARE ROW EXCLUSIVE MODE`);
     await query(schemaScript('golden6'));
-    expect(await query('SELECT version FROM golden6.beamish_version')).toEqual([{ version: 7 }]);
+    expect(await query('SELECT version FROM golden6.beamish_version')).toEqual([{ version: 8 }]);
   });
 
   it('is canceled by the server if it holds its locks for long, and is tried again', async () => {

@@ -91,9 +91,9 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await open();
     await query(`UPDATE ${schema}.beamish_version SET version = 9`);
     await open();
-    await query(`UPDATE ${schema}.beamish_version SET compatible_with = 8`);
+    await query(`UPDATE ${schema}.beamish_version SET compatible_with = 9`);
     await expect(open()).rejects.toThrow(
-      'it has version 9, and this release of Beamish knows version 7. Update',
+      'it has version 9, and this release of Beamish knows version 8. Update',
     );
   });
 

@@ -118,6 +118,15 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
     expect(Object.keys(result.failures)).toEqual(['nodes']);
   });
 
+  it('does not connect to a node whose row was copied from another database', async () => {
+    const shop = await nodes.start({ name: 'shop@127.0.0.1' });
+    await addRow(shop.name, shop.port!);
+    await server.query("UPDATE beamish.hosts SET stamp = 'of the original'");
+    const result = await ask();
+    expect(result.failures).toEqual({ nodes: expect.stringContaining('belongs to the original') });
+    expect(textsOf(result, 'connection')).toEqual([]);
+  });
+
   it('reports a node that cannot load or save, and row-level security', async () => {
     await addRow('stale@127.0.0.1', 0);
     await server.query("UPDATE beamish.hosts SET problem = 'no login'");

@@ -71,7 +71,7 @@ interface Sent {
   readonly wallMs: number;
 }
 
-const probe = ({ node, creation, port }: HostRow): ArbitrationAction[] =>
+const probe = ({ node, creation, formerPort, port = formerPort }: HostRow): ArbitrationAction[] =>
   port ? [{ type: 'probe', node, creation, port }] : [];
 
 export class Arbitration {

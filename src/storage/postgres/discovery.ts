@@ -1,4 +1,7 @@
-/** `db.discovery()`: each node keeps a row with its name and port in the database, and reads all rows. */
+/**
+ * `db.discovery()`: each node keeps a row with its name and port in the database, and reads all rows. A row
+ * that was copied from another database shows no port (`version-8.ts`), so its node is not found.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Strategy } from '../../discovery/index.ts';
 import { poll } from '../../discovery/polling.ts';

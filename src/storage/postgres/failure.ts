@@ -3,6 +3,7 @@ import { messageOf } from '../../errors.ts';
 
 /** Codes of errors, from the appendix "PostgreSQL Error Codes". */
 export const CANCELED = '57014';
+export const DEADLOCK = '40P01';
 export const LOCKED = '55P03';
 export const NOT_SERIALIZABLE = '40001';
 export const NOT_PERMITTED = '42501';

@@ -14,6 +14,7 @@ import { CookieMarks } from './cookie-marks.ts';
 import type { Database, OwnConnection } from './database.ts';
 import { Failure, isSlow } from './failure.ts';
 import type { Health } from './health.ts';
+import { listOfHosts } from './version-8.ts';
 
 /** A row as JSON. NULL columns are absent. */
 interface StoredRow extends Omit<HostRow, 'leaseMs' | 'sharesCookie'> {
@@ -74,9 +75,7 @@ export class HostSession implements Session {
   async #look(): Promise<HostRow[]> {
     const { schema } = this.#database;
     const { salt, hosts } = await this.#query<{ salt: string; hosts: StoredRow[] | null }>(
-      `SELECT salt, (SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h))
-        || jsonb_build_object('ageMs', 1000 * extract(epoch FROM now() - renewed_at)) ORDER BY id)
-        FROM ${schema}.hosts h) AS hosts FROM ${schema}.beamish_version`,
+      `SELECT salt, ${listOfHosts(schema)} AS hosts FROM ${schema}.beamish_version`,
     );
     this.#salt = salt;
     // To compare takes time, and without a mark there is nothing to compare.

@@ -7,14 +7,16 @@
  */
 import { OptionsError } from '../../errors.ts';
 import { backoffMs } from '../../platform/wait.ts';
-import { CANCELED, Failure, LOCKED } from './failure.ts';
+import { CANCELED, DEADLOCK, Failure, LOCKED } from './failure.ts';
 import {
   hasVersion,
+  LAST_ALTERED,
   lacksLateIndex,
-  MIGRATION_LOCK,
+  migrationLocks,
   migrationScript,
   OLDEST_SERVER,
   quoted,
+  VACUUM_WAIT_MS,
   VERSION,
 } from './schema.ts';
 import type { Row, Statement } from './statement.ts';
@@ -25,6 +27,8 @@ const LONGEST_PAUSE_MS = 30_000;
 const PATIENCE_MS = 10_000;
 /** How long the migration of an existing schema may run. */
 const BLOCKS_MS = 900;
+/** The errors that are worth another attempt. A concurrent build of an index can cause the deadlock. */
+const TRANSIENT: readonly unknown[] = [LOCKED, CANCELED, DEADLOCK];
 
 interface Target {
   readonly schemaName: string;
@@ -108,17 +112,21 @@ export class Preparation {
 
   /** Returns false if it is worth another attempt. */
   async #migrate(send: Send, exists: boolean): Promise<boolean> {
-    const { schemaName, place } = this.#target;
+    const { schemaName, place, timeoutMs } = this.#target;
     const limit: Statement[] = exists
       ? [[`SELECT set_config('statement_timeout', '${BLOCKS_MS}', true)`]]
       : [];
     try {
-      await send([[`SELECT ${MIGRATION_LOCK}`], ...limit, [migrationScript(schemaName)]], PATIENCE_MS);
+      const [vacuum] = await send([[`SELECT ${VACUUM_WAIT_MS} AS ms`]], timeoutMs);
+      const locksMs = LAST_ALTERED.size * Number(vacuum!.ms);
+      // The script takes these locks too, but its time limit is too short to wait for them.
+      const locks: Statement = [`DO $$${migrationLocks(schemaName)}$$`];
+      await send([locks, ...limit, [migrationScript(schemaName)]], Math.max(PATIENCE_MS, locksMs));
       return true;
     } catch (error) {
-      if (!(error instanceof Failure && (error.code === LOCKED || error.code === CANCELED))) throw error;
+      if (!(error instanceof Failure && TRANSIENT.includes(error.code))) throw error;
       const count = (this.#setback?.count ?? 0) + 1;
-      const advice = `This delays the migration to version ${VERSION}, which is tried again. Look for a backup or a long transaction in pg_stat_activity, or run the SQL that "npx beamish schema" prints`;
+      const advice = `This delays the migration to version ${VERSION}, which is tried again. Look for a backup, a VACUUM or a long transaction in pg_stat_activity, or run the SQL that "npx beamish schema" prints`;
       this.#setback = {
         count,
         retryMs: performance.now() + backoffMs(count, FIRST_PAUSE_MS, LONGEST_PAUSE_MS),

@@ -7,21 +7,25 @@ import { expiryIndex, version4 } from './version-4.ts';
 import { version5 } from './version-5.ts';
 import { keyIndex, version6 } from './version-6.ts';
 import { version7 } from './version-7.ts';
+import { version8 } from './version-8.ts';
 
 interface Migration {
   readonly sql: (schema: string) => string;
   /** The oldest version whose releases still work after it. */
   readonly compatibleWith: number;
+  /** The existing tables of `TABLES` that get a column, an index or a trigger, which a vacuum would block. */
+  readonly alters: readonly string[];
 }
 
 const MIGRATIONS: readonly Migration[] = [
-  { sql: version1, compatibleWith: 1 },
-  { sql: version2, compatibleWith: 1 },
-  { sql: version3, compatibleWith: 1 },
-  { sql: version4, compatibleWith: 1 },
-  { sql: version5, compatibleWith: 1 },
-  { sql: version6, compatibleWith: 1 },
-  { sql: version7, compatibleWith: 1 },
+  { sql: version1, compatibleWith: 1, alters: [] },
+  { sql: version2, compatibleWith: 1, alters: ['states'] },
+  { sql: version3, compatibleWith: 1, alters: ['hosts'] },
+  { sql: version4, compatibleWith: 1, alters: ['receipts'] },
+  { sql: version5, compatibleWith: 1, alters: ['states', 'absent'] },
+  { sql: version6, compatibleWith: 1, alters: ['states'] },
+  { sql: version7, compatibleWith: 1, alters: [] },
+  { sql: version8, compatibleWith: 1, alters: ['hosts'] },
 ];
 export const VERSION = MIGRATIONS.length;
 /** The oldest major version of PostgreSQL that can run the schema. */
@@ -52,7 +56,14 @@ const TRIGGER_FUNCTIONS = [
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */
 const LOCK_MS = 100;
 /** Lets one migration run at a time. */
-export const MIGRATION_LOCK = 'pg_advisory_xact_lock(7202511055)';
+const MIGRATION_LOCK = 'pg_advisory_xact_lock(7202511055)';
+/** An SQL expression: how many milliseconds a migration waits for the vacuum of one table to be canceled. */
+export const VACUUM_WAIT_MS =
+  "(SELECT setting::bigint + 1000 FROM pg_settings WHERE name = 'deadlock_timeout')";
+/** For each table that a migration alters, the last version that does so. */
+export const LAST_ALTERED = new Map(
+  MIGRATIONS.flatMap(({ alters }, before) => alters.map((table) => [table, before + 1] as const)),
+);
 
 /** PostgreSQL would cut a longer name. A `$` could end the body of a function. */
 export function checkName(option: string, name: string): string {
@@ -150,6 +161,33 @@ BEGIN
   END LOOP;
 END;`;
 
+/**
+ * PL/pgSQL that takes the locks for which a migration may wait long, because they block no read or write.
+ *
+ * PostgreSQL cancels an autovacuum for a statement that has waited `deadlock_timeout` for its table, which is
+ * far longer than `LOCK_MS`. So this takes the vacuum's own lock on all tables before any of them is altered.
+ * A role that cannot alter a table leaves its vacuum alone.
+ */
+export function migrationLocks(name: string): string {
+  const altered = Array.from(LAST_ALTERED, ([table, version]) => `('${table}', ${version})`);
+  return `
+DECLARE
+  target regclass;
+BEGIN
+  PERFORM ${MIGRATION_LOCK};
+  IF ${hasVersion(name)} THEN
+    PERFORM set_config('lock_timeout', ${VACUUM_WAIT_MS}::text, true);
+    FOR target IN SELECT c.oid FROM (VALUES ${altered.join(', ')}) altered (relname, version)
+      JOIN pg_class c USING (relname) JOIN pg_namespace n ON n.oid = relnamespace
+      WHERE nspname = ${literal(name)} AND pg_has_role(relowner, 'USAGE')
+        AND altered.version > (SELECT v.version FROM ${quoted(name)}.beamish_version v)
+    LOOP
+      EXECUTE format('LOCK %s IN SHARE UPDATE EXCLUSIVE MODE', target);
+    END LOOP;
+  END IF;
+END;`;
+}
+
 /** Applies the versions that the schema lacks. It must run in one transaction. */
 export function migrationScript(name: string): string {
   const schema = quoted(name);
@@ -163,8 +201,7 @@ END IF;`,
   return `DO $migration$
 DECLARE
   earlier oid[];
-BEGIN
-PERFORM ${MIGRATION_LOCK};
+BEGIN${migrationLocks(name)}
 SET LOCAL lock_timeout = ${LOCK_MS};
 earlier := ARRAY(
   SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = ${literal(name)}

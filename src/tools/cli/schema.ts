@@ -15,7 +15,7 @@ export const schema: Command = {
   notes: [
     'A node creates the schema itself if its role may. Otherwise an administrator runs:',
     '  beamish schema --role shop | psql -v ON_ERROR_STOP=1 shop',
-    'While a backup or a long transaction uses the tables, this script fails with a lock timeout. You can run it again.',
+    'During a backup, a manual VACUUM or a long transaction, this script can fail with a lock timeout. You can run it again.',
     'After a migration, a node builds the indexes of existing rows concurrently. If its role may not, it logs the SQL.',
   ],
   async run(input, io) {

@@ -7,6 +7,7 @@ import { Database } from '../../storage/postgres/database.ts';
 import { Hosts } from '../../storage/postgres/hosts.ts';
 import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../storage/postgres/schema.ts';
 import { seesAllRows } from '../../storage/postgres/settings.ts';
+import { STAMP } from '../../storage/postgres/version-8.ts';
 
 export interface Server {
   readonly version: string;
@@ -36,6 +37,8 @@ export interface ListedNode {
   readonly ageMs: number;
   /** Why it cannot load or save, in its own words. */
   readonly problem?: string | null;
+  /** Whether the last renewal was in another database, or before the server's start. Null without a stamp. */
+  readonly hasOtherStamp?: boolean | null;
 }
 
 /** The longest timeout that `postgres()` accepts. */
@@ -115,6 +118,7 @@ export class DatabaseReader {
   nodes(): Promise<readonly ListedNode[]> {
     return this.#database.look<ListedNode>(`
       SELECT node AS name, coalesce(port, 0) AS port, creation, to_jsonb(h)->>'problem' AS problem,
+        to_jsonb(h)->>'stamp' <> ${STAMP} AS "hasOtherStamp",
         (1000 * extract(epoch FROM now() - renewed_at))::bigint AS "ageMs"
       FROM ${this.#database.schema}.hosts h ORDER BY id`);
   }

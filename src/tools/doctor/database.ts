@@ -205,18 +205,21 @@ const WHY_STILL =
   'it has ended, is frozen, or cannot reach the database. Look at its log. If it has ended, other nodes will delete the row.';
 
 function problemOfRow(
-  { name, port, creation, ageMs, problem }: ListedNode,
+  { name, port, creation, ageMs, problem, hasOtherStamp }: ListedNode,
   rows: readonly ListedNode[],
 ): string | undefined {
   if (!isNodeName(name))
     return `${JSON.stringify(name)} is no name of a node. Delete its row in the table hosts.`;
+  if (hasOtherStamp)
+    return `${name} has not renewed its row in this database since the server started, so no node joins it. If this database is a copy, the node belongs to the original. Otherwise ${WHY_STILL}`;
   if (ageMs >= FRESH_MS)
     return `${name} has not renewed its row for ${Math.round(ageMs / 1_000)} s: ${WHY_STILL}`;
-  if (rows.some((row) => row.name === name && row.creation !== creation && row.ageMs < RUNNING_MS))
+  const ours = rows.filter((row) => !row.hasOtherStamp);
+  if (ours.some((row) => row.name === name && row.creation !== creation && row.ageMs < RUNNING_MS))
     return `two nodes are called ${name}, and cannot connect to each other. Give each node its own name.`;
   if (problem) return `${name} cannot load or save: ${problem}.`;
   const isElsewhere = (row: ListedNode): boolean => row.ageMs < FRESH_MS && !isLoopback(hostOf(row.name));
-  if (port !== 0 && isLoopback(hostOf(name)) && rows.some(isElsewhere)) return loopback(name);
+  if (port !== 0 && isLoopback(hostOf(name)) && ours.some(isElsewhere)) return loopback(name);
   return undefined;
 }
 
