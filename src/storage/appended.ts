@@ -38,6 +38,8 @@ export interface FeedHead {
   readonly first: number;
   /** Of the event before the first one. */
   readonly writer?: Writer;
+  /** The option `keep`, if it is above the default and the feed is not paged. 0.2.0 ignores and drops it. */
+  readonly keep?: number;
   /**
    * For a paged feed, whose events before `first` are rows: the number of the first one, and its latest
    * writers.

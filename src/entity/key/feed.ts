@@ -39,13 +39,21 @@ export interface FeedState<T> {
   readonly events: readonly T[];
   /** The id of each process that has pushed these events, with the number of its first event. */
   readonly writers: readonly (readonly [id: string, from: number])[];
+  /** With `onSave`: the option `keep`, if it is above the default. */
+  readonly keep?: number;
 }
 
 /** Options of `self.feed()`. */
 export interface FeedOptions {
   /**
    * How many events are kept. The built-in storage backends append, so an event's cost does not depend on
-   * this. With `onSave`, each save writes all of them. `Infinity` keeps all. @default 1_000
+   * this. With `onSave`, each save writes all of them. `Infinity` keeps all.
+   *
+   * Without this option, a feed that is paged, or was stored with a `keep` above 1,000, drops no events. To
+   * shorten such a feed, give a number. If a process opens a feed several times, the calls that give `keep`
+   * must agree, and that value also applies to the others.
+   *
+   * @default 1_000, except for those feeds
    */
   readonly keep?: number;
   /**
@@ -170,11 +178,16 @@ export function feedOwnerOf(life: Life, { storage }: StateOwner): FeedOwner {
   return { address: life.fullKey, hasStorage: storage !== undefined, clock, life, makeId };
 }
 
-export function keepIn(options: FeedOptions): number {
-  const { keep = 1_000, paged = false } = checkOptions('', options, ['keep', 'paged']);
+const DEFAULT_KEEP = 1_000;
+/** Stands for `Infinity`, which a storage that uses JSON would lose. */
+export const KEEP_ALL = Number.MAX_SAFE_INTEGER;
+
+/** Checks the options, and returns `keep` if it is given. */
+export function keepIn(options: FeedOptions): number | undefined {
+  const { keep, paged = false } = checkOptions('', options, ['keep', 'paged']);
   checkBoolean('paged', paged);
-  if (keep === Number.POSITIVE_INFINITY) return Number.MAX_SAFE_INTEGER;
-  return checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
+  if (keep === undefined) return undefined;
+  return keep === Number.POSITIVE_INFINITY ? KEEP_ALL : checkInteger('keep', keep, 1, KEEP_ALL);
 }
 
 /** A reader with a filter learns its position at the latest after so many events that were not for it. */
@@ -198,14 +211,16 @@ export class EventFeed<T> implements Feed<T> {
   saved: number;
   /** The number of the last event in the latest result of `state()`. */
   captured: number | undefined;
-  keep: number;
+  keep = KEEP_ALL;
+  /** The last `keep` that any process has given, if it is above the default. Stored with the feed. */
+  protected largerKeep: number | undefined;
   protected readonly writers: (readonly [id: string, from: number])[];
   #hasPushed = false;
   /** The turn in which `position` was read, until the code that read it has returned or awaits. */
   #positionReadIn: number | undefined;
 
   constructor(owner: FeedOwner, saved: FeedState<T> | undefined, options: FeedOptions = {}) {
-    this.keep = keepIn(options);
+    const keep = keepIn(options);
     if (options.paged)
       throw wrongOption('paged', 'no value, because it is only for an entity with state', 'true');
     const { first, events, writers } = saved ?? { first: 1, events: [], writers: [] };
@@ -216,7 +231,16 @@ export class EventFeed<T> implements Feed<T> {
     this.writers = [...writers];
     for (const event of events) this.events.push(event);
     this.saved = this.last;
+    // 0.2.0 stores no `keep`, but only a larger one can have left more events than the default.
+    this.useKeep(keep ?? saved?.keep ?? events.length, keep !== undefined);
     this.#trim(this.last);
+  }
+
+  /** @param isGiven - false if `keep` comes from the storage, and the code has left the option out */
+  protected useKeep(keep: number, isGiven: boolean): void {
+    this.largerKeep = keep > DEFAULT_KEEP ? keep : undefined;
+    if (isGiven) this.keep = keep;
+    else this.keep = keep > DEFAULT_KEEP ? KEEP_ALL : DEFAULT_KEEP;
   }
 
   get last(): number {
@@ -257,6 +281,15 @@ export class EventFeed<T> implements Feed<T> {
     if (!this.#hasPushed) this.writers.push([this.owner.makeId(), this.last + 1]);
     this.#hasPushed = true;
     this.events.push(event);
+    if (this.keep === KEEP_ALL && this.events.length === 2 * (this.largerKeep ?? 0)) this.#warnOfGrowth();
+  }
+
+  #warnOfGrowth(): void {
+    if (this.owner.life === undefined) return;
+    warn(this.owner.life, {
+      what: `has a feed with ${this.events.length} events in memory. The feed drops none, because it was stored with a keep above ${DEFAULT_KEEP} and is now opened without one`,
+      cure: 'Give self.feed() the option keep',
+    });
   }
 
   /** Takes back events that no reader has got. */
@@ -286,7 +319,8 @@ export class EventFeed<T> implements Feed<T> {
   state(): FeedState<T> {
     this.captured = this.last;
     const events = Array.from({ length: this.events.length }, (_, at) => this.events.at(at));
-    return { first: this.first, events, writers: [...this.writers] };
+    const keep = this.largerKeep;
+    return { first: this.first, events, writers: [...this.writers], ...(keep && { keep }) };
   }
 
   read(options: Parameters<Feed<T>['read']>[0] = {}): Promise<FeedEntry<T>[]> {

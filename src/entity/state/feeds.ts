@@ -26,6 +26,7 @@ import {
   type FeedOptions,
   type FeedOwner,
   type FeedState,
+  KEEP_ALL,
   keepIn,
 } from '../key/feed.ts';
 import { Due } from '../key/own-messages.ts';
@@ -71,7 +72,8 @@ class AppendedFeed<T> extends EventFeed<T> {
   committed: number;
   /** The number of the last event that the storage has, or is writing. */
   written: number;
-  isDeclared = false;
+  /** Whether the code of this process has given `keep`. */
+  #isKeepGiven = false;
   /** Whether the function of a view has read it. */
   #isViewed = false;
   /** The mean weight of the kept events. One that is dropped counts as an average one. */
@@ -82,9 +84,10 @@ class AppendedFeed<T> extends EventFeed<T> {
   /** Undefined until a commit point has made rows. */
   #pages: Pages | undefined;
 
-  /** It keeps all events until the code says how many it wants. */
   constructor(owner: FeedOwner, access: FeedAccess, name: string, saved: FeedState<T> | undefined) {
-    super(owner, saved, { keep: Number.MAX_SAFE_INTEGER });
+    super(owner, saved);
+    // A task gives `keep` with each event, so its feeds store none.
+    if (isTaskFeed(name)) this.largerKeep = undefined;
     this.name = name;
     this.#access = access;
     this.committed = this.last;
@@ -153,16 +156,22 @@ class AppendedFeed<T> extends EventFeed<T> {
     );
   }
 
-  setKeep(keep: number): void {
-    const given = (count: number): number => (count === Number.MAX_SAFE_INTEGER ? Infinity : count);
-    if (this.isDeclared && keep !== this.keep)
+  /** Applies the options of a call of `self.feed()`. `rows` makes the feed paged. */
+  configure(keep: number | undefined, rows: Rows | undefined): void {
+    const given = (count: number): number => (count === KEEP_ALL ? Infinity : count);
+    if (keep !== undefined && this.#isKeepGiven && keep !== this.keep)
       throw wrongOption(
         'keep',
         `${given(this.keep)}, as in the first call for the feed "${this.name}"`,
         given(keep),
       );
-    this.isDeclared = true;
-    this.keep = keep;
+    const becomesPaged = rows !== undefined && this.#rows === undefined;
+    // A write on its way may delete events that are still in memory. No later head may count them again.
+    if (becomesPaged || (keep ?? 0) > this.keep) this.trim(this.committed);
+    if (becomesPaged) this.#makePaged(rows);
+    if (keep === undefined) return;
+    this.#isKeepGiven = true;
+    this.useKeep(keep, true);
     this.trim(this.saved);
   }
 
@@ -175,12 +184,13 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   // ---- Pages ----
 
-  makePaged(rows: Rows): void {
+  #makePaged(rows: Rows): void {
     this.#rows = rows;
+    if (!this.#isKeepGiven) this.useKeep(KEEP_ALL, false);
   }
 
   resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>): void {
-    this.#rows = rows;
+    this.#makePaged(rows);
     this.#pages = { start: first, first, last: this.first - 1 };
     this.writers.splice(0, Infinity, ...writers);
   }
@@ -255,7 +265,7 @@ class AppendedFeed<T> extends EventFeed<T> {
 
   /** Adds the committed events after `after` to `events`. */
   stored(position: number, after: number, events: StoredEvent[]): FeedHead {
-    const { name, committed, writers } = this;
+    const { name, committed, writers, largerKeep: keep } = this;
     const pages = this.#pages;
     const first = pages === undefined ? Math.max(this.first, committed - this.keep + 1) : pages.last + 1;
     const start = Math.max(first, after + 1);
@@ -273,7 +283,7 @@ class AppendedFeed<T> extends EventFeed<T> {
       };
     const later = writers.findIndex(([, from]) => from >= first);
     const writer = writers[(later < 0 ? writers.length : later) - 1];
-    return { name, first, ...(writer && { writer }) };
+    return { name, first, ...(writer && { writer }), ...(keep && { keep }) };
   }
 }
 
@@ -306,13 +316,14 @@ export class Feeds implements Part {
     this.#owner = owner;
     this.#access = access;
     this.#rowsFor = rowsFor;
-    this.#all = heads.map(({ name, first, writer, paged }, position) => {
+    this.#all = heads.map(({ name, first, writer, keep, paged }, position) => {
       const own = events.filter(([feed, number]) => feed === position && number >= first);
       const writers = own.flatMap(([, number, , id]): Writer[] => (id === undefined ? [] : [[id, number]]));
       const saved = {
         first,
         events: own.map((event) => event[2]),
         writers: writer ? [writer, ...writers] : writers,
+        ...(keep && { keep }),
       };
       const feed = new AppendedFeed(owner, access, name, saved);
       if (paged !== undefined) feed.resumePaged(rowsFor(PAGED), paged);
@@ -341,13 +352,12 @@ export class Feeds implements Part {
       this.#hasTakenOver ||= saved !== undefined;
       this.#all.push(feed);
     }
-    if (!feed.isDeclared || options.keep !== undefined) feed.setKeep(keep);
-    if (rows !== undefined) feed.makePaged(rows);
+    feed.configure(keep, rows);
     return feed as EventFeed<T>;
   }
 
   /** Adds an event to a feed of a task, which keeps all until `clear`, or the last `keep`. */
-  append(name: string, event: unknown, keep = Number.MAX_SAFE_INTEGER): void {
+  append(name: string, event: unknown, keep = KEEP_ALL): void {
     if (!this.#all.some((feed) => feed.name === name))
       this.#all.push(new AppendedFeed(this.#owner, this.#access, name, undefined));
     const feed = this.#all.find((one) => one.name === name)!;
@@ -455,5 +465,8 @@ export function takeFeed(
   const whole = { first: state.first, events: state.events, writers: state.writers };
   if (!isFeedState(whole) || FEED_STATE.some((key) => Object.hasOwn(initial, key))) return undefined;
   for (const key of FEED_STATE) delete state[key];
-  return whole;
+  const { keep } = state;
+  if (typeof keep !== 'number' || Object.hasOwn(initial, 'keep')) return whole;
+  delete state.keep;
+  return { ...whole, keep };
 }
