@@ -547,17 +547,18 @@ export class Node {
   // ---- other nodes
 
   /**
-   * Connects to a node. Resolves at once if it is connected already.
+   * Connects to a node. Resolves at once if it is connected already. Two hosts of one folder are connected
+   * from their start, and share its keys evenly after this call.
    *
    * @throws ConnectionError if the node cannot be reached
    * @throws HandshakeError if one of the nodes refuses, for example because the cookies differ
    */
   connect(node: string, options: ConnectOptions = {}): Promise<void> {
-    const { connections, addresses } = this.#runtime;
+    const { connections, addresses, entities } = this.#runtime;
     try {
       const address = resolveAddress(options);
       if (address !== undefined) addresses.set(node, address);
-      return connections.connect(node, options.signal);
+      return connections.connect(node, options.signal).then(() => entities.siblings.connectedByHand(node));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -607,7 +608,7 @@ export class Node {
     const { timeout: timeoutMs = Number.POSITIVE_INFINITY } = options;
     const late = () => new ConnectionError(`no connection to ${node} within ${timeoutMs} ms`);
     const limit = { clock: this.#runtime.env.clock, timeoutMs, late };
-    await within([options.signal], (signal) => this.connect(node, { signal }), limit);
+    await within([options.signal], (signal) => this.#runtime.connections.connect(node, signal), limit);
   }
 
   /**

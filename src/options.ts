@@ -307,7 +307,8 @@ export interface NodeOptions {
   readonly storage?: Storage;
   /**
    * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node
-   * with 1. @default 1
+   * with 1. A node that finds the others only through `local()`, `sqlite()` or `files()` takes its share only
+   * if you set this option: node_modules/beamish/docs/operations/processes.md. @default 1
    */
   readonly entityWeight?: number;
   /**

@@ -106,7 +106,7 @@ const OPTIONS = {
   actors: { check: checkActors },
   entities: { check: checkHostedEntities },
   storage: { check: optional(checkStorage) },
-  entityWeight: { check: (option, weight = 1) => checkNumber(option, weight, 0.01, 100) },
+  entityWeight: { check: optional((option, weight: number) => checkNumber(option, weight, 0.01, 100)) },
   exports: { check: (_, exports) => checkExports(exports) },
   registry: { default: true, check: checkBoolean },
   preventOverlappingPartitions: { default: true, check: checkBoolean },

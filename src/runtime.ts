@@ -58,6 +58,7 @@ import { detachedScope } from './platform/call-context.ts';
 import { Telemetry } from './platform/events.ts';
 import type { Env, Rejections, Watch, Workers } from './platform/index.ts';
 import { Logger } from './platform/logger.ts';
+import { simulated } from './platform/simulated.ts';
 import type { Tracing } from './platform/tracing.ts';
 import type { PoolNumbers } from './pool/index.ts';
 import { ProcessSystem, type Registry, stoppedError } from './process/index.ts';
@@ -249,7 +250,7 @@ export class Runtime {
       const begin = ({ name, creation }: GivenName): Promise<void> => {
         this.name = this.telemetry.node = this.logger.node = settings.name = name;
         this.creation = settings.creation = creation;
-        started = this.#startProcesses();
+        started = this.#startProcesses().then(() => {});
         return started;
       };
       if (namedBy !== undefined) await this.connections.connectNameless(namedBy, begin);
@@ -320,7 +321,7 @@ export class Runtime {
    * Called when the node has its name and creation. The system processes exist by the end of this turn of the
    * event loop.
    */
-  #startProcesses(): Promise<void> {
+  #startProcesses(): Promise<unknown> {
     const { limits, binaries, payload, actors, discovery } = this.options;
     const { env, creation } = this;
     const sink = new Outbound({
@@ -403,11 +404,11 @@ export class Runtime {
     });
     const treeStarted = this.#tree.start();
     if (Object.keys(this.options.exports).length > 0) startTaskSupervisor(this.processes);
-    this.entities.start();
+    const entitiesStarted = this.entities.start();
     // A handshake takes several turns of the event loop, so the system processes exist before the first peer
     // is connected.
     this.connections.ready();
-    return treeStarted;
+    return Promise.all([treeStarted, entitiesStarted]);
   }
 
   /**
@@ -484,7 +485,7 @@ export class Runtime {
   }
 
   #makeEntities(): Entities {
-    const { entities, entityWeight, discovery } = this.options;
+    const { entities, entityWeight, discovery, listen } = this.options;
     return new Entities({
       system: this.processes,
       definitions: entities,
@@ -497,6 +498,15 @@ export class Runtime {
       peers: () =>
         [...this.connections.all()].flatMap(({ isBeamish, peerName }) => (isBeamish ? [peerName] : [])),
       hasDiscovery: Object.keys(discovery).length > 0,
+      isSimulated: this.env.isSimulated === true || simulated.env?.() !== undefined,
+      address: listen === false ? undefined : listen.host,
+      connect: (nodeName, host, port) => {
+        this.addresses.discovered(nodeName, { host, port });
+        return this.#connectAt(nodeName, { host, port });
+      },
+      syncNames: async (timeout) => {
+        if (this.global.isPresent) await this.global.sync({ timeout });
+      },
       isSettled: () => this.discovery?.isSettled === true,
       whyUnsettled: () => this.discovery?.whyUnsettled,
       missing: () => this.#missingHosts(),
@@ -504,8 +514,8 @@ export class Runtime {
       drained: (nodeName) => this.drained(nodeName),
       renewConnection: (nodeName) => this.connections.renew(nodeName),
       closeConnection: (nodeName) => this.connections.up(nodeName)?.close(undefined, 'connection_closed'),
-      isGone: async (nodeName, port) =>
-        !(await isListening(this.env.streams, this.env.clock, this.addresses.hostOf(nodeName), port)),
+      isGone: async (nodeName, port, host = this.addresses.hostOf(nodeName)) =>
+        !(await isListening(this.env.streams, this.env.clock, host, port)),
     });
   }
 

@@ -25,6 +25,7 @@ const MODULES = [
   'src/web/index',
   'src/tools/cli/main',
   'src/beamish-epmd',
+  'spec/entity/host/sibling',
   'spec/entity/key/deaths/program',
   'spec/entity/member',
   'spec/pool/starts',

@@ -19,6 +19,9 @@
  * only when each connected host has answered its heartbeat, and waits for that for up to 11 s. Then it orders
  * the others to give the new host its share.
  *
+ * Hosts of one folder or SQLite database also find each other through that storage (`host/siblings.ts`). A
+ * newcomer takes no shards until it hears each earlier host there, and gets a share only if it asks for one.
+ *
  * **A shard moves.** The owner asks the new host to take the shard. Calls to its keys wait meanwhile, except
  * to keys whose process still runs. When the new host has accepted, each process finishes its running method,
  * and its state and waiting calls go there. If the new host refuses, the shard stays. A host that leaves

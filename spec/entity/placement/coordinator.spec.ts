@@ -95,3 +95,30 @@ it('a late report from before the restart of a host does not free the shards tha
     coordinator.renew(report(B, 90, { entities, isLeaving: true, coordinatorMs }), around);
   expect(coordinator.renew(report(A, 1, { entities }), around)!.take).toEqual({ room: [] });
 });
+
+describe('a host that stands by', () => {
+  const C = 'c@c.sim';
+  const holding = (count: number) => ({
+    neighbours: [A, B, C],
+    entities: { room: { shards: 12, version: 1, owned: [...Array(count).keys()], giving: [], given: [] } },
+  });
+
+  /** A has all twelve shards, and B stands by. Returns how many go to B and to C. */
+  function given(ofA: Partial<Report>, ofC: Partial<Report> = {}): number[] {
+    const around = { nowMs: 100_000, heard: [A, B, C], lostAtMs: -LOST_MS, mayGrow: false };
+    const coordinator = new Coordinator('id', 0);
+    coordinator.renew(report(B, 1, { ...holding(0), isStandby: true }), around);
+    coordinator.renew(report(C, 1, { ...holding(0), ...ofC }), around);
+    const { give } = coordinator.renew(report(A, 1, { ...holding(12), ...ofA }), around)!;
+    return [B, C].map((host) => give.filter(({ to }) => to === host).length);
+  }
+
+  it('gets nothing in a rebalance, and the others share evenly', () => expect(given({})).toEqual([0, 6]));
+
+  it('gives a share only to a host that wants one', () => {
+    expect(given({ isStandby: true })).toEqual([0, 6]);
+    expect(given({ isStandby: true }, { isStandby: true })).toEqual([0, 0]);
+  });
+
+  it('gets shards from a host that leaves', () => expect(given({ isLeaving: true })).toEqual([6, 6]));
+});

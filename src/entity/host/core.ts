@@ -29,13 +29,20 @@ export interface EntitiesOptions {
   readonly definitions: readonly Definition[];
   /** The option `storage` of the node. */
   readonly storage: Storage | undefined;
-  readonly weight: number;
+  /** The option `entityWeight`. */
+  readonly weight: number | undefined;
   readonly cookies: OwnCookies;
   readonly endings: Endings | undefined;
   readonly host: Machine;
   /** The longest message. A longer state cannot move to another node. */
   readonly frameBytes: number;
   readonly hasDiscovery: boolean;
+  readonly isSimulated: boolean;
+  /** Where this node listens. Undefined means all interfaces. */
+  readonly address: string | undefined;
+  connect(node: string, host: string, port: number): Promise<void>;
+  /** Resolves when this node has the global names of the connected nodes. */
+  syncNames(timeoutMs: number): Promise<void>;
   peers(): readonly string[];
   /** Whether the first lookups of discovery have ended, or it has given up on them. */
   isSettled(): boolean;
@@ -49,7 +56,7 @@ export interface EntitiesOptions {
   closeConnection(node: string): void;
   drained(node: string): Promise<void>;
   /** Whether nothing listens on the port any more, so that the node's program has certainly ended. */
-  isGone(node: string, port: number): Promise<boolean>;
+  isGone(node: string, port: number, host?: string): Promise<boolean>;
 }
 
 export class HostCore implements Host {
@@ -76,7 +83,7 @@ export class HostCore implements Host {
   readonly #perform: (action: Action) => void;
 
   constructor(options: EntitiesOptions, perform: (action: Action) => void) {
-    const { system, weight, port } = options;
+    const { system, weight = 1, port } = options;
     const { clock, node, creation } = system;
     this.options = options;
     this.system = system;

@@ -85,6 +85,8 @@ export class HostedEntity implements KeyHost {
   readonly newerKeys: NewerKeys = new NewerKeys(this);
   readonly #swap: CodeSwap;
   isOutOfTime = false;
+  /** Set while this host takes no keys, because an earlier host of its storage is not joined. */
+  whyBarred: string | undefined;
   readonly holds: Holds = new Holds(this);
   readonly idleStops: IdleStops;
   /** The keys that wait in the pacer for their turn at the storage. */

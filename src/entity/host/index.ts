@@ -34,6 +34,7 @@ import { checkingArguments, ENTITIES } from './protocol.ts';
 import { forwarderOf } from './routing/call-forwarder.ts';
 import { Deadlocks } from './routing/deadlocks.ts';
 import { Router } from './routing/router.ts';
+import { Siblings } from './siblings.ts';
 import { StorageCheck } from './storage-check.ts';
 import type { StorageMeter } from './storage-meter.ts';
 import { Storages } from './storages.ts';
@@ -49,6 +50,7 @@ export class Entities {
   readonly tasks: TaskView;
   readonly keys: KeyView;
   readonly departure: Departure;
+  readonly siblings: Siblings;
   readonly #core: HostCore;
   readonly #messenger: Messenger;
   readonly #deadlocks: Deadlocks;
@@ -69,6 +71,7 @@ export class Entities {
     const { system, codec, sendQueue, peers } = core;
     this.#core = core;
     this.#messenger = new Messenger(core);
+    this.siblings = new Siblings(core);
 
     // Calls.
     this.router = new Router(core, () => this.#askSoon());
@@ -141,6 +144,7 @@ export class Entities {
     const hosted = new HostedEntity(definition, this.#links);
     this.#core.add(hosted);
     this.#uses.add(hosted);
+    this.siblings.add([hosted]);
     this.#core.step({ type: 'report' });
     return true;
   }
@@ -168,7 +172,10 @@ export class Entities {
         ...this.#messenger.methods(self),
         declare: (node: string, state: PeerState, port?: number) =>
           core.step({ type: 'declared', node, state, port }),
-        reportNow: () => core.step({ type: 'report' }),
+        reportNow: (invitation?: 'share') => {
+          if (invitation === 'share') this.siblings.share();
+          core.step({ type: 'report' });
+        },
         take: (transfer: Transfer) => this.#transfers.take(transfer),
         state: (
           from: string,
@@ -324,10 +331,13 @@ export class Entities {
 
   // ---- Time ----
 
-  start(): void {
+  /** Resolves when the earlier hosts of this node's storage are connected, as far as that is possible. */
+  async start(): Promise<void> {
     for (const hosted of this.#core.hosted.values()) this.#uses.add(hosted);
     this.#endConsulting = this.#core.system.clock.upkeep?.consult(this.#worker());
     for (const leases of this.#storages.leases.values()) leases.start();
+    this.siblings.add(this.#core.hosted.values());
+    if (this.siblings.hasUnjoined) await this.siblings.connected();
     if (this.#core.machine.isHost) this.#open();
   }
 
@@ -347,6 +357,7 @@ export class Entities {
   }
 
   #askSoon(): void {
+    this.siblings.warnOfTwin();
     const { isHost, isOpen } = this.#core.machine;
     if (this.#isStopped || this.#asking !== undefined || (isHost && !isOpen)) return;
     this.#asking = this.#core.system.clock.setTimeout(() => {
@@ -367,6 +378,7 @@ export class Entities {
       core.budget.tick(nowMs);
       this.search.indexer.tick(nowMs);
       this.#uses.tick(nowMs);
+      this.siblings.tick(nowMs);
       core.moves.tick(nowMs);
       this.#deadlocks.search();
       core.copies.tick();
@@ -439,6 +451,7 @@ export class Entities {
     };
     const leases = Array.from(this.#storages.leases.values(), (one) => one.close());
     await Promise.all([...leases, ...[...this.#core.hosted.values()].map(close)]);
+    this.siblings.close();
   }
 
   running(entity: string): string[] {

@@ -63,6 +63,7 @@ const OF_REPORT = {
   number,
   weight: number,
   isLeaving: boolean,
+  isStandby: optional(boolean),
   isExpired: boolean,
   partSize: number,
   coordinator: string,
@@ -185,7 +186,8 @@ const METHODS = {
   pulse: method([string, number, number, optional(number), number, number, number]),
   hasOutline: method([string, number]),
   reportAgain: method([shortReport], (answer) => (answer === false ? undefined : shortReply(answer))),
-  reportNow: method([]),
+  // The argument ends a standby (`siblings.ts`). Release 0.2.0 ignores it, and would warn of a new method.
+  reportNow: method([optional(oneOf('share'))]),
   take: method([transfer], fields({ shards, running: strings })),
   state: method([string, string, string, optional(envelope), optional(boolean), optional(boolean)]),
   willSend: method([string, string, strings], listOf(oneOf('sends', 'runs', 'none'))),

@@ -254,7 +254,7 @@ export class EntityView {
       isOwner: hosted.owns(key),
       since: keyProcess?.hasBegun ? keyProcess.startedAtMs : undefined,
       hasLease: system.clock.nowMs() < hosted.leaseMs && hosted.mayOpen(key),
-      problem: hosted.leases?.problem,
+      problem: hosted.leases?.problem ?? hosted.whyBarred,
       owner: routes.ownerOf(entity, key),
       coordinator: this.#host.coordinator,
       members: onPartition === 'stop' && hosted.leases === undefined ? members : undefined,

@@ -41,6 +41,7 @@ export interface EntityOfHost extends PeekedEntity {
   readonly leaseMs: number;
   /** Undefined without an arbiter. `problem` says why the host gets no keys. */
   readonly leases: { readonly problem: string | undefined } | undefined;
+  readonly whyBarred: string | undefined;
   readonly alarms: AlarmStarts;
   readonly newerKeys: Pick<NewerKeys, 'list'>;
   shardOf(key: string): number;

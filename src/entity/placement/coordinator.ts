@@ -253,11 +253,13 @@ export class Coordinator {
     const owners = this.entities.get(entity)!;
     const { length } = owners.list;
     const takers = this.members.takers(entity);
-    const shareOf = ({ weight }: Report): number => (length * weight) / takers.weight;
+    // In a rebalance, the other hosts that stand by have no share.
+    const unshared = isLeaving ? 0 : takers.standbyWeight - (report.isStandby ? report.weight : 0);
+    const shareOf = ({ weight }: Report): number => (length * weight) / (takers.weight - unshared);
     let surplus = owners.count(host) - (isLeaving ? 0 : Math.ceil(shareOf(report)));
     let moves = MOVES - owners.moving.size;
     if (!(surplus > 0 && moves > 0)) return;
-    const near = this.takersNear(report, entity, nowMs);
+    const near = this.takersNear(report, entity, nowMs).filter(({ isStandby }) => isLeaving || !isStandby);
     // Hosts with older code cannot read the states. They get shards only from a host that leaves, and only if
     // no other host can take them.
     const newer = near.filter((other) => compareCode(other, report, entity) >= 0);

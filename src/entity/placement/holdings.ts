@@ -5,6 +5,9 @@ import { type CodeVersion, encodeVersion } from './code-version.ts';
  * - `able`: it has a lease, and is not on the smaller side of a split. `steady`: and it has reached the
  *   arbiter for as long as it takes to delete the row of a silent host.
  * - `barred`: it takes no shards. `lost`: and it has not reached the arbiter for that long.
+ *
+ * Without an arbiter, a host is `barred` until it has joined the earlier hosts of its storage, and has no
+ * standing otherwise.
  */
 export type Standing = 'able' | 'steady' | 'barred' | 'lost';
 
@@ -35,7 +38,6 @@ export interface EntityReport {
   readonly members?: number | undefined;
   /** With `members`, after release 0.1.0. `awaited` are the shards of the host that it does not hold. */
   readonly quorum?: { readonly tenure: Tenure; readonly awaited: readonly number[] } | undefined;
-  /** Only if the storage is an arbiter. */
   readonly standing?: Standing | undefined;
   /** Shards with a key that newer code has stored. Only after release 0.1.0. */
   readonly unreadable?: readonly number[] | undefined;
@@ -74,7 +76,7 @@ export class Holdings {
   leaseMs = Number.NEGATIVE_INFINITY;
   /** The same on the wall clock, which goes on while the machine is suspended. Only an arbiter sets it. */
   leaseWallMs = Number.POSITIVE_INFINITY;
-  /** Both are undefined unless the storage is an arbiter. Then the lease comes from there. */
+  /** Undefined unless the storage is an arbiter. Then the lease comes from there. */
   readonly claims: Claims | undefined;
   standing: Standing | undefined;
   /** New code may change it. */

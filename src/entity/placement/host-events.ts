@@ -82,6 +82,8 @@ export type HostEvent =
   | { readonly type: 'take'; readonly group: Omit<Group, 'to'>; readonly heardMs: number }
   /** Another host stops. It has given all its shards away, unless its time was too short. */
   | { readonly type: 'left'; readonly node: string; readonly hasShards?: boolean }
+  /** A host is barred from an entity's shards while an earlier host of that storage is not joined. */
+  | { readonly type: 'barred' | 'admitted'; readonly entity: string }
   | { readonly type: 'leave' | 'stop' };
 
 export type HostAction =

@@ -65,6 +65,8 @@ export class HostMachine {
    * new coordinator sends its first table only when it expects no further host.
    */
   hasJoined = false;
+  /** See `Report.isStandby`. */
+  isStandby = false;
   private readonly node: string;
   private readonly creation: number;
   private readonly weight: number;
@@ -219,6 +221,14 @@ export class HostMachine {
         if (this.isOpen) this.beat(around.peers(), nowMs);
         this.do({ type: 'retry messages' });
         this.report(around);
+        break;
+      case 'barred':
+        this.entities.get(event.entity)!.standing = 'barred';
+        this.do({ type: 'stop processes', entity: event.entity });
+        break;
+      case 'admitted':
+        this.entities.get(event.entity)!.standing = undefined;
+        if (this.isOpen) this.report(around);
         break;
       case 'leave':
         this.phase = 'leaving';
@@ -398,6 +408,7 @@ export class HostMachine {
       number: this.reports,
       weight: this.weight,
       isLeaving: this.isLeaving,
+      ...(this.isStandby && { isStandby: true }),
       isExpired: nowMs >= this.leaseMs && [...this.entities.values()].some(({ owned }) => owned.size > 0),
       partSize: this.partSize,
       part: this.part && { id: this.part.id, ageMs: nowMs - this.part.startMs },
@@ -501,7 +512,9 @@ export class HostMachine {
       // The entity was added since the report.
       if (reported === undefined) continue;
       holdings.given = holdings.given.slice(reported.given.length);
-      const shards = reply.take[entity] ?? [];
+      // The host may have been barred since its report. With an arbiter, its claims would fail anyway.
+      const isKeptOut = holdings.claims === undefined && isBarred(holdings.standing);
+      const shards = isKeptOut ? [] : (reply.take[entity] ?? []);
       for (const shard of shards) holdings.owned.add(shard);
       this.do({ type: 'got', entity, shards });
       const leaseMs = reply.leases[entity];

@@ -22,6 +22,8 @@ export interface Member {
 export interface Takers {
   readonly members: readonly Member[];
   readonly weight: number;
+  /** The part of `weight` that belongs to hosts that stand by. */
+  readonly standbyWeight: number;
 }
 
 interface Summary {
@@ -34,7 +36,7 @@ interface Summary {
 /** Whether two reports of a host give the same `Summary`. */
 function isAlike(one: Report, other: Report): boolean {
   if (one.isLeaving !== other.isLeaving || one.weight !== other.weight) return false;
-  if (one.part?.id !== other.part?.id) return false;
+  if (one.part?.id !== other.part?.id || one.isStandby !== other.isStandby) return false;
   // A short report shares these with the whole one before it.
   if (one.neighbours === other.neighbours && one.entities === other.entities) return true;
   const textOf = ({ neighbours, entities }: Report): string =>
@@ -45,6 +47,7 @@ function isAlike(one: Report, other: Report): boolean {
 const takersOf = (members: readonly Member[]): Takers => ({
   members,
   weight: members.reduce((sum, { report }) => sum + report.weight, 0),
+  standbyWeight: members.reduce((sum, { report }) => sum + (report.isStandby ? report.weight : 0), 0),
 });
 
 export class Members {

@@ -8,6 +8,8 @@ export interface Report {
   readonly number: number;
   readonly weight: number;
   readonly isLeaving: boolean;
+  /** Whether the host wants only shards that are free, or whose host leaves. Release 0.2.0 ignores this. */
+  readonly isStandby?: boolean | undefined;
   /** Whether the host's lease is over, because the host was paused or had no connection. */
   readonly isExpired: boolean;
   /**

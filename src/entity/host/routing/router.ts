@@ -383,7 +383,7 @@ export class Router implements AddressRouter {
   whyWaiting(to: EntityAddress): string {
     const { hosted, routes, options } = this.#core;
     const here = hosted.get(to.entity);
-    const problem = here?.leases?.problem;
+    const problem = here?.leases?.problem ?? here?.whyBarred;
     if (problem !== undefined) return `this node cannot run ${to.entity}, because ${problem}`;
     // A call that the start queue is about to refuse has left its queue.
     const { awaitsStart = true } = this.#queues.get(fullKey(to.entity, to.key)) ?? {};

@@ -39,7 +39,7 @@ export function usersOf(storage: Storage): Set<User> {
 }
 
 /** A node may call `connect()` for this long after its start, unless it starts a key before. */
-const ALONE_MS = 3_000;
+export const ALONE_MS = 3_000;
 
 /** The storages that one node uses. */
 export class StorageUses {

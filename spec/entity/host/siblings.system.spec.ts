@@ -1,0 +1,286 @@
+/** Hosts that share a folder. `local()` has files on Node.js 20, and SQLite on Node.js 24. */
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { actor, entity, files, local, memory, type Node, singleton, sqlite } from '../../../src/index.ts';
+import { livingHosts } from '../../../src/storage/hosts/index.ts';
+import { compiled } from '../../support/compiled.ts';
+import { needsNamespaces, UNSHARE } from '../../support/namespaces.ts';
+import { needsSqlite } from '../../support/needs.ts';
+import { Nodes } from '../../support/nodes.ts';
+import { Program } from '../../support/program.ts';
+
+let nodes: Nodes;
+let root: string;
+let data: string;
+let steps: number;
+
+beforeEach(async () => {
+  nodes = await Nodes.open();
+  root = mkdtempSync(join(tmpdir(), 'beamish-siblings-'));
+  data = join(root, 'data');
+  steps = 0;
+  onTestFinished(async () => {
+    await nodes.close();
+    rmSync(root, { recursive: true, maxRetries: 5 });
+  });
+});
+
+const Till = entity('till', { state: { sum: 0 } }, (self) => {
+  const audit = self.task('audit', ({ step }) =>
+    step('long', async ({ signal }) => {
+      steps += 1;
+      await once(signal, 'abort');
+      signal.throwIfAborted();
+    }),
+  );
+  return { add: () => ++self.state.sum, read: () => self.state.sum, audit: () => audit.start() };
+});
+const KEYS = Array.from({ length: 40 }, (_, n) => `k${n}`);
+const OTHER_COOKIE = { cookie: 'another-cookie-of-the-tests' };
+const NO_EPMD = { epmd: { mode: 'off' } } as const;
+
+const start = (options = {}) =>
+  nodes.start({ entities: [Till], storage: local(data), ...NO_EPMD, ...options });
+const till = (node: Node, key = 'a', timeout = 60_000) => node.client(Till(key), { timeout });
+const ownersOn = async (node: Node) =>
+  new Set(await Promise.all(KEYS.map(async (key) => (await node.locate(Till(key))).node)));
+const argumentOf = (options = {}) =>
+  JSON.stringify({ at: data, cookie: nodes.cookie, ...NO_EPMD, ...options });
+
+async function startProcess(options = {}, wrapper: readonly string[] = []) {
+  const program = new Program([
+    ...wrapper,
+    process.execPath,
+    compiled('spec/entity/host/sibling'),
+    argumentOf(options),
+  ]);
+  const printed = (pattern: RegExp, from = 0) =>
+    program.until((lines) => lines.slice(from).find((line) => pattern.test(line)));
+  const ask = async (method: string, timeout = 60_000) => {
+    program.write(`${method} ${timeout}`);
+    return (await printed(/^answer /, program.lines.length)).slice('answer '.length);
+  };
+  await printed(/^started$/);
+  return { ask, printed, kill: () => program.end('SIGKILL') };
+}
+
+const BACKENDS = [
+  { name: 'local()', make: (options?: object) => local(data, options), needs: {} },
+  { name: 'files()', make: (options?: object) => files(data, options), needs: {} },
+  { name: 'sqlite()', make: (options?: object) => sqlite(data, options), needs: needsSqlite },
+];
+
+for (const { name, make, needs } of BACKENDS)
+  describe(`hosts of one ${name}`, needs, () => {
+    it("see each other's writes, and leave no list behind", async () => {
+      const first = await start({ storage: make() });
+      await till(first).add();
+      await till(await start({ storage: make() })).add();
+      expect(await till(first).read()).toBe(2);
+      await nodes.close();
+      expect(readdirSync(root, { recursive: true }).join()).not.toContain('-hosts');
+    });
+
+    it('neither join nor await a host with join: false, which is listed', async () => {
+      for (const join of [false, true, false]) {
+        const node = await start({ storage: make({ join }) });
+        await till(node).add();
+        expect(node.nodes()).toEqual([]);
+      }
+      expect(await livingHosts(name === 'sqlite()' ? data : join(data, 'keys'))).toHaveLength(3);
+      expect(() => make({ join: 'no' })).toThrow('join: expected true or false');
+      expect(() => make({ joins: false })).toThrow('joins');
+    });
+
+    if (name !== 'local()')
+      it('go on with an error if they cannot join', async () => {
+        await till(await start({ storage: make() })).add();
+        expect(await till(await start({ storage: make(), ...OTHER_COOKIE })).add()).toBe(2);
+        expect(nodes.log.filter(({ level }) => level === 'error').map(({ message }) => message)).toEqual([
+          expect.stringMatching(`^process ${process.pid} .* cookie.* steps can run twice`),
+        ]);
+      });
+  });
+
+describe('a newcomer', () => {
+  // The smallest name coordinates.
+  it.each(['a', 'z'])('named %s takes keys only from a host that leaves', async (name) => {
+    const server = await start({ name: nodes.name('m') });
+    const script = await start({ name: nodes.name(name) });
+    await nodes.logged(/^joined process/);
+    // This rebalance would give the script its share too.
+    const worker = await start({ name: nodes.name('n'), entityWeight: 1 });
+    const sharers = new Set([server.name, worker.name]);
+    await expect.poll(() => ownersOn(script)).toEqual(sharers);
+    await Promise.all(KEYS.map((key) => till(script, key).add()));
+    await Promise.all([server, worker].map((node) => node.stop({ drain: 60_000 })));
+    expect(await Promise.all(KEYS.map((key) => till(script, key).read()))).toEqual(KEYS.map(() => 1));
+  });
+
+  it('that is killed repeats no step of the server', async () => {
+    const server = await start({ name: nodes.name('z') });
+    await Promise.all(KEYS.map((key) => till(server, key).audit()));
+    await expect.poll(() => steps).toBe(KEYS.length);
+    const script = await startProcess();
+    expect(await script.ask('add')).toBe('1');
+    await script.kill();
+    await Promise.all(KEYS.map((key) => till(server, key).add()));
+    expect([await till(server).read(), steps]).toEqual([1, KEYS.length]);
+  });
+
+  it.each([0, 1])('gets its share when node %i calls connect()', async (caller) => {
+    const pair = [await start(), await start()];
+    await pair[caller].connect(pair[1 - caller].name);
+    await expect.poll(() => ownersOn(pair[0])).toEqual(new Set(pair.map(({ name }) => name)));
+  });
+
+  it('knows the global names when it has started, and starts no second singleton', async () => {
+    let setups = 0;
+    const Clock = singleton('clock', { storage: memory(), state: {} }, () => {
+      setups += 1;
+      return { ping: () => true };
+    });
+    const Mailer = actor('mailer', () => ({}));
+    const first = await start({ entities: [Till, Clock] });
+    await first.global.register('mailer', first.spawn(Mailer));
+    await first.call(Clock(), 'ping');
+    const second = await start({ entities: [Till, Clock] });
+    expect(second.global.whereis('mailer')?.node).toBe(first.name);
+    await second.call(Clock(), 'ping');
+    expect(setups).toBe(1);
+  });
+
+  it('joins through a link, but not from a copy or with other entities', async () => {
+    const server = await start();
+    await till(server).add();
+    execFileSync('cp', ['-a', data, join(root, 'copy')]);
+    symlinkSync(data, join(root, 'link'));
+    expect(await till(await start({ storage: local(join(root, 'copy')) })).add()).toBe(2);
+    await start({ entities: [entity('shelf', { state: {} }, () => ({}))] });
+    const linked = await start({ storage: local(join(root, 'link')) });
+    expect(await till(linked).read()).toBe(1);
+    expect(server.nodes()).toEqual([linked.name]);
+  });
+
+  it('is found although somebody has deleted the list', async () => {
+    const first = await start();
+    rmSync(join(data, '.keys-hosts'), { recursive: true });
+    const second = await start();
+    await expect.poll(() => first.nodes()).toEqual([second.name]);
+  });
+
+  it('runs with a warning if it cannot use the list', async () => {
+    mkdirSync(data);
+    symlinkSync('.keys-hosts', join(data, '.keys-hosts'));
+    expect(await till(await start()).add()).toBe(1);
+    await nodes.logged(/^cannot use the list of hosts in .*ELOOP/);
+  });
+});
+
+describe('a host of local() that cannot join', () => {
+  const twin = { name: 'shop@127.0.0.1' };
+  it.each([
+    ['cookie', {}, OTHER_COOKIE],
+    ['same name', twin, twin],
+  ])('names the process and the %s, stays ready, and takes over', async (why, one, other) => {
+    const first = await startProcess(one);
+    await first.ask('add');
+    const [{ pid }] = await livingHosts(join(data, 'keys'));
+    const second = await start({ ...other, admin: {} });
+    const reason = new RegExp(`process ${pid} .* cannot be joined: .*${why}`);
+    await nodes.logged(reason);
+    await expect(till(second, 'a', 300).add()).rejects.toThrow(reason);
+    expect((await fetch(new URL('/ready', second.adminUrl))).status).toBe(200);
+    await first.kill();
+    expect(await till(second).add()).toBe(2);
+  });
+
+  it('waits for a frozen process, and joins when that goes on', async () => {
+    const first = await startProcess();
+    await first.ask('add');
+    const [{ pid }] = await livingHosts(join(data, 'keys'));
+    process.kill(pid, 'SIGSTOP');
+    const added = till(await start()).add();
+    await nodes.logged(new RegExp(`gets no keys, because process ${pid} `));
+    process.kill(pid, 'SIGCONT');
+    expect([await added, await first.ask('read')]).toEqual([2, '2']);
+  });
+
+  it('is each but one of the processes that start together', async () => {
+    const all = await Promise.all([1, 2, 3, 4].map((n) => startProcess({ cookie: `${nodes.cookie}-${n}` })));
+    const outcomes = all.map((one) => Promise.race([one.ask('read'), one.printed(/gets no keys/)]));
+    expect((await Promise.all(outcomes)).filter((outcome) => outcome === '0')).toHaveLength(1);
+  });
+
+  it('gives its keys up if an earlier host was wrongly taken for dead', async () => {
+    await startProcess(OTHER_COOKIE);
+    const [{ pid, id }] = await livingHosts(join(data, 'keys'));
+    process.kill(pid, 'SIGSTOP');
+    writeFileSync(join(data, '.keys-hosts', id), '');
+    const second = await start();
+    await till(second).add();
+    process.kill(pid, 'SIGCONT');
+    await nodes.logged(/gets no keys/);
+    await expect(till(second, 'a', 300).read()).rejects.toThrow(`process ${pid} `);
+  });
+});
+
+it('a worker thread that was terminated keeps nobody waiting', async () => {
+  const argv = [argumentOf({ backend: 'files' })];
+  const worker = new Worker(compiled('spec/entity/host/sibling'), { argv, stdin: true, stdout: true });
+  await expect.poll(() => livingHosts(join(data, 'keys'))).toHaveLength(1);
+  await worker.terminate();
+  expect(await till(await start()).add()).toBe(1);
+});
+
+const CONTAINER = [
+  ...UNSHARE,
+  '--net',
+  '--pid',
+  '--mount-proc',
+  '--kill-child',
+  'sh',
+  '-c',
+  'ip link set lo up; exec "$@"',
+  '-',
+];
+
+describe(
+  'containers on one volume',
+  needsNamespaces(() => execFileSync(CONTAINER[0], [...CONTAINER.slice(1), 'true'])),
+  () => {
+    it('run the keys one after the other, though each has pid 1', async () => {
+      const first = await startProcess({}, CONTAINER);
+      await first.ask('add');
+      const [{ id, hasLock }] = await livingHosts(join(data, 'keys'));
+      expect(hasLock).toBe(statSync(join(data, 'keys')).isFile());
+      await first.ask('copy');
+      // The copy has dropped the lock.
+      if (hasLock) {
+        const { ino } = statSync(join(data, '.keys-hosts', `${id}.lock`));
+        await expect.poll(() => readFileSync('/proc/locks', 'utf8')).toContain(`:${ino} `);
+      }
+      const second = await startProcess({}, CONTAINER);
+      await second.printed(/^warn this node gets no keys, because process 1 /);
+      expect(await second.ask('add', 300)).toMatch(/process 1 .* cannot be joined/);
+      await first.kill();
+      expect(await second.ask('add')).toBe('2');
+      await second.kill();
+      expect(await (await startProcess({}, CONTAINER)).ask('add')).toBe('3');
+    });
+  },
+);
