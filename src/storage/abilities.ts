@@ -22,6 +22,13 @@ import type { Inspection, Reader } from './reader.ts';
 import type { Sweeper } from './sweeper.ts';
 import type { TermIndex } from './term-index.ts';
 
+export interface Health {
+  /** Rejects if the storage as a whole cannot be used. A damaged key or another program's lock is no reason. */
+  check(): Promise<void>;
+  /** Calls the listener as soon as something has endangered the data. Returns a function that ends this. */
+  onError?(listener: (message: string) => void): () => void;
+}
+
 export interface Abilities {
   /** Set if it uses the real disk or network, so that simulations refuse it: how errors name it. */
   readonly realName?: string | undefined;
@@ -31,6 +38,8 @@ export interface Abilities {
   readonly prepare?: () => string;
   /** Returns a danger that it has noticed since the last call. The host logs it. */
   readonly takeWarning?: () => string | undefined;
+  /** Set for a storage on disk. A host calls this function after `prepare`. */
+  readonly health?: () => Health;
   /** Set if the states are in the file system, where the hosts list themselves beside them. */
   readonly onDisk?: OnDisk | undefined;
   /** It decides which host owns which shard. */
@@ -55,6 +64,7 @@ const PROPERTIES: Readonly<Record<keyof Abilities, readonly [PropertyKey, 'inher
   format: ['format', 'inherited'],
   prepare: [Symbol.for('beamish.storage.prepare'), 'inherited'],
   takeWarning: ['takeWarning', 'inherited'],
+  health: [Symbol.for('beamish.storage.health'), 'inherited'],
   onDisk: [Symbol.for('beamish.storage.onDisk'), 'inherited'],
   arbiter: [Symbol.for('beamish.storage.arbiter'), 'inherited'],
   onNode: [Symbol.for('beamish.storage.onNode'), 'inherited'],

@@ -190,6 +190,7 @@ export function local(folder: string, options: DiskOptions = {}): Storage {
     format: FORMAT,
     prepare: () => `${name} uses ${chosen().kind}, because ${chosen().why}`,
     takeWarning: () => abilitiesOf(choice?.backend).takeWarning?.(),
+    health: () => abilitiesOf(chosen().backend).health!(),
     appends: true,
     inspection,
     sweeper: forwardingSweeper(() => abilitiesOf(chosen().backend).sweeper!),

@@ -1,4 +1,6 @@
 /** The storages of one host. Entities with the same storage share its pacer, searches and leases. */
+
+import { simulated } from '../../platform/simulated.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import type { AppendingStorage } from '../../storage/appended.ts';
@@ -14,6 +16,7 @@ import type { KeyBudget } from './key-budget.ts';
 import { Leases } from './leases.ts';
 import type { Peers } from './peers.ts';
 import { StartQueue } from './start-queue.ts';
+import { StorageHealth } from './storage-health.ts';
 import { StorageMeter } from './storage-meter.ts';
 import { Sweep } from './sweep.ts';
 
@@ -45,6 +48,7 @@ export class Storages {
   readonly meter: StorageMeter;
   readonly leases = new Map<Arbiter, Leases>();
   readonly #shared = new Map<unknown, Shared>();
+  readonly #health: StorageHealth[] = [];
   readonly #system: ProcessSystem;
   readonly #copies: CopyKeeper;
   readonly #peers: Peers;
@@ -67,7 +71,7 @@ export class Storages {
    */
   attach(given: Storage | undefined, merge: Merge | undefined, waited: (key: string) => void): Attached {
     const system = this.#system;
-    const { arbiter, onNode, prepare } = abilitiesOf(given);
+    const { arbiter, health, onNode, prepare } = abilitiesOf(given);
     const choice = prepare?.();
     if (choice !== undefined) system.logger.oncePerHour('node', `storage ${given!.place}`, choice);
     if (arbiter !== undefined && !this.leases.has(arbiter))
@@ -78,6 +82,9 @@ export class Storages {
     if (!this.#shared.has(identity)) {
       const { sweeper } = kind === 'copies' ? this.#copies : abilitiesOf(given);
       const sweep = sweeper && new Sweep(system, this.#peers, sweeper, arbiter !== undefined);
+      // In a simulation, the checks would use up the faults that are meant for loads and saves.
+      if (health !== undefined && simulated.env?.() === undefined)
+        this.#health.push(new StorageHealth(system.logger, health()));
       this.#shared.set(identity, {
         pacer: new Pacer(system.clock),
         search: new AlarmSearch(system),
@@ -98,6 +105,21 @@ export class Storages {
       starts,
       leases,
     };
+  }
+
+  /** Called once a second. */
+  check(): void {
+    for (const health of this.#health) void health.check();
+  }
+
+  /** Why storages on disk cannot be used. */
+  get unusable(): string[] {
+    return this.#health.flatMap(({ problem }) => problem ?? []);
+  }
+
+  /** Called when the storages are closed. */
+  endChecks(): void {
+    for (const health of this.#health) health.close();
   }
 
   async endSweeps(): Promise<void> {

@@ -2,7 +2,18 @@
  * Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several
  * programs use them.
  */
-import { type FileHandle, mkdir, open, opendir, readdir, readFile, rename, stat } from 'node:fs/promises';
+import {
+  access,
+  constants,
+  type FileHandle,
+  mkdir,
+  open,
+  opendir,
+  readdir,
+  readFile,
+  rename,
+  stat,
+} from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { messageOf, OptionsError } from '../../errors.ts';
@@ -214,6 +225,20 @@ export async function checkKind(root: string): Promise<void> {
       'storage',
       `the storage files() cannot create the folder ${keys}: EEXIST, because that is a file. If it is the SQLite database of local(), use local() instead`,
     );
+}
+
+/** Throws unless this program may read and write the folder `keys`, or may create that folder. */
+export async function checkUsable(root: string): Promise<void> {
+  await checkKind(root);
+  const mode = constants.R_OK | constants.W_OK | constants.X_OK;
+  try {
+    let folder = join(root, 'keys');
+    while (!(await isDone(access(folder, mode), 'ENOENT')) && folder !== dirname(folder))
+      folder = dirname(folder);
+  } catch (cause) {
+    const why = `${messageOf(cause)}. Check that the program may write there, and that the disk is not read-only`;
+    throw new Error(`the storage files() cannot use ${root}: ${why}`, { cause });
+  }
 }
 
 export async function collect<T, Name = string>(

@@ -23,7 +23,7 @@ import { entriesOf } from '../journal.ts';
 import { type DiskOptions, onDiskAt } from '../on-disk.ts';
 import { StateCodec } from '../state-codec.ts';
 import { AlarmFiles } from './alarm-files.ts';
-import { checkKind } from './disk.ts';
+import { checkKind, checkUsable } from './disk.ts';
 import { inspectionOfFiles } from './inspection.ts';
 import { KeyFiles } from './key-files.ts';
 import { RemovedKeys } from './removed-keys.ts';
@@ -101,6 +101,7 @@ export function files(folder: string, options: DiskOptions = {}): Storage {
     realName: 'files()',
     onDisk: onDiskAt('files', join(root, 'keys'), options),
     format: FORMAT,
+    health: () => ({ check: () => checkUsable(root) }),
     appends: true,
     inspection,
     sweeper,

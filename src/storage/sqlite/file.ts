@@ -21,9 +21,12 @@ const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
 /**
  * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.
  * Without `temp_store`, the triggers of the index write a temporary file, which doubles their cost.
+ * The log grows while a long reader is open, and `journal_size_limit` shrinks it afterwards, to twice the size
+ * at which SQLite makes a checkpoint.
  */
 const SCHEMA = `
   PRAGMA journal_mode = WAL;
+  PRAGMA journal_size_limit = 8192000;
   PRAGMA synchronous = FULL;
   PRAGMA fullfsync = ON;
   PRAGMA secure_delete = ON;
@@ -35,7 +38,7 @@ const SCHEMA = `
 /** What to do about an error of SQLite, by a part of its text. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/is locked/, 'Another program has locked it: end its transaction, or that program'],
-  [/readonly/, 'Allow this program to write the file and its folder'],
+  [/readonly|EACCES|EROFS/, 'Allow this program to write the file and its folder'],
   [/unable to open/, 'Its folder must exist, and this program must be allowed to write there'],
   [/malformed|not a database/, 'Stop the programs that use it, and restore a backup'],
   [/is full/, 'Free some space on the disk'],
@@ -94,6 +97,23 @@ export function checkTables(
     );
   const hasRows = tables.some(({ name }) => APPEND_TABLES.includes(name));
   return { hasStates: columns.length > 0, hasRows, needsFormat: isOurs && version === 0 };
+}
+
+/** Throws if the database as a whole cannot be read. One damaged key or page does not count. */
+export function checkReadable(database: Database): void {
+  // Empties the cache, which would hide what has happened to the file.
+  database.exec('PRAGMA shrink_memory');
+  try {
+    database.exec('SELECT token FROM entities WHERE key = (SELECT min(key) FROM entities)');
+  } catch {
+    database.exec('SELECT token FROM entities WHERE key = (SELECT max(key) FROM entities)');
+  }
+}
+
+/** `SQLITE_FULL`, or any `SQLITE_IOERR` except a read beyond the end of a file. */
+export function isDiskFailure(error: unknown): boolean {
+  const { errcode = 0 } = error as { readonly errcode?: number };
+  return [10, 13].includes(errcode & 0xff) && errcode !== 522;
 }
 
 /** `SQLITE_BUSY` or `SQLITE_LOCKED`. Node.js does not document `errcode`, so other runtimes may lack it. */

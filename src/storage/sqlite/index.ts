@@ -1,6 +1,6 @@
 /**
  * The storage that keeps all states in one SQLite database. Saves that are made at the same time share a
- * transaction.
+ * transaction (`transactions.ts`). `connection.ts` opens, repairs and closes the database.
  *
  * A transaction skips its sync if it only opens keys without a row, or sweeps. Only a power failure loses it,
  * and that ends all holders of its tokens. A removal need not leave a row, because SQLite shows a commit
@@ -38,21 +38,14 @@ import {
   type RowChange,
   rowsOf,
 } from './appends.ts';
-import { checkTables, connectToRead, explained, isLocked, load, placeOf, prepareTables } from './file.ts';
-import { GroupCommit } from './group-commit.ts';
+import { Connection } from './connection.ts';
+import { checkTables, connectToRead, explained, load } from './file.ts';
 import { fromText, sqliteReader, toText } from './reader.ts';
 import { type EncodedRow, encodeRows, pageOf, TableRows } from './rows.ts';
 import { Sharing, versionOf } from './sharing.ts';
 import { IS_BLANK, SqliteSweep } from './sweep.ts';
 import { sqliteIndex, TermRows } from './terms.ts';
-
-/**
- * How long to wait while another program has locked the database. A lock lasts only for one write, unless
- * that program is paused. This is shorter than the default time-out of a call, so that the caller gets an
- * error that names the file.
- */
-const BUSY_MS = 4_000;
-const RETRY_MS = 20;
+import { Transactions } from './transactions.ts';
 
 const STATEMENTS = {
   dataVersion: 'PRAGMA data_version',
@@ -77,15 +70,6 @@ const STATEMENTS = {
 
 type Statements = Prepared<typeof STATEMENTS>;
 
-interface Step {
-  readonly sinceMs: number;
-  needsSync(statements: Statements): boolean;
-  run(statements: Statements): void;
-  done(): void;
-  failed(error: unknown): void;
-}
-
-const always = (): boolean => true;
 const never = (): boolean => false;
 
 interface Change {
@@ -129,9 +113,13 @@ interface Token {
  * time are written together. While another OS process has locked the database, only calls of this backend
  * wait, for up to 4 s. States can contain all values that can be sent between Beamish nodes.
  *
+ * Back up a live database with `beamish states backup`: node_modules/beamish/docs/operations/backups.md.
+ * **Never copy or read the database's files inside the app**, for example with `fs.cp()`. That drops SQLite's
+ * locks. The node logs an error and takes the locks again, but another program can damage the database in
+ * between.
+ *
  * `node.stop()` closes the database. When nothing uses it, the file alone contains all states, and you can
- * copy it. Back up a live database with `VACUUM INTO`, because `.backup` starts over after each save. A file
- * of zero bytes is a new database.
+ * copy it. A file of zero bytes is a new database.
  *
  * @param file - is created at the first use if it does not exist. Its folder must exist
  * @throws OptionsError if `file` is not a string, or this Node.js has no `node:sqlite`. An error of SQLite
@@ -147,127 +135,37 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   const codec = new StateCodec();
   // Loaded only when a program calls `sqlite()`, because Node.js prints a warning when the module is loaded.
   const { DatabaseSync } = load();
-  let database: Database | undefined;
-  let place = '';
   let statements: Statements;
   let rows: AppendedRows;
   let termRows: TermRows;
   let tableRows: TableRows;
   const sharing = new Sharing(file);
-  const sweep = new SqliteSweep((work) => run(() => work(database!), never));
-  /** Of the connection: whether its commits sync, and whether an `open` has committed. */
-  let syncs = true;
+  const sweep = new SqliteSweep((work) => transactions.run(work, never));
+  /** Whether an `open` has committed on this connection. */
   let hasOpened = false;
-  const disconnect = (): void => {
-    const closed = database;
-    database = undefined;
-    try {
-      // Moves all states into the main file. SQLite does this by itself only if the file is still the same
-      // one, and no other program uses it.
-      closed?.exec('PRAGMA wal_checkpoint(TRUNCATE)');
-    } catch {
-      // The states remain in the -wal file, where SQLite finds them.
-    }
-    closed?.close();
+  const forgetTables = (database: Database): void => {
+    rows = new AppendedRows(database, codec);
+    termRows = new TermRows(database);
+    tableRows = new TableRows(database);
   };
-  const connect = (): Database => {
-    if (database !== undefined && place === placeOf(file)) return database;
-    disconnect();
-    beforeConnect?.();
-    // The last connection deletes this file when it closes.
-    const isAlone = placeOf(`${file}-wal`) === '';
-    // The simulator replaces the class while it runs.
-    const opened = new (load().DatabaseSync)(file);
-    try {
-      prepareTables(opened, file);
-      statements = prepareAll(opened, STATEMENTS);
-      rows = new AppendedRows(opened, codec);
-      termRows = new TermRows(opened);
-      tableRows = new TableRows(opened);
-      sweep.connected(opened, isAlone);
-    } catch (error) {
-      opened.close();
-      throw error;
-    }
-    [syncs, hasOpened] = [true, false];
-    place = placeOf(file);
-    sharing.connected(versionOf(opened));
-    database = opened;
-    return opened;
-  };
+  const connection = new Connection(file, {
+    beforeConnect,
+    connected: (database, isAlone) => {
+      statements = prepareAll(database, STATEMENTS);
+      forgetTables(database);
+      sweep.connected(database, isAlone);
+      sharing.connected(versionOf(database));
+      hasOpened = false;
+    },
+  });
+  const transactions = new Transactions(file, connection, {
+    began: () => sharing.writes(connection.place, () => statements.dataVersion.get()!.data_version),
+    // A rollback may have undone the creation of tables.
+    rolledBack: forgetTables,
+  });
+  const run = <T>(work: (prepared: Statements) => T, needsSync?: () => boolean): Promise<T> =>
+    transactions.run(() => work(statements), needsSync);
 
-  /** SQLite lets a connection change its syncs only between transactions. */
-  const begin = (opened: Database, steps: readonly Step[]): void => {
-    const needsSync = (): boolean => steps.some((step) => step.needsSync(statements));
-    for (let wanted = needsSync(); ; wanted = true) {
-      if (wanted !== syncs) opened.exec(`PRAGMA synchronous = ${wanted ? 'FULL' : 'NORMAL'}`);
-      syncs = wanted;
-      opened.exec('BEGIN IMMEDIATE');
-      // Another program may have made a row meanwhile.
-      if (syncs || !needsSync()) return;
-      opened.exec('ROLLBACK');
-    }
-  };
-
-  let waiting: Step[] = [];
-  let isScheduled = false;
-  /**
-   * Runs all waiting steps in one transaction, because the disk needs about the same time for one step as for
-   * many.
-   */
-  const runAll = (): void => {
-    isScheduled = false;
-    let steps = waiting;
-    waiting = [];
-    try {
-      const opened = connect();
-      begin(opened, steps);
-      try {
-        sharing.writes(place, () => statements.dataVersion.get()!.data_version);
-        for (const step of steps) step.run(statements);
-        opened.exec('COMMIT');
-      } catch (error) {
-        // After some errors, SQLite has already ended the transaction.
-        if (opened.isTransaction !== false) opened.exec('ROLLBACK');
-        // This may have undone the creation of its tables.
-        rows = new AppendedRows(opened, codec);
-        termRows = new TermRows(opened);
-        tableRows = new TableRows(opened);
-        throw error;
-      }
-      for (const step of steps) step.done();
-    } catch (error) {
-      if (isLocked(error)) {
-        // SQLite itself would stop the whole program while it waits.
-        const isLate = ({ sinceMs }: Step): boolean => performance.now() - sinceMs >= BUSY_MS;
-        waiting = steps.filter((step) => !isLate(step));
-        steps = steps.filter(isLate);
-        if (waiting.length > 0) schedule(RETRY_MS);
-      } else disconnect();
-      for (const step of steps) step.failed(explained(error, file));
-    }
-  };
-  const group = new GroupCommit(() => waiting.length, runAll);
-  const schedule = (delayMs: number): void => {
-    if (isScheduled) return;
-    isScheduled = true;
-    if (delayMs === 0) group.schedule();
-    else setTimeout(runAll, delayMs);
-  };
-  const run = <T>(work: (prepared: Statements) => T, needsSync: Step['needsSync'] = always): Promise<T> =>
-    new Promise((settle, reject) => {
-      let result: T;
-      waiting.push({
-        sinceMs: performance.now(),
-        needsSync,
-        run: (prepared) => {
-          result = work(prepared);
-        },
-        done: () => settle(result),
-        failed: reject,
-      });
-      schedule(0);
-    });
   const change = async (
     key: string,
     token: Token,
@@ -275,7 +173,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   ): Promise<void> => {
     const next = nextToken();
     const changes = await run((prepared) => {
-      if (place !== token.place) return undefined;
+      if (connection.place !== token.place) return undefined;
       const [{ remove }, { save }] = [prepared, entry ? termRows.sql : prepared];
       const text = toText(key);
       const row = [text, token.bytes, token.latest];
@@ -324,10 +222,11 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
     let isValid: boolean;
     try {
       // A backup may have replaced the file.
-      connect();
+      connection.use();
       found = tableRows.read(text, range);
       isValid =
-        place === token.place && statements.hasToken.get(text, token.bytes, token.latest) !== undefined;
+        connection.place === token.place &&
+        statements.hasToken.get(text, token.bytes, token.latest) !== undefined;
     } catch (error) {
       throw explained(error, file);
     }
@@ -370,16 +269,22 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
           const nowMs = Date.now();
           const row = prepared.open.get(text, nowMs)!;
           if (row.state === null && row.alarm !== nowMs) prepared.date.run(nowMs, text);
-          const token: Token = { bytes: row.token, latest: row.token, place, hasLists: false, tables: '' };
+          const token: Token = {
+            bytes: row.token,
+            latest: row.token,
+            place: connection.place,
+            hasLists: false,
+            tables: '',
+          };
           return { token, read: readRow(row, text, token, !toAppend) };
         },
-        ({ hasRow }) => !hasOpened || hasRow.get(text) !== undefined,
+        () => !hasOpened || statements.hasRow.get(text) !== undefined,
       );
       hasOpened = true;
       const findReceipt = (id: string) => {
         if (!token.hasLists) return undefined;
         try {
-          if (database === undefined) connect();
+          connection.use();
           return rows.findReceipt(text, id);
         } catch (error) {
           throw explained(error, file);
@@ -422,10 +327,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       (await run((prepared) => prepared.keys.all(toText(name), toText(name)))).map(({ key }) =>
         fromText(key).slice(name.length + 1),
       ),
-    close: async () => {
-      if (waiting.length > 0) await run(() => {}).catch(() => {});
-      disconnect();
-    },
+    close: () => transactions.close(),
   };
   const inspection: Inspection = {
     index: sqliteIndex((work) => run(() => work(termRows)), codec, file),
@@ -436,15 +338,15 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
         explained: (error) => explained(error, file),
       }),
     discard: (key) =>
-      run(({ discard }) => {
-        discard.run(toText(key));
-        if (checkTables(database!, file).hasRows) rows.clear(toText(key));
+      transactions.run((database) => {
+        statements.discard.run(toText(key));
+        if (checkTables(database, file).hasRows) rows.clear(toText(key));
       }),
   };
   // A user may have replaced `open` with a method that returns other tokens. That must fail no transaction.
   const bytesOf = (token: unknown): unknown => {
     const given = token as Partial<Token> | undefined;
-    return given?.place === place ? given.bytes : undefined;
+    return given?.place === connection.place ? given.bytes : undefined;
   };
   const sweeper: Sweeper = {
     sweep: (host) => sweep.sweep(host),
@@ -458,7 +360,14 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
       }),
   };
   const takeWarning = (): string | undefined => sharing.takeWarning();
-  return withAbilities(storage, { realName: 'sqlite()', takeWarning, appends: true, inspection, sweeper });
+  return withAbilities(storage, {
+    realName: 'sqlite()',
+    takeWarning,
+    health: () => connection,
+    appends: true,
+    inspection,
+    sweeper,
+  });
 }
 
 const TOKEN_BYTES = 16;

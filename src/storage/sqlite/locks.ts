@@ -27,6 +27,19 @@ export function lockWatch(files: readonly string[]): () => boolean {
   return showsLocks ? () => descriptors.every((locked) => locked.some(hasLock)) : () => true;
 }
 
+/** Whether this OS process has the database open, and also a log or index of it that has been deleted. */
+export function usesDeletedLog(file: string): boolean {
+  try {
+    const path = realpathSync(file);
+    const open = new Set(readdirSync('/proc/self/fd').map(pathOf));
+    // If the database itself was deleted too, the log belongs to that earlier database.
+    if (!open.has(path) || open.has(`${path} (deleted)`)) return false;
+    return open.has(`${path}-wal (deleted)`) || open.has(`${path}-shm (deleted)`);
+  } catch {
+    return false;
+  }
+}
+
 function pathOf(descriptor: string): string | undefined {
   try {
     return readlinkSync(`/proc/self/fd/${descriptor}`);

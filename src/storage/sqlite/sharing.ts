@@ -10,7 +10,7 @@ import { messageOf } from '../../errors.ts';
 import type { Database } from './appends.ts';
 
 export interface Sqlite {
-  readonly DatabaseSync: new (file: string) => Database;
+  readonly DatabaseSync: new (file: string, options?: { readonly readOnly: boolean }) => Database;
 }
 
 /** Node.js prints a warning when the module is loaded, so nothing imports it. */

@@ -1,0 +1,229 @@
+/**
+ * The life of the connection with which one `sqlite()` writes. The connection opens at its first use, and
+ * again after an error or when another file has replaced the database. This file knows no keys or states.
+ *
+ * A commit counts only if the log, its index and the locks are still there afterwards (`write-ahead-log.ts`).
+ * If not, the repair moves the log into the database, which the open connection can do even with a deleted
+ * log, and then opens the database anew. A timer finds the same losses between commits, and empties an idle
+ * log.
+ *
+ * The connections of one OS process share the locks and the index, and SQLite renews these only when all
+ * connections have closed. So a repair closes the other storages on the file too. A repair cannot close a
+ * reader in the middle of its work, another thread's connection, or the user's own. Until those end, each
+ * commit is followed by a checkpoint. If they keep a deleted log in use, nothing is written.
+ */
+import { accessSync, constants } from 'node:fs';
+import { shared } from '../../copies.ts';
+import { simulated } from '../../platform/simulated.ts';
+import type { Health } from '../abilities.ts';
+import type { Database } from './appends.ts';
+import { checkReadable, explained, isLocked, load, placeOf, prepareTables } from './file.ts';
+import { usesDeletedLog } from './locks.ts';
+import { describeLoss, type Loss, WriteAheadLog } from './write-ahead-log.ts';
+
+const UPKEEP_MS = 1_000;
+/** How long a commit into a deleted log waits for its checkpoint before it fails. */
+const RESCUE_MS = 250;
+
+/** A repair has to wait for another connection. Nothing was written, so the caller may try again. */
+export class RepairPendingError extends Error {}
+
+interface Opened {
+  readonly database: Database;
+  readonly place: string;
+  /** Undefined in a simulation, whose runs must not depend on the real machine. */
+  readonly log: WriteAheadLog | undefined;
+  report(loss: Loss): void;
+  close(): void;
+}
+
+const inThisThread = shared('sqlite connections', () => new Set<Opened>());
+
+export interface ConnectionHooks {
+  /** May create the folder, or throw. */
+  readonly beforeConnect: (() => void) | undefined;
+  /** @param isAlone - whether no other connection was open */
+  connected(database: Database, isAlone: boolean): void;
+}
+
+export class Connection implements Health {
+  /** Identifies the file that was opened last. */
+  place = '';
+  readonly #file: string;
+  readonly #hooks: ConnectionHooks;
+  readonly #listeners = new Set<(message: string) => void>();
+  #opened: Opened | undefined;
+  /** The loss that the listeners know of, until a repair has succeeded. */
+  #reported: Loss | undefined;
+
+  constructor(file: string, hooks: ConnectionHooks) {
+    this.#file = file;
+    this.#hooks = hooks;
+  }
+
+  /** Returns the open database. Do not call this inside a transaction. */
+  use(): Database {
+    if (this.#isReplaced()) this.close();
+    const loss = this.#opened?.log?.deletedFile();
+    if (loss !== undefined) this.#repair(loss);
+    this.#opened ??= this.#open();
+    return this.#opened.database;
+  }
+
+  /** Call this with the write lock. Until then, another process can save a deleted log and begin a new one. */
+  beforeWrite(): void {
+    if (this.#opened!.log?.deletedFile() !== undefined) throw new RepairPendingError('its log was deleted');
+  }
+
+  /** Throws if the last commit might not survive a crash. */
+  afterCommit(): void {
+    const { log } = this.#opened!;
+    const loss = log?.loss();
+    if (log === undefined || loss === undefined) return;
+    if (loss === 'locks' && !log.beganLocked) log.checkpoint();
+    else this.#repair(loss, RESCUE_MS);
+    // Another process may have built a new index without this commit.
+    if (loss === 'index') throw new Error('its file -shm was deleted during a write');
+  }
+
+  /** Closes the database, unless this connection has the only copy of commits in a deleted log. */
+  close(): void {
+    const opened = this.#opened;
+    if (opened === undefined) return;
+    let loss: Loss | undefined;
+    try {
+      loss = this.#isReplaced() ? undefined : opened.log?.loss();
+      if (loss !== undefined) this.#repair(loss, RESCUE_MS);
+      // SQLite does this by itself only if the file is still the same one, and no other program uses it.
+      else opened.database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+    } catch {
+      // The commits remain in the log. If that is deleted, the timer tries again.
+      if (loss === 'log') return;
+    }
+    this.#opened?.close();
+  }
+
+  async check(): Promise<void> {
+    try {
+      // Somebody may be moving a backup into place, so a check does not replace a deleted database.
+      if (this.#isReplaced() && placeOf(this.#file) === '') return;
+      checkReadable(this.use());
+      if (this.place !== '') accessSync(this.#file, constants.R_OK | constants.W_OK);
+    } catch (error) {
+      if (isLocked(error)) return;
+      if (!(error instanceof RepairPendingError)) this.close();
+      throw explained(error, this.#file);
+    }
+  }
+
+  onError(listener: (message: string) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  #isReplaced(): boolean {
+    return this.#opened !== undefined && this.place !== placeOf(this.#file);
+  }
+
+  #open(): Opened {
+    const file = this.#file;
+    const isReal = simulated.env?.() === undefined;
+    this.#hooks.beforeConnect?.();
+    if (isReal) leaveDeletedLog(file);
+    // The last connection deletes this file when it closes.
+    const isAlone = placeOf(`${file}-wal`) === '';
+    // The simulator replaces the class while it runs.
+    const database = new (load().DatabaseSync)(file);
+    try {
+      prepareTables(database, file);
+      this.place = placeOf(file);
+      const log = isReal ? WriteAheadLog.of(database) : undefined;
+      this.#hooks.connected(database, isAlone);
+      return this.#watch(database, log);
+    } catch (error) {
+      database.close();
+      throw error;
+    }
+  }
+
+  #watch(database: Database, log: WriteAheadLog | undefined): Opened {
+    const timer = log && setInterval(() => this.#upkeep(log), UPKEEP_MS).unref();
+    if (log?.beganLocked) this.#reported = undefined;
+    const opened: Opened = {
+      database,
+      place: this.place,
+      log,
+      report: (loss) => {
+        if (loss === this.#reported) return;
+        this.#reported = loss;
+        for (const listener of this.#listeners) listener(describeLoss(loss, this.#file));
+      },
+      close: () => {
+        if (timer !== undefined) clearInterval(timer);
+        inThisThread.delete(opened);
+        this.#opened = undefined;
+        database.close();
+      },
+    };
+    if (log !== undefined) inThisThread.add(opened);
+    return opened;
+  }
+
+  #upkeep(log: WriteAheadLog): void {
+    try {
+      if (this.#isReplaced()) return;
+      const loss = log.loss();
+      if (loss === undefined) log.checkpointIfIdle();
+      else this.#repair(loss);
+    } catch {
+      // The timer tries again, and the next transaction or check reports a lasting error.
+    }
+  }
+
+  #repair(loss: Loss, waitMs = 0): void {
+    repair(this.#opened!, this.#file, loss, waitMs);
+  }
+}
+
+const openedAt = (place: string): Opened[] => [...inThisThread].filter((one) => one.place === place);
+
+/** Keeps a new connection from sharing an index with connections that have another, deleted log. */
+function leaveDeletedLog(file: string): void {
+  const [other] = openedAt(placeOf(file));
+  const loss = other?.log?.deletedFile();
+  if (loss !== undefined) repair(other!, file, loss, 0);
+  if (usesDeletedLog(file))
+    throw new RepairPendingError(
+      'another connection of this OS process still uses its deleted log. Close that connection, or restart the program',
+    );
+}
+
+/** Saves the log, and closes all storages of this thread on the file. Each reconnects at its next use. */
+function repair({ place, log }: Opened, file: string, loss: Loss, waitMs: number): void {
+  const all = openedAt(place);
+  for (const one of all) one.report(loss);
+  // A deleted index lacks the later commits of other processes, which a checkpoint would discard.
+  const isSaved = loss === 'index' || log!.checkpoint(waitMs);
+  if (!isSaved && log!.deletedFile() === 'log')
+    throw new RepairPendingError(
+      'its log was deleted, and a transaction of another connection prevents the repair. End that transaction, and do not stop this program before',
+    );
+  const keeper = log!.deletedFile() && keepLog(file);
+  for (const one of all) one.close();
+  keeper?.close();
+}
+
+/**
+ * The last connection deletes the log by its name, which may by now be that of a crashed process's new log.
+ * A read-only connection deletes nothing. So this function opens one, which the caller must close last.
+ */
+function keepLog(file: string): Database | undefined {
+  let keeper: Database | undefined;
+  try {
+    keeper = new (load().DatabaseSync)(file, { readOnly: true });
+    keeper.exec('PRAGMA schema_version');
+  } catch {
+    // The next connection reports why the database cannot be read.
+  }
+  return keeper;
+}

@@ -1,0 +1,133 @@
+/**
+ * Runs the work that is waiting at the same time in one transaction, because the disk needs about the same
+ * time for one step as for many. While another program has locked the database, the work waits without
+ * blocking the event loop.
+ */
+import type { Database } from './appends.ts';
+import { type Connection, RepairPendingError } from './connection.ts';
+import { explained, isLocked } from './file.ts';
+import { GroupCommit } from './group-commit.ts';
+
+/**
+ * How long to wait while another program has locked the database. A lock lasts only for one write, unless
+ * that program is paused. This is shorter than the default time-out of a call, so that the caller gets an
+ * error that names the file.
+ */
+const BUSY_MS = 4_000;
+const RETRY_MS = 20;
+
+interface Step {
+  readonly sinceMs: number;
+  needsSync(): boolean;
+  run(database: Database): void;
+  done(): void;
+  failed(error: unknown): void;
+}
+
+export interface TransactionHooks {
+  began(): void;
+  rolledBack(database: Database): void;
+}
+
+const always = (): boolean => true;
+
+export class Transactions {
+  readonly #file: string;
+  readonly #connection: Connection;
+  readonly #hooks: TransactionHooks;
+  readonly #group = new GroupCommit(
+    () => this.#waiting.length,
+    () => this.#runAll(),
+  );
+  #waiting: Step[] = [];
+  #isScheduled = false;
+  /** Set while the commits of this connection skip their sync. A new connection syncs. */
+  #withoutSync: Database | undefined;
+
+  constructor(file: string, connection: Connection, hooks: TransactionHooks) {
+    this.#file = file;
+    this.#connection = connection;
+    this.#hooks = hooks;
+  }
+
+  /** Resolves after the commit. If `work` throws, all work in the same transaction fails. */
+  run<T>(work: (database: Database) => T, needsSync: () => boolean = always): Promise<T> {
+    return new Promise((resolve, reject) => {
+      let result: T;
+      this.#waiting.push({
+        sinceMs: performance.now(),
+        needsSync,
+        run: (database) => {
+          result = work(database);
+        },
+        done: () => resolve(result),
+        failed: reject,
+      });
+      this.#schedule(0);
+    });
+  }
+
+  /** Closes the connection after the waiting work. */
+  async close(): Promise<void> {
+    if (this.#waiting.length > 0) await this.run(() => {}).catch(() => {});
+    this.#connection.close();
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    if (delayMs === 0) this.#group.schedule();
+    else setTimeout(() => this.#runAll(), delayMs);
+  }
+
+  #runAll(): void {
+    this.#isScheduled = false;
+    let steps = this.#waiting;
+    this.#waiting = [];
+    let hasCommitted = false;
+    try {
+      this.#commit(this.#connection.use(), steps);
+      hasCommitted = true;
+      this.#connection.afterCommit();
+      for (const step of steps) step.done();
+    } catch (error) {
+      if (!hasCommitted && (isLocked(error) || error instanceof RepairPendingError)) {
+        const nowMs = performance.now();
+        const isLate = ({ sinceMs }: Step): boolean => nowMs - sinceMs >= BUSY_MS;
+        this.#waiting = steps.filter((step) => !isLate(step));
+        steps = steps.filter(isLate);
+        if (this.#waiting.length > 0) this.#schedule(RETRY_MS);
+      } else this.#connection.close();
+      for (const step of steps) step.failed(explained(error, this.#file));
+    }
+  }
+
+  #commit(database: Database, steps: readonly Step[]): void {
+    this.#begin(database, steps);
+    try {
+      this.#connection.beforeWrite();
+      this.#hooks.began();
+      for (const step of steps) step.run(database);
+      database.exec('COMMIT');
+    } catch (error) {
+      // After some errors, SQLite has already ended the transaction.
+      if (database.isTransaction !== false) database.exec('ROLLBACK');
+      this.#hooks.rolledBack(database);
+      throw error;
+    }
+  }
+
+  /** SQLite lets a connection change its syncs only between transactions. */
+  #begin(database: Database, steps: readonly Step[]): void {
+    const needsSync = (): boolean => steps.some((step) => step.needsSync());
+    for (let wanted = needsSync(); ; wanted = true) {
+      const syncs = this.#withoutSync !== database;
+      if (wanted !== syncs) database.exec(`PRAGMA synchronous = ${wanted ? 'FULL' : 'NORMAL'}`);
+      this.#withoutSync = wanted ? undefined : database;
+      database.exec('BEGIN IMMEDIATE');
+      // Another program may have made a row meanwhile.
+      if (wanted || !needsSync()) return;
+      database.exec('ROLLBACK');
+    }
+  }
+}
