@@ -137,9 +137,8 @@ export class Connection implements Health {
     try {
       prepareTables(database, file);
       this.place = placeOf(file);
-      const log = isReal ? WriteAheadLog.of(database) : undefined;
       this.#hooks.connected(database, isAlone);
-      return this.#watch(database, log);
+      return this.#watch(database, isReal ? WriteAheadLog.of(database) : undefined);
     } catch (error) {
       database.close();
       throw error;
@@ -160,6 +159,7 @@ export class Connection implements Health {
       },
       close: () => {
         if (timer !== undefined) clearInterval(timer);
+        log?.stopWatching();
         inThisThread.delete(opened);
         this.#opened = undefined;
         database.close();

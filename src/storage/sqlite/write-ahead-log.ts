@@ -7,7 +7,7 @@
 import { statSync } from 'node:fs';
 import type { Database } from './appends.ts';
 import { isDiskFailure, isLocked, placeOf } from './file.ts';
-import { lockWatch } from './locks.ts';
+import { type OpenLockWatch, openLockWatch } from './locks.ts';
 
 export type Loss = 'log' | 'index' | 'locks';
 
@@ -27,7 +27,7 @@ export class WriteAheadLog {
   readonly #log: string;
   readonly #hasLog: () => boolean;
   readonly #hasIndex: () => boolean;
-  readonly #hasLocks: () => boolean;
+  readonly #locks: OpenLockWatch;
   /** The log's size and time of change at the last `checkpointIfIdle`. */
   #lastSeen = '';
 
@@ -44,8 +44,8 @@ export class WriteAheadLog {
     this.#log = `${file}-wal`;
     this.#hasLog = fileWatch(this.#log);
     this.#hasIndex = fileWatch(`${file}-shm`);
-    this.#hasLocks = lockWatch([file, `${file}-shm`]);
-    this.beganLocked = this.#hasLocks();
+    this.#locks = openLockWatch([file, `${file}-shm`]);
+    this.beganLocked = this.#locks.hasLocks();
   }
 
   deletedFile(): Loss | undefined {
@@ -53,9 +53,9 @@ export class WriteAheadLog {
     return this.#hasIndex() ? undefined : 'index';
   }
 
-  /** Also checks the locks, which costs more than `deletedFile`. */
+  /** Like `deletedFile`, but also checks the locks. */
   loss(): Loss | undefined {
-    return this.deletedFile() ?? (this.#hasLocks() ? undefined : 'locks');
+    return this.deletedFile() ?? (this.#locks.hasLocks() ? undefined : 'locks');
   }
 
   /**
@@ -82,6 +82,10 @@ export class WriteAheadLog {
     const seen = `${size} ${mtimeMs}`;
     if (size > 0 && seen === this.#lastSeen) this.checkpoint();
     this.#lastSeen = seen;
+  }
+
+  stopWatching(): void {
+    this.#locks.close();
   }
 }
 
