@@ -1,0 +1,113 @@
+/**
+ * Finds the keys that a copy under a new entity name would cut off from work in flight. Stored sends, calls,
+ * parents and requests for permits contain addresses, and a copy does not rewrite these.
+ *
+ * Other work survives a rename. A receiver recognizes a repeated send by its id, whatever the sender is
+ * called. A call that has not been attempted takes its address from the new code. A permit that was granted
+ * returns to its limiter by itself.
+ */
+import { messageOf } from '../../../errors.ts';
+import type { Envelope, Lists } from '../../../storage/envelope.ts';
+import { entityOf } from '../../../storage/reader.ts';
+import { allRowsOf } from '../../../storage/rows.ts';
+import { KEPT, OUTBOX, type QueuedRun, type StoredSend } from '../../../storage/stored-sends.ts';
+import { hasEnded, labelOf, stepsOf } from '../../../storage/stored-tasks.ts';
+import { type Access, forEachKey } from './access.ts';
+import { lacksRows, type Value } from './rows.ts';
+
+/** Work of one key that involves another key. */
+interface Link {
+  readonly to: string;
+  /** Whether the other key needs this key's address too. */
+  readonly isMutual: boolean;
+  /** Completes a sentence between the two addresses. */
+  readonly verb: string;
+}
+
+/**
+ * Returns the keys of the entity that must keep their name for now, each with the reason. Such a key may have
+ * no state yet, if a send is on its way to the key. Reads the keys of all entities, because only the sender
+ * knows of a send.
+ *
+ * @param proceed - called before each key, and may throw
+ */
+export async function strandedByRename(
+  source: Access,
+  entity: string,
+  proceed: () => Promise<void>,
+): Promise<Map<string, string>> {
+  const stranded = new Map<string, string>();
+  const examine = async (key: string, envelope: Envelope | undefined, readRows?: Value['readRows']) => {
+    if (envelope?.lists === undefined) return;
+    const isRenamed = entityOf(key) === entity;
+    for await (const { to, isMutual, verb } of linksOf(envelope.lists, readRows))
+      if (entityOf(to) === entity || (isRenamed && isMutual))
+        stranded.set(
+          isRenamed ? key : to,
+          `${key} ${verb} ${to}, and a rename would strand that work. Let the work end under the old name, or cancel it with "beamish tasks cancel". Then remove the partial copy, and copy again`,
+        );
+  };
+  const unknown = (key: string, error: unknown): void => {
+    if (entityOf(key) === entity) stranded.set(key, messageOf(error));
+    else source.warn(`cannot tell whether ${key} has open work for ${entity}: ${messageOf(error)}`);
+  };
+
+  if (source.readsByOpening)
+    source.warn(
+      `${source.place} cannot list other entities. Make sure that none has open work for ${entity}`,
+    );
+  const filter = { entity: source.readsByOpening ? entity : undefined, withAbsent: true, unknown };
+  const keys = await source.keys(filter);
+  // A custom backend does not list a singleton.
+  await forEachKey(keys.length === 0 ? [entity] : keys, async (key) => {
+    await proceed();
+    try {
+      const head = await source.read(key);
+      if (lacksRows(head) && keptTables(head!.lists!).length > 0)
+        await source.snapshot(key, (envelope, { rows }) => examine(key, envelope, rows));
+      else await examine(key, head);
+    } catch (error) {
+      unknown(key, error);
+    }
+  });
+  return stranded;
+}
+
+async function* linksOf(lists: Lists, readRows: Value['readRows']): AsyncGenerator<Link> {
+  for (const task of lists.tasks ?? []) {
+    if (task.isOutbox || hasEnded(task)) continue;
+    const parent = task.caller?.parent;
+    if (parent) yield { to: parent.address, isMutual: true, verb: `runs "${task.name}" as a child of` };
+    for (const step of stepsOf(task, lists)) {
+      if (step.end !== undefined) continue;
+      const waits = `waits in "${labelOf(step)}" for`;
+      if (step.sinceMs !== undefined)
+        yield { to: step.to!, isMutual: true, verb: `${waits} a call or child in` };
+      if (step.asksMs !== undefined)
+        yield { to: step.limiter!, isMutual: true, verb: `${waits} a permit of` };
+    }
+  }
+  for await (const [list, entry] of keptEntries(lists, readRows))
+    if (list === OUTBOX) {
+      const { to, isOptional } = entry as StoredSend;
+      if (!isOptional) yield { to, isMutual: false, verb: 'has a send in its outbox for' };
+    } else {
+      const parent = (entry as QueuedRun).caller?.parent;
+      if (parent) yield { to: parent.address, isMutual: true, verb: 'has queued a run as a child of' };
+    }
+}
+
+const keptTables = ({ tables = [] }: Lists): NonNullable<Lists['tables']> =>
+  tables.filter(({ name }) => name.startsWith(KEPT));
+
+/** Yields the sends and the queued runs, from the head and from rows. */
+async function* keptEntries(
+  lists: Lists,
+  readRows: Value['readRows'],
+): AsyncGenerator<readonly [list: string, entry: unknown]> {
+  for (const [list, , entry] of lists.kept ?? []) yield [list, entry];
+  for (const { id, name } of keptTables(lists))
+    if (lists.rows === undefined)
+      for await (const page of allRowsOf(id, readRows!)) for (const { value } of page) yield [name, value];
+    else for (const [table, , entry] of lists.rows) if (table === id) yield [name, entry];
+}
