@@ -154,6 +154,11 @@ export class Entities {
     return [...this.#storages.leases.values()].flatMap(({ problem }) => problem ?? []);
   }
 
+  /** Why storages on disk cannot be used. */
+  get unusableStorages(): string[] {
+    return this.#storages.unusable;
+  }
+
   services(): { readonly name: string; readonly actor: AnyActor; readonly args: readonly [] }[] {
     const forwarders = [...this.#core.hosted.values()].map(({ name, definition }) => ({
       name: entranceName(name),
@@ -375,6 +380,7 @@ export class Entities {
     if (isHost) {
       const nowMs = clock.nowMs();
       for (const hosted of core.hosted.values()) hosted.tick(nowMs);
+      this.#storages.check();
       core.budget.tick(nowMs);
       this.search.indexer.tick(nowMs);
       this.#uses.tick(nowMs);
@@ -451,6 +457,7 @@ export class Entities {
     };
     const leases = Array.from(this.#storages.leases.values(), (one) => one.close());
     await Promise.all([...leases, ...[...this.#core.hosted.values()].map(close)]);
+    this.#storages.endChecks();
     this.siblings.close();
   }
 
