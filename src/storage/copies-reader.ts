@@ -1,7 +1,8 @@
 /** Reads the states of `copies()`, with the requests that `copy-keeper.ts` answers. */
 
 import { type Copy, type Opening, withCopy } from './copy.ts';
-import { isJournal, Journal } from './journal.ts';
+import { isJournal, valueIn } from './journal.ts';
+import { headOfBytes, snapshotOfBytes } from './journal-reader.ts';
 import { isOf, keysWithAlarms, type Reader } from './reader.ts';
 import { shardsOf } from './shards.ts';
 import { StateCodec } from './state-codec.ts';
@@ -24,17 +25,23 @@ export function copiesReader(ask: AskHosts): Reader {
     const answers = (await ask('due', [0, until, true])) as { readonly shards?: readonly number[] }[];
     return [...new Set(answers.flatMap(({ shards }) => shards ?? [...Array(shardsOf(false)).keys()]))];
   };
+  const bytesOf = async (key: string): Promise<Buffer | undefined> => {
+    const answers = (await ask('open', [key, FIRST])) as { readonly copies: readonly Copy[] }[];
+    const [newest] = answers.flatMap(({ copies }) => copies).reduce(withCopy, []);
+    const bytes = newest?.bytes;
+    return bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  };
   return {
     keys: async ({ entity, withAbsent }) => {
       const saved = (await ask('keys', [''])).flat() as string[];
       const waking = withAbsent ? await keysWithAlarms({ due, dueShards }, shardsOf(false)) : [];
       return [...new Set([...saved, ...waking])].filter((key) => isOf(entity, key));
     },
+    head: async (key) => headOfBytes(codec, await bytesOf(key)),
+    snapshot: async (key, work) => await work(snapshotOfBytes(codec, await bytesOf(key))),
     read: async (key) => {
-      const answers = (await ask('open', [key, FIRST])) as { readonly copies: readonly Copy[] }[];
-      const [newest] = answers.flatMap(({ copies }) => copies).reduce(withCopy, []);
-      const bytes = newest?.bytes;
-      return bytes && (isJournal(bytes) ? new Journal(codec, bytes, false).value(true) : codec.decode(bytes));
+      const bytes = await bytesOf(key);
+      return bytes && (isJournal(bytes) ? valueIn(codec, bytes, true) : codec.decode(bytes));
     },
   };
 }

@@ -20,9 +20,12 @@ import type { SaveDetails } from './index.ts';
 import { isDeletion, type StoredRow } from './rows.ts';
 import type { StateCodec } from './state-codec.ts';
 
-const [HEAD, ABSENT, EVENT, RECEIPT] = [1, 2, 3, 4];
+const [HEAD, ABSENT] = [1, 2];
+export const EVENT = 3;
+export const RECEIPT = 4;
 export const FRAME = 5;
-const [ROW, DELETION] = [6, 7];
+export const ROW = 6;
+const DELETION = 7;
 export const ENTRY_BYTES = 17;
 
 const GROWTH = 3;
@@ -45,15 +48,15 @@ export function entry(kind: number, tag: number, number: number, content: Uint8A
 }
 
 export const endOf = (bytes: Buffer, at: number): number => at + ENTRY_BYTES + bytes.readUInt32BE(at + 1);
-const tagOf = (bytes: Buffer, at: number): number => bytes.readUInt32BE(at + 5);
-const numberOf = (bytes: Buffer, at: number): number => bytes.readDoubleBE(at + 9);
+export const tagOf = (bytes: Buffer, at: number): number => bytes.readUInt32BE(at + 5);
+export const numberOf = (bytes: Buffer, at: number): number => bytes.readDoubleBE(at + 9);
 const hashOf = (id: string): number => Number.parseInt(hash('sha1', id).slice(0, 8), 16);
 
 export function contentAt<T>(codec: StateCodec, bytes: Buffer, at: number): T {
   return codec.decode(bytes.subarray(at + ENTRY_BYTES, endOf(bytes, at))) as T;
 }
 
-const addressAt = (bytes: Buffer, at: number): string =>
+export const addressAt = (bytes: Buffer, at: number): string =>
   bytes.toString('latin1', at + ENTRY_BYTES, at + ENTRY_BYTES + tagOf(bytes, at));
 
 function entryOfRow(codec: StateCodec, row: StoredRow): Buffer {
@@ -62,7 +65,7 @@ function entryOfRow(codec: StateCodec, row: StoredRow): Buffer {
   return entry(ROW, address.length, 0, Buffer.concat([address, codec.encode(row[2])]));
 }
 
-function rowAt(codec: StateCodec, bytes: Buffer, at: number): StoredRow {
+export function rowAt(codec: StateCodec, bytes: Buffer, at: number): StoredRow {
   const [table, key] = addressAt(bytes, at).split('/');
   return [table!, key!, codec.decode(bytes.subarray(at + ENTRY_BYTES + tagOf(bytes, at), endOf(bytes, at)))];
 }
@@ -77,7 +80,7 @@ export function entriesOf(codec: StateCodec, value: Appended, { shard, alarm }: 
   ]);
 }
 
-function lastHead(bytes: Buffer): number {
+export function lastHead(bytes: Buffer): number {
   let last = 0;
   for (let at = 0; at < bytes.length; at = endOf(bytes, at)) if (bytes[at]! <= ABSENT) last = at;
   return last;
@@ -90,7 +93,7 @@ export function detailsIn(bytes: Buffer): SaveDetails {
 }
 
 /** Returns the last head, and the positions of the entries that count, first that of the head. */
-function liveIn(
+export function liveIn(
   codec: StateCodec,
   bytes: Buffer,
   untilMs = 0,

@@ -4,8 +4,9 @@ import { AlarmIndex } from './alarm-index.ts';
 import { type Appended, type AppendingStorage, isAppended } from './appended.ts';
 import type { SaveDetails, Storage } from './index.ts';
 import { compacted, entriesOf, isOfAbsentKey, Journal } from './journal.ts';
+import { headOfBytes, snapshotOfBytes } from './journal-reader.ts';
 import { allRowsIn, countIn, type MemoryRows, pageIn, rowsAfter } from './memory-rows.ts';
-import { DamagedError, isOf, type Reader } from './reader.ts';
+import { DamagedError, isOf, type Reader, SMALL_LISTS_BYTES } from './reader.ts';
 import { missingTable } from './rows.ts';
 import { StateCodec } from './state-codec.ts';
 import { BLANK_MS, type Sweeper, sweepInMemory } from './sweeper.ts';
@@ -54,22 +55,35 @@ export function memory(): Storage {
   const exists = (saved: Entry['saved']): boolean =>
     saved instanceof Journal ? !isOfAbsentKey(saved.bytes) : saved !== undefined;
   const indexed = (entry: Entry): Entry | undefined => (entry.saved === undefined ? undefined : entry);
+  const longJournalOf = (key: string): Buffer | undefined => {
+    const saved = entries.get(key)?.saved;
+    return saved instanceof Journal && saved.bytes.length > SMALL_LISTS_BYTES ? saved.bytes : undefined;
+  };
   const reader: Reader = {
-    keys: async ({ entity, withAbsent }) =>
-      [...entries].flatMap(([key, { saved }]) =>
-        (withAbsent ? saved !== undefined : exists(saved)) && isOf(entity, key) ? key : [],
-      ),
+    keys: async ({ entity, withAbsent }) => {
+      const keys: string[] = [];
+      for (const [key, { saved }] of entries)
+        if ((withAbsent ? saved !== undefined : exists(saved)) && isOf(entity, key)) keys.push(key);
+      return keys;
+    },
+    head: async (key) => {
+      const bytes = longJournalOf(key);
+      return bytes
+        ? headOfBytes(codec, bytes)
+        : { value: decoded(entries.get(key), true, false), hasLists: true };
+    },
     read: async (key) => decoded(entries.get(key), true, false),
     rows: async (key, range) => {
       const rows = tables.get(entries.get(key)!);
       if (!rows?.has(range.table)) throw new DamagedError(missingTable(key, storage.place!));
       return pageIn(codec, rows, range);
     },
-    snapshot: async (key, work) => {
+    snapshot: async (key, work, takesPages) => {
       // A write replaces these maps, and changes none.
       const rows = tables.get(entries.get(key)!)!;
+      const bytes = takesPages && longJournalOf(key);
       return await work({
-        value: decoded(entries.get(key), true, false),
+        ...(bytes ? snapshotOfBytes(codec, bytes) : { value: decoded(entries.get(key), true, false) }),
         rows: async (range) => pageIn(codec, rows, range),
         count: async (table) => countIn(rows, table),
       });

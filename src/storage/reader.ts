@@ -1,9 +1,16 @@
 /**
  * How `../entity/operations/` looks into a built-in storage. Unlike `open`, a reader makes no token
- * invalid, and creates nothing.
+ * invalid, and creates or migrates nothing.
+ *
+ * Tools list keys with `keyPages`, and read a key with `head`. If they need lists or rows that the head lacks,
+ * they take a `snapshot`, and read counts and pages from it.
+ *
+ * A program may give the storage of one release to another release (`abilities.ts`). So `keys` and `read`,
+ * which load everything, stay for 0.2.0, and `keyPagesOf` and `headIn` fall back on them.
  */
 import { recognise } from '../copies.ts';
 import { OptionsError } from '../errors.ts';
+import type { Appended, Head, Receipt, StoredEvent } from './appended.ts';
 import type { Storage } from './index.ts';
 import type { RowPage, RowRange } from './rows.ts';
 import type { TermIndex } from './term-index.ts';
@@ -22,19 +29,58 @@ export class MissingStorageError extends OptionsError {
 recognise(DamagedError, 'DamagedError');
 recognise(MissingStorageError, 'MissingStorageError');
 
+/** If the events and receipts of a key have no more bytes, they come with its head. */
+export const SMALL_LISTS_BYTES = 32_000;
+/** A page of events or receipts ends with the entry that exceeds this. */
+export const PAGE_BYTES = 500_000;
+export const ENTRIES_PER_PAGE = 1_000;
+export const KEYS_PER_PAGE = 5_000;
+
 export interface KeyFilter {
   /** Undefined means all entities. */
   readonly entity: string | undefined;
   /** Whether removed keys count that still have idempotency keys. */
   readonly withAbsent: boolean;
+  /**
+   * Set if the keys of `Storage.keys` are enough, and may come twice. Then `files()` trusts its list of removed
+   * keys, and need not open each file.
+   */
+  readonly asHost?: true;
   /** Called for stored data that is so damaged that its key is not known. */
   unknown(place: string, error: unknown): void;
 }
 
+export interface KeyHead {
+  readonly value: unknown;
+  /** If false, the `events` and `receipts` of the value are empty, whatever is stored. */
+  readonly hasLists: boolean;
+}
+
+export interface EventRange {
+  /** A position in `feeds`. */
+  readonly feed: number;
+  /** Numbers of events. `to` is excluded. */
+  readonly from: number;
+  readonly to: number;
+  readonly reverse: boolean;
+  readonly limit: number;
+}
+
+/** The events of a key, and the receipts that had not expired at its last write. */
+export interface ListReads {
+  /** Returns the first events of the range. Only an empty page shows the end of the range. */
+  events(range: EventRange): Promise<readonly StoredEvent[]>;
+  countEvents(feed: number, from: number): Promise<number>;
+  /** Yields pages in any order. */
+  receipts(): AsyncIterable<readonly Receipt[]>;
+  countReceipts(): Promise<number>;
+}
+
 /** One key at one commit, whatever is written meanwhile. */
 export interface Snapshot {
-  /** As from `Reader.read`. */
   readonly value: unknown;
+  /** Set if the value lacks its events and receipts. */
+  readonly lists?: ListReads | undefined;
   rows(range: RowRange): Promise<RowPage>;
   /** @param table - its id */
   count(table: string): Promise<number>;
@@ -43,12 +89,19 @@ export interface Snapshot {
 export interface Reader {
   /** Returns whole keys in any order, also those of singletons and of values that cannot be read. */
   keys(query: KeyFilter): Promise<readonly string[]>;
+  /** Like `keys`, in pages, which may be empty. */
+  keyPages?(query: KeyFilter): AsyncIterable<readonly string[]>;
+  /** Like `read`, but leaves out long lists. */
+  head?(key: string): Promise<KeyHead>;
   /** Returns the whole value, as `open` does, but without the rows that are kept apart (`rows.ts`). */
   read(key: string): Promise<unknown>;
   /** Reads rows that are kept apart. @throws DamagedError also if the table has been dropped */
   rows?(key: string, range: RowRange): Promise<RowPage>;
-  /** Set together with `rows`. A snapshot takes a connection of a database until the work has ended. */
-  snapshot?<T>(key: string, work: (snapshot: Snapshot) => Promise<T>): Promise<T>;
+  /**
+   * Set together with `rows` or `head`. A snapshot takes a connection of a database until the work has ended.
+   * @param takesPages - whether the work knows `lists`, which that of 0.2.0 does not
+   */
+  snapshot?<T>(key: string, work: (snapshot: Snapshot) => Promise<T>, takesPages?: true): Promise<T>;
   close?(): Promise<void>;
 }
 
@@ -60,6 +113,25 @@ export interface Inspection {
   readonly whyReadOnly?: string;
   readonly index?: TermIndex | undefined;
 }
+
+export async function* keyPagesOf(reader: Reader, query: KeyFilter): AsyncGenerator<readonly string[]> {
+  yield* reader.keyPages?.(query) ?? [await reader.keys(query)];
+}
+
+export const headIn = (reader: Reader, key: string): Promise<KeyHead> =>
+  reader.head?.(key) ?? reader.read(key).then((value) => ({ value, hasLists: true }));
+
+/** Returns both ways to list keys. */
+export const listing = (keyPages: NonNullable<Reader['keyPages']>): Pick<Reader, 'keys' | 'keyPages'> => ({
+  keyPages,
+  keys: async (query) => {
+    const pages: (readonly string[])[] = [];
+    for await (const page of keyPages(query)) pages.push(page);
+    return pages.flat();
+  },
+});
+
+export const withoutLists = (head: Head): Appended => ({ ...head, events: [], receipts: [] });
 
 export const entityOf = (key: string): string => key.split('/', 1)[0]!;
 

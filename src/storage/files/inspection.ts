@@ -3,65 +3,110 @@
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isJournal, valueIn } from '../journal.ts';
-import { entityOf, type Inspection, type KeyFilter, MissingStorageError } from '../reader.ts';
+import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
+import {
+  entityOf,
+  type Inspection,
+  KEYS_PER_PAGE,
+  type KeyFilter,
+  listing,
+  MissingStorageError,
+} from '../reader.ts';
+import { inBatches, SortedKeys } from '../sorted-keys.ts';
 import type { StateCodec } from '../state-codec.ts';
-import { checkKind, collect, isDone, list, readIfThere } from './disk.ts';
+import { checkKind, collect, isDone, list, listFilesInPages, readIfThere } from './disk.ts';
 import { takeFence } from './fence.ts';
 import { peek, readKey, readState } from './format-1.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
+import { keysOf } from './saved-keys.ts';
 import { damaged, isAbsentHead, parseFile, parseHead, REMOVED, readLine } from './state-file.ts';
 
 /** A key is in `migrating` alone if a program was killed while it converted the key from format 1. */
 const FOLDERS = ['keys', 'migrating'];
 
-export function inspectionOfFiles(root: string, codec: StateCodec): Inspection {
+/** @param removedKeys - returns what `keysOf` needs */
+export function inspectionOfFiles(
+  root: string,
+  codec: StateCodec,
+  removedKeys: () => Promise<ReadonlySet<string> | undefined>,
+): Inspection {
   const checkRoot = async (): Promise<void> => {
     if (!(await isDone(access(join(root, '/')), 'ENOENT', 'ENOTDIR')))
       throw new MissingStorageError(`there is no folder ${root}. Give the folder of files()`);
     await checkKind(root);
   };
 
-  const keys = async (query: KeyFilter): Promise<string[]> => {
+  async function* keysOfHost(entity: string): AsyncGenerator<string[]> {
+    const [folder, removed] = [join(root, 'keys'), await removedKeys()];
+    for await (const files of listFilesInPages(join(folder, nameOf(entity)), KEYS_PER_PAGE))
+      yield (await keysOf(folder, entity, removed, files)).map((key) => `${entity}/${key}`);
+  }
+
+  async function* keyPages(query: KeyFilter): AsyncGenerator<string[]> {
     await checkRoot();
-    const found: string[][] = [];
-    for (const folder of FOLDERS.map((name) => join(root, name)))
-      for (const entity of query.entity === undefined ? await list(folder) : [nameOf(query.entity)]) {
-        const names = isName(entity) ? (await list(join(folder, entity))).filter(isName) : [];
-        found.push(await collect(names, (name) => keyAt(folder, entity, name, query)));
-      }
-    return [...new Set(found.flat())];
-  };
+    if (query.asHost && query.entity !== undefined) return yield* keysOfHost(query.entity);
+    const migrating = new Set<string>();
+    for await (const page of keysIn(join(root, 'migrating'), query))
+      for (const key of page) migrating.add(key);
+    yield [...migrating];
+    for await (const page of keysIn(join(root, 'keys'), query))
+      yield page.filter((key) => !migrating.has(key));
+  }
 
-  const decode = (file: string, state: Buffer | undefined): unknown => {
-    try {
-      return state && (isJournal(state) ? valueIn(codec, state, true) : codec.decode(state));
-    } catch (error) {
-      throw damaged(file, 'its state cannot be decoded', error);
-    }
-  };
-
-  const read = async (key: string): Promise<unknown> => {
+  /** @param parse - gets an encoded state or a journal, or undefined if the key has no value */
+  const read = async <T>(
+    key: string,
+    parse: (codec: StateCodec, state: Buffer | undefined) => T,
+  ): Promise<T> => {
     const [file, waiting] = FOLDERS.map((name) => pathOf(join(root, name), key)) as [string, string];
+    const decode = (state: Buffer | undefined): T => {
+      try {
+        return parse(codec, state);
+      } catch (error) {
+        throw damaged(file, 'its state cannot be decoded', error);
+      }
+    };
     let bytes = await readIfThere(file);
     if (bytes === undefined) {
       const old = await readState(root, key);
-      if (old !== undefined) return decode(file, old);
+      if (old !== undefined) return decode(old);
       // In this order, because a conversion moves the state from the first file to the second.
       bytes = (await readIfThere(waiting)) ?? (await readIfThere(file));
     }
-    if (bytes !== undefined) return decode(file, parseFile(file, bytes).state);
+    if (bytes !== undefined) return decode(parseFile(file, bytes).state);
     await checkRoot();
-    return undefined;
+    return decode(undefined);
   };
 
   return {
-    reader: () => ({ keys, read }),
+    reader: () => ({
+      ...listing(keyPages),
+      head: (key) => read(key, headOfBytes),
+      snapshot: async (key, work) => await work(await read(key, snapshotOfBytes)),
+      read: (key) =>
+        read(
+          key,
+          (_, state) => state && (isJournal(state) ? valueIn(codec, state, true) : codec.decode(state)),
+        ),
+    }),
     discard: async (key) => {
       await checkKind(root);
       await takeFence(pathOf(join(root, 'open'), key));
       for (const name of FOLDERS) await rm(pathOf(join(root, name), key), { recursive: true, force: true });
     },
   };
+}
+
+async function* keysIn(folder: string, query: KeyFilter): AsyncGenerator<string[]> {
+  const entities = query.entity === undefined ? await list(folder) : [nameOf(query.entity)];
+  for (const entity of entities.filter(isName)) {
+    // All names come first, so that the folder changes little while it is listed, and no name counts twice.
+    const names = new SortedKeys();
+    for await (const files of listFilesInPages(join(folder, entity), KEYS_PER_PAGE))
+      for (const [name] of files) if (isName(name)) names.add(name);
+    for (const page of inBatches(names, KEYS_PER_PAGE))
+      yield await collect(page, (name) => keyAt(folder, entity, name, query));
+  }
 }
 
 /** Returns undefined if the file has no value that the query wants. */

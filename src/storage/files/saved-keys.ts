@@ -24,16 +24,18 @@ async function detailsAt(path: string): Promise<SaveDetails | undefined> {
  * that may have no state.
  *
  * @param removed - contains all removed keys, and perhaps others. Undefined if they are not known
+ * @param files - a page of the entity's folder. The default is all files
  */
 export async function keysOf(
   keysAt: string,
   entity: string,
   removed: ReadonlySet<string> | undefined,
+  files?: readonly (readonly [name: string, isFile: boolean])[],
 ): Promise<string[]> {
   const folder = join(keysAt, nameOf(entity));
   const keys: string[] = [];
   const uncertain: string[] = [];
-  for (const [name, isFile] of await listFiles(folder)) {
+  for (const [name, isFile] of files ?? (await listFiles(folder))) {
     if (!isName(name) || name === SINGLETON) continue;
     const key = textOf(name);
     const isSaved = isFile && key !== undefined && removed?.has(`${entity}/${key}`) === false;

@@ -26,6 +26,8 @@ export interface Kind<Q, A> {
   readonly sql: string;
   values(requests: readonly Q[]): readonly unknown[];
   isLocked?(answer: A | undefined): boolean;
+  /** Set if the statement only reads, and runs on each version of the schema. Then nothing is migrated. */
+  readonly onlyReads?: true;
   /** Learns how each statement ends. */
   readonly health?: Health;
 }
@@ -76,7 +78,7 @@ export class Batcher<Q extends Request, A extends Answer> {
   async add(request: Q): Promise<A | undefined> {
     this.#unsettled += 1;
     try {
-      if (!this.#database.isPrepared) await this.#database.prepare();
+      if (!this.#database.isPrepared && !this.#kind.onlyReads) await this.#database.prepare();
       return await new Promise((resolve, reject) =>
         this.#enqueue({ request, endMs: Number.POSITIVE_INFINITY, resolve, reject, skips: 0 }),
       );
@@ -172,7 +174,8 @@ export class Batcher<Q extends Request, A extends Answer> {
     try {
       const values = this.#kind.values(batch.map(({ request }) => request));
       const answers: A[] = [];
-      for (const row of await this.#database.query<A>(this.#kind.sql, values, serverMs, leftMs))
+      const method = this.#kind.onlyReads ? 'look' : 'query';
+      for (const row of await this.#database[method]<A>(this.#kind.sql, values, serverMs, leftMs))
         answers[row.n - 1] = row;
       health?.succeeded();
       for (const [at, waiting] of batch.entries()) this.#answer(waiting, answers[at]);

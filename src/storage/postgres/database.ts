@@ -144,8 +144,13 @@ export class Database {
   }
 
   /** Runs a statement that only reads. Unlike `query`, it needs no schema and creates none. */
-  async look<R = Row>(sql: string, values: readonly unknown[] = []): Promise<R[]> {
-    return (await this.#send(this.#own().pool, [[sql, values]], this.timeoutMs)) as R[];
+  async look<R = Row>(
+    sql: string,
+    values: readonly unknown[] = [],
+    timeoutMs = this.timeoutMs,
+    waitMs = timeoutMs,
+  ): Promise<R[]> {
+    return (await this.#send(this.#own().pool, [[sql, values]], timeoutMs, waitMs)) as R[];
   }
 
   async #send(
@@ -210,6 +215,8 @@ export class Database {
       ['BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY'],
       [this.#settings, [Math.round(this.timeoutMs), waitMs]],
       BY_INDEX,
+      // With old statistics, each page of a large key could sort all its entries.
+      ['SET LOCAL enable_sort = off'],
       ['SAVEPOINT snapshot'],
     ];
     // A lost connection is replaced, and the new one lacks the savepoint.

@@ -6,7 +6,7 @@ import { deserialize } from 'node:v8';
 import { OptionsError } from '../../errors.ts';
 import { onlyReadable } from '../abilities.ts';
 import type { Storage } from '../index.ts';
-import { isOf, type Reader } from '../reader.ts';
+import { isOf, listing, type Reader } from '../reader.ts';
 import { fromText, toText } from '../sqlite/reader.ts';
 import { Database } from './database.ts';
 import { Failure } from './failure.ts';
@@ -32,16 +32,15 @@ export function exampleTable(url: string, name: string): Storage {
     });
 
   const reader: Reader = {
-    keys: async ({ entity }) => {
+    ...listing(async function* ({ entity }) {
       const sql = `SELECT key FROM ${table} WHERE key > $1 AND state IS NOT NULL ORDER BY key LIMIT ${PAGE}`;
-      const found: string[] = [];
       for (let after = ''; ; ) {
         const rows = await look<{ key: string }>(sql, after);
-        found.push(...rows.map(({ key }) => fromText(key)).filter((key) => isOf(entity, key)));
-        if (rows.length < PAGE) return found;
+        yield rows.map(({ key }) => fromText(key)).filter((key) => isOf(entity, key));
+        if (rows.length < PAGE) return;
         after = rows.at(-1)!.key;
       }
-    },
+    }),
     read: async (key) => {
       const sql = `SELECT encode(state, 'base64') AS state FROM ${table} WHERE key = $1 AND state IS NOT NULL`;
       const [row] = await look<{ state: string }>(sql, toText(key));

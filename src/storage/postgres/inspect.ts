@@ -1,25 +1,28 @@
-/** Reads states without changing a token or creating the schema, and deletes rows that cannot be read. */
+/**
+ * Reads states, and deletes rows that cannot be read. A reader changes no token, and takes the schema in the
+ * version that it finds: it uses `look` and snapshots, because `query` would migrate the schema.
+ */
 
+import { OptionsError } from '../../errors.ts';
+import type { Head } from '../appended.ts';
 import {
   DamagedError,
   type Inspection,
+  KEYS_PER_PAGE,
   type KeyFilter,
+  listing,
   MissingStorageError,
   type Reader,
 } from '../reader.ts';
 import { missingTable, type RowPage, type RowRange } from '../rows.ts';
 import { fullKeyOf, idOf, type KeyColumns, toText } from './columns.ts';
 import type { Database, Query, Snapshots } from './database.ts';
+import { COUNTED, listReads } from './list-reads.ts';
 import { Reads } from './reads.ts';
 import type { FoundRows } from './row-reads.ts';
-import { hasVersion } from './schema.ts';
+import { hasVersion, VERSION } from './schema.ts';
 import type { States } from './states.ts';
 import { termIndexIn } from './terms.ts';
-
-/** Keys are listed in pages, so that the time limit of a statement does not limit their number. */
-const PAGE = 5_000;
-/** Rows are counted in pages too. */
-const COUNTED = 20_000;
 
 const bytesOf = (key: string): Buffer => Buffer.from(idOf(key), 'base64');
 
@@ -31,30 +34,31 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
     const [row] = await database.look(`SELECT ${hasVersion(database.schemaName)} AS found`);
     if (row!.found !== true)
       throw new MissingStorageError(`there is no ${database.place}. Check the URL and the schema`);
+    const [newer] = await database.look(
+      `SELECT version FROM ${schema}.beamish_version WHERE compatible_with > ${VERSION}`,
+    );
+    if (newer !== undefined)
+      throw new OptionsError(
+        'storage',
+        `postgres() cannot use ${database.place}: it has version ${newer.version}, and this release of Beamish knows version ${VERSION}. Update Beamish`,
+      );
   };
 
-  const keys = async ({ entity, withAbsent }: KeyFilter): Promise<string[]> => {
-    await checkSchema();
+  async function* keyPages({ entity, withAbsent }: KeyFilter): AsyncGenerator<string[]> {
     const pages = ['states', ...(withAbsent ? ['absent'] : [])].map(
       (table) => `(SELECT id, entity, key FROM ${schema}.${table}
-        WHERE id > $1 AND bytes IS NOT NULL AND ($2::text IS NULL OR entity = $2) ORDER BY id LIMIT ${PAGE})`,
+        WHERE id > $1 AND bytes IS NOT NULL AND ($2::text IS NULL OR entity = $2) ORDER BY id LIMIT ${KEYS_PER_PAGE})`,
     );
     const sql = `SELECT entity, key, encode(id, 'hex') AS last FROM (${pages.join(' UNION ALL ')}) k
-      ORDER BY id LIMIT ${PAGE}`;
-    const found: string[] = [];
+      ORDER BY id LIMIT ${KEYS_PER_PAGE}`;
     for (let after = ''; ; ) {
       const values = [Buffer.from(after, 'hex'), entity && toText(entity)];
-      const rows = await database.query<KeyColumns & { last: string }>(sql, values);
-      found.push(...rows.map(fullKeyOf));
-      if (rows.length < PAGE) return found;
+      const rows = await database.look<KeyColumns & { last: string }>(sql, values);
+      yield rows.map(fullKeyOf);
+      if (rows.length < KEYS_PER_PAGE) return;
       after = rows.at(-1)!.last;
     }
-  };
-
-  const read = async (key: string): Promise<unknown> => {
-    await checkSchema();
-    return await states().read(key);
-  };
+  }
 
   const rows = async (query: Query, key: string, range: RowRange): Promise<RowPage> => {
     const bounds = [range.from, range.to].map((bound) => Buffer.from(bound, 'hex'));
@@ -82,19 +86,37 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
 
   const reader = (): Reader => {
     const free: Snapshots[] = [];
+    let check: Promise<void> | undefined;
+    /** Checks once for all keys. A failure is not kept, because the target of a copy is created later. */
+    const checked = (): Promise<void> => {
+      check ??= checkSchema().catch((error: unknown) => {
+        check = undefined;
+        throw error;
+      });
+      return check;
+    };
     return {
-      keys,
-      read,
-      rows: (key, range) => rows((sql, values) => database.query(sql, values), key, range),
-      snapshot: (key, work) => {
+      ...listing(async function* (query) {
+        await checked();
+        yield* keyPages(query);
+      }),
+      head: (key) => checked().then(() => states().head(key)),
+      read: (key) => checked().then(() => states().read(key)),
+      rows: (key, range) => rows((sql, values) => database.look(sql, values), key, range),
+      snapshot: (key, work, takesPages) => {
         const connection = free.pop() ?? database.snapshots();
-        const done = connection.run(async (query) =>
-          work({
-            value: await states().read(key, new Reads(database, query)),
+        const done = connection.run(async (query) => {
+          const reads = new Reads(database, query);
+          const { value, hasLists } = takesPages
+            ? await states().head(key, reads)
+            : { value: await states().read(key, reads), hasLists: true };
+          return await work({
+            value,
+            lists: hasLists ? undefined : listReads(database, query, key, value as Head),
             rows: (range) => rows(query, key, range),
             count: (table) => count(query, key, table),
-          }),
-        );
+          });
+        });
         return done.finally(() => free.push(connection));
       },
       close: async () => void (await Promise.all(free.splice(0).map((one) => one.close()))),

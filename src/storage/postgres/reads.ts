@@ -46,6 +46,7 @@ export class Reads {
           WITH ORDINALITY k (id, start, with_receipts, size, n)
         LEFT JOIN LATERAL (${rows.join(' UNION ALL ')} LIMIT 1) r ON true,
         ${schema}.read_lists(id, start::jsonb, with_receipts, size) lists`,
+      onlyReads: true,
       values: (reads) => [
         idArray(reads.map(({ subject }) => subject)),
         reads.map(({ start }) => start),
@@ -72,11 +73,15 @@ export class Reads {
     };
   }
 
+  /** Reads the head of a key, and the beginning of its lists. */
+  async first(id: string, size: number): Promise<Page> {
+    return (await this.#read({ subject: id, size, start: undefined, withReceipts: true }))!;
+  }
+
   /** Reads a key that a process may be writing. Undefined if it is too large and changes too often. */
   async whole(id: string): Promise<Stored | undefined> {
     for (const size of FIRST_PAGES) {
-      const first = (await this.#read({ subject: id, size, start: undefined, withReceipts: true }))!;
-      const stored = await this.complete(id, first, true);
+      const stored = await this.complete(id, await this.first(id, size), true);
       if (stored !== undefined) return stored;
     }
     return undefined;

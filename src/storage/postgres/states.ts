@@ -14,7 +14,7 @@ import {
   termsOf,
   withAllRows,
 } from '../appended.ts';
-import { DamagedError, entityOf } from '../reader.ts';
+import { DamagedError, entityOf, type KeyHead, SMALL_LISTS_BYTES } from '../reader.ts';
 import { damagedRow, idsOf, isDeletion, missingTable, type RowPage, type RowRange } from '../rows.ts';
 import { StateCodec } from '../state-codec.ts';
 import type { Blank } from '../sweeper.ts';
@@ -203,6 +203,14 @@ export class States {
     if (stored === undefined)
       throw new Error(`${key} in ${this.#place} is too large to read while it changes. Stop its hosts first`);
     return this.valueIn(key, stored);
+  }
+
+  /** Like `read`, but leaves out long lists. */
+  async head(key: string, reads = this.#reads): Promise<KeyHead> {
+    const page = await reads.first(idOf(key), SMALL_LISTS_BYTES);
+    const isWhole = page.rest === null;
+    const value = this.valueIn(key, isWhole ? page : { ...page, event_list: null, receipt_list: null });
+    return { value, hasLists: isWhole || !isAppended(value) };
   }
 
   valueIn(key: string, { head, event_list, receipt_list }: Stored): unknown {
