@@ -23,7 +23,7 @@ import { files } from './files/index.ts';
 import { FORMAT } from './files/state-file.ts';
 import type { Storage } from './index.ts';
 import { type DiskOptions, onDiskAt } from './on-disk.ts';
-import { type Inspection, MissingStorageError, type Reader } from './reader.ts';
+import { type Inspection, listing, MissingStorageError, type Reader } from './reader.ts';
 import { sqliteAt } from './sqlite/index.ts';
 import { createDatabase, whyNotShared } from './sqlite/sharing.ts';
 import { forwardingSweeper } from './sweeper.ts';
@@ -157,10 +157,13 @@ export function local(folder: string, options: DiskOptions = {}): Storage {
       return inner;
     };
     return {
-      keys: async (query) => (await current()?.keys(query)) ?? [],
+      ...listing(async function* (query) {
+        yield* current()?.keyPages?.(query) ?? [];
+      }),
+      head: async (key) => (await current()?.head?.(key)) ?? { value: undefined, hasLists: true },
       read: async (key) => await current()?.read(key),
       rows: async (key, range) => await current()!.rows!(key, range),
-      snapshot: async (key, work) => await current()!.snapshot!(key, work),
+      snapshot: async (key, work, takesPages) => await current()!.snapshot!(key, work, takesPages),
       close: async () => await inner?.close?.(),
     };
   };

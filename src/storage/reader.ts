@@ -2,8 +2,8 @@
  * How `../entity/operations/` looks into a built-in storage. Unlike `open`, a reader makes no token
  * invalid, and creates or migrates nothing.
  *
- * Tools list keys with `keyPages`, and read a key with `head`. If they need lists or rows that the head lacks,
- * they take a `snapshot`, and read counts and pages from it.
+ * Tools list keys with `keyPages`, and read a key with `head`. If they need lists or rows that the head
+ * lacks, they take a `snapshot`, and read counts and pages from it.
  *
  * A program may give the storage of one release to another release (`abilities.ts`). So `keys` and `read`,
  * which load everything, stay for 0.2.0, and `keyPagesOf` and `headIn` fall back on them.
@@ -42,8 +42,8 @@ export interface KeyFilter {
   /** Whether removed keys count that still have idempotency keys. */
   readonly withAbsent: boolean;
   /**
-   * Set if the keys of `Storage.keys` are enough, and may come twice. Then `files()` trusts its list of removed
-   * keys, and need not open each file.
+   * Set if the keys of `Storage.keys` are enough, and may come twice. Then `files()` trusts its list of
+   * removed keys, and need not open each file.
    */
   readonly asHost?: true;
   /** Called for stored data that is so damaged that its key is not known. */

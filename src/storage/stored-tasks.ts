@@ -163,10 +163,6 @@ export function stepsOf(task: StoredTask, lists: StoredFeeds): StepRecord[] {
   return steps;
 }
 
-/** Returns the history of a task, the oldest run first. */
-export const endedRunsOf = (task: string, lists: StoredFeeds): EndedRun[] =>
-  eventsOf(historyOf(task), lists) as EndedRun[];
-
 export function earliest(...times: readonly (number | undefined)[]): number | undefined {
   let first: number | undefined;
   for (const ms of times) if (ms !== undefined && (first === undefined || ms < first)) first = ms;

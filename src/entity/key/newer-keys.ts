@@ -1,6 +1,7 @@
 /** The keys of one entity that this host has refused, because newer code has stored them. */
 import { inspectionOf } from '../../storage/abilities.ts';
 import { open } from '../../storage/envelope.ts';
+import { headIn } from '../../storage/reader.ts';
 import { fullKey } from '../../storage/shards.ts';
 import type { Definition } from './definition.ts';
 import { whyTooNew } from './upgrade.ts';
@@ -68,7 +69,7 @@ export class NewerKeys {
     if (reader === undefined) return;
     try {
       for (const key of [...this.#errors.keys()]) {
-        const saved = open(await reader.read(fullKey(name, key)));
+        const saved = open((await headIn(reader, fullKey(name, key))).value);
         if (saved === undefined || whyTooNew(saved, options, key) === undefined) this.forget(key);
       }
     } finally {

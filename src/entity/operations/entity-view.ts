@@ -8,6 +8,7 @@ import { shardOf, shardsOf } from '../../storage/shards.ts';
 import type { FailingAlarm } from '../key/failing-alarms.ts';
 import type { EntityMove, EntityOfHost, Host, Question } from './host.ts';
 import { byUnit } from './search/key-orders.ts';
+import { storedKeys } from './stored-keys.ts';
 
 const NAMED_KEYS = 10;
 
@@ -274,15 +275,21 @@ export class EntityView {
     const page = { after: after || undefined, limit: limit + 1, reverse: false, compare: byUnit };
     const index = search === '' ? indexOf(hosted.definition.options.storage) : undefined;
     const listed = (await index?.keys(entity, page))?.map(({ key }) => key);
-    const stored = listed ?? (await hosted.storage?.keys(entity)) ?? [];
+    const pages = listed
+      ? [listed]
+      : storedKeys(hosted.definition.options.storage, entity, () => hosted.storage?.keys(entity));
     const wanted = search.toLowerCase();
     const isWanted = (key: string): boolean => key > after && key.toLowerCase().includes(wanted);
-    const found = [...running, ...stored.filter((key) => !running.has(key))].filter(isWanted);
+    let found = new Set([...running].filter(isWanted));
+    for await (const stored of pages)
+      for (const key of stored)
+        if (isWanted(key) && found.add(key).size > 2 * (limit + 1))
+          found = new Set(firstKeys(found, limit + 1, search));
     return {
       keys: firstKeys(found, limit, search).map(
         (key) => [key, running.has(key), hosted.alarms.failing.of(key).length > 0] as const,
       ),
-      hasMore: found.length > limit,
+      hasMore: found.size > limit,
     };
   }
 }

@@ -9,15 +9,14 @@ import { fullKey } from '../../storage/shards.ts';
 import { OTHER_SENDS, taskOfSends } from '../../storage/stored-sends.ts';
 import {
   type EndedRun,
-  endedRunsOf,
   hasEnded,
+  historyOf,
   labelOf,
   type RunStatus,
   type StepEnd,
   type StepKind,
   type StepRecord,
   type StoredTask,
-  stepsOf,
 } from '../../storage/stored-tasks.ts';
 import { cut } from '../../term/print.ts';
 import { valueText } from '../../term/value-text.ts';
@@ -26,6 +25,7 @@ import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { Host } from './host.ts';
 import type { Search } from './search/index.ts';
+import { countEvents, eventsOf, feedIn, latestSteps, type Value } from './stored-value.ts';
 
 const ERROR_CHARACTERS = 1_000;
 const VALUE_CHARACTERS = 10_000;
@@ -187,26 +187,12 @@ export class TaskView {
 
   /** Returns the last run of each task of a key, and its history: the latest `limit` steps and runs. */
   async timelines(entity: string, key: string, limit: number): Promise<Timeline[]> {
-    const lists = (await this.#search.read(entity, unescaped(key)))?.lists;
-    return (lists?.tasks ?? []).map((task) => {
-      const all = stepsOf(task, lists!);
-      const steps = all.filter(({ end }, at) => at >= all.length - limit || end === undefined);
-      const characters = Math.min(VALUE_CHARACTERS, Math.ceil(TIMELINE_CHARACTERS / steps.length));
-      const ended = endedRunsOf(task.name, lists!);
-      const parent = task.caller?.parent;
-      return {
-        ...rowOf(entity, key, task),
-        run: task.run,
-        args: hasEnded(task) ? undefined : (task.argsText ?? valueText(task.args, VALUE_CHARACTERS)),
-        stepCount: all.length,
-        steps: steps.map((step) => stepRowOf(task, step, characters)),
-        ...(parent && { parent: { address: escaped(parent.address), task: parent.task } }),
-        endedRuns: ended
-          .toReversed()
-          .slice(0, limit)
-          .map((run) => runRowOf(run, limit)),
-        endedRunCount: ended.length,
-      };
+    if ((await this.#search.tasksOf(entity, unescaped(key))).length === 0) return [];
+    return await this.#search.look(entity, unescaped(key), 'lists', async (value) => {
+      const timelines: Timeline[] = [];
+      for (const task of value?.envelope.lists?.tasks ?? [])
+        timelines.push({ ...rowOf(entity, key, task), ...(await detailsOf(value!, task, limit)) });
+      return timelines;
     });
   }
 
@@ -224,7 +210,7 @@ export class TaskView {
     const alarm = hosted.alarms.stuckAlarms.get(key)?.find(({ name }) => taskOfAlarm(name) === task);
     if (alarm !== undefined) return await hosted.commandAlarm(key, alarm.name, command);
     // A mistyped key must not start, because its setup may save a state.
-    const tasks = (await this.#search.read(entity, key))?.lists?.tasks ?? [];
+    const tasks = await this.#search.tasksOf(entity, key);
     const named = (wanted: string) => tasks.find(({ name }) => name === wanted);
     // The head names only some of the receivers.
     const found = named(task) ?? (task.startsWith(taskOfSends('')) ? named(OTHER_SENDS) : undefined);
@@ -265,6 +251,29 @@ export class TaskView {
     this.#counting.set(entity, counting);
     return counting;
   }
+}
+
+async function detailsOf(
+  value: Value,
+  task: StoredTask,
+  limit: number,
+): Promise<Omit<Timeline, keyof TaskRow>> {
+  const { count, steps } = await latestSteps(value, task, limit);
+  const characters = Math.min(VALUE_CHARACTERS, Math.ceil(TIMELINE_CHARACTERS / steps.length));
+  const history = feedIn(value, historyOf(task.name));
+  const endedRuns: RunRow[] = [];
+  for await (const page of eventsOf(value, history, { reverse: true, limit }))
+    for (const [, , run] of page) endedRuns.push(runRowOf(run as EndedRun, limit));
+  const parent = task.caller?.parent;
+  return {
+    run: task.run,
+    args: hasEnded(task) ? undefined : (task.argsText ?? valueText(task.args, VALUE_CHARACTERS)),
+    stepCount: count,
+    steps: steps.map((step) => stepRowOf(task, step, characters)),
+    ...(parent && { parent: { address: escaped(parent.address), task: parent.task } }),
+    endedRuns,
+    endedRunCount: await countEvents(value, history),
+  };
 }
 
 function rowOf(entity: string, key: string, task: StoredTask): TaskRow {

@@ -82,6 +82,21 @@ export async function listFiles(folder: string): Promise<(readonly [name: string
   }
 }
 
+/** Like `listFiles`, in pages. Some file systems list a file again if a save replaces it meanwhile. */
+export async function* listFilesInPages(
+  folder: string,
+  size: number,
+): AsyncGenerator<(readonly [name: string, isFile: boolean])[]> {
+  const page: [string, boolean][] = [];
+  try {
+    for await (const entry of await opendir(folder, { bufferSize: size }))
+      if (page.push([entry.name, entry.isFile()]) === size) yield page.splice(0);
+  } catch (error) {
+    if (!isCode(error, 'ENOENT', 'ENOTDIR')) throw error;
+  }
+  yield page;
+}
+
 /** Returns undefined if there is no such file. */
 export async function readIfThere(file: string): Promise<Buffer | undefined> {
   try {

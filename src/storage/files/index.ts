@@ -67,6 +67,8 @@ export function files(folder: string, options: DiskOptions = {}): Storage {
     await checkKind(root);
     throw error;
   };
+  const removedKeys = async (): Promise<ReadonlySet<string> | undefined> =>
+    (await alarms.isComplete()) ? await removed.all() : undefined;
 
   const storage: AppendingStorage = {
     place: root,
@@ -90,12 +92,11 @@ export function files(folder: string, options: DiskOptions = {}): Storage {
     dueShards: (until) => alarms.dueShards(until).catch(explain),
     keys: async (name) => {
       await checkKind(root);
-      const isComplete = await alarms.isComplete();
-      return await keysOf(join(root, 'keys'), name, isComplete ? await removed.all() : undefined);
+      return await keysOf(join(root, 'keys'), name, await removedKeys());
     },
     close: () => alarms.close(),
   };
-  const inspection = inspectionOfFiles(root, codec);
+  const inspection = inspectionOfFiles(root, codec, removedKeys);
   const sweeper = new FilesSweep(root, keyFiles, removed);
   return withAbilities(storage, {
     realName: 'files()',

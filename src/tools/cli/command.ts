@@ -10,6 +10,11 @@ export interface Flag {
 
 export interface Io {
   out(line: string): void;
+  /**
+   * Writes to stdout without a line end. Resolves when the reader has taken the text, or with false if
+   * nothing can be written any more. Without it, long output goes to `out`.
+   */
+  write?(text: string): Promise<boolean>;
   err(line: string): void;
   variable(name: string): string | undefined;
   /** Whether stdout is a terminal that may show colours. */

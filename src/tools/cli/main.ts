@@ -59,6 +59,8 @@ const terminal: Terminal = {
 
 const io: Io = {
   out: (line) => process.stdout.write(`${terminalLine(io, line)}\n`),
+  write: (text) =>
+    new Promise((resolve) => process.stdout.write(plainText(text), (error) => resolve(!error))),
   err: (line) => process.stderr.write(`${plainText(line)}\n`),
   variable: (name) => process.env[name],
   // By convention, any value of NO_COLOR turns colours off, except an empty value.

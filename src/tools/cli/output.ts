@@ -24,6 +24,23 @@ export function print<T>(input: Input, io: Io, result: T, toLines: (result: T) =
   for (const line of input.on('json') ? [JSON.stringify(result)] : toLines(result)) io.out(line);
 }
 
+const CHUNK_CHARACTERS = 65_536;
+
+/** Prints one text on each line, or a JSON array, with backpressure. */
+export async function printMany(input: Input, io: Io, texts: Iterable<string>): Promise<void> {
+  if (io.write === undefined) return print(input, io, [...texts], (all) => all.map(printable));
+  const asJson = input.on('json');
+  let [chunk, comma] = [asJson ? '[' : '', ''];
+  for (const text of texts) {
+    chunk += asJson ? comma + JSON.stringify(text) : `${printable(text)}\n`;
+    comma = ',';
+    if (chunk.length < CHUNK_CHARACTERS) continue;
+    if (!(await io.write(chunk))) return;
+    chunk = '';
+  }
+  await io.write(asJson ? `${chunk}]\n` : chunk);
+}
+
 export function boldTable(
   io: Pick<Io, 'colour'>,
   heading: readonly string[],

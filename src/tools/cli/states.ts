@@ -5,13 +5,21 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CopyReport, States, Storage } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
-import { documentAt, documentOf, entityOf, fromJson, statesIn } from '../inspect/states.ts';
+import {
+  documentAt,
+  documentOf,
+  entityOf,
+  fromJson,
+  keyCountsIn,
+  keysIn,
+  statesIn,
+} from '../inspect/states.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
 import { checkIntegers } from './integers.ts';
-import { print, printable, table } from './output.ts';
+import { print, printable, printMany, table } from './output.ts';
 import { checkNodes } from './states-hosts.ts';
 import { isModule, withStorage } from './states-storage.ts';
 
@@ -139,8 +147,8 @@ export const states: Command = {
     'Without STORAGE, show asks a node of this machine, or a NODE that you give in its place. It starts no key.',
     'PGPASSWORD keeps the password of a URL out of the process list.',
     "To copy between two schemas, give one as a module: export const storage = postgres(url, { schema: 'next' })",
-    'copy takes each key from one commit. It reads a key with tables in a transaction, which delays vacuum in PostgreSQL.',
-    'Large tables are copied in pages, and their key has no state in the target until the last one.',
+    'copy takes each key from one commit. It reads a large key in a transaction, which delays vacuum in PostgreSQL.',
+    'A large key is copied in pages, and has no state in the target until the last one.',
     'A copy to files: is the slowest, because it waits for the disk for each key.',
     'For PostgreSQL, backup and restore only print the commands to run, and fail.',
     'The key of a singleton is its name.',
@@ -219,13 +227,14 @@ function checked(name: string, input: Input): Action {
   return action;
 }
 
-async function list({ input, io, saved, args: [entity] }: Context): Promise<void> {
-  const keys = await saved.list(entity);
-  if (keys.length === 0 && !input.on('json')) return io.err('beamish: no states');
-  if (entity !== undefined) return print(input, io, keys, (all) => all.map(printable));
-  const counts = new Map<string, number>();
-  for (const name of keys.map(entityOf)) counts.set(name, (counts.get(name) ?? 0) + 1);
-  const rows = Array.from(counts, ([name, count]) => ({ entity: name, keys: count }));
+async function list({ input, io, storage, args: [entity] }: Context): Promise<void> {
+  const isEmpty = ([first]: Iterable<unknown>): boolean => first === undefined && !input.on('json');
+  if (entity !== undefined) {
+    const keys = await keysIn(storage, entity);
+    return isEmpty(keys) ? io.err('beamish: no states') : await printMany(input, io, keys);
+  }
+  const rows = await keyCountsIn(storage);
+  if (isEmpty(rows)) return io.err('beamish: no states');
   const cells = rows.map((row) => [printable(row.entity), row.keys]);
   print(input, io, rows, () => table(['entity', 'keys'], cells));
 }

@@ -8,7 +8,7 @@ import type { Storage } from '../../storage/index.ts';
 import { askStored, snapshotsAt } from './hosts.ts';
 import { Inspector } from './index.ts';
 
-export { statesIn } from '../../entity/operations/states/index.ts';
+export { keyCountsIn, keysIn, statesIn } from '../../entity/operations/states/index.ts';
 export { fromJson } from '../../entity/operations/states/json.ts';
 export { documentOf } from '../../entity/operations/states/shown.ts';
 export { checkStorage } from '../../storage/index.ts';

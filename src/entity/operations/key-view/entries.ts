@@ -2,6 +2,7 @@
  * Reads the lists of a stored key by page: its tables, feeds, queued runs and unsent messages. Each has some
  * entries in the key's value, and the others are rows (`src/storage/rows.ts`).
  */
+import { show, wrongOption } from '../../../checks.ts';
 import type { Lists } from '../../../storage/envelope.ts';
 import {
   ALL,
@@ -12,7 +13,6 @@ import {
   narrowed,
   type Ordered,
 } from '../../../storage/key-order.ts';
-import type { Snapshot } from '../../../storage/reader.ts';
 import type { RowPage } from '../../../storage/rows.ts';
 import { OUTBOX, type QueuedRun, queueOf, type StoredSend } from '../../../storage/stored-sends.ts';
 import { isTaskFeed } from '../../../storage/stored-tasks.ts';
@@ -20,6 +20,7 @@ import { valueText } from '../../../term/value-text.ts';
 import { tableOfFeed } from '../../state/feeds.ts';
 import { RESERVED } from '../../state/rows.ts';
 import { escaped, unescaped } from '../escapes.ts';
+import { eventsOf, feedIn, type Value } from '../stored-value.ts';
 import { typedValue } from './typed-value.ts';
 
 const PAGE_ENTRIES = 20;
@@ -78,11 +79,8 @@ export function listsOf(lists: Lists | undefined): ListId[] {
   return all.map(({ kind, name }) => ({ kind, name: escaped(name) }));
 }
 
-export async function entriesOf(
-  lists: Lists | undefined,
-  snapshot: Snapshot | undefined,
-  query: EntryQuery,
-): Promise<EntryPage> {
+export async function entriesOf(value: Value | undefined, query: EntryQuery): Promise<EntryPage> {
+  const lists = value?.envelope.lists;
   const list = { kind: query.kind, name: unescaped(query.name) };
   // Beamish's own tables and feeds have contexts.
   if (!listsOf(lists).some(({ kind, name }) => kind === query.kind && name === query.name))
@@ -95,10 +93,11 @@ export async function entriesOf(
   const apart =
     id === undefined || lists?.rows !== undefined
       ? undefined
-      : await snapshot?.rows({ ...bounds, table: id, reverse, limit: PAGE_ENTRIES + 1 });
+      : await value?.rows?.({ ...bounds, table: id, reverse, limit: PAGE_ENTRIES + 1 });
   // A page of large rows is short. What follows its last row is not known yet.
   const end = apart?.isLast === false ? apart.rows.at(-1)!.key : undefined;
-  const rows = [...(apart?.rows ?? []), ...(lists ? inValue(lists, list, id) : [])]
+  const events = list.kind === 'feed' ? await latestEvents(value!, list.name, query.after) : [];
+  const rows = [...(apart?.rows ?? []), ...events, ...(lists ? inValue(lists, list, id) : [])]
     .filter(({ key }) => key >= bounds.from && key < bounds.to)
     .filter(({ key }) => end === undefined || (reverse ? key >= end : key <= end))
     .sort((one, other) => (one.key < other.key === reverse ? 1 : -1));
@@ -110,14 +109,23 @@ export async function entriesOf(
   };
 }
 
-/** The events get the form that they have as rows. */
-function inValue({ rows = [], kept = [], feeds, events }: Lists, list: ListId, id?: string): Row[] {
-  const feed = list.kind === 'feed' ? feeds.findIndex(({ name }) => name === list.name) : -1;
-  const numbered = (number: number, value: unknown): Row => ({ key: encodePart(number)!, value });
+const numbered = (number: number, value: unknown): Row => ({ key: encodePart(number)!, value });
+
+/** Returns a page of the events that are not rows, in the form that they would have as rows. */
+async function latestEvents(value: Value, feed: string, after: string): Promise<Row[]> {
+  const to = after === '' ? Number.MAX_SAFE_INTEGER : decodeKey(after);
+  if (!Number.isSafeInteger(to)) throw wrongOption('after', 'the cursor of the previous page', show(after));
+  const range = { to: to as number, reverse: true, limit: PAGE_ENTRIES + 1 };
+  const rows: Row[] = [];
+  for await (const page of eventsOf(value, feedIn(value, feed), range))
+    for (const [, number, event] of page) rows.push(numbered(number, [event]));
+  return rows;
+}
+
+function inValue({ rows = [], kept = [] }: Lists, list: ListId, id?: string): Row[] {
   return [
     ...rows.flatMap(([table, key, value]) => (table === id ? { key, value } : [])),
     ...kept.flatMap(([name, number, value]) => (name === tableOf(list) ? numbered(number, value) : [])),
-    ...events.flatMap(([at, number, event]) => (at === feed ? numbered(number, [event]) : [])),
   ];
 }
 

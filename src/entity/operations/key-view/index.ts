@@ -54,7 +54,8 @@ export class KeyView {
     const definition = this.#definitionOf(entity);
     const why = whyUnreadable(definition);
     if (why !== undefined) return why;
-    return await this.#search.scan.whole(definition, unescaped(key), async (envelope) => {
+    return await this.#search.look(entity, unescaped(key), 'head', async (value) => {
+      const envelope = value?.envelope;
       const alarms = (envelope ? alarmsOf(envelope) : []).toSorted((one, other) => one.at - other.at);
       const state = exists(envelope) ? valueText(envelope.state, STATE_CHARACTERS) : undefined;
       return {
@@ -71,14 +72,12 @@ export class KeyView {
   }
 
   entries(entity: string, key: string, query: EntryQuery): Promise<EntryPage> {
-    return this.#search.scan.whole(this.#definitionOf(entity), unescaped(key), (envelope, snapshot) =>
-      entriesOf(envelope?.lists, snapshot, query),
-    );
+    return this.#search.look(entity, unescaped(key), 'rows', (value) => entriesOf(value, query));
   }
 
   /** Returns the JSON that `beamish states show` prints, or undefined if the key has no state. */
   async document(entity: string, key: string): Promise<string | undefined> {
-    const found = await this.#search.scan.whole(this.#definitionOf(entity), unescaped(key), shown);
+    const found = await this.#search.look(entity, unescaped(key), 'rows', shown);
     return found && JSON.stringify(documentOf(found));
   }
 

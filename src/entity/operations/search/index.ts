@@ -23,6 +23,8 @@ import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/
 import { fieldsOf, matches } from '../../key/indexed-fields.ts';
 import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
+import { withLists } from '../states/rows.ts';
+import type { Needs, Value } from '../stored-value.ts';
 import { Indexer } from './indexer.ts';
 import { byUnit } from './key-orders.ts';
 import { Lister, PARALLEL, type Proposed, proposed } from './lister.ts';
@@ -165,13 +167,32 @@ export class Search {
     return counts;
   }
 
-  /**
-   * Returns what is stored of a key of an entity with `state`, perhaps without its receipts. It may be
-   * absent.
-   */
-  async read(entity: string, key: string): Promise<Envelope | undefined> {
+  /** Returns the last run of each task of a key, with only the steps that are in its head. */
+  async tasksOf(entity: string, key: string): Promise<readonly StoredTask[]> {
     const definition = this.#definitionOf(entity);
-    return definition.options.state === undefined ? undefined : await this.scan.read(definition, key, true);
+    if (definition.options.state === undefined) return [];
+    return (await this.scan.head(definition, key))?.lists?.tasks ?? [];
+  }
+
+  /** Like `Scan.look`. The key may be absent. */
+  look<T>(
+    entity: string,
+    key: string,
+    needs: Needs,
+    work: (value: Value | undefined) => Promise<T>,
+  ): Promise<T> {
+    return this.scan.look(this.#definitionOf(entity), key, needs, work);
+  }
+
+  /** Loads a key with all its events, for tests. Tools use `look`, because a key may not fit into memory. */
+  async read(entity: string, key: string): Promise<Envelope | undefined> {
+    if (this.#definitionOf(entity).options.state === undefined) return undefined;
+    return await this.look(
+      entity,
+      key,
+      'lists',
+      async (value) => value && (await withLists(value, Number.POSITIVE_INFINITY)),
+    );
   }
 
   #definitionOf(entity: string): Definition {
@@ -234,9 +255,21 @@ export class Search {
       const terms = COUNTED.map((status) => taskTerm(entity, status));
       return (await index.count(terms)).map((row) => ({ ...row, status: COUNTED[terms.indexOf(row.term)]! }));
     }
-    const keys = (await this.#lister.all(definition)).filter((key) => hosted.owns(key));
-    const pick: Picker<Tally[]> = (key, { lists }) =>
-      lists?.tasks?.map(({ status }) => ({ status, shard: hosted.shardOf(key), count: 1 }));
-    return (await this.#scan(entity, this.#lister.inPages(definition, keys), {}, pick)).flat();
+    const tallies = new Map<string, Tally>();
+    const add: Picker<never> = (key, { lists }) => {
+      for (const { status } of lists?.tasks ?? []) {
+        const shard = hosted.shardOf(key);
+        const id = `${status} ${shard}`;
+        tallies.set(id, { status, shard, count: (tallies.get(id)?.count ?? 0) + 1 });
+      }
+      return undefined;
+    };
+    await this.#scan(
+      entity,
+      this.#lister.scanned(definition, (key) => hosted.owns(key)),
+      {},
+      add,
+    );
+    return [...tallies.values()];
   }
 }

@@ -1,7 +1,7 @@
 /** The two orders of keys. */
 
 /** The order of `entityKeys()`. */
-export const byUnit = (one: string, other: string): number => (one < other ? -1 : one > other ? 1 : 0);
+export { byUnit } from '../../../storage/sorted-keys.ts';
 
 /** The order of `entityStates()`. */
 export function byCodePoint(one: string, other: string): number {

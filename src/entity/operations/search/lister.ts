@@ -5,9 +5,11 @@ import { CallTimeoutError } from '../../../errors.ts';
 import { within } from '../../../platform/wait.ts';
 import { indexOf, isCopies } from '../../../storage/abilities.ts';
 import { type Envelope, open } from '../../../storage/envelope.ts';
+import { inBatches, SortedKeys } from '../../../storage/sorted-keys.ts';
 import type { KeyPage, Listed } from '../../../storage/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
 import type { Host } from '../host.ts';
+import { storedKeys } from '../stored-keys.ts';
 import type { Scan } from './scan.ts';
 
 export interface Proposed {
@@ -59,15 +61,26 @@ export class Lister {
       after = ahead[limit - 1]!.key;
       await this.#pause(definition);
     }
-    yield* this.inPages(definition, (await this.all(definition)).filter(isAhead).sort(compare));
+    yield* this.scanned(definition, isAhead, compare);
   }
 
-  async *inPages(definition: Definition, keys: readonly string[]): AsyncGenerator<Proposed[]> {
-    for (let at = 0; at < keys.length; at += PARALLEL) {
-      if (at > 0) await this.#pause(definition);
-      yield keys
-        .slice(at, at + PARALLEL)
-        .map((key) => ({ key, read: () => this.#scan.read(definition, key, false) }));
+  /** Gives pages of the wanted keys in order, without an index. */
+  async *scanned(
+    definition: Definition,
+    isWanted: (key: string) => boolean,
+    compare?: KeyPage['compare'],
+  ): AsyncGenerator<Proposed[]> {
+    const { name, isSingleton, options } = definition;
+    const keys = new SortedKeys(compare);
+    for await (const page of isSingleton
+      ? [['']]
+      : storedKeys(options.storage, name, () => this.all(definition)))
+      for (const key of page) if (isWanted(key)) keys.add(key);
+    let isFirst = true;
+    for (const page of inBatches(keys, PARALLEL)) {
+      if (!isFirst) await this.#pause(definition);
+      isFirst = false;
+      yield page.map((key) => ({ key, read: () => this.#scan.head(definition, key) }));
     }
   }
 

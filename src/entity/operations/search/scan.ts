@@ -7,27 +7,29 @@ import { inspectionOf, isCopies } from '../../../storage/abilities.ts';
 import { copiesReader } from '../../../storage/copies-reader.ts';
 import { type Envelope, open } from '../../../storage/envelope.ts';
 import { STORAGE_MS } from '../../../storage/limited.ts';
-import { MissingStorageError, type Reader, type Snapshot } from '../../../storage/reader.ts';
+import { headIn, type KeyHead, MissingStorageError, type Reader } from '../../../storage/reader.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import type { Definition } from '../../key/definition.ts';
 import { type Peeked, peeksOf } from '../../key/peeks.ts';
 import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
-import { lacksRows } from '../states/rows.ts';
 import { envelopeOf, normalized } from '../states/values.ts';
+import { type Needs, needsSnapshot, type Value, valueIn } from '../stored-value.ts';
 
 /** `failure` is the message of the storage's error. */
 type Answer = Peeked | { readonly failure: string } | undefined;
 
 /** Whether the events of feeds are wanted. `whole`: also the receipts and rows. */
 type Parts = boolean | 'whole';
+const PARTS: Readonly<Record<Needs, Parts>> = { head: false, lists: true, rows: 'whole' };
 
 const RETRY_MS = 100;
 /** Longer than a failover. */
 const OWNER_MS = 20_000;
 
-function ifMissing(error: unknown): undefined {
+function ifMissing(error: unknown): KeyHead {
   if (!(error instanceof MissingStorageError)) throw error;
+  return { value: undefined, hasLists: true };
 }
 
 export function whyUnreadable({ name, options: { storage, state } }: Definition): string | undefined {
@@ -45,33 +47,38 @@ export class Scan {
     this.#view = view;
   }
 
-  /** @param withEvents - if false, the events of feeds may be left out */
-  async read(definition: Definition, key: string, withEvents: boolean): Promise<Envelope | undefined> {
+  /** The result may lack its events, receipts and rows. */
+  async head(definition: Definition, key: string): Promise<Envelope | undefined> {
     const reader = this.#readerOf(definition);
-    if (reader === undefined) return await this.#ask(definition.name, key, withEvents);
+    if (reader === undefined) return await this.#ask(definition.name, key, false);
     const address = fullKey(definition.name, key);
-    return open(await this.#limited(reader, address, reader.read(address).catch(ifMissing)));
+    return open((await this.#limited(reader, address, headIn(reader, address).catch(ifMissing))).value);
   }
 
   /**
-   * Gives `work` all that is stored of a key, at one commit. It gets a snapshot if there are rows apart.
+   * Lets `work` read one commit of a key. With a custom backend, only `rows` includes the receipts.
    *
    * @throws Error if only the process of the key can read it
    */
-  async whole<T>(
+  async look<T>(
     definition: Definition,
     key: string,
-    work: (envelope: Envelope | undefined, snapshot?: Snapshot) => Promise<T>,
+    needs: Needs,
+    work: (value: Value | undefined) => Promise<T>,
   ): Promise<T> {
     const why = whyUnreadable(definition);
     if (why !== undefined) throw new Error(why);
     const { name } = definition;
     const [reader, address] = [this.#readerOf(definition), fullKey(name, key)];
-    if (reader === undefined) return await work(normalized(await this.#ask(name, key, 'whole')));
+    if (reader === undefined) {
+      const envelope = normalized(await this.#ask(name, key, PARTS[needs]));
+      return await work(envelope && { envelope });
+    }
     const read = async (): Promise<T> => {
-      const envelope = envelopeOf(await reader.read(address).catch(ifMissing));
-      if (!lacksRows(envelope)) return await work(envelope);
-      return await reader.snapshot!(address, (snapshot) => work(envelopeOf(snapshot.value), snapshot));
+      const { value, hasLists } = await headIn(reader, address).catch(ifMissing);
+      const envelope = envelopeOf(value);
+      if (!needsSnapshot(needs, envelope, hasLists)) return await work(envelope && { envelope });
+      return await reader.snapshot!(address, (snapshot) => work(valueIn(snapshot)), true);
     };
     return await this.#limited(reader, address, read());
   }

@@ -4,23 +4,26 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { messageOf, OptionsError } from '../../../errors.ts';
 import { clock } from '../../../platform/node/clock.ts';
 import { abilitiesOf, inspectionOf } from '../../../storage/abilities.ts';
-import { type AppendingStorage, isAppended } from '../../../storage/appended.ts';
+import type { AppendingStorage } from '../../../storage/appended.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import { isStaged } from '../../../storage/envelope.ts';
 import { turns } from '../../../storage/files/turns.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { limited } from '../../../storage/limited.ts';
 import {
+  DamagedError,
+  headIn,
   type Inspection,
   isOf,
   type KeyFilter,
+  keyPagesOf,
   keysWithAlarms,
   type Reader,
-  type Snapshot,
 } from '../../../storage/reader.ts';
 import { isPlaceMark, shardsOf } from '../../../storage/shards.ts';
+import { type Needs, needsSnapshot, type Value, valueIn } from '../stored-value.ts';
 import { Claim, type OnWait } from './claim.ts';
-import { isSame, type Value } from './rows.ts';
+import { isSame, readLists } from './rows.ts';
 import { usersOf } from './users.ts';
 import { envelopeOf, save } from './values.ts';
 
@@ -38,6 +41,8 @@ export interface OpenKey {
   readonly envelope: Envelope | undefined;
   /** Whether the storage has nothing at all for it. */
   readonly isNew: boolean;
+  /** Whether a save may append. Then the envelope lacks its receipts. */
+  readonly canAppend: boolean;
   /** Whether the storage keeps rows apart. Then a save without rows keeps those of its tables. */
   readonly keepsApart: boolean;
 }
@@ -77,15 +82,15 @@ export class Access {
     this.#hooks.onWarning?.(text);
   }
 
-  /** Whether `read` calls `open`, which disturbs a running process as a change does. */
+  /** Whether a read calls `open`, which disturbs a running process as a change does. */
   get readsByOpening(): boolean {
     return this.#reader === undefined;
   }
 
-  /** Returns sorted whole keys. A user's storage lists a singleton only if it has an alarm. */
-  async keys(query: KeyFilter): Promise<string[]> {
-    const keys = await (this.#reader?.keys(query) ?? this.#listedKeys(query));
-    return keys.filter((key) => !isPlaceMark(key)).sort();
+  /** Yields whole keys in any order. A user's storage lists a singleton only if it has an alarm. */
+  async *keyPages(query: KeyFilter): AsyncGenerator<string[]> {
+    for await (const page of this.#reader ? keyPagesOf(this.#reader, query) : [await this.#listedKeys(query)])
+      yield page.filter((key) => !isPlaceMark(key));
   }
 
   async #listedKeys({ entity, withAbsent }: KeyFilter): Promise<string[]> {
@@ -96,37 +101,50 @@ export class Access {
     return [...new Set([...keys, ...waking.filter((key) => isOf(entity, key))])];
   }
 
-  /** The result may lack its rows. */
-  async read(key: string): Promise<Envelope | undefined> {
+  /** The result may lack its events, receipts and rows. */
+  async head(key: string): Promise<Envelope | undefined> {
+    return (await this.#head(key)).envelope;
+  }
+
+  async #head(key: string): Promise<{ readonly envelope: Envelope | undefined; readonly hasLists: boolean }> {
     try {
-      return envelopeOf(
-        await (this.#reader?.read(key) ?? this.#storage.open(key).then(({ state }) => state)),
-      );
+      const { value, hasLists } = this.#reader
+        ? await headIn(this.#reader, key)
+        : { value: (await this.#storage.open(key)).state, hasLists: true };
+      return { envelope: envelopeOf(value), hasLists };
     } catch (cause) {
       if (cause instanceof OptionsError) throw cause;
       throw new Error(`cannot read ${key}: ${messageOf(cause)}`, { cause });
     }
   }
 
-  /** Reads a key again that lacks its rows, so that all reads of the work are of one commit. */
-  snapshot<T>(key: string, work: (envelope: Envelope | undefined, of: Snapshot) => Promise<T>): Promise<T> {
+  /** Lets `work` read one commit of a key. Few large keys are read at a time, so do not nest calls. */
+  async look<T>(key: string, needs: Needs, work: (value: Value | undefined) => Promise<T>): Promise<T> {
+    const { envelope, hasLists } = await this.#head(key);
+    if (!needsSnapshot(needs, envelope, hasLists)) return await work(envelope && { envelope });
     if (this.#reader?.snapshot === undefined)
       throw new Error(
         `${key} has tables, but ${this.place} has returned none of their rows. Let it keep the whole value`,
       );
-    return this.#inTurn('open', () => this.#reader!.snapshot!(key, (of) => work(envelopeOf(of.value), of)));
+    return await this.#inTurn('open', () => this.#reader!.snapshot!(key, (of) => work(valueIn(of)), true));
   }
 
-  /** For a key that is open, and so does not change. */
-  rowsOf(key: string): Value['readRows'] {
-    const reader = this.#reader;
-    return reader?.rows && ((range) => reader.rows!(key, range));
+  /** Like `look`, for a key that is open. That key does not change, so its rows need no snapshot. */
+  lookAtOpen<T>(
+    key: string,
+    { envelope, canAppend }: OpenKey,
+    work: (value: Value | undefined) => Promise<T>,
+  ): Promise<T> {
+    if (!canAppend || envelope?.lists === undefined) return work(envelope && { envelope });
+    return this.look(key, 'lists', (value) =>
+      work(value && { rows: (range) => this.#reader!.rows!(key, range), ...value }),
+    );
   }
 
   /** A value that cannot be read counts too. */
   async has(key: string): Promise<boolean> {
     try {
-      return (await this.read(key)) !== undefined;
+      return (await this.head(key)) !== undefined;
     } catch (error) {
       if (error instanceof OptionsError) throw error;
       return true;
@@ -163,7 +181,8 @@ export class Access {
     const { state, ...opened } = await this.#open(key).catch(async (error: unknown) => {
       const discard = this.#inspection?.discard;
       // If a second attempt reads the value, the storage has failed, and the value is sound.
-      if (!discards || discard === undefined || (await succeeds(this.#reader!.read(key)))) throw error;
+      if (!discards || discard === undefined || (await succeeds(this.look(key, 'lists', readLists))))
+        throw error;
       await discard(key);
       return await this.#open(key);
     });
@@ -176,20 +195,18 @@ export class Access {
     }
   }
 
-  /** Loads the receipts, but no rows that are kept apart. */
+  /** Loads what the process of the key would: no receipts, and no rows that are kept apart. */
   async #open(key: string): Promise<Omit<OpenKey, 'envelope'> & { readonly state: unknown }> {
-    const reader = this.#reader?.rows && this.#reader;
-    const opened = await (reader ? this.#storage.open(key, true) : this.#storage.open(key));
+    const opened = await (this.#reader?.snapshot ? this.#storage.open(key, true) : this.#storage.open(key));
     const { state, token, findReceipt, keepsApart = false } = opened;
-    const whole = reader && findReceipt && isAppended(state) ? await reader.read(key) : state;
-    return { state: whole, token, isNew: state === undefined, keepsApart };
+    return { state, token, isNew: state === undefined, canAppend: findReceipt !== undefined, keepsApart };
   }
 
-  /** @param appends - only with `keepsApart` */
+  /** @param appends - only with `canAppend` */
   async save(key: string, envelope: Envelope, { token }: OpenKey, appends = false): Promise<void> {
     await save(this.#storage, key, envelope, token, appends);
     if (!this.readsByOpening) return;
-    const saved = await this.read(key);
+    const saved = await this.head(key);
     if (saved === undefined || !(await isSame({ envelope }, { envelope: saved })))
       throw new Error(
         `${this.place} has saved ${key}, but returns another value. Let it keep values that JSON lacks, such as Date and Map`,
@@ -210,6 +227,10 @@ export class Access {
   }
 }
 
+/** Whether an error of `look` means that the value is damaged, and not that the storage has failed. */
+export const isDamage = (error: unknown): boolean =>
+  error instanceof DamagedError || (error as Error | undefined)?.cause instanceof DamagedError;
+
 const succeeds = (work: Promise<unknown>): Promise<boolean> =>
   work.then(
     () => true,
@@ -221,16 +242,15 @@ const PARALLEL = 128;
 
 /** Works on several keys at a time. After the first error it begins no more, and waits for the others. */
 export async function forEachKey(
-  keys: readonly string[],
+  keys: Iterable<string>,
   work: (key: string) => Promise<void>,
 ): Promise<void> {
-  let next = 0;
+  // A loop that throws ends this generator, and so the other loops.
+  const left = (function* () {
+    yield* keys;
+  })();
   const worker = async (): Promise<void> => {
-    try {
-      while (next < keys.length) await work(keys[next++]!);
-    } finally {
-      next = keys.length;
-    }
+    for (const key of left) await work(key);
   };
   for (const result of await Promise.allSettled(Array.from({ length: PARALLEL }, worker)))
     if (result.status === 'rejected') throw result.reason;

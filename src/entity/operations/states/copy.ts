@@ -1,11 +1,11 @@
 /** Copies the values of keys. It keeps no record of its own: a second run compares the values. */
 import { messageOf, OptionsError } from '../../../errors.ts';
-import type { Envelope } from '../../../storage/envelope.ts';
 import { isStaged } from '../../../storage/envelope.ts';
-import { DamagedError, entityOf } from '../../../storage/reader.ts';
-import { stepsOf } from '../../../storage/stored-tasks.ts';
-import { type Access, forEachKey, newTableId, nextTurn } from './access.ts';
-import { isSame, lacksRows, readThrough, SMALL_BYTES, stage, type Value, withRows } from './rows.ts';
+import { entityOf } from '../../../storage/reader.ts';
+import { SortedKeys } from '../../../storage/sorted-keys.ts';
+import { openSteps, type Value } from '../stored-value.ts';
+import { type Access, forEachKey, isDamage, newTableId, nextTurn } from './access.ts';
+import { isSame, readThrough, stage, whole } from './rows.ts';
 
 /** The options of `states(storage).copy()`. */
 export interface CopyOptions {
@@ -24,8 +24,8 @@ export interface CopyOptions {
    */
   readonly as?: string | undefined;
   /**
-   * Whether a different state in the target is replaced. A key with many rows loses that state when the copy
-   * of its rows begins. @default false
+   * Whether a different state in the target is replaced. A key with many rows, events or idempotency keys
+   * loses that state when their copy begins. @default false
    */
   readonly overwrite?: boolean | undefined;
   /** Called after each key. */
@@ -58,21 +58,27 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   const renamed = (key: string): string => (as === undefined ? key : as + key.slice(entityOf(key).length));
 
   if (source.readsByOpening && entities !== undefined) await source.reserve(entities);
-  const lists: string[][] = [];
+  const keys = new SortedKeys();
+  const names = new Set<string>();
+  let total = 0;
+  const add = (key: string): void => {
+    keys.add(key);
+    names.add(as ?? entityOf(key));
+    total += 1;
+  };
   for (const entity of entities === undefined ? [undefined] : new Set(entities)) {
-    const known = failed.length;
-    const keys = await source.keys({ entity, withAbsent: true, unknown: fail });
-    const mayBeSingleton = keys.length === 0 && entity !== undefined && source.readsByOpening;
-    if (mayBeSingleton && (await source.read(entity)) !== undefined) keys.push(entity);
-    if (keys.length === 0 && failed.length === known)
+    const known = total + failed.length;
+    const hasNone = (): boolean => total + failed.length === known;
+    for await (const page of source.keyPages({ entity, withAbsent: true, unknown: fail })) page.forEach(add);
+    const mayBeSingleton = hasNone() && entity !== undefined && source.readsByOpening;
+    if (mayBeSingleton && (await source.head(entity)) !== undefined) add(entity);
+    if (hasNone())
       throw new OptionsError(
         'entities',
         `${source.place} has no states${entity === undefined ? '' : ` of ${entity}`}, so nothing was copied. Check the name`,
       );
-    lists.push(keys);
   }
-  const keys = lists.flat();
-  await target.reserve([...new Set(keys.map((key) => entityOf(renamed(key))))]);
+  await target.reserve([...names].sort());
 
   /** Called before each key and each page. */
   const proceed = async (): Promise<void> => {
@@ -80,35 +86,24 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     await source.reserved();
     await target.reserved();
   };
-  /** SQLite reads without a pause, in which the lease could be renewed or the signal could come. */
-  const paced = (envelope: Envelope, read: Value['readRows']): Value => ({
-    envelope,
-    readRows:
-      read &&
-      ((range) =>
-        nextTurn()
-          .then(proceed)
-          .then(() => read(range))),
-  });
+  /** Some storages read without a pause, in which the lease could be renewed or the signal could come. */
+  const pause = (): Promise<void> => nextTurn().then(proceed);
 
   const write = async (key: string, value: Value): Promise<Outcome> => {
     const opened = await target.open(key, overwrite);
-    const old = opened.envelope && paced(opened.envelope, target.rowsOf(key));
+    const old = opened.envelope;
     const differs = (error: unknown): false => {
-      if (overwrite && error instanceof DamagedError) return false;
+      if (overwrite && isDamage(error)) return false;
       throw error;
     };
-    if (await isSame(value, old).catch(differs)) return 'unchanged';
+    const compare = (other: Value | undefined): Promise<boolean> =>
+      isSame(value, other && paced(other, pause));
+    if (await target.lookAtOpen(key, opened, compare).catch(differs)) return 'unchanged';
     if (old !== undefined && !overwrite) return 'differs';
-    const whole = await withRows(value, opened.keepsApart ? SMALL_BYTES : Number.POSITIVE_INFINITY);
-    if (whole !== undefined) {
+    const all = await whole(value, opened.canAppend);
+    if (all !== undefined) {
       // An append puts the rows apart at once, but would keep the events and receipts of an old value.
-      await target.save(
-        key,
-        whole,
-        opened,
-        opened.keepsApart && opened.isNew && whole.lists?.rows !== undefined,
-      );
+      await target.save(key, all, opened, opened.keepsApart && opened.isNew && all.lists?.rows !== undefined);
       return 'copied';
     }
     // The old value must not go for one that is damaged.
@@ -121,20 +116,17 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
 
   const awaited = new Set<string>();
   const copyKey = async (key: string): Promise<Outcome> => {
-    const writeIfAny = async (envelope: Envelope | undefined, rows?: Value['readRows']): Promise<Outcome> =>
-      envelope === undefined || isStaged(envelope)
-        ? 'gone'
-        : await write(renamed(key), paced(envelope, rows));
-    const head = await source.read(key);
-    for (const entity of awaitedBy(head)) awaited.add(entity);
-    if (!lacksRows(head) || isStaged(head)) return await writeIfAny(head);
+    const look = <T>(work: (value: Value) => Promise<T>): Promise<T | 'gone'> =>
+      source.look(key, 'rows', async (value) =>
+        value === undefined || isStaged(value.envelope) ? 'gone' : await work(paced(value, pause)),
+      );
     // Few snapshots run at a time, so that of a small key ends before the write.
-    const small = await source.snapshot(
-      key,
-      async (envelope, { rows }) => envelope && (await withRows(paced(envelope, rows), SMALL_BYTES)),
-    );
-    if (small !== undefined) return await writeIfAny(small);
-    return await source.snapshot(key, (envelope, { rows }) => writeIfAny(envelope, rows));
+    const small = await look(async (value) => {
+      for (const entity of await awaitedBy(value)) awaited.add(entity);
+      return value.rows === undefined ? value.envelope : await whole(value, true);
+    });
+    if (small === undefined) return await look((value) => write(renamed(key), value));
+    return small === 'gone' ? small : await write(renamed(key), { envelope: small });
   };
 
   const counts = { copied: 0, unchanged: 0, gone: 0 };
@@ -157,7 +149,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
         );
     }
     done += 1;
-    onProgress?.({ done, total: keys.length });
+    onProgress?.({ done, total });
   });
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
   if (missing.length > 0)
@@ -166,10 +158,26 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   return { copied: counts.copied, unchanged: counts.unchanged, conflicts: conflicts.sort(), failed };
 }
 
+/** Returns a value that awaits `pause` with each page. */
+function paced({ envelope, rows, lists }: Value, pause: () => Promise<void>): Value {
+  return {
+    envelope,
+    ...(rows && { rows: (range) => pause().then(() => rows(range)) }),
+    lists: lists && {
+      ...lists,
+      events: (range) => pause().then(() => lists.events(range)),
+      async *receipts() {
+        for await (const page of lists.receipts()) {
+          await pause();
+          yield page;
+        }
+      },
+    },
+  };
+}
+
 /** Returns the entities that have the children and the limiters for which a key's runs wait. */
-function awaitedBy(envelope: Envelope | undefined): string[] {
-  const { lists } = envelope ?? {};
-  const steps = lists?.tasks?.flatMap((task) => stepsOf(task, lists)) ?? [];
-  const waiting = steps.filter(({ end, awaits, asksMs }) => end === undefined && (awaits || asksMs));
+async function awaitedBy(value: Value): Promise<string[]> {
+  const waiting = (await openSteps(value)).filter(({ awaits, asksMs }) => awaits || asksMs);
   return waiting.map(({ to, limiter }) => entityOf((limiter ?? to)!));
 }

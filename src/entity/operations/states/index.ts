@@ -21,17 +21,19 @@ import {
 } from '../../../checks.ts';
 import { messageOf, OptionsError } from '../../../errors.ts';
 import { indexOf } from '../../../storage/abilities.ts';
-import { type Envelope, exists } from '../../../storage/envelope.ts';
+import type { Envelope } from '../../../storage/envelope.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { checkStorage } from '../../../storage/index.ts';
 import { entityOf } from '../../../storage/reader.ts';
+import { SortedKeys } from '../../../storage/sorted-keys.ts';
 import { StateCodec } from '../../../storage/state-codec.ts';
 import type { TermIndex } from '../../../storage/term-index.ts';
 import { withoutDeleted } from '../../key/upgrade.ts';
-import { Access, forEachKey, type Hooks } from './access.ts';
+import { Access, forEachKey, type Hooks, isDamage, type OpenKey } from './access.ts';
 import { backup, restore } from './backup.ts';
 import { type CopyOptions, type CopyReport, copy } from './copy.ts';
-import { lacksRows } from './rows.ts';
+import { isListed, type KeyCount, keyCounts, sortedKeys } from './list.ts';
+import { readLists } from './rows.ts';
 import { type StoredState, shown } from './shown.ts';
 import { identityOf } from './users.ts';
 
@@ -45,7 +47,7 @@ export type { StoredState };
 export interface States {
   /**
    * Returns the sorted keys of one entity, or of all. A custom backend needs the name, and lists no
-   * singletons.
+   * singletons. If the keys do not fit into an array in memory, use `beamish states list`.
    */
   list(entity?: string): Promise<string[]>;
   /** Returns undefined if the key has no state. Rejects if the state cannot be read. */
@@ -142,28 +144,38 @@ export function states(storage: Storage): States {
   return statesIn(checkStorage('storage', storage), {});
 }
 
+async function withAccess<T>(
+  storage: Storage,
+  hooks: Hooks,
+  work: (access: Access) => Promise<T>,
+): Promise<T> {
+  const access = new Access(storage, hooks);
+  try {
+    return await work(access);
+  } finally {
+    await access.close();
+  }
+}
+
+/** Like `list`, but the keys take little memory. */
+export async function keysIn(storage: Storage, entity: string | undefined): Promise<Iterable<string>> {
+  if (entity !== undefined) checkEntity('entity', entity);
+  return await withAccess(storage, {}, (access) => sortedKeys(access, entity));
+}
+
+export const keyCountsIn = (storage: Storage): Promise<KeyCount[]> => withAccess(storage, {}, keyCounts);
+
 export function statesIn(storage: Storage, hooks: Hooks): States {
-  const using = async <T>(used: Storage, work: (access: Access) => Promise<T>): Promise<T> => {
-    const access = new Access(used, hooks);
-    try {
-      return await work(access);
-    } finally {
-      await access.close();
-    }
-  };
+  const using = <T>(used: Storage, work: (access: Access) => Promise<T>): Promise<T> =>
+    withAccess(used, hooks, work);
   return {
-    list: async (entity) => {
-      if (entity !== undefined) checkEntity('entity', entity);
-      return await using(storage, (access) => access.keys({ entity, withAbsent: false, unknown: () => {} }));
-    },
+    list: async (entity) => [...(await keysIn(storage, entity))],
     show: async (key) => {
       checkKey(key);
       return await using(storage, async (access) => {
         if (!(await mayHave(access, key))) return undefined;
         if (access.readsByOpening) await access.reserve([entityOf(key)]);
-        const envelope = await access.read(key);
-        if (!exists(envelope)) return undefined;
-        return await (lacksRows(envelope) ? access.snapshot(key, shown) : shown(envelope));
+        return await access.look(key, 'rows', shown);
       });
     },
     put: async (key, state, options = {}) => {
@@ -198,8 +210,19 @@ export function statesIn(storage: Storage, hooks: Hooks): States {
 async function mayHave(access: Access, key: string): Promise<boolean> {
   const entity = entityOf(key);
   if (!access.readsByOpening) return true;
-  const keys = await access.keys({ entity, withAbsent: false, unknown: () => {} });
-  return key === entity ? keys.length === 0 : keys.includes(key);
+  return key === entity ? !(await isListed(access, entity)) : await isListed(access, entity, key);
+}
+
+/** `open` reads no receipts, so this looks for damaged ones: among a few, and for a repair among all. */
+async function openToPut(access: Access, key: string, repair: boolean): Promise<OpenKey> {
+  const opened = await access.open(key, repair);
+  try {
+    await access.lookAtOpen(key, opened, repair ? readLists : async () => {});
+    return opened;
+  } catch (error) {
+    if (!(repair && isDamage(error))) throw error;
+    return { ...opened, envelope: undefined };
+  }
 }
 
 async function put(
@@ -210,7 +233,7 @@ async function put(
   repair: boolean,
 ): Promise<void> {
   await access.reserve([entityOf(key)]);
-  const opened = await access.open(key, repair).catch((cause: unknown) => {
+  const opened = await openToPut(access, key, repair).catch((cause: unknown) => {
     if (cause instanceof OptionsError) throw cause;
     const advice = access.readsByOpening
       ? 'If open() of this storage fails for the key, delete it with the tools of its database first'
@@ -227,7 +250,11 @@ async function put(
   };
   if (state === undefined && Object.keys(envelope.alarms).length === 0)
     throw wrongOption('state', 'a value. To delete the key, use remove', 'undefined');
-  await access.save(key, envelope, opened);
+  if (!opened.canAppend || envelope.lists === undefined) return await access.save(key, envelope, opened);
+  // An append keeps the events and receipts. Rows that a wrapper has left in the head must move apart.
+  const { rows, ...lists } = envelope.lists;
+  const head = { ...lists, events: [], receipts: [], ...(opened.keepsApart && rows && { rows }) };
+  await access.save(key, { ...envelope, lists: head }, opened, true);
 }
 
 async function remove(access: Access, given: string, all: boolean): Promise<number> {
@@ -235,13 +262,14 @@ async function remove(access: Access, given: string, all: boolean): Promise<numb
   // Fails if the storage does not exist. An arbiter would create it.
   if (!access.readsByOpening) await access.has(given);
   await access.reserve([entity]);
-  const keys = all ? await access.keys({ entity, withAbsent: true, unknown: () => {} }) : [];
-  if (keys.length === 0 && (await mayHave(access, given)) && (await access.has(given))) keys.push(given);
-  await forEachKey(keys, async (key) => {
+  const keys = new SortedKeys();
+  const count = all ? await keys.addAll(access.keyPages({ entity, withAbsent: true, unknown: () => {} })) : 0;
+  const isSingle = count === 0 && (await mayHave(access, given)) && (await access.has(given));
+  await forEachKey(isSingle ? [given] : keys, async (key) => {
     await access.reserved();
     await access.remove(key, await access.open(key, true));
   });
-  return keys.length;
+  return isSingle ? 1 : count;
 }
 
 /** It changes no token and no state, so hosts may run. Each query reads the signatures anew. */
@@ -249,8 +277,7 @@ async function reindex(access: Access, index: TermIndex | undefined, entity: str
   // Fails if the storage does not exist. Its index would create it.
   if (index !== undefined) await access.has(entity);
   const count = (await index?.invalidate(entity)) ?? 0;
-  if (count > 0 || (await access.keys({ entity, withAbsent: false, unknown: () => {} })).length > 0)
-    return count;
+  if (count > 0 || (await isListed(access, entity))) return count;
   throw new OptionsError(
     'entity',
     `${access.place} has no states of ${entity}, so it has no index of them. Check the name`,

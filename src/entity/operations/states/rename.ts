@@ -7,13 +7,14 @@
  * returns to its limiter by itself.
  */
 import { messageOf } from '../../../errors.ts';
-import type { Envelope, Lists } from '../../../storage/envelope.ts';
+import type { Lists } from '../../../storage/envelope.ts';
 import { entityOf } from '../../../storage/reader.ts';
 import { allRowsOf } from '../../../storage/rows.ts';
+import { SortedKeys } from '../../../storage/sorted-keys.ts';
 import { KEPT, OUTBOX, type QueuedRun, type StoredSend } from '../../../storage/stored-sends.ts';
-import { hasEnded, labelOf, stepsOf } from '../../../storage/stored-tasks.ts';
+import { hasEnded, labelOf } from '../../../storage/stored-tasks.ts';
+import { latestSteps, type Value } from '../stored-value.ts';
 import { type Access, forEachKey } from './access.ts';
-import { lacksRows, type Value } from './rows.ts';
 
 /** Work of one key that involves another key. */
 interface Link {
@@ -37,10 +38,10 @@ export async function strandedByRename(
   proceed: () => Promise<void>,
 ): Promise<Map<string, string>> {
   const stranded = new Map<string, string>();
-  const examine = async (key: string, envelope: Envelope | undefined, readRows?: Value['readRows']) => {
-    if (envelope?.lists === undefined) return;
+  const examine = async (key: string, value: Value | undefined): Promise<void> => {
+    if (value?.envelope.lists === undefined) return;
     const isRenamed = entityOf(key) === entity;
-    for await (const { to, isMutual, verb } of linksOf(envelope.lists, readRows))
+    for await (const { to, isMutual, verb } of linksOf(value.envelope.lists, value))
       if (entityOf(to) === entity || (isRenamed && isMutual))
         stranded.set(
           isRenamed ? key : to,
@@ -57,15 +58,16 @@ export async function strandedByRename(
       `${source.place} cannot list other entities. Make sure that none has open work for ${entity}`,
     );
   const filter = { entity: source.readsByOpening ? entity : undefined, withAbsent: true, unknown };
-  const keys = await source.keys(filter);
+  const keys = new SortedKeys();
+  const count = await keys.addAll(source.keyPages(filter));
   // A custom backend does not list a singleton.
-  await forEachKey(keys.length === 0 ? [entity] : keys, async (key) => {
+  await forEachKey(count === 0 ? [entity] : keys, async (key) => {
     await proceed();
     try {
-      const head = await source.read(key);
-      if (lacksRows(head) && keptTables(head!.lists!).length > 0)
-        await source.snapshot(key, (envelope, { rows }) => examine(key, envelope, rows));
-      else await examine(key, head);
+      const lists = (await source.head(key))?.lists;
+      const mayHaveWork =
+        lists && (lists.tasks?.some((task) => !hasEnded(task)) || lists.kept || keptTables(lists).length > 0);
+      if (mayHaveWork) await source.look(key, 'rows', (value) => examine(key, value));
     } catch (error) {
       unknown(key, error);
     }
@@ -73,13 +75,12 @@ export async function strandedByRename(
   return stranded;
 }
 
-async function* linksOf(lists: Lists, readRows: Value['readRows']): AsyncGenerator<Link> {
+async function* linksOf(lists: Lists, value: Value): AsyncGenerator<Link> {
   for (const task of lists.tasks ?? []) {
     if (task.isOutbox || hasEnded(task)) continue;
     const parent = task.caller?.parent;
     if (parent) yield { to: parent.address, isMutual: true, verb: `runs "${task.name}" as a child of` };
-    for (const step of stepsOf(task, lists)) {
-      if (step.end !== undefined) continue;
+    for (const step of (await latestSteps(value, task, 0)).steps) {
       const waits = `waits in "${labelOf(step)}" for`;
       if (step.sinceMs !== undefined)
         yield { to: step.to!, isMutual: true, verb: `${waits} a call or child in` };
@@ -87,7 +88,7 @@ async function* linksOf(lists: Lists, readRows: Value['readRows']): AsyncGenerat
         yield { to: step.limiter!, isMutual: true, verb: `${waits} a permit of` };
     }
   }
-  for await (const [list, entry] of keptEntries(lists, readRows))
+  for await (const [list, entry] of keptEntries(lists, value.rows))
     if (list === OUTBOX) {
       const { to, isOptional } = entry as StoredSend;
       if (!isOptional) yield { to, isMutual: false, verb: 'has a send in its outbox for' };
@@ -103,7 +104,7 @@ const keptTables = ({ tables = [] }: Lists): NonNullable<Lists['tables']> =>
 /** Yields the sends and the queued runs, from the head and from rows. */
 async function* keptEntries(
   lists: Lists,
-  readRows: Value['readRows'],
+  readRows: Value['rows'],
 ): AsyncGenerator<readonly [list: string, entry: unknown]> {
   for (const [list, , entry] of lists.kept ?? []) yield [list, entry];
   for (const { id, name } of keptTables(lists))

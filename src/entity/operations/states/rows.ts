@@ -1,38 +1,30 @@
 /**
- * Compares and copies the rows of a key, a page at a time.
+ * Compares and copies the rows, events and receipts of a key, a page at a time.
  *
- * A key with few rows is saved in one write, as is each key in a storage that needs whole values. The others
- * are *staged*: their rows go into new tables of an absent key, and the last write gives these to the real
- * head. So an interruption leaves a key without a state, which hosts refuse until it is copied again.
+ * A small key is saved in one write, as is each key in a storage that needs whole values. The others are
+ * *staged*: their pages are appended to an absent key, the rows in new tables, and the last write gives all
+ * of them to the real head. So an interruption leaves a key without a state, which hosts refuse until it is
+ * copied again.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Envelope, Lists } from '../../../storage/envelope.ts';
-import { allRowsOf, type RowPage, type RowRange, STAGED, type TableHead } from '../../../storage/rows.ts';
+import { allRowsOf, STAGED, type TableHead } from '../../../storage/rows.ts';
 import { weightOf } from '../../state/weight.ts';
+import { type ListPage, listPagesOf, type Value } from '../stored-value.ts';
 import { toJson } from './json.ts';
-import { hasSameHead } from './values.ts';
-
-/** One commit of a key. */
-export interface Value {
-  readonly envelope: Envelope;
-  /** Set if the envelope lacks the rows of its tables. */
-  readonly readRows?: ((range: RowRange) => Promise<RowPage>) | undefined;
-}
+import { hasSameHead, normalized, sumOf } from './values.ts';
 
 /** `table` is a position in `tables`, because a copy may have other ids. */
 type Row = readonly [table: number, key: string, value: unknown];
 
 /** In bytes of heap. Many keys that are small may be in memory at a time, but only few pages. */
-export const SMALL_BYTES = 100_000;
+const SMALL_BYTES = 100_000;
 const PAGE_BYTES = 500_000;
 
 const weightOfRow = ([, key, value]: Row): number => 100 + key.length + weightOf(value);
 
-export const lacksRows = (envelope: Envelope | undefined): boolean =>
-  envelope?.lists?.tables !== undefined && envelope.lists.rows === undefined;
-
 /** Yields the rows in one order for all storages. */
-async function* rowsOf({ envelope, readRows }: Value): AsyncGenerator<Row> {
+async function* rowsOf({ envelope, rows: readRows }: Value): AsyncGenerator<Row> {
   const { tables = [], rows } = envelope.lists ?? {};
   if (rows === undefined) {
     if (tables.length > 0 && readRows === undefined)
@@ -65,7 +57,7 @@ const stored = (tables: readonly TableHead[], rows: readonly Row[]): NonNullable
   rows.map(([at, key, value]) => [tables[at]!.id, key, value]);
 
 /** Returns the envelope with all its rows, or undefined if they have more than `maxBytes`. */
-export async function withRows(value: Value, maxBytes: number): Promise<Envelope | undefined> {
+async function withRows(value: Value, maxBytes: number): Promise<Envelope | undefined> {
   const { envelope } = value;
   if (envelope.lists?.tables === undefined) return envelope;
   const { lists } = envelope;
@@ -73,13 +65,50 @@ export async function withRows(value: Value, maxBytes: number): Promise<Envelope
     return isLast ? { ...envelope, lists: { ...lists, rows: stored(lists.tables!, rows) } } : undefined;
 }
 
-/** Throws if a row cannot be read. */
+/** Returns the envelope with all its events and receipts, or undefined if that needs more than `maxBytes`. */
+export async function withLists(value: Value, maxBytes: number): Promise<Envelope | undefined> {
+  const { envelope } = value;
+  if (value.lists === undefined) return envelope;
+  const pages: ListPage[] = [];
+  let bytes = 0;
+  for await (const page of listPagesOf(value)) {
+    bytes += weightOf(page);
+    if (bytes > maxBytes) return undefined;
+    pages.push(page);
+  }
+  const [events, receipts] = [pages.flatMap((page) => page.events), pages.flatMap((page) => page.receipts)];
+  return normalized({ ...envelope, lists: { ...envelope.lists!, events, receipts } });
+}
+
+/** Returns the envelope with all that the key has. @param onlySmall - returns undefined for a large key */
+export async function whole(value: Value, onlySmall: boolean): Promise<Envelope | undefined> {
+  const envelope = await withLists(value, onlySmall ? PAGE_BYTES : Number.POSITIVE_INFINITY);
+  return (
+    envelope && (await withRows({ ...value, envelope }, onlySmall ? SMALL_BYTES : Number.POSITIVE_INFINITY))
+  );
+}
+
+/** Throws if an event or a receipt cannot be read. */
+export async function readLists(value: Value | undefined): Promise<void> {
+  if (value !== undefined) for await (const _ of listPagesOf(value));
+}
+
+/** Throws if any part cannot be read. */
 export async function readThrough(value: Value): Promise<void> {
+  await readLists(value);
   for await (const _ of rowsOf(value));
+}
+
+async function sumOfLists(value: Value): Promise<bigint> {
+  let sum = 0n;
+  for await (const { events, receipts } of listPagesOf(value))
+    sum += sumOf(value.envelope.lists?.feeds ?? [], events, receipts);
+  return sum;
 }
 
 export async function isSame(one: Value, other: Value | undefined): Promise<boolean> {
   if (other === undefined || !hasSameHead(one.envelope, other.envelope)) return false;
+  if ((await sumOfLists(one)) !== (await sumOfLists(other))) return false;
   if (one.envelope.lists?.tables === undefined) return true;
   const others = rowsOf(other);
   for await (const [table, key, value] of rowsOf(one)) {
@@ -90,7 +119,7 @@ export async function isSame(one: Value, other: Value | undefined): Promise<bool
   return (await others.next()).done === true;
 }
 
-/** @param save - writes to a storage that keeps rows apart */
+/** @param save - writes to a storage that can append */
 export async function stage(
   value: Value,
   newId: () => string,
@@ -98,19 +127,28 @@ export async function stage(
 ): Promise<void> {
   const { rows: _, ...lists } = value.envelope.lists!;
   // An earlier copy may have left other rows under the ids of the source.
-  const tables = lists.tables!.map(({ name }) => ({ name, id: newId() }));
-  const staged = tables.map(({ name, id }) => ({ name: STAGED + name, id }));
-  const absent = (rows?: readonly Row[]): Envelope => ({
+  const tables = lists.tables?.map(({ name }) => ({ name, id: newId() }));
+  // Only the name of a table tells hosts that a key is staged, so a key without tables gets an empty one.
+  const staged = (tables ?? [{ name: '', id: newId() }]).map(({ name, id }) => ({ name: STAGED + name, id }));
+  const empty = { events: [], receipts: [] };
+  const absent = (page?: Partial<Lists>): Envelope => ({
     state: undefined,
     version: 1,
     alarms: {},
     lists: {
-      ...{ feeds: [], events: [], receipts: [], receiptsUntilMs: 0, savedMs: 0, isAbsent: true },
+      feeds: lists.feeds,
+      receiptsUntilMs: 0,
+      savedMs: 0,
+      isAbsent: true,
       tables: staged,
-      ...(rows && { rows: stored(tables, rows) }),
+      ...empty,
+      ...page,
     },
   });
   await save(absent(), false);
-  for await (const { rows } of pagesOf(value, PAGE_BYTES)) await save(absent(rows), true);
-  await save({ ...value.envelope, lists: { ...lists, tables } }, false);
+  if (tables !== undefined)
+    for await (const { rows } of pagesOf(value, PAGE_BYTES))
+      await save(absent({ rows: stored(tables, rows) }), true);
+  for await (const page of listPagesOf(value)) await save(absent(page), true);
+  await save({ ...value.envelope, lists: { ...lists, ...empty, ...(tables && { tables }) } }, true);
 }

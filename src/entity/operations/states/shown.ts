@@ -1,9 +1,9 @@
 /** What `states().show()` returns and `beamish states show` prints. */
 import { type Envelope, exists } from '../../../storage/envelope.ts';
-import type { Snapshot } from '../../../storage/reader.ts';
 import { entriesOf } from '../../../storage/stored-alarms.ts';
 import { isTaskFeed } from '../../../storage/stored-tasks.ts';
 import { RESERVED } from '../../state/rows.ts';
+import { countEvents, type Value } from '../stored-value.ts';
 import { toJson } from './json.ts';
 
 /** What a storage backend holds for one key. */
@@ -40,15 +40,17 @@ export function alarmsOf(envelope: Envelope): StoredState['alarms'] {
   return entriesOf(envelope).map(([name, at]) => ({ name, at, ...schedules.get(name) }));
 }
 
-export async function shown(
-  envelope: Envelope | undefined,
-  snapshot?: Snapshot,
-): Promise<StoredState | undefined> {
-  if (!exists(envelope)) return undefined;
-  const { state, version, lists: { feeds = [], events = [], receipts = [], tasks = [] } = {} } = envelope;
+export async function shown(value: Value | undefined): Promise<StoredState | undefined> {
+  if (value === undefined || !exists(value.envelope)) return undefined;
+  const { envelope } = value;
+  const { state, version, lists: { receipts = [], tasks = [] } = {} } = envelope;
+  const feeds: { name: string; events: number }[] = [];
+  for (const [at, { name, first, paged }] of envelope.lists?.feeds.entries() ?? [])
+    if (!isTaskFeed(name))
+      feeds.push({ name, events: paged ? first - paged.first : await countEvents(value, at) });
   const tables: { name: string; rows: number }[] = [];
   const count = (id: string): number | Promise<number> =>
-    envelope.lists!.rows?.filter(([table]) => table === id).length ?? snapshot!.count(id);
+    envelope.lists!.rows?.filter(([table]) => table === id).length ?? value.count!(id);
   for (const { name, id } of envelope.lists?.tables ?? [])
     if (!name.startsWith(RESERVED)) tables.push({ name, rows: await count(id) });
   return {
@@ -62,12 +64,9 @@ export async function shown(
         ...(error !== undefined && { error }),
       })),
     }),
-    feeds: feeds.flatMap(({ name, first, paged }, at) => {
-      if (isTaskFeed(name)) return [];
-      return { name, events: paged ? first - paged.first : events.filter(([feed]) => feed === at).length };
-    }),
+    feeds,
     ...(tables.length > 0 && { tables }),
-    idempotencyKeys: receipts.length,
+    idempotencyKeys: (await value.lists?.countReceipts()) ?? receipts.length,
   };
 }
 

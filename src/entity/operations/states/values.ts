@@ -1,7 +1,8 @@
 /** Checks, compares and saves the stored values of keys. */
+import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain, show } from '../../../checks.ts';
-import type { AppendingStorage } from '../../../storage/appended.ts';
+import type { AppendingStorage, FeedHead, Receipt, StoredEvent } from '../../../storage/appended.ts';
 import {
   deathsIn,
   deletedIn,
@@ -47,14 +48,30 @@ export function normalized(envelope: Envelope | undefined): Envelope | undefined
 /** A user's storage may leave out our fields that are undefined, and change the order of all fields. */
 function contentOf({ lists, ...head }: Envelope): unknown {
   if (lists === undefined) return toJson([head]);
-  const receipts = lists.receipts.map(({ value, ...receipt }) => [receipt, value]);
   const tasks = lists.tasks?.map((task) => ({ ...definedIn(task), steps: task.steps.map(contentOfStep) }));
-  const events = lists.events.map(([feed, number, event, ...writer]) => {
-    const isStep = isTaskFeed(lists.feeds[feed]!.name);
-    return [feed, number, isStep ? contentOfStep(event as StepRecord) : event, ...writer];
-  });
-  const { rows: _, tables, ...rest } = lists;
-  return toJson([head, { ...rest, receipts, tasks, events, tables: tables?.map(({ name }) => name) }]);
+  const { rows: _rows, events: _events, receipts: _receipts, tables, ...rest } = lists;
+  return toJson([head, { ...rest, tasks, tables: tables?.map(({ name }) => name) }]);
+}
+
+const withSortedFields = (_name: string, value: unknown): unknown =>
+  isPlain(value) ? { fields: Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)) } : value;
+
+const hashOf = (content: unknown): bigint =>
+  BigInt(`0x${hash('sha256', JSON.stringify(toJson(content), withSortedFields))}`);
+
+/** Adds up a hash of each entry. The sum does not depend on their order, in which storages differ. */
+export function sumOf(
+  feeds: readonly FeedHead[],
+  events: readonly StoredEvent[],
+  receipts: readonly Receipt[],
+): bigint {
+  let sum = 0n;
+  for (const [feed, number, event, ...writer] of events) {
+    const isStep = isTaskFeed(feeds[feed]!.name);
+    sum += hashOf([feed, number, isStep ? contentOfStep(event as StepRecord) : event, ...writer]);
+  }
+  for (const { value, ...receipt } of receipts) sum += hashOf([receipt, value]);
+  return sum;
 }
 
 const definedIn = (fields: object): object =>
@@ -63,7 +80,7 @@ const definedIn = (fields: object): object =>
 const contentOfStep = (step: StepRecord): object =>
   definedIn({ ...step, end: step.end && definedIn(step.end) });
 
-/** It leaves out the rows, and the ids of their tables. */
+/** Compares all but the events, the receipts, the rows and the ids of tables. */
 export const hasSameHead = (one: Envelope, other: Envelope): boolean =>
   isDeepStrictEqual(contentOf(one), contentOf(other));
 
