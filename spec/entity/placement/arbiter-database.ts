@@ -94,6 +94,17 @@ export class ArbiterDatabase {
     return { ...answer, hosts: rows(), problem: this.unable.has(host.node) ? 'no login' : undefined };
   }
 
+  /** Returns another database with the hosts and owners of this one, but without its states. */
+  copyOfHosts(): ArbiterDatabase {
+    const copy = Object.assign(new ArbiterDatabase(), {
+      cluster: this.cluster,
+      startedMs: this.cluster.nowMs,
+    });
+    Object.assign(copy.table, structuredClone({ ...this.table }));
+    for (const [run, declared] of this.#declared) copy.#declared.set(run, declared);
+    return copy;
+  }
+
   /** How many shards each node owns. */
   owners(): Record<string, number> {
     const counts: Record<string, number> = {};

@@ -368,6 +368,15 @@ describe('the keys of a killed node', () => {
   });
 });
 
+it('a host on a copy of the database takes the keys there, and never connects to a host of the original', async () => {
+  using lab = await start([A], { finds: false });
+  await lab.all(A, 'add');
+  await lab.cluster.advance(50);
+  await lab.join(B, { storage: lab.db.copyOfHosts().for(B) });
+  expect(await lab.all(B, 'add', 15_000)).toEqual(each(1));
+  expect(lab.cluster.node(A).nodes()).toEqual([]);
+});
+
 describe('a cluster without faults', () => {
   it('fails no call in a rolling deploy, and leaves no row behind', async () => {
     using lab = await start([A, B]);

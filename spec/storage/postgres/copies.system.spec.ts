@@ -160,7 +160,8 @@ describe('copies of a database', needs('PostgreSQL'), () => {
       const node: Node = await release.startNode({
         name: nodes.name('shop'),
         cookie: nodes.cookie,
-        epmd: { mode: 'off' },
+        // With one port mapper, a node's name is enough to connect to it.
+        epmd: { port: nodes.epmdPort },
         entities: isHost ? [Counter] : [],
         storage: db,
         discovery: db.discovery(),

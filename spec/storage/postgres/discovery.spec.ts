@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { HostRow } from '../../../src/storage/arbiter.ts';
 import { discovery, type Follower, type Roster } from '../../../src/storage/postgres/discovery.ts';
 import { start } from '../../discovery/peers.ts';
 
@@ -11,6 +12,7 @@ describe.each([
 ])('db.discovery() on %s', (_, isHost) => {
   async function lab(first: Error) {
     let error: Error | undefined = first;
+    let hosts: HostRow[] = [];
     let follower: Follower | undefined;
     const roster: Roster = {
       follow(_node, _creation, given) {
@@ -20,7 +22,7 @@ describe.each([
       open: () => ({
         renew: async () => {
           if (error !== undefined) throw error;
-          return { hosts: [], claimed: {} };
+          return { hosts, claimed: {} };
         },
         close: async () => {},
       }),
@@ -28,9 +30,10 @@ describe.each([
     const parts = start({ db: discovery(roster, undefined) });
     await parts.discovery.start();
     follower?.failed(first);
-    const recover = () => {
+    const recover = (rows: HostRow[] = []) => {
+      hosts = rows;
       error = undefined;
-      follower?.listed([]);
+      follower?.listed(rows);
     };
     return { ...parts, recover };
   }
@@ -40,6 +43,34 @@ describe.each([
     await clock.advance(10_000);
     expect(discovery.whyUnsettled).toContain('has failed: postgres() cannot use it');
     recover();
+    await clock.advance(1_000);
+    expect(discovery.isSettled).toBe(true);
+  });
+
+  const HIDDEN = {
+    node: 'b@b',
+    creation: 1,
+    port: undefined,
+    formerPort: 1,
+    entities: [],
+    run: 'b',
+    number: 1,
+  };
+
+  it('holds the node while a row with another stamp may be renewed, but not for long', async () => {
+    const { discovery, clock, recover } = await lab(failure('ECONNREFUSED'));
+    await clock.advance(10_000);
+    recover([HIDDEN]);
+    await clock.advance(1_500);
+    expect(discovery.isSettled).toBe(false);
+    await clock.advance(1_500);
+    expect(discovery.isSettled).toBe(true);
+  });
+
+  it('does not hold the node for the rows of an old backup', async () => {
+    const { discovery, clock, recover } = await lab(failure('ECONNREFUSED'));
+    await clock.advance(10_000);
+    recover([{ ...HIDDEN, ageMs: 60_000 }]);
     await clock.advance(1_000);
     expect(discovery.isSettled).toBe(true);
   });

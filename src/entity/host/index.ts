@@ -249,10 +249,10 @@ export class Entities {
         void peers.ask(action.node, (state) => core.step({ type: 'declared', node: action.node, state }));
         break;
       case 'probe': {
-        const { node, creation, port } = action;
-        void options
-          .isGone(node, port)
-          .then((hasEnded) => core.step({ type: 'probed', node, creation, hasEnded }));
+        const { node, creation, port, mayBeForeign } = action;
+        void options.isGone(node, port).then((hasEnded) => {
+          if (hasEnded || !mayBeForeign) core.step({ type: 'probed', node, creation, hasEnded });
+        });
         break;
       }
       case 'renew connection':

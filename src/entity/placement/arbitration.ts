@@ -19,6 +19,7 @@ import {
 import { Admission } from './admission.ts';
 import { BEAT_MS, HEARD_MS, LOST_MS } from './failure-detector.ts';
 import type { Claims, Holdings, Standing } from './holdings.ts';
+import type { HostAction } from './host-events.ts';
 import { OtherHosts, type Reach, stillMsOf } from './other-hosts.ts';
 
 /** The pause after a renewal that has failed, or has left this host outside for now. */
@@ -46,7 +47,7 @@ export type ArbitrationAction =
   | { readonly type: 'renew'; readonly renewal: Renewal }
   /** `wakeMs` has changed. */
   | { readonly type: 'wake' }
-  | { readonly type: 'probe'; readonly node: string; readonly creation: number; readonly port: number }
+  | Extract<HostAction, { type: 'probe' }>
   | { readonly type: 'lease'; readonly entity: string; readonly wasOver: false }
   /** Keys of these shards may start now. */
   | { readonly type: 'claimed'; readonly entity: string; readonly shards: readonly number[] }
@@ -72,7 +73,7 @@ interface Sent {
 }
 
 const probe = ({ node, creation, formerPort, port = formerPort }: HostRow): ArbitrationAction[] =>
-  port ? [{ type: 'probe', node, creation, port }] : [];
+  port ? [{ type: 'probe', node, creation, port, mayBeForeign: formerPort !== undefined }] : [];
 
 export class Arbitration {
   readonly entities = new Map<string, Holdings>();

@@ -93,7 +93,14 @@ export type HostAction =
   /** Asks a node of an earlier release whether it hosts entities. */
   | { readonly type: 'ask'; readonly node: string }
   /** Asks whether the program of a lost node has ended. */
-  | { readonly type: 'probe'; readonly node: string; readonly creation: number; readonly port: number }
+  | {
+      readonly type: 'probe';
+      readonly node: string;
+      readonly creation: number;
+      readonly port: number;
+      /** The node may belong to another cluster. Report only its end, because a host connects to a node that lives. */
+      readonly mayBeForeign?: boolean;
+    }
   /** Replaces a connection through which nothing arrives. */
   | { readonly type: 'renew connection'; readonly node: string }
   /** Discovery ignores connected nodes, so it would not answer the next start of a node that has ended. */

@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Strategy } from '../../discovery/index.ts';
 import { poll } from '../../discovery/polling.ts';
+import type { FirstLookup, StrategyContext } from '../../discovery/strategy.ts';
 import { familyOf, isLoopback } from '../../platform/address.ts';
 import {
   ABSENT_MS,
@@ -38,6 +39,21 @@ class ForeignHosts {
   }
 }
 
+/**
+ * After a migration or a failover, running nodes show no port until their next renewal. A starting node must
+ * not conclude that it is alone, so it waits for these renewals. In a copy of the database they never come.
+ */
+function waitForHiddenNodes({ env, firstLookup }: StrategyContext): Follower['listed'] {
+  let lookup: FirstLookup | undefined;
+  return (rows) => {
+    if (!rows.some((row) => row.formerPort && isFresh(row))) lookup?.answered();
+    else if (lookup === undefined) {
+      lookup = firstLookup?.();
+      env.clock.setTimeout(() => lookup?.answered(), 2 * RENEW_MS);
+    }
+  };
+}
+
 export interface Follower {
   listed(rows: readonly HostRow[]): void;
   failed(error: unknown): void;
@@ -58,11 +74,13 @@ export function discovery(roster: Roster, server: string | undefined): Strategy 
     start(context) {
       const { name: node, creation, port } = context.self;
       const first = context.firstLookup?.();
+      const awaitHidden = waitForHiddenNodes(context);
       const listed: Follower['listed'] = (rows) => {
         // Of two rows with one name, the later one is that of the running node.
         const latest = new Map(rows.filter(isFresh).map((row) => [row.node, row]));
         for (const { node, port, creation } of latest.values())
           if (port) context.found(node, { port, creation, certain: true });
+        awaitHidden(rows);
         first?.answered();
       };
       if (roster.follow(node, creation, { listed, failed: (error) => first?.failed(error) }))
