@@ -31,6 +31,8 @@ export const page = globalThis as Events & {
 /** What the server takes. In base64url, that is 8 KiB. */
 const MAX_CREDENTIALS_BYTES = 6_144;
 
+export class OverlongCredentials extends TypeError {}
+
 function resolved(url: unknown, base = page.location?.href): string {
   try {
     if (typeof url === 'string') return new URL(url, base).href.replace(/^http/, 'ws');
@@ -47,7 +49,7 @@ function protocolsOf(credentials: unknown): string[] | undefined {
   if (credentials === undefined) return undefined;
   const bytes = new TextEncoder().encode(JSON.stringify(credentials));
   if (bytes.length > MAX_CREDENTIALS_BYTES)
-    throw new TypeError(
+    throw new OverlongCredentials(
       `connect: the credentials have ${bytes.length} bytes. Send at most ${MAX_CREDENTIALS_BYTES}`,
     );
   const text = btoa(String.fromCharCode(...bytes));

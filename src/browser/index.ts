@@ -28,7 +28,8 @@ export type { LiveStatus } from './socket.ts';
 export interface LiveOptions {
   /**
    * Returns a JSON value, such as a token, that the server's `authorize` gets. It may be async, and is called
-   * before each attempt to connect. The result travels in a header. At most 6,144 bytes.
+   * before each attempt to connect. The result travels in a header. If it has more than 6,144 bytes, the
+   * client counts as refused, and its calls fail with the code `unauthorized`.
    */
   readonly credentials?: () => unknown;
   /** The default of `timeout` for all calls. It does not limit a loop's wait for a connection or an item. */

@@ -2,7 +2,7 @@
  * The connection of a page. It reconnects with a backoff, and gives up a connection that has become silent.
  * While the page is in the back/forward cache, it has no connection.
  */
-import { type Dialer, page, type WebSocketLike } from './dial.ts';
+import { type Dialer, OverlongCredentials, page, type WebSocketLike } from './dial.ts';
 import {
   Assembler,
   CLOSE,
@@ -163,7 +163,9 @@ export class Socket {
     const failed = (error: unknown): void => {
       if (this.#attempt !== attempt) return;
       this.problem = error;
-      this.#lost();
+      // The server would refuse them in this way, if a header of that length reached it.
+      if (error instanceof OverlongCredentials) this.#lost(CLOSE.unauthorized, error.message);
+      else this.#lost();
       this.#owner.failed(error);
     };
     const open = (make: () => WebSocketLike): void => {

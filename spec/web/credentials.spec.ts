@@ -1,0 +1,33 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect } from '../../src/browser/index.ts';
+import { actor, startNode } from '../../src/index.ts';
+import { serve } from '../../src/web/index.ts';
+
+it('overlong credentials fail a call without a timeout, and shorter ones then connect', async () => {
+  await using node = await startNode();
+  const actors = { greeter: node.spawn(actor('greeter', () => ({ greet: () => 'hello' }))) };
+  const server = createServer();
+  serve(node, server, { actors, authorize: () => 'ada' });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  let token = 'x'.repeat(6_143);
+  const live = connect<typeof actors>(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, {
+    WebSocket,
+    credentials: () => token,
+    onError: () => {},
+  });
+  onTestFinished(() => {
+    live.close();
+    server.close();
+  });
+  await expect(live.greeter().greet()).rejects.toMatchObject({
+    code: 'unauthorized',
+    message: expect.stringContaining('have 6145 bytes. Send at most 6144'),
+    mayHaveRun: false,
+  });
+  token = token.slice(1);
+  expect(await live.greeter().greet()).toBe('hello');
+});
