@@ -37,6 +37,7 @@ import {
   type Process,
   runningProcess,
   SHUTDOWN,
+  tooManyArguments,
   toReason,
   UNDEF,
   unsendableReason,
@@ -274,7 +275,7 @@ export class ActorBehaviour implements Behaviour {
   #handleGenCast(message: Tuple): unknown {
     const request = message.elements[1];
     const method = methodOf(request);
-    if (method === undefined) return this.#dropCast(undefined);
+    if (method === undefined) return this.#dropCast(undefined, tooManyArguments(request));
     return this.#handleCast(method, argsOf(request), this.#process.system.answers.contextOf(message));
   }
 
@@ -415,14 +416,15 @@ export class ActorBehaviour implements Behaviour {
     }
   }
 
-  #dropCast(method: string | undefined): undefined {
+  #dropCast(method: string | undefined, excess?: string): undefined {
     const { system, label } = this.#process;
     system.telemetry.count('actor.unknown_cast');
     // Our own processes may get casts that only a later release knows.
     if (!isOfProgram(this.#process)) return undefined;
     const why =
       method === undefined ? 'the cast names no method' : `it has no method ${JSON.stringify(method)}`;
-    const line = `${label} has dropped a cast, because ${why}. Check the name, and that both sides run the same version of your program`;
+    const advice = `${why}. Check the name, and that both sides run the same version of your program`;
+    const line = `${label} has dropped a cast, because ${excess ?? advice}`;
     system.logger.oncePerHour('process', `unknown cast to ${label.split('/', 1)[0]}`, line, 'warn');
     return undefined;
   }

@@ -19,7 +19,7 @@ import {
   QUEUES_BEHIND_ANCESTOR,
 } from './once.ts';
 import { OVERLOADED } from './overload.ts';
-import type { CallFailure, PendingCall } from './pending-calls.ts';
+import { type CallFailure, type PendingCall, tooManyArguments } from './pending-calls.ts';
 import {
   DRAINING,
   describeDeadlock,
@@ -88,6 +88,8 @@ function failureOf(
       { cause: reason },
     );
   if (refusal !== undefined) return exitError(reason, target, `${what} failed: ${refusal}`);
+  const excess = isMissingMethod(reason) && tooManyArguments((reason as Tuple).elements[1]);
+  if (excess) return exitError(reason, target, `${what} failed: ${target} refused it, because ${excess}`);
   const message = `${what} failed: ${whyFailed(call, target, how, reason)} (${describeReason(reason)})`;
   return exitError(reason, target, isMissingMethod(reason) ? message + advice : message, cause);
 }

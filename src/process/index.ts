@@ -131,6 +131,7 @@ export {
   methodOf,
   PendingCall,
   type TaskEvent,
+  tooManyArguments,
 } from './pending-calls.ts';
 export { type Behaviour, BUSY, ENDING, Process, READY, runningProcess } from './process.ts';
 export {

@@ -165,13 +165,20 @@ export class Cast {
 recognise(Cast, 'Cast');
 
 /** With about twice as many arguments, the call of a function overflows the stack. */
-const MAX_ARGUMENTS = 65_536;
+const MAX_ARGUMENTS = 65_535;
 
 export const GEN_CALL = atom('$gen_call');
 export const GEN_CAST = atom('$gen_cast');
 
+/** Returns what to tell the sender of a request that has too many arguments, and otherwise undefined. */
+export function tooManyArguments(request: unknown): string | undefined {
+  if (!(request instanceof Tuple) || request.length - 1 <= MAX_ARGUMENTS) return undefined;
+  return `it has ${request.length - 1} arguments. Pass at most ${MAX_ARGUMENTS}, or an array`;
+}
+
 export function methodOf(request: unknown): string | undefined {
-  if (request instanceof Tuple && (request.length === 0 || request.length > MAX_ARGUMENTS)) return undefined;
+  if (request instanceof Tuple && (request.length === 0 || request.length - 1 > MAX_ARGUMENTS))
+    return undefined;
   const head = request instanceof Tuple ? request.elements[0] : request;
   if (head instanceof Atom) return head.name;
   // Four atoms arrive as JavaScript values.

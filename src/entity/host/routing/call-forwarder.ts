@@ -19,6 +19,7 @@ import {
   PendingCall,
   type Process,
   RELAYS,
+  tooManyArguments,
   unsendableReason,
   whenCancelled,
 } from '../../../process/index.ts';
@@ -182,6 +183,12 @@ class CallForwarder implements Behaviour {
   #cast(content: unknown, context: CallContext | undefined): void {
     const wanted = this.#read(content);
     const method = methodOf(wanted?.request);
+    const excess = tooManyArguments(wanted?.request);
+    if (excess !== undefined) {
+      const { name } = this.#definition;
+      const line = `${name} has dropped a cast, because ${excess}`;
+      this.#process.system.logger.oncePerHour('process', `wide cast to ${name}`, line, 'warn');
+    }
     if (wanted === undefined || method === undefined) return;
     this.#router.send(wanted.to, new Cast(method, argsOf(wanted.request), context));
   }
