@@ -214,6 +214,7 @@ export class Runtime {
       random: env.random,
       telemetry: this.telemetry,
       buffers: new BufferPool(),
+      heap: env.host.heap,
       // A node that gets its name from another node connects to that node before it has processes.
       role: () => this.entities?.role ?? (this.options.entities.length > 0 ? 'host' : 'no host'),
       isBehind: () => this.processes.scheduler.isBehind,

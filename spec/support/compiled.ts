@@ -26,6 +26,7 @@ const MODULES = [
   'src/tools/cli/main',
   'src/beamish-epmd',
   'spec/entity/host/sibling',
+  'spec/cluster/small-heap-program',
   'spec/entity/key/deaths/program',
   'spec/entity/member',
   'spec/pool/starts',

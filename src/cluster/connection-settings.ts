@@ -1,6 +1,6 @@
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
-import type { Random } from '../platform/index.ts';
+import type { Heap, Random } from '../platform/index.ts';
 import type { Limits } from '../platform/limits.ts';
 import type { BufferPool } from '../term/bytes/buffer-pool.ts';
 import type { DistFlags } from '../wire/handshake/flags.ts';
@@ -24,6 +24,8 @@ export interface ConnectionSettings {
   /** `msgpack`: MessagePack with Beamish nodes, and Erlang's term format with Erlang nodes. */
   readonly payload: 'msgpack' | 'etf';
   readonly limits: Limits;
+  /** @default no message is refused for the heap that it needs */
+  readonly heap?: Heap | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly telemetry: Telemetry;

@@ -91,6 +91,7 @@ export class Session {
       peer: peer.name,
       terms,
       packed,
+      heap: settings.heap,
     });
     if (can(peer, Capability.MSGPACK)) this.encoder.packed = packed;
     this.#ticker = new Ticker({ netTickTimeMs, hidden: peer.hidden, tickIntensity: netTickIntensity });

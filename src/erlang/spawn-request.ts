@@ -90,7 +90,8 @@ const MONITORED = 2;
 
 const REFUSALS: Readonly<Record<string, string>> = {
   notsup: 'it does not support requests to spawn',
-  badarg: 'the module, the function or the arguments have a wrong type',
+  badarg:
+    'the module, the function or the arguments have a wrong type, or the arguments exceed its limits or its heap (--max-old-space-size). In that case, its log has their size',
   badopt: 'it is not a Beamish node and can only run functions: use mfa(...) instead of an actor',
   undef: 'start it with the option `actors`, which must list this actor',
   system_limit: 'it has reached its limit of processes',

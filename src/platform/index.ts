@@ -211,6 +211,14 @@ export interface Heap {
   liveBytes?(): number | undefined;
   /** Ends the measurement until the next call of `liveBytes`. */
   stop?(): void;
+  /** Begins to watch one synchronous piece of work. Absent if the platform does not measure the heap. */
+  watch?(): HeapWatch;
+}
+
+export interface HeapWatch {
+  /** Returns whether the work may go on, and allocate so many bytes at once. */
+  hasRoom(bytes: number): boolean;
+  stop(): void;
 }
 
 /** An address of a network interface. */

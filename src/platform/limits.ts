@@ -1,8 +1,12 @@
 import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
 
 /**
- * The limits of a node. The end of each name says what is counted, such as bytes or messages. Whatever a peer
- * sends, the node keeps running. At most, it closes the connection with this peer.
+ * The limits of a node. The end of each name says what is counted, such as bytes or messages. If a message is
+ * malformed or exceeds a limit, the node keeps running. At most, it closes the connection with this peer.
+ *
+ * On Node.js, a node also refuses a message whose values would fill its heap (`--max-old-space-size`). Peers
+ * can still exhaust the heap with many messages, or with one that a handler copies or keeps. Against that,
+ * lower `frameBytes` and use bounded mailboxes.
  *
  * The counter `connection.unreadable` counts the messages that cannot be decoded, and each kind is logged
  * once an hour.

@@ -9,6 +9,7 @@
  * The arguments are the file descriptors of the two pipes, by default those of stdin and stdout.
  */
 import { messageOf } from '../errors.ts';
+import { heap } from '../platform/node/heap.ts';
 import { atom } from '../term/atom.ts';
 import { TermDecoder } from '../term/index.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
@@ -47,13 +48,16 @@ const read = (buffer: Buffer, start: number, end: number): unknown => decoder.de
 
 /**
  * Reads the term after the one that was read last. It contains values of the user, which may be nested too
- * deeply.
+ * deeply, or too many for the heap.
  */
 function readNext(what: string, buffer: Buffer, end: number): unknown {
+  decoder.beginGuard(heap);
   try {
     return read(buffer, decoder.position, end);
   } catch (error) {
     throw new Error(`JavaScript cannot read ${what}: ${messageOf(error)}`);
+  } finally {
+    decoder.endGuard();
   }
 }
 

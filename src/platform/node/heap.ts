@@ -7,7 +7,7 @@
  */
 import v8 from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
-import type { Heap } from '../index.ts';
+import type { Heap, HeapWatch } from '../index.ts';
 
 const MIB = 1024 * 1024;
 /** Above this share of the limit, collections are watched. */
@@ -87,9 +87,70 @@ class V8Heap implements Heap {
     return liveBytes > FRAGMENTED * this.limitBytes ? liveBytes + gapBytes / 2 : liveBytes;
   }
 
+  watch(): HeapWatch {
+    return new V8HeapWatch(this.limitBytes);
+  }
+
   stop(): void {
     this.#profiler?.stop();
     this.#profiler = this.#witness = undefined;
+  }
+}
+
+/** Shares of the heap's limit. Above this one, V8 soon gives up. */
+const FULL = 0.93;
+/** Work that has taken less is not the cause of a full heap, and goes on. */
+const HARMLESS = 0.1;
+/** Watching collections makes them slower, so that begins only when the work has taken this much. */
+const NOTABLE = 0.02;
+
+/** V8 limits the pages of old objects, with their gaps. The young objects of the work will move there. */
+function occupiedBytes(): number {
+  let bytes = 0;
+  for (const space of v8.getHeapSpaceStatistics())
+    bytes += isOld(space.space_name) ? space.space_size : space.space_used_size;
+  return bytes;
+}
+
+/**
+ * Notices that one synchronous piece of work, the decoding of a long message, is about to fill the heap.
+ *
+ * The length of a message does not tell that: one byte can become an object of 56 bytes. So the heap is
+ * measured during the work. A full heap alone proves nothing either, because it may hold the garbage of
+ * earlier work, and no documented function starts a collection. The earlier content therefore counts only
+ * after a full collection, which V8 starts by itself as the heap nears its limit.
+ */
+class V8HeapWatch implements HeapWatch {
+  readonly #limitBytes: number;
+  /** The lowest reading. All above it belongs to the work. */
+  #leastBytes = occupiedBytes();
+  #profiler: v8.GCProfiler | undefined;
+  #hasCollected = false;
+
+  constructor(limitBytes: number) {
+    this.#limitBytes = limitBytes;
+  }
+
+  hasRoom(bytes: number): boolean {
+    const used = occupiedBytes();
+    this.#leastBytes = Math.min(this.#leastBytes, used);
+    const all = (used + bytes) / this.#limitBytes;
+    const own = all - this.#leastBytes / this.#limitBytes;
+    if (all > FULL && own > HARMLESS) {
+      this.stop();
+      if (this.#hasCollected || own > FULL) return false;
+    }
+    if (own > NOTABLE && this.#profiler === undefined) {
+      this.#profiler = new v8.GCProfiler();
+      this.#profiler.start();
+    }
+    return true;
+  }
+
+  stop(): void {
+    const collections = this.#profiler?.stop()?.statistics ?? [];
+    this.#hasCollected ||= collections.some(({ gcType }) => gcType === 'MarkSweepCompact');
+    this.#profiler = undefined;
   }
 }
 

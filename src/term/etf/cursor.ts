@@ -1,4 +1,6 @@
 import { DecodeError } from '../../errors.ts';
+import type { Heap } from '../../platform/index.ts';
+import { GUARDED_BYTES, HeapGuard } from '../heap-guard.ts';
 import { MAX_BIG_BYTES } from './tags.ts';
 
 const EMPTY = Buffer.alloc(0);
@@ -12,6 +14,8 @@ export class TermCursor {
    * copied.
    */
   isOwn = false;
+  /** Set while a long message is read. */
+  guard: HeapGuard | undefined = undefined;
 
   private base = 0;
 
@@ -27,6 +31,17 @@ export class TermCursor {
     this.buffer = EMPTY;
     this.position = 0;
     this.end = 0;
+  }
+
+  /** Until `endGuard`, reading throws a `LimitError` if the rest of the bytes would fill the heap. */
+  beginGuard(heap: Heap | undefined): void {
+    const bytes = this.end - this.position;
+    if (bytes >= GUARDED_BYTES && heap !== undefined) this.guard = new HeapGuard(heap, bytes);
+  }
+
+  endGuard(): void {
+    this.guard?.stop();
+    this.guard = undefined;
   }
 
   peekTag(): number {

@@ -3,13 +3,13 @@
  * arrive repeatedly.
  *
  * Results are copies of the caller's bytes, except for long binaries if `isOwn` is set. All methods throw
- * only `DecodeError`. After an error the decoder can be used again.
+ * only `DecodeError`, or the `LimitError` of a guard. After an error the decoder can be used again.
  *
  * Whole floats arrive as numbers. Only in the keys of maps, and in messages to processes that keep names or
  * groups, they arrive as `Float`, since 1 and 1.0 are different keys and names. So the caller sets `receiver`
  * before it reads a message.
  */
-import { DecodeError } from '../../errors.ts';
+import { DecodeError, LimitError } from '../../errors.ts';
 import { type Atom, atom, FALSE, NIL, TRUE, UNDEFINED } from '../atom.ts';
 import { AtomMap, setOwn } from '../atom-map.ts';
 import { BitString } from '../binary.ts';
@@ -89,7 +89,7 @@ export class TermDecoder extends IdentifierReader {
     try {
       return this.term(0);
     } catch (error) {
-      if (error instanceof DecodeError) throw error;
+      if (error instanceof DecodeError || error instanceof LimitError) throw error;
       // This is a stack overflow: the stack was nearly full, or `maxTermDepth` is too high for its size.
       throw new DecodeError('the term is nested too deeply for the stack', this.offset, { cause: error });
     }
@@ -134,6 +134,7 @@ export class TermDecoder extends IdentifierReader {
     if (this.position >= this.end) this.fail('expected a term, nothing remains');
     const b = this.buffer;
     const p = this.position;
+    this.guard?.at(p);
     const tag = b[p]!;
     switch (tag) {
       case tags.BINARY_EXT:
@@ -247,6 +248,7 @@ export class TermDecoder extends IdentifierReader {
     if (length > this.end - start)
       this.fail(`a binary of ${length} bytes is announced, ${this.end - start} bytes remain`);
     this.position = start + length;
+    if (!bytesOnly) this.guard?.reserveText(b, start, length);
     return (bytesOnly ? undefined : textOf(b, start, length)) ?? this.copy(b, start, length);
   }
 
@@ -287,7 +289,7 @@ export class TermDecoder extends IdentifierReader {
   private tuple(arity: number, depth: number): Tuple {
     this.need(arity);
     const inner = this.deeper(depth);
-    const elements = elementsFor(arity);
+    const elements = this.guard?.arrayFor(arity) ?? elementsFor(arity);
     if (depth === 0) this.outermost ??= elements;
     for (let i = 0; i < arity; i++) elements[i] = this.term(inner);
     return new Tuple(elements);
@@ -299,10 +301,10 @@ export class TermDecoder extends IdentifierReader {
    */
   private list(depth: number): unknown {
     const inner = this.deeper(depth);
-    const elements: unknown[] = [];
-    for (;;) {
-      const count = this.count(1, 'list');
-      for (let i = 0; i < count; i++) elements.push(this.term(inner));
+    let count = this.count(1, 'list');
+    const elements = this.guard?.arrayFor(count) ?? [];
+    for (let i = 0; ; count += this.count(1, 'list')) {
+      for (; i < count; i++) elements[i] = this.term(inner);
       const tag = this.peekTag();
       if (tag === tags.LIST_EXT) {
         this.position++;
@@ -365,6 +367,7 @@ export class TermDecoder extends IdentifierReader {
         key = shape?.key ?? found;
       }
       const value = this.term(inner);
+      this.guard?.reserveField(i, key);
       if (key === '__proto__') setOwn(record, key, value);
       else record[key] = value;
     }
@@ -430,6 +433,8 @@ export class TermDecoder extends IdentifierReader {
         this.fail('a map has a key twice');
       }
       if (typeof key === 'object' && key !== null && !(key instanceof Pid)) structured.push(key);
+      // A full table has a power of two as its size.
+      if ((map.size & (map.size - 1)) === 0) this.guard?.reserveTable(map.size + 1, 2);
       map.set(key, this.term(inner));
     }
     if (structured.length > 1 && hasEqualKeys(structured)) this.fail('a map has a key twice');

@@ -12,7 +12,8 @@
  *
  * @see https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html#protocol-between-connected-nodes
  */
-import { DecodeError, type LimitError, messageOf } from '../../errors.ts';
+import { DecodeError, LimitError, messageOf } from '../../errors.ts';
+import type { Heap } from '../../platform/index.ts';
 import type { Atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { COMPRESSED, NEW_PID_EXT, PID_EXT, type TermDecoder } from '../../term/index.ts';
@@ -43,6 +44,8 @@ export interface DistDecoderOptions {
    */
   readonly headers?: boolean;
   readonly fragments?: AssemblyLimits | undefined;
+  /** A payload that does not fit into it is `Unreadable`. */
+  readonly heap?: Heap | undefined;
 }
 
 /**
@@ -60,11 +63,15 @@ const UNTRACED: ReadonlyMap<number, number> = new Map([
   [op.SPAWN_REPLY_TT, op.SPAWN_REPLY],
 ]);
 
+/** Of a message that cannot be read. They show what kind of message it is, and all could fill the heap. */
+const KEPT_ELEMENTS = 16;
+
 /** This class creates no objects besides the messages themselves, because its code runs for each message. */
 export class DistDecoder {
   readonly #peer: string;
   readonly #terms: TermDecoder;
   readonly #packed: Pick<PayloadCodec, 'read'> | undefined;
+  readonly #heap: Heap | undefined;
   sink!: ControlSink;
   readonly #atoms: AtomReader | undefined;
   readonly #assembly: Assembly | undefined;
@@ -83,6 +90,7 @@ export class DistDecoder {
     this.#peer = options.peer;
     this.#terms = options.terms;
     this.#packed = options.packed;
+    this.#heap = options.heap;
     if (options.sink !== undefined) this.sink = options.sink;
     if (options.headers) this.#atoms = new AtomReader();
     if (options.headers && options.fragments !== undefined) this.#assembly = new Assembly(options.fragments);
@@ -487,6 +495,7 @@ export class DistDecoder {
    */
   #value(packed?: Pick<PayloadCodec, 'read'>): unknown {
     const terms = this.#terms;
+    terms.beginGuard(this.#heap);
     try {
       return packed === undefined
         ? terms.readTerm()
@@ -495,11 +504,15 @@ export class DistDecoder {
       // Any other error means that JavaScript cannot hold the value: the stack is full, for example, or a
       // `Map` has too many keys.
       const error =
-        thrown instanceof DecodeError
+        thrown instanceof DecodeError || thrown instanceof LimitError
           ? thrown
           : new DecodeError(messageOf(thrown), terms.position - this.#start, { cause: thrown });
       // `filter` leaves out the places of elements that were not read.
-      return new Unreadable(this.#tooLong ?? error, new Tuple(terms.outermost?.filter(() => true) ?? []));
+      const start = terms.outermost?.slice(0, KEPT_ELEMENTS).filter(() => true) ?? [];
+      terms.outermost = undefined;
+      return new Unreadable(this.#tooLong ?? error, new Tuple(start));
+    } finally {
+      terms.endGuard();
     }
   }
 

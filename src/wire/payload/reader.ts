@@ -78,6 +78,7 @@ export class PackedReader {
     const p = this.#position;
     if (p >= this.#end) this.#fail('expected a value, nothing remains');
     const b = this.#buffer;
+    this.#terms.guard?.at(p);
     const first = b[p]!;
     this.#position = p + 1;
     if (first < head.FIX_MAP) return first;
@@ -189,7 +190,9 @@ export class PackedReader {
   }
 
   #text(length: number): string {
-    const text = textOf(this.#buffer, this.#skip(length), length);
+    const start = this.#skip(length);
+    this.#terms.guard?.reserveText(this.#buffer, start, length);
+    const text = textOf(this.#buffer, start, length);
     if (text === undefined) this.#fail('a text is not UTF-8');
     return text;
   }
@@ -204,8 +207,9 @@ export class PackedReader {
     if (count > remain) this.#fail(`${count} values are announced, ${remain} bytes remain`);
   }
 
-  #list(count: number, depth: number, elements: unknown[] = []): unknown[] {
+  #list(count: number, depth: number, empty: unknown[] = []): unknown[] {
     this.#enter(count, depth);
+    const elements = this.#terms.guard?.arrayFor(count) ?? empty;
     if (depth === this.#maxDepth) this.#terms.outermost ??= elements;
     for (let i = 0; i < count; i++) elements[i] = this.#value(depth - 1);
     return elements;
@@ -217,6 +221,7 @@ export class PackedReader {
     for (let i = 0; i < count; i++) {
       const key = this.#key(this.#value(0));
       const value = this.#value(depth - 1);
+      this.#terms.guard?.reserveField(i, key);
       if (key === '__proto__') setOwn(record, key, value);
       else record[key] = value;
     }
@@ -262,9 +267,11 @@ export class PackedReader {
   #container(type: number, parts: unknown[]): unknown {
     switch (type) {
       case EXTENSION.SET:
+        this.#terms.guard?.reserveTable(parts.length, 1);
         return new Set(parts);
       case EXTENSION.MAP: {
         const flat = this.#pairs(parts);
+        this.#terms.guard?.reserveTable(flat.length / 2, 2);
         const map = new Map<unknown, unknown>();
         for (let i = 0; i < flat.length; i += 2) map.set(flat[i], flat[i + 1]);
         return map;

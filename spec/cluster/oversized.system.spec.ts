@@ -1,0 +1,81 @@
+/** Messages that are within `limits.frameBytes`, and still too large for their receiver. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { actor, at, entity, memory, type NodeOptions } from '../../src/index.ts';
+import { compiled } from '../support/compiled.ts';
+import { history, Nodes } from '../support/nodes.ts';
+
+let nodes: Nodes;
+beforeEach(async () => {
+  nodes = await Nodes.open();
+});
+afterEach(() => nodes.close());
+
+const methods = () => ({ count: (...values: unknown[]) => values.length });
+const [Counter, Tally] = [actor('counter', methods), entity('tally', { state: {} }, methods)];
+const objects = (count: number) => new Array(count).fill({ a: 1 });
+const REFUSAL = /message of \d{7,} bytes.*heap of 64 MB.*--max-old-space-size/;
+const PATIENT = { timeout: 60_000 };
+
+async function startSmall(options: NodeOptions) {
+  const node = await nodes.start(options);
+  const { env: _env, ...small } = nodes.options(options);
+  const child = fork(compiled('spec/cluster/small-heap-program'), [JSON.stringify(small)], {
+    execArgv: ['--max-old-space-size=64', '--max-semi-space-size=4'],
+    stdio: 'ignore',
+  });
+  nodes.atEnd(() => child.kill());
+  await once(child, 'message');
+  await node.connect(small.name!);
+  const counter = node.client(at(small.name!, 'counter'), PATIENT);
+  return { node, name: small.name!, counter, events: history(node) };
+}
+
+describe.each(['msgpack', 'etf'] as const)('a node with a small heap and the payload %s', (payload) => {
+  it('refuses a call that cannot fit, and then takes one that needs half of the heap', async () => {
+    const { counter, events } = await startSmall({ payload });
+    await expect(counter.count(objects(1_200_000))).rejects.toThrow(REFUSAL);
+    expect(await counter.count(objects(450_000))).toBe(450_000);
+    expect(events).toEqual([]);
+  });
+
+  it('refuses a long list, text, map or object, but takes bytes', { tags: 'slow' }, async () => {
+    const { counter } = await startSmall({ payload });
+    const map = new Map(Array.from({ length: 2_200_000 }, (_, key) => [key, 1]));
+    const record = Object.fromEntries(Array.from({ length: 750_000 }, (_, key) => [`k${key}`, 1]));
+    for (const value of [record, new Array(9_000_000).fill(1), '€'.padEnd(35_000_000), map])
+      await expect(counter.count(value)).rejects.toThrow(REFUSAL);
+    expect(await counter.count(Buffer.alloc(70_000_000, 255))).toBe(70_000_000);
+  });
+
+  it('survives such a cast, call of an entity, reply and spawn', { tags: 'slow' }, async () => {
+    const { node, name, counter, events } = await startSmall({ payload });
+    const many = objects(1_200_000);
+    node.spawn(
+      actor('source', () => ({ get: () => many })),
+      [],
+      { name: 'source' },
+    );
+    node.cast(at(name, 'counter'), 'count', many);
+    await expect(node.client(Tally('k'), PATIENT).count(many)).rejects.toThrow(REFUSAL);
+    expect(await counter.fetch(node.name)).toMatch(REFUSAL);
+    await expect(node.spawnOn(name, Counter, [many] as never)).rejects.toThrow(/--max-old-space-size/);
+    expect(events).toEqual([]);
+  });
+});
+
+it('a call or cast from another node is refused if it has more than 65,535 arguments', async () => {
+  const [node, host] = [await nodes.start(), await nodes.start({ entities: [Tally], storage: memory() })];
+  host.spawn(Counter, [], { name: 'counter' });
+  await node.connect(host.name);
+  const args = new Array(65_535).fill(0);
+  const message = expect.stringMatching(/it has 65536 arguments. Pass at most 65535, or an array$/);
+  for (const to of [at(host.name, 'counter'), Tally('k')]) {
+    expect(await node.client(to).count(...args)).toBe(65_535);
+    await expect(node.client(to).count(...args, 0)).rejects.toMatchObject({ message, mayHaveRun: false });
+    node.cast(to, 'count', ...args, 0);
+  }
+  for (const name of ['counter', 'tally'])
+    await nodes.logged(new RegExp(`${name}.* dropped a cast.*65536 arg`));
+});
