@@ -101,6 +101,8 @@ class V8Heap implements Heap {
 const FULL = 0.93;
 /** Work that has taken less is not the cause of a full heap, and goes on. */
 const HARMLESS = 0.1;
+/** So little earlier content counts without a collection, because the first one may already be fatal. */
+const BASELINE = 0.4;
 /** Watching collections makes them slower, so that begins only when the work has taken this much. */
 const NOTABLE = 0.02;
 
@@ -117,7 +119,7 @@ function occupiedBytes(): number {
  *
  * The length of a message does not tell that: one byte can become an object of 56 bytes. So the heap is
  * measured during the work. A full heap alone proves nothing either, because it may hold the garbage of
- * earlier work, and no documented function starts a collection. The earlier content therefore counts only
+ * earlier work, and no documented function starts a collection. Much earlier content therefore counts only
  * after a full collection, which V8 starts by itself as the heap nears its limit.
  */
 class V8HeapWatch implements HeapWatch {
@@ -138,7 +140,7 @@ class V8HeapWatch implements HeapWatch {
     const own = all - this.#leastBytes / this.#limitBytes;
     if (all > FULL && own > HARMLESS) {
       this.stop();
-      if (this.#hasCollected || own > FULL) return false;
+      if (this.#hasCollected || own > FULL || all - own < BASELINE) return false;
     }
     if (own > NOTABLE && this.#profiler === undefined) {
       this.#profiler = new v8.GCProfiler();
