@@ -11,7 +11,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { epmd, local, startNode } from 'beamish';
+import { local, startNode } from 'beamish';
 import { fakeProvider } from './fake-provider.ts';
 import { Nightly } from './nightly.ts';
 import { Order } from './order.ts';
@@ -30,7 +30,7 @@ const db = DATABASE_URL ? (await import('beamish/postgres')).postgres(DATABASE_U
 const node = await startNode({
   entities: [Order, Stock, Nightly],
   storage: db ?? local('orders'),
-  discovery: db?.discovery() ?? epmd(),
+  ...(db && { discovery: db.discovery() }),
   stopOnSignals: { drain: 10_000 },
 });
 

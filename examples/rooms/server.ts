@@ -1,7 +1,7 @@
 /** One node of the chat: `npx tsx server.ts 8001 8002 8003`. The first port is its own. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { epmd, local, startNode } from 'beamish';
+import { local, startNode } from 'beamish';
 import { serve } from 'beamish/web';
 import { z } from 'zod';
 import { Room } from './room.ts';
@@ -17,7 +17,9 @@ const assets = new Map<string, [type: string, content: Buffer | string]>([
 ]);
 const urlOf = ({ url = '' }: { url?: string | undefined }) => new URL(`http://localhost${url}`);
 
-const node = await startNode({ discovery: epmd(), entities: [Room], storage: local('messages') });
+// The servers find each other through the folder. With `entityWeight`, each runs a share of the rooms.
+const node = await startNode({ entities: [Room], storage: local('messages'), entityWeight: 1 });
+for (const other of node.nodes()) console.log(`Connected to ${other}.`);
 node.on('nodeup', (other, { hidden }) => hidden || console.log(`Connected to ${other}.`));
 
 const server = createServer((request, response) => {

@@ -1,7 +1,17 @@
 /** `beamish new`, run from an installed package. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -102,9 +112,9 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
   });
 
   /** Runs `npm start`. Where `sh` is Bash, as on macOS, the app is npm's child, and gets its signals. */
-  function spawnApp(more = {}) {
+  function spawnApp(more = {}, cwd = app) {
     const npm = spawn('npm', ['start', '--script-shell=bash'], {
-      cwd: app,
+      cwd,
       env: { ...env, ...more },
       detached: true,
     });
@@ -120,8 +130,8 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     return { ended, prints, output: () => output, pressCtrlC: () => process.kill(-npm.pid!, 'SIGINT') };
   }
 
-  async function start(more = {}) {
-    const copy = spawnApp(more);
+  async function start(more = {}, cwd = app) {
+    const copy = spawnApp(more, cwd);
     const [, url, pid] = await copy.prints(/Open (\S+) \(process (\d+)\)/);
     const live = connect(`${url}/live`, { WebSocket, retry: true, timeout: 300_000 });
     onTestFinished(() => live.close());
@@ -198,9 +208,22 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     expect(await shipped((await start()).guest)).toEqual([{ item: 'tea', status: 'shipped' }]);
   });
 
+  it('stays apart from a copy of the project with the same cookie', async () => {
+    const staging = join(parent, 'staging');
+    for (const name of ['src', 'package.json'])
+      cpSync(join(app, name), join(staging, name), { recursive: true });
+    symlinkSync(join(app, 'node_modules'), join(staging, 'node_modules'));
+    const cookie = { BEAMISH_COOKIE: 'the-same-secret-in-both-places' };
+    for (const copy of [await start(cookie), await start(cookie, staging)]) {
+      await copy.guest.order('tea');
+      expect(await shipped(copy.guest)).toEqual([{ item: 'tea', status: 'shipped' }]);
+      expect(copy.output()).not.toContain('Connected to');
+    }
+  });
+
   async function failOver(more = {}) {
     const copies = [await start(more), await start(more)];
-    await copies[0].prints(/Connected to/);
+    for (const copy of copies) await copy.prints(/Connected to/);
     await copies[0].guest.order('tea');
     const hasCharged = (copy) => copy.output().includes('has charged');
     const owner = await vi.waitUntil(() => copies.find(hasCharged), { timeout: 300_000 });

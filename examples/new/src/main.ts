@@ -1,9 +1,9 @@
-/** One node of the app, with its web server. Each copy that you start joins the same cluster. */
+/** One node of the app, with its web server. All copies with the same storage form one cluster. */
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { epmd, local, startNode } from 'beamish';
+import { local, startNode } from 'beamish';
 import { postgres } from 'beamish/postgres';
 import { serve } from 'beamish/web';
 import { z } from 'zod';
@@ -36,12 +36,14 @@ const Customer = customerWith(fakeProvider);
 const node = await startNode({
   entities: [Customer],
   storage: db ?? local('data'),
-  discovery: db?.discovery() ?? epmd(),
+  // Nodes on one folder find each other without discovery.
+  ...(db && { discovery: db.discovery() }),
 });
 // A graceful shutdown hands the keys to the other nodes. `stopOnSignals` would exit at a second signal, and
 // npm may repeat a Ctrl+C.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
   process.on(signal, () => node.stop({ drain: 10_000 }).then(() => process.exit()));
+for (const other of node.nodes()) console.log(`Connected to ${other}`);
 node.on('nodeup', (other, { hidden }) => hidden || console.log(`Connected to ${other}`));
 
 serve(node, server, {
