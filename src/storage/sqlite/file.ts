@@ -44,11 +44,16 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/is full/, 'Free some space on the disk'],
 ];
 
-/** A read-only connection would leave the files `-wal` and `-shm` behind, so this one only refuses writes. */
+/**
+ * A read-only connection would leave the files `-wal` and `-shm` behind, so this one usually only refuses
+ * writes. But if the log has commits, for example after a crash, such a connection would move them into the
+ * database when it closes.
+ */
 export function connectToRead(DatabaseSync: Sqlite['DatabaseSync'], file: string): Database | undefined {
   if (placeOf(file) === '')
     throw new MissingStorageError(`there is no file ${resolve(file)}. Give the file of sqlite()`);
-  const database = new DatabaseSync(file);
+  const hasLog = (statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
+  const database = new DatabaseSync(file, { readOnly: hasLog });
   let hasStates = false;
   try {
     database.exec(`PRAGMA query_only = ON; PRAGMA busy_timeout = ${READ_BUSY_MS}`);
