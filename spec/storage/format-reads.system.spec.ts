@@ -35,7 +35,8 @@ const newFolder = (): string => mkdtempSync(join(top, 'data-'));
 /** Lists, shows and copies all keys. */
 async function readAll(storage: Storage, open = states): Promise<unknown> {
   const [saved, copy] = [open(storage), memory()];
-  const keys = await saved.list();
+  // Two golden folders have an empty key, which no entity can have.
+  const keys = (await saved.list()).filter((key) => key !== 'room/');
   expect(keys).not.toEqual([]);
   expect(await saved.copy(copy)).toMatchObject({ conflicts: [], failed: [] });
   const shown = await Promise.all(keys.map(saved.show));

@@ -33,7 +33,11 @@ export function headOfBytes(codec: StateCodec, bytes: Buffer | undefined): KeyHe
   if (bytes === undefined || !isJournal(bytes))
     return { value: bytes && codec.decode(bytes), hasLists: true };
   if (bytes.length <= SMALL_LISTS_BYTES) return { value: valueIn(codec, bytes, true), hasLists: true };
-  return { value: withoutLists(contentAt<Head>(codec, bytes, lastHead(bytes))), hasLists: false };
+  return {
+    value: withoutLists(contentAt<Head>(codec, bytes, lastHead(bytes))),
+    hasLists: false,
+    snapshot: () => snapshotOfBytes(codec, bytes),
+  };
 }
 
 /** @param bytes - as for `headOfBytes` */

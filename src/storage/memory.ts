@@ -69,7 +69,7 @@ export function memory(): Storage {
     head: async (key) => {
       const bytes = longJournalOf(key);
       return bytes
-        ? headOfBytes(codec, bytes)
+        ? { value: headOfBytes(codec, bytes).value, hasLists: false }
         : { value: decoded(entries.get(key), true, false), hasLists: true };
     },
     read: async (key) => decoded(entries.get(key), true, false),

@@ -54,6 +54,8 @@ export interface KeyHead {
   readonly value: unknown;
   /** If false, the `events` and `receipts` of the value are empty, whatever is stored. */
   readonly hasLists: boolean;
+  /** Set if the storage had to fetch all bytes of the key, so that a snapshot needs no second read. */
+  readonly snapshot?: () => Snapshot;
 }
 
 export interface EventRange {

@@ -187,7 +187,7 @@ export class TaskView {
 
   /** Returns the last run of each task of a key, and its history: the latest `limit` steps and runs. */
   async timelines(entity: string, key: string, limit: number): Promise<Timeline[]> {
-    if ((await this.#search.tasksOf(entity, unescaped(key))).length === 0) return [];
+    if (this.#hosted.get(entity)?.hasState === false) return [];
     return await this.#search.look(entity, unescaped(key), 'lists', async (value) => {
       const timelines: Timeline[] = [];
       for (const task of value?.envelope.lists?.tasks ?? [])

@@ -75,10 +75,11 @@ export class Scan {
       return await work(envelope && { envelope });
     }
     const read = async (): Promise<T> => {
-      const { value, hasLists } = await headIn(reader, address).catch(ifMissing);
+      const { value, hasLists, snapshot } = await headIn(reader, address).catch(ifMissing);
       const envelope = envelopeOf(value);
       if (!needsSnapshot(needs, envelope, hasLists)) return await work(envelope && { envelope });
-      return await reader.snapshot!(address, (snapshot) => work(valueIn(snapshot)), true);
+      if (snapshot !== undefined) return await work(valueIn(snapshot()));
+      return await reader.snapshot!(address, (taken) => work(valueIn(taken)), true);
     };
     return await this.#limited(reader, address, read());
   }
