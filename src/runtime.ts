@@ -660,7 +660,8 @@ export class Runtime {
   get notReady(): readonly string[] {
     if (this.#stopped !== undefined) return ['the node is stopping'];
     const problems = (this.entities?.problems ?? []).map((why) => `the node gets no keys, because ${why}`);
-    const reasons = [...(this.processes?.notReady.values() ?? []), ...problems];
+    const storages = this.entities?.unusableStorages ?? [];
+    const reasons = [...(this.processes?.notReady.values() ?? []), ...problems, ...storages];
     const unsettled = this.discovery?.whyUnsettled;
     return unsettled === undefined ? reasons : [unsettled, ...reasons];
   }

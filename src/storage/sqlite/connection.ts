@@ -70,7 +70,7 @@ export class Connection implements Health {
     return this.#opened.database;
   }
 
-  /** Call this with the write lock. Until then, another process can save a deleted log and begin a new one. */
+  /** Call this with the write lock. Until then, another process can replace a deleted log. */
   beforeWrite(): void {
     if (this.#opened!.log?.deletedFile() !== undefined) throw new RepairPendingError('its log was deleted');
   }

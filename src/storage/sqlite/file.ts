@@ -21,8 +21,8 @@ const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
 /**
  * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.
  * Without `temp_store`, the triggers of the index write a temporary file, which doubles their cost.
- * The log grows while a long reader is open, and `journal_size_limit` shrinks it afterwards, to twice the size
- * at which SQLite makes a checkpoint.
+ * The log grows while a long reader is open, and `journal_size_limit` shrinks it afterwards, to twice the
+ * size at which SQLite makes a checkpoint.
  */
 const SCHEMA = `
   PRAGMA journal_mode = WAL;
