@@ -5,6 +5,7 @@ import { entityOf } from '../../../storage/reader.ts';
 import { SortedKeys } from '../../../storage/sorted-keys.ts';
 import { openSteps, type Value } from '../stored-value.ts';
 import { type Access, forEachKey, isDamage, newTableId, nextTurn } from './access.ts';
+import { strandedByRename } from './rename.ts';
 import { isSame, readThrough, stage, whole } from './rows.ts';
 
 /** The options of `states(storage).copy()`. */
@@ -15,8 +16,9 @@ export interface CopyOptions {
    */
   readonly entities?: readonly string[] | undefined;
   /**
-   * The new name of the entity. `entities` must have exactly one name. Stored sends, parents and children
-   * keep the old name in their addresses, so let them end first.
+   * The new name of the entity. `entities` must have exactly one name. Stored work keeps the old name in its
+   * addresses. So a key is not copied, and is listed in `failed`, while it has an open call, child, parent or
+   * request for a permit, or while a send to the old name is in an outbox.
    *
    * With `files()`, you can instead stop all nodes, rename the entity's folder in `keys`, and delete the
    * folder `alarms`, which is rebuilt. Then call each very long key once: its file name is a hash, and until
@@ -42,7 +44,7 @@ export interface CopyReport {
   readonly unchanged: number;
   /** The keys of the target that have another value, which was kept. */
   readonly conflicts: readonly string[];
-  /** The keys of the source that could not be read or written. */
+  /** The keys of the source that could not be read, written or renamed. */
   readonly failed: readonly { readonly key: string; readonly error: string }[];
 }
 
@@ -114,6 +116,10 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     return 'copied';
   };
 
+  const isRename = as !== undefined && as !== entities![0];
+  const stranded = isRename ? await strandedByRename(source, entities![0]!, pause) : undefined;
+  for (const [key, error] of stranded ?? []) failed.push({ key, error });
+
   const awaited = new Set<string>();
   const copyKey = async (key: string): Promise<Outcome> => {
     const look = <T>(work: (value: Value) => Promise<T>): Promise<T | 'gone'> =>
@@ -129,13 +135,13 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     return small === 'gone' ? small : await write(renamed(key), { envelope: small });
   };
 
-  const counts = { copied: 0, unchanged: 0, gone: 0 };
+  const counts = { copied: 0, unchanged: 0, gone: 0, refused: 0 };
   const conflicts: string[] = [];
   let [done, failuresInARow] = [0, 0];
   await forEachKey(keys, async (key) => {
     await proceed();
     try {
-      const outcome = await copyKey(key);
+      const outcome = stranded?.has(key) ? 'refused' : await copyKey(key);
       if (outcome === 'differs') conflicts.push(renamed(key));
       else counts[outcome] += 1;
       failuresInARow = 0;

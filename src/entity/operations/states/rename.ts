@@ -48,16 +48,14 @@ export async function strandedByRename(
           `${key} ${verb} ${to}, and a rename would strand that work. Let the work end under the old name, or cancel it with "beamish tasks cancel". Then remove the partial copy, and copy again`,
         );
   };
-  const unknown = (key: string, error: unknown): void => {
-    if (entityOf(key) === entity) stranded.set(key, messageOf(error));
-    else source.warn(`cannot tell whether ${key} has open work for ${entity}: ${messageOf(error)}`);
-  };
+  const warn = (key: string, error: unknown): void =>
+    source.warn(`cannot tell whether ${key} has open work for ${entity}: ${messageOf(error)}`);
 
   if (source.readsByOpening)
     source.warn(
       `${source.place} cannot list other entities. Make sure that none has open work for ${entity}`,
     );
-  const filter = { entity: source.readsByOpening ? entity : undefined, withAbsent: true, unknown };
+  const filter = { entity: source.readsByOpening ? entity : undefined, withAbsent: true, unknown: warn };
   const keys = new SortedKeys();
   const count = await keys.addAll(source.keyPages(filter));
   // A custom backend does not list a singleton.
@@ -69,7 +67,8 @@ export async function strandedByRename(
         lists && (lists.tasks?.some((task) => !hasEnded(task)) || lists.kept || keptTables(lists).length > 0);
       if (mayHaveWork) await source.look(key, 'rows', (value) => examine(key, value));
     } catch (error) {
-      unknown(key, error);
+      if (entityOf(key) === entity) stranded.set(key, messageOf(error));
+      else warn(key, error);
     }
   });
   return stranded;
