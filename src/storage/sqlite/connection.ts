@@ -108,7 +108,9 @@ export class Connection implements Health {
       // Somebody may be moving a backup into place, so a check does not replace a deleted database.
       if (this.#isReplaced() && placeOf(this.#file) === '') return;
       checkReadable(this.use());
-      if (this.place !== '') accessSync(this.#file, constants.R_OK | constants.W_OK);
+      // SQLite gives the log and its index the permissions of the database, and they stay after a chmod.
+      for (const file of [this.#file, `${this.#file}-wal`, `${this.#file}-shm`])
+        if (placeOf(file) !== '') accessSync(file, constants.R_OK | constants.W_OK);
     } catch (error) {
       if (isLocked(error)) return;
       if (!(error instanceof RepairPendingError)) this.close();
