@@ -61,7 +61,7 @@ describe.each([
     const { discovery, clock, recover } = await lab(failure('ECONNREFUSED'));
     await clock.advance(10_000);
     recover([HIDDEN]);
-    await clock.advance(1_500);
+    await clock.advance(1_200);
     expect(discovery.isSettled).toBe(false);
     await clock.advance(1_500);
     expect(discovery.isSettled).toBe(true);

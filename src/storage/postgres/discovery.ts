@@ -17,6 +17,8 @@ import {
 } from '../arbiter.ts';
 
 const RENEW_MS = 1_000;
+/** Within this time, a running node renews its row, reads the row of a new node, and connects to that node. */
+const NEXT_RENEWAL_MS = 1.5 * RENEW_MS;
 /** A node whose lease has been over for this time has ended or lost the database. */
 const LATE_MS = 3_000;
 
@@ -49,7 +51,7 @@ function waitForHiddenNodes({ env, firstLookup }: StrategyContext): Follower['li
     if (!rows.some((row) => row.formerPort && isFresh(row))) lookup?.answered();
     else if (lookup === undefined) {
       lookup = firstLookup?.();
-      env.clock.setTimeout(() => lookup?.answered(), 2 * RENEW_MS);
+      env.clock.setTimeout(() => lookup?.answered(), NEXT_RENEWAL_MS);
     }
   };
 }
