@@ -30,6 +30,7 @@ const MODULES = [
   'spec/entity/key/deaths/program',
   'spec/entity/member',
   'spec/pool/starts',
+  'spec/storage/backup/bank-program',
   'spec/storage/local-program',
   'spec/storage/storage-program',
   'spec/support/descriptors/certificate',

@@ -107,10 +107,14 @@ export interface Reader {
   close?(): Promise<void>;
 }
 
+export type BackupCommands = Readonly<Record<'backup' | 'restore', string>>;
+
 export interface Inspection {
   reader(): Reader;
   /** Deletes a value for which `open` fails, so that there is no token to remove it with. */
   discard?(key: string): Promise<void>;
+  /** Set if the database has its own tools for backups. Returns shell commands without a password. */
+  readonly backupCommands?: (path: string) => BackupCommands;
   /** Why tools cannot change this storage. */
   readonly whyReadOnly?: string;
   readonly index?: TermIndex | undefined;

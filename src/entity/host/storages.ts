@@ -5,6 +5,7 @@ import type { ProcessSystem } from '../../process/index.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import type { AppendingStorage } from '../../storage/appended.ts';
 import type { Arbiter } from '../../storage/arbiter.ts';
+import { checkNoRestore } from '../../storage/backup/paths.ts';
 import type { CopyKeeper, Merge } from '../../storage/copy-keeper.ts';
 import type { Storage } from '../../storage/index.ts';
 import { limited } from '../../storage/limited.ts';
@@ -71,7 +72,8 @@ export class Storages {
    */
   attach(given: Storage | undefined, merge: Merge | undefined, waited: (key: string) => void): Attached {
     const system = this.#system;
-    const { arbiter, health, onNode, prepare } = abilitiesOf(given);
+    const { arbiter, health, onDisk, onNode, prepare } = abilitiesOf(given);
+    if (onDisk !== undefined) checkNoRestore(onDisk.path);
     const choice = prepare?.();
     if (choice !== undefined) system.logger.oncePerHour('node', `storage ${given!.place}`, choice);
     if (arbiter !== undefined && !this.leases.has(arbiter))

@@ -152,8 +152,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * minutes, `files()` with many keys within a day, unless you wrap the backend. The rows of tables and paged
    * feeds may stay as long. The backends also retain:
    *
-   * - `files()`: the key's name, for 30 days. That lets the removal reach a backup that you copy over an
-   *   older one.
+   * - `files()`: the key's name, for 30 days.
    * - `sqlite()`: its name and state in `file.db-wal`, until later writes overwrite them or the last node
    *   stops.
    * - `copies()`: its name, in memory, for about an hour.

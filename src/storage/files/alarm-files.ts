@@ -28,8 +28,8 @@ const NEW_MS = 3_600_000;
 const REFRESH_MS = 3_600_000;
 /** How long `due` waits for a new index. With a million keys, this takes minutes. */
 const WAIT_MS = 10_000;
-const ORIGIN = '.origin';
-const JOURNAL_MARK = '.format-3';
+export const ORIGIN = '.origin';
+export const JOURNAL_MARK = '.format-3';
 
 interface Origin {
   readonly identity: string;

@@ -41,16 +41,17 @@ const CHANGES = 16;
 /**
  * Keeps each state in a file. `save` resolves when the state is on the disk: it survives a crash and a power
  * failure, and a file is never half written. Several OS processes may use the same folder, on one machine or
- * on a shared volume. They join each other if they can. `local()` uses this backend where it cannot use SQLite.
+ * on a shared volume. They join each other if they can. `local()` uses this backend where it cannot use
+ * SQLite.
  *
  * A key takes one file, and two folders after it was opened, so for many small states `sqlite()` needs less
  * space. States can contain all values that can be sent between Beamish nodes, such as `Map`, `Date`,
  * `bigint` and `Uint8Array`.
  *
- * A backup of the subfolder `keys` may be copied over an older one, and has each state as it was when its
- * file was copied. If you restore only some files, delete the subfolder `alarms` so that it is rebuilt. If a
- * node runs during a restore, its next save of a replaced state fails, and the next call loads the restored
- * state.
+ * A plain copy of a live folder can lose outbox messages, so back it up with `beamish states backup`:
+ * node_modules/beamish/docs/operations/backups.md. If you replace single files by hand, delete the subfolder
+ * `alarms` so that it is rebuilt. If a node runs meanwhile, its next save of a replaced state fails, and the
+ * next call loads the new file.
  *
  * @param folder - is created if it does not exist. A relative path is resolved from the working directory
  * @throws OptionsError if `folder` is not a string. An error of the file system, such as `ENOSPC`, rejects

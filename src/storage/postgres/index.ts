@@ -16,6 +16,7 @@ import type { Strategy } from '../../discovery/index.ts';
 import { withAbilities } from '../abilities.ts';
 import type { AppendingStorage } from '../appended.ts';
 import type { Storage } from '../index.ts';
+import { backupCommands } from './backup-commands.ts';
 import { Database } from './database.ts';
 import { Health } from './health.ts';
 import { Hosts } from './hosts.ts';
@@ -84,10 +85,10 @@ export function postgres(
   database: string | PostgresPool | undefined,
   options?: PostgresOptions,
 ): PostgresStorage {
-  return storageIn(new Database(database, options));
+  return storageIn(new Database(database, options), database);
 }
 
-function storageIn(database: Database): PostgresStorage {
+function storageIn(database: Database, source: unknown): PostgresStorage {
   const health = perProcess(() => new Health(database));
   const states = perProcess(() => new States(database, health()));
   const hosts = new Hosts(database, health);
@@ -110,7 +111,10 @@ function storageIn(database: Database): PostgresStorage {
     takeWarning: () => database.takeWarning(),
     arbiter: hosts.arbiter,
     appends: true,
-    inspection: inspectionIn(database, states),
+    inspection: {
+      ...inspectionIn(database, states),
+      backupCommands: (path) => backupCommands(source, database.schemaName, path),
+    },
     sweeper: sweeperIn(database, states),
   });
 }

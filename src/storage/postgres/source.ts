@@ -29,7 +29,7 @@ export function configOf(source: unknown): pg.PoolConfig {
 }
 
 /** Lets `pg` combine the URL, the options and the environment. This does not connect. */
-export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'host' | 'port' | 'database'> {
+export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host' | 'port' | 'database'> {
   const [, hostsInUrl = ''] = /^\w+:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(config.connectionString ?? '') ?? [];
   if (hostsInUrl.includes(',')) throw new OptionsError('postgres', SEVERAL_HOSTS);
   let client: pg.Client;

@@ -1,0 +1,45 @@
+import fs from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { files, memory, states } from '../../../src/index.ts';
+import { keysWithAlarms } from '../../../src/storage/reader.ts';
+import { runs } from '../../support/seeds.ts';
+import { backupCases, contentOf, PRESENT, prepared } from './cases.ts';
+import { newFolder } from './manual.ts';
+
+backupCases('files', runs(20, 2));
+
+it.each([1, 2, 3, 6])('a folder of format %i is restored with its keys and alarms', async (format) => {
+  const [old, backup] = [newFolder(), newFolder()];
+  const golden = JSON.parse(
+    fs.readFileSync(new URL(`../../golden/files-${format}.json`, import.meta.url), 'utf8'),
+  );
+  for (const [path, content] of Object.entries<string | null>(golden.files ?? golden)) {
+    fs.mkdirSync(join(old, content === null ? path : dirname(path)), { recursive: true });
+    if (content !== null) fs.writeFileSync(join(old, path), content, 'base64');
+  }
+  const alarmsIn = async (folder: string) => (await keysWithAlarms(files(folder), 0)).sort();
+  const { data, saved } = await prepared('files');
+  expect(await alarmsIn(data)).toEqual([]);
+  await states(files(old)).backup(backup);
+  await saved.restore(backup);
+  expect(await contentOf(data)).toEqual(await contentOf(old));
+  expect(await alarmsIn(data)).toEqual(await alarmsIn(old));
+});
+
+it('a key whose conversion from format 1 was interrupted is backed up, and is replaced by a restore', async () => {
+  const { top, data, backup, saved } = await prepared('files');
+  fs.mkdirSync(join(data, 'migrating'));
+  fs.renameSync(join(data, 'keys/order'), join(data, 'migrating/order'));
+  await saved.backup(join(top, 'next'));
+  expect(await contentOf(join(top, 'next'))).toEqual(PRESENT);
+  await saved.restore(backup);
+  expect(await saved.list('order')).toEqual([]);
+});
+
+it('a backup without states, and a storage without files, are refused', async () => {
+  const { top, saved } = await prepared('files');
+  fs.mkdirSync(join(top, 'keys'));
+  await expect(saved.restore(top)).rejects.toThrow('has no states');
+  await expect(states(memory()).backup(top)).rejects.toThrow('beamish states copy');
+});

@@ -1,0 +1,81 @@
+/** A backup of files notices each change, even if the file system reuses inodes and its clock stands still. */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterEach, expect, it, vi } from 'vitest';
+import { files, states } from '../../../src/index.ts';
+import { copyFiles } from '../../../src/storage/backup/files.ts';
+import { headOf } from '../../../src/storage/files/state-file.ts';
+import { StateCodec } from '../../../src/storage/state-codec.ts';
+import { runs } from '../../support/seeds.ts';
+import { contentOf } from './cases.ts';
+import { newFolder } from './manual.ts';
+
+const disk = vi.hoisted(() => ({ beforeOpen: undefined as (() => void) | undefined }));
+
+vi.mock('node:fs', async (original) => {
+  const fs = await original<typeof import('node:fs')>();
+  const coarse = (stats) => stats && Object.assign(stats, { ino: 1, ctimeMs: 0, mtimeMs: 0 });
+  return {
+    ...fs,
+    statSync: (...args) => coarse(fs.statSync(...args)),
+    fstatSync: (...args) => coarse(fs.fstatSync(...args)),
+    openSync: (...args) => {
+      disk.beforeOpen?.();
+      return fs.openSync(...args);
+    },
+  };
+});
+
+afterEach(() => {
+  disk.beforeOpen = undefined;
+  vi.useRealTimers();
+});
+
+function save(root: string, key: string, value: number): void {
+  const bytes = new StateCodec().encode(value);
+  const head = Buffer.from(headOf(key, { shard: 0, alarm: undefined }, bytes));
+  mkdirSync(join(root, 'keys/k'), { recursive: true });
+  writeFileSync(join(root, 'keys', key), Buffer.concat([head, bytes]));
+}
+
+it('the copy is one of the moments of the storage, wherever saves and new keys fall between its reads', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  const bursts = fc.array(fc.array(fc.nat(29), { maxLength: 2 }), { minLength: 30, maxLength: 100 });
+  await fc.assert(
+    fc.asyncProperty(bursts, async ([...left]) => {
+      const [root, copy] = [newFolder(), newFolder()];
+      const moments: Record<string, number>[] = [];
+      const change = (key: number): void => {
+        save(root, `k/${key}`, moments.length);
+        moments.push({ ...moments.at(-1), [`k/${key}`]: moments.length });
+      };
+      for (let key = 0; key < 24; key += 1) change(key);
+      disk.beforeOpen = () => left.pop()?.forEach(change);
+      await copyFiles(root, join(copy, 'keys'));
+      expect(moments).toContainEqual(await contentOf(copy));
+    }),
+    { numRuns: runs(200) },
+  );
+});
+
+it('a file that is deleted after its copy is not in the backup', async () => {
+  const [root, copy] = [newFolder(), newFolder()];
+  for (const key of ['k/1', 'k/2']) save(root, key, 1);
+  let opens = 0;
+  disk.beforeOpen = () => ++opens === 3 && rmSync(join(root, 'keys/k/2'));
+  await states(files(root)).backup(copy);
+  expect(await contentOf(copy)).toEqual({ 'k/1': 1 });
+});
+
+it('a backup of files that never rest fails with advice', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  const [root, copy] = [newFolder(), newFolder()];
+  disk.beforeOpen = () => {
+    vi.advanceTimersByTime(500);
+    save(root, 'k/1', performance.now());
+  };
+  disk.beforeOpen();
+  await expect(states(files(root)).backup(copy)).rejects.toThrow(/kept changing.*snapshot/);
+  expect(await contentOf(copy)).toEqual({});
+});

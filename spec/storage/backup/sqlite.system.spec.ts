@@ -1,0 +1,49 @@
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { files, local, sqlite, states } from '../../../src/index.ts';
+import { needsSqlite } from '../../support/needs.ts';
+import { runs } from '../../support/seeds.ts';
+import { backupCases, Cart, contentOf, OLD, PRESENT, prepared, startHost } from './cases.ts';
+
+describe('with SQLite', needsSqlite, () => {
+  backupCases('SQLite', runs(20, 2));
+
+  it('the backup of sqlite() is one file, which local() restores too', async () => {
+    const { top, data, backup, saved } = await prepared('SQLite');
+    const file = join(top, 'new/shop.db');
+    await states(sqlite(join(backup, 'keys'))).backup(file);
+    await saved.restore(file);
+    expect(fs.readdirSync(join(top, 'new'))).toEqual(['shop.db']);
+    expect(await contentOf(data)).toEqual(OLD);
+  });
+
+  it('a backup inside the app has the writes in the log, and keeps the locks of the app', async () => {
+    const { top, data, saved } = await prepared('SQLite');
+    await (await startHost(data)).client(Cart('ada')).add();
+    await saved.backup(join(top, 'next'));
+    if (process.platform === 'linux')
+      expect(fs.readFileSync('/proc/locks', 'utf8')).toContain(`:${fs.statSync(join(data, 'keys')).ino} `);
+    expect(await contentOf(join(top, 'next'))).toMatchObject({ 'cart/ada': { count: 3 } });
+  });
+
+  it('the log of a lost database is not applied to the restored one', async () => {
+    const { top, data, backup } = await prepared('SQLite');
+    await (await startHost(data)).client(Cart('ada')).add();
+    const lost = join(top, 'lost');
+    fs.cpSync(join(data, 'keys-wal'), join(lost, 'keys-wal'));
+    await states(local(lost)).restore(backup);
+    expect(await contentOf(lost)).toEqual(OLD);
+  });
+
+  it('a backup of the other kind is restored only into a new folder', async () => {
+    const [one, other] = [await prepared('SQLite'), await prepared('files')];
+    await expect(one.saved.restore(other.backup)).rejects.toThrow('into a new folder');
+    await expect(other.saved.restore(one.backup)).rejects.toThrow('into a new folder');
+    const next = join(one.top, 'next');
+    await expect(states(files(next)).restore(one.backup)).rejects.toThrow('files() cannot use');
+    await expect(states(sqlite(next)).restore(other.backup)).rejects.toThrow('sqlite() cannot use');
+    await states(local(next)).restore(other.backup);
+    expect(await Promise.all([one.data, other.data, next].map(contentOf))).toEqual([PRESENT, PRESENT, OLD]);
+  });
+});

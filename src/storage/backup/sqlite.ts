@@ -1,0 +1,64 @@
+/**
+ * Copies and examines SQLite databases on a thread, because a statement blocks until it is done. Only SQLite
+ * may open a live database: when `node:fs` closes the file, this OS process loses all its locks on it.
+ */
+import { Worker } from 'node:worker_threads';
+import { checkTables, load } from '../sqlite/file.ts';
+import { fromText } from '../sqlite/reader.ts';
+
+/** A reader waits only while another connection recovers or closes the database. */
+const BUSY_MS = 10_000;
+
+/** A string, so that it needs no file of its own in a bundle. */
+const PROGRAM = `
+const { parentPort, workerData: { file, sql, values } } = process.getBuiltinModule('node:worker_threads');
+const database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(file);
+try {
+  database.exec('PRAGMA busy_timeout = ${BUSY_MS}');
+  parentPort.postMessage(database.prepare(sql).all(...values).map((row) => Object.values(row)[0]));
+} finally {
+  database.close();
+}`;
+
+/** Resolves with the first column, when the connection is closed. */
+function query(file: string, sql: string, ...values: readonly string[]): Promise<unknown[]> {
+  return new Promise((resolve, reject) => {
+    let column: unknown[] | undefined;
+    // The thread needs no loader of the program, and would repeat the warning about `node:sqlite`.
+    new Worker(PROGRAM, {
+      eval: true,
+      execArgv: ['--no-warnings'],
+      env: {},
+      workerData: { file, sql, values },
+    })
+      .on('message', (rows: unknown[]) => {
+        column = rows;
+      })
+      .on('error', reject)
+      .on('exit', () => (column ? resolve(column) : reject(new Error('the thread of SQLite was stopped'))));
+  });
+}
+
+/**
+ * Writes one commit of a database to a new file, which the caller syncs.
+ *
+ * @returns whether the database has the table of states
+ * @throws Error if the database is damaged, or this release cannot use it
+ */
+export async function copyDatabase(file: string, to: string): Promise<boolean> {
+  const { DatabaseSync } = load();
+  await query(file, 'VACUUM INTO ?', to);
+  const [verdict] = await query(to, 'PRAGMA integrity_check(1)');
+  if (verdict !== 'ok') throw new Error(`${file} is damaged: ${verdict}`);
+  const copy = new DatabaseSync(to);
+  try {
+    return checkTables(copy, file).hasStates;
+  } finally {
+    copy.close();
+  }
+}
+
+export async function entitiesInDatabase(file: string): Promise<string[]> {
+  const sql = `SELECT DISTINCT substr(key, 1, instr(key || '/', '/') - 1) FROM entities WHERE state IS NOT NULL`;
+  return (await query(file, sql)).map(fromText);
+}
