@@ -23,7 +23,7 @@ import type { Sweeper } from './sweeper.ts';
 import type { TermIndex } from './term-index.ts';
 
 export interface Health {
-  /** Rejects if the storage as a whole cannot be used. A damaged key or another program's lock is no reason. */
+  /** Rejects if the storage as a whole cannot be used. A damaged key or a lock does not count. */
   check(): Promise<void>;
   /** Calls the listener as soon as something has endangered the data. Returns a function that ends this. */
   onError?(listener: (message: string) => void): () => void;
