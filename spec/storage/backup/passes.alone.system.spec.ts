@@ -79,3 +79,17 @@ it('a backup of files that never rest fails with advice', async () => {
   await expect(states(files(root)).backup(copy)).rejects.toThrow(/kept changing.*snapshot/);
   expect(await contentOf(copy)).toEqual({});
 });
+
+it('a change is noticed in a file that has rested for longer than a tick', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  const [root, copy] = [newFolder(), newFolder()];
+  for (const key of ['k/busy', 'k/quiet']) save(root, key, 0);
+  let opens = 0;
+  disk.beforeOpen = () => {
+    vi.advanceTimersByTime(1_000);
+    if (++opens <= 20) save(root, 'k/busy', opens);
+    if (opens === 15) save(root, 'k/quiet', 1_000_000);
+  };
+  await states(files(root)).backup(copy);
+  expect(await contentOf(copy)).toEqual({ 'k/busy': 20, 'k/quiet': 1_000_000 });
+});

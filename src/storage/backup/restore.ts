@@ -1,11 +1,11 @@
 /**
  * Replaces the states of a storage on disk with a checked copy of a backup.
  *
- * No single rename can do that: a database has logs, and the folder `keys` may be a link or a mount point, so
- * its contents are exchanged. A mark is on the disk during the renames, and no host starts while it is there.
+ * No single rename can do that: a database has logs, and the folder `keys` may be a link, so its contents are
+ * exchanged. A mark is on the disk during the renames, and no host starts while it is there.
  */
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
-import { basename, dirname, join, sep } from 'node:path';
+import { dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../errors.ts';
 import { JOURNAL_MARK, ORIGIN } from '../files/alarm-files.ts';
 import { list, sync, write } from '../files/disk.ts';
@@ -83,26 +83,18 @@ async function restoreDatabase(data: string, source: string, hosts: HostChecks):
 async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Promise<void> {
   const root = dirname(keys);
   const isNew = !existsSync(keys);
-  const parent = isNew ? root : keys;
-  await withStaging(parent, async (staging) => {
+  await withStaging(root, async (staging) => {
     const copy = join(staging, 'new');
     checkTotals(backup, await copyFiles(backup, copy));
-    await persist(copy, statSync(parent));
+    await persist(copy, statSync(isNew ? root : keys));
     await hosts.ask([...namesIn(copy), ...namesIn(keys)].flatMap((name) => textOf(name) ?? []));
     const arrivals: Move[] = isNew
       ? [[copy, keys]]
       : (await list(copy)).map((name) => [join(copy, name), join(keys, name)]);
-    // `keys` may be on another volume than its companions.
-    await withStaging(root, (beside) =>
-      exchange(keys, hosts, () => [
-        ...away(companionsOf(keys, 'files'), beside),
-        ...away(
-          [ORIGIN, JOURNAL_MARK, ...namesIn(keys)].map((name) => join(keys, name)),
-          staging,
-        ),
-        ...arrivals,
-      ]),
-    );
+    await exchange(keys, hosts, () => {
+      const present = [ORIGIN, JOURNAL_MARK, ...namesIn(keys)].map((name) => join(keys, name));
+      return [...away([...companionsOf(keys, 'files'), ...present], staging), ...arrivals];
+    });
   });
 }
 
@@ -119,7 +111,7 @@ function checkTotals(backup: string, totals: Totals): void {
 }
 
 const away = (paths: readonly string[], staging: string): Move[] =>
-  paths.filter((path) => existsSync(path)).map((path) => [path, join(staging, `old-${basename(path)}`)]);
+  paths.filter((path) => existsSync(path)).map((path, index) => [path, join(staging, `old-${index}`)]);
 
 /** Makes all moves, or undoes them. After a kill, the mark stays until a restore succeeds. */
 async function exchange(data: string, hosts: HostChecks, plan: () => readonly Move[]): Promise<void> {
