@@ -19,7 +19,7 @@ export async function contentOf(folder: string): Promise<Record<string, unknown>
   const saved = states(local(folder));
   const content: Record<string, unknown> = {};
   // `show` refuses the empty key of the golden folders.
-  for (const key of await saved.list()) content[key] = key.endsWith('/') || (await saved.show(key))!.state;
+  for (const key of await saved.list()) content[key] = key.endsWith('/') || (await saved.show(key))?.state;
   return content;
 }
 

@@ -27,7 +27,7 @@ export function backupCommands(source: unknown, schemaName: string, path: string
       `pg_restore --file=${script} ${dump} &&`,
       'psql -X --quiet --single-transaction -v ON_ERROR_STOP=1',
       `-c ${word(`DROP SCHEMA IF EXISTS ${schema} CASCADE`)} -f ${script}`,
-      `-c ${word(`DO ${tag} BEGIN ASSERT EXISTS (TABLE ${schema}.states); END ${tag}`)} ${url} &&`,
+      `-c ${word(`DO ${tag} BEGIN ASSERT EXISTS (TABLE ${schema}.beamish_version); END ${tag}`)} ${url} &&`,
       `rm ${script}`,
     ].join(' '),
   };
