@@ -9,11 +9,11 @@ import { SimCluster } from '../../src/testing/index.ts';
 const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   memory: [memory, []],
   copies: [copies, ['onNode']],
-  files: [() => files('unused'), ['realName', 'format']],
-  local: [() => local('unused'), ['realName', 'format', 'prepare', 'takeWarning']],
+  files: [() => files('unused'), ['realName', 'format', 'health', 'onDisk']],
+  local: [() => local('unused'), ['realName', 'format', 'prepare', 'takeWarning', 'health', 'onDisk']],
   postgres: [() => postgres('postgres://app@127.0.0.1/unused'), ['realName', 'takeWarning', 'arbiter']],
   ...(process.getBuiltinModule?.('node:sqlite') && {
-    sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning']],
+    sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],
   }),
 };
 const EXCLUSIVE = ['appends', 'inspection'];

@@ -98,7 +98,7 @@ export type HostAction =
       readonly node: string;
       readonly creation: number;
       readonly port: number;
-      /** The node may belong to another cluster. Report only its end, because a host connects to a node that lives. */
+      /** The node may belong to another cluster. Report only its end: a host would connect to a living one. */
       readonly mayBeForeign?: boolean;
     }
   /** Replaces a connection through which nothing arrives. */

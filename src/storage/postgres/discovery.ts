@@ -17,7 +17,7 @@ import {
 } from '../arbiter.ts';
 
 const RENEW_MS = 1_000;
-/** Within this time, a running node renews its row, reads the row of a new node, and connects to that node. */
+/** In this time, a running node renews its row, reads the row of a new node, and connects to that node. */
 const NEXT_RENEWAL_MS = 1.5 * RENEW_MS;
 /** A node whose lease has been over for this time has ended or lost the database. */
 const LATE_MS = 3_000;

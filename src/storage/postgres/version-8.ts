@@ -1,7 +1,7 @@
 /**
  * Version 8 of the schema: a copy of the database does not lead its nodes to the nodes of the original.
  *
- * A dump, a snapshot and replication all copy the table `hosts`. So each renewal stamps its row with the place
+ * A dump, a snapshot and replication copy the table `hosts`. So each renewal stamps its row with the place
  * where it ran, and only a row with the present stamp shows its `port`. The server does both, so they also
  * protect nodes of earlier releases.
  *
