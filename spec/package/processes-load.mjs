@@ -19,7 +19,13 @@ const ask = (method, key) =>
       response.statusCode === 200
         ? resolve(text(response).then(Number))
         : reject(new Error('a call has failed'));
-    request(`http://127.0.0.1:3000/${key}`, { method, agent: false }, read).on('error', reject).end();
+    request(
+      `http://127.0.0.1:3000/${key}`,
+      { method, agent: false, signal: AbortSignal.timeout(20_000) },
+      read,
+    )
+      .on('error', reject)
+      .end();
   });
 const linesOf = (file) => readFileSync(file, 'utf8').split('\n').filter(Boolean);
 
