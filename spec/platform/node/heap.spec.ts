@@ -27,3 +27,24 @@ it('the first reading of a heap that may be full of garbage says nothing', () =>
   });
   expect(heap.liveBytes!()).toBeUndefined();
 });
+
+it.each([
+  ['goes on before a full collection', 'Scavenge', 0.8, true],
+  ['goes on if a collection frees pages', 'MarkSweepCompact', 0.3, true],
+  ['ends if a collection leaves only gaps', 'MarkSweepCompact', 0.8, false],
+])('work in a heap that was nearly full %s', (_, gcType, pages, hasRoom) => {
+  const space = (name: string, size: number, usedSize = size) => ({
+    space_name: name,
+    space_size: size * heap.limitBytes,
+    space_used_size: usedSize * heap.limitBytes,
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(v8.GCProfiler.prototype, 'start').mockReturnValue();
+  vi.spyOn(v8.GCProfiler.prototype, 'stop').mockReturnValue({ statistics: [{ gcType }] } as never);
+  vi.spyOn(v8, 'getHeapSpaceStatistics')
+    .mockReturnValueOnce([space('old_space', 0.8)] as never)
+    .mockReturnValueOnce([space('old_space', 0.8), space('new_space', 0.05)] as never)
+    .mockReturnValueOnce([space('old_space', pages, 0.3), space('new_space', 0.2)] as never);
+  const watch = heap.watch!();
+  expect([watch.hasRoom(0), watch.hasRoom(0)]).toEqual([true, hasRoom]);
+});

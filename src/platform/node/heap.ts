@@ -106,7 +106,10 @@ const BASELINE = 0.4;
 /** Watching collections makes them slower, so that begins only when the work has taken this much. */
 const NOTABLE = 0.02;
 
-/** V8 limits the pages of old objects, with their gaps. The young objects of the work will move there. */
+/**
+ * V8 limits the pages of old objects, with their gaps. The young objects of the work will move there. Gaps
+ * count in full, although some work would fit into them: Node.js 20 can run out of memory first.
+ */
 function occupiedBytes(): number {
   let bytes = 0;
   for (const space of v8.getHeapSpaceStatistics())
@@ -137,10 +140,12 @@ class V8HeapWatch implements HeapWatch {
     const used = occupiedBytes();
     this.#leastBytes = Math.min(this.#leastBytes, used);
     const all = (used + bytes) / this.#limitBytes;
-    const own = all - this.#leastBytes / this.#limitBytes;
+    const earlier = this.#leastBytes / this.#limitBytes;
+    const own = all - earlier;
     if (all > FULL && own > HARMLESS) {
+      // A profiler reports its collections only when it stops.
       this.stop();
-      if (this.#hasCollected || own > FULL || all - own < BASELINE) return false;
+      if (this.#hasCollected || own > FULL || earlier < BASELINE) return false;
     }
     if (own > NOTABLE && this.#profiler === undefined) {
       this.#profiler = new v8.GCProfiler();
