@@ -1,8 +1,9 @@
 /** Messages that are within `limits.frameBytes`, and still too large for their receiver. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { actor, at, entity, memory, type NodeOptions } from '../../src/index.ts';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { actor, at, entity, hosts, memory, type NodeOptions } from '../../src/index.ts';
+import { heap } from '../../src/platform/node/heap.ts';
 import { compiled } from '../support/compiled.ts';
 import { history, Nodes } from '../support/nodes.ts';
 
@@ -63,6 +64,23 @@ describe.each(['msgpack', 'etf'] as const)('a node with a small heap and the pay
     await expect(node.spawnOn(name, Counter, [many] as never)).rejects.toThrow(/--max-old-space-size/);
     expect(events).toEqual([]);
   });
+});
+
+it('a host names a moving key whose state does not fit into its heap', { tags: 'slow' }, async () => {
+  const Note = entity('note', (self, _key: string, saved = '') => {
+    let text = saved;
+    self.onSave(() => text);
+    const fill = () => {
+      text = 'a'.repeat(200_000);
+    };
+    return { fill };
+  });
+  const first = await nodes.start({ entities: [Note] });
+  for (const key of 'abcdefghij') await first.client(Note(key), PATIENT).fill();
+  const full = vi.spyOn(heap, 'watch').mockReturnValue({ hasRoom: () => false, stop: () => {} });
+  nodes.atEnd(() => full.mockRestore());
+  await nodes.start({ entities: [Note], entityWeight: 100, discovery: hosts([first.name]) });
+  await nodes.logged(/the state of note\/[a-j].* is lost: no readable state.*give note a storage/);
 });
 
 it('a call or cast from another node is refused if it has more than 65,535 arguments', async () => {
