@@ -361,14 +361,20 @@ export class HostedEntity implements KeyHost {
   }
 
   /** Starts the key, and resolves when the change is durable. */
-  commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
-    if (this.hasState && this.owns(key) && this.receiver(key) === undefined) this.start(key, ONLY_IF_STORED);
-    const keyProcess = this.keyProcessOf(key);
-    if (keyProcess?.state.commandTask !== undefined) return keyProcess.state.commandTask(task, command, run);
-    const why = this.hasState
-      ? 'is not on this node now. Try again'
-      : 'has no option state, so it has no tasks';
-    return Promise.reject(new Error(`${fullKey(this.name, key)} ${why}`));
+  async commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+    const starts = this.hasState && this.owns(key) && this.receiver(key) === undefined;
+    if (starts) this.start(key, ONLY_IF_STORED);
+    const state = this.keyProcessOf(key)?.state;
+    if (state?.commandTask === undefined) {
+      const why = this.hasState
+        ? 'is not on this node now. Try again'
+        : 'has no option state, so it has no tasks';
+      throw new Error(`${fullKey(this.name, key)} ${why}`);
+    }
+    const result = await state.commandTask(task, command, run);
+    if (result !== undefined) return result;
+    // A new process misses its first message only if nothing is stored. An older process was already leaving.
+    return starts ? { isApplied: false, status: 'idle' } : await this.commandTask(key, task, command, run);
   }
 
   /** Like `commandTask`, for a stuck alarm. */

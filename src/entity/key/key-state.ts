@@ -82,8 +82,11 @@ export interface KeyState {
   save(): Promise<void>;
   /** Returns the state in the middle of a handler, for a process that is abandoned. */
   rescue?(): Envelope | undefined;
-  /** Resolves when the change is durable. @param run - the only run or send that it may change */
-  commandTask?(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded>;
+  /**
+   * Resolves when the change is durable, or with undefined if the process has left before the command's turn.
+   * @param run - the only run or send that it may change
+   */
+  commandTask?(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded | undefined>;
 
   // ---- The end ----
 

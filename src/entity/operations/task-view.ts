@@ -199,19 +199,6 @@ export class TaskView {
   /** Returns undefined if this node does not own the key. */
   async command(
     entity: string,
-    key: string,
-    task: string,
-    command: TaskCommand,
-    run?: string,
-  ): Promise<TaskCommanded | undefined> {
-    const result = await this.#command(entity, key, task, command, run);
-    // A removed key whose sends are stuck ends soon after each start, and may end before it sees the command.
-    const mayBeUnseen = result?.isOutbox && !result.isApplied && !result.isLate && result.status === 'idle';
-    return mayBeUnseen ? await this.#command(entity, key, task, command, run) : result;
-  }
-
-  async #command(
-    entity: string,
     keyText: string,
     task: string,
     command: TaskCommand,

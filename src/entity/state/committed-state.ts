@@ -291,7 +291,7 @@ export class CommittedState
     return this.handlers.origin;
   }
 
-  commandTask(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+  commandTask(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded | undefined> {
     return commandTask(this, task, command, run);
   }
 

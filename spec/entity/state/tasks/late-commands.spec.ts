@@ -1,7 +1,9 @@
-/** Commands that name the run or send that the dashboard has shown. */
-import { expect, it, onTestFinished } from 'vitest';
+/** Commands that name the run or send that the dashboard has shown, or that come as their key ends. */
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Timeline } from '../../../../src/entity/operations/task-view.ts';
+import { CommittedState } from '../../../../src/entity/state/index.ts';
 import { type AnyEntity, entity, memory, ReplyError } from '../../../../src/index.ts';
+import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 
 async function start(entities: AnyEntity[]) {
@@ -64,4 +66,40 @@ it('a cancel of a run that is being replaced leaves its replacement', async () =
   expect(await cancel(first)).toMatchObject({ isApplied: false });
   await cluster.advance(20_000);
   expect(ran).toEqual([1, 2]);
+});
+
+it.each(['removed', 'idle'])('a retry reaches a key whose process is just leaving as %s', async (why) => {
+  let attempts = 0;
+  const Bank = entity('bank', { state: {} }, () => ({
+    pay() {
+      if (++attempts === 1) throw new ReplyError('no');
+    },
+  }));
+  const Job = entity('job', { state: {}, idleTimeout: 5_000 }, (self) => ({
+    go() {
+      self.outbox(Bank('1')).pay();
+      if (why === 'removed') void self.remove();
+    },
+  }));
+  const { cluster, node } = await start([Bank, Job]);
+  const jobs = runtimeOf(node).entities.hosted('job')!;
+  const { stop } = CommittedState.prototype;
+  let retried: Promise<unknown> | undefined;
+  const spy = vi.spyOn(CommittedState.prototype, 'stop').mockImplementation(function (
+    this: CommittedState,
+    ...args
+  ) {
+    if (this.fullKey === 'job/1' && attempts === 1)
+      retried ??= jobs.commandTask('1', 'outbox:bank/1', 'retry').catch(String);
+    return stop.apply(this, args);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await cluster.run(node.client(Job('1')).go());
+  await cluster.advance(120_000);
+  expect(await retried).toMatchObject({ isApplied: true });
+  expect(attempts).toBe(2);
+  expect(await cluster.run(jobs.commandTask('unknown', 'work', 'retry'))).toEqual({
+    isApplied: false,
+    status: 'idle',
+  });
 });

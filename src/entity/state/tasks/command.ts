@@ -6,24 +6,28 @@ import type { KeyParts } from '../parts.ts';
 import type { Outbox } from './outbox.ts';
 import type { Tasks } from './tasks.ts';
 
-/** @param run - the id of the only run or send to change. Signals have the id '', and undefined means any */
+/**
+ * Resolves with undefined if the process has left for lack of work, without having seen the command.
+ * @param run - the id of the only run or send to change. Signals have the id '', and undefined means any
+ */
 export function commandTask(
   state: KeyParts & { readonly tasks: Tasks | undefined; readonly usedOutbox: Outbox | undefined },
   task: string,
   command: TaskCommand,
   run?: string,
-): Promise<TaskCommanded> {
+): Promise<TaskCommanded | undefined> {
   const { process } = state.life;
   const current = () =>
     state.usedOutbox?.stored().find(({ name }) => name === task) ?? state.tasks?.headOf(task);
   return new Promise((resolve, reject) => {
+    let isSeen = false;
     const stopListening = process.system.whenEnded(process, (reason) => {
-      // The storage has no such key.
-      if (reason instanceof Tuple && reason.at(1) === 'removed')
-        resolve({ isApplied: false, status: 'idle' });
+      const why = reason instanceof Tuple ? reason.at(1) : undefined;
+      if (!isSeen && (why === 'removed' || why === 'idle')) resolve(undefined);
       else reject(state.lostError());
     });
     const handle = (): void => {
+      isSeen = true;
       const before = state.tasks?.headOf(task)?.run;
       const isApplied =
         state.tasks?.changes.command(task, command, run) ||
