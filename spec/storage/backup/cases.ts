@@ -2,9 +2,10 @@
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Siblings } from '../../../src/entity/host/siblings.ts';
 import { statesIn } from '../../../src/entity/operations/states/index.ts';
-import { entity, files, local, sqlite, states } from '../../../src/index.ts';
+import { entity, files, local, memory, sqlite, states } from '../../../src/index.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
 import { CLI, commandsOf, newFolder, newShell } from './manual.ts';
@@ -137,6 +138,27 @@ export function backupCases(kind: Kind, rounds: number): void {
     await saved.backup(join(top, 'next'));
     expect(fs.readdirSync(join(top, 'next'))).not.toContain('.keys-hosts');
     expect(await contentOf(join(top, 'next'))).toEqual(PRESENT);
+  });
+
+  it('a host does not start if a restore begins just before the host is listed', async () => {
+    const { data, backup, saved } = await prepared(kind);
+    const { add } = Siblings.prototype;
+    const spy = vi.spyOn(Siblings.prototype, 'add').mockImplementation(function (this: Siblings, ...args) {
+      fs.writeFileSync(join(data, '.keys-restoring'), '');
+      add.apply(this, args);
+    });
+    onTestFinished(() => spy.mockRestore());
+    await expect(startHost(data)).rejects.toThrow('has not finished');
+    await saved.restore(backup);
+    expect(await contentOf(data)).toEqual(OLD);
+  });
+
+  it('no tool copies or changes the states of an unfinished restore', async () => {
+    const { data, backup, saved } = await prepared(kind);
+    fs.writeFileSync(join(data, '.keys-restoring'), '');
+    await expect(saved.copy(memory())).rejects.toThrow('has not finished');
+    await expect(states(local(backup)).copy(local(data))).rejects.toThrow('has not finished');
+    await expect(saved.put('cart/eve', 1)).rejects.toThrow('has not finished');
   });
 
   it('a backup is private, and a restore keeps the link, owner and permissions of the data', async () => {

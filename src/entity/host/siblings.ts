@@ -7,6 +7,7 @@
  */
 import { atMost } from '../../platform/wait.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
+import { checkNoRestore } from '../../storage/backup/paths.ts';
 import type { ListedHost } from '../../storage/hosts/index.ts';
 import type { OnDisk } from '../../storage/on-disk.ts';
 import { ALONE_MS } from '../operations/states/users.ts';
@@ -44,6 +45,8 @@ export class Siblings {
     }
     for (const { disk, entities } of groups.values())
       this.#joins.push(new StorageJoin(this.#core, disk, entities, (...found) => this.#found(...found)));
+    // A restore writes its mark and then reads the list. With the opposite order here, one sees the other.
+    for (const { disk } of groups.values()) checkNoRestore(disk.path);
   }
 
   get hasUnjoined(): boolean {

@@ -5,6 +5,7 @@ import { messageOf, OptionsError } from '../../../errors.ts';
 import { clock } from '../../../platform/node/clock.ts';
 import { abilitiesOf, inspectionOf } from '../../../storage/abilities.ts';
 import type { AppendingStorage } from '../../../storage/appended.ts';
+import { checkNoRestore } from '../../../storage/backup/paths.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import { isStaged } from '../../../storage/envelope.ts';
 import { turns } from '../../../storage/files/turns.ts';
@@ -69,6 +70,8 @@ export class Access {
   #claim: Claim | undefined;
 
   constructor(storage: Storage, hooks: Hooks) {
+    const { onDisk } = abilitiesOf(storage);
+    if (onDisk !== undefined) checkNoRestore(onDisk.path);
     this.place = storage.place ?? 'the storage';
     this.#given = storage;
     this.#inspection = inspectionOf(storage);
