@@ -154,6 +154,16 @@ export function largeKeyCases(make: () => Storage): void {
     });
   });
 
+  it('a key of a few megabytes keeps its old value if its replacement fails', async () => {
+    const source = states(await withLargeKey(memory()));
+    const target = watched(make(), (_, { receipts }) => {
+      if (receipts?.length) throw new Error('disk full');
+    });
+    await states(target).put(KEY, { sold: 7 });
+    expect((await source.copy(target, { overwrite: true })).failed).toHaveLength(1);
+    expect(await states(target).show(KEY)).toMatchObject({ state: { sold: 7 } });
+  });
+
   it('a copy notices one reply or event that differs, and overwrite leaves no others', {
     tags: 'slow',
   }, async () => {

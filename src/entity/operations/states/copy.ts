@@ -6,7 +6,7 @@ import { SortedKeys } from '../../../storage/sorted-keys.ts';
 import { openSteps, type Value } from '../stored-value.ts';
 import { type Access, forEachKey, isDamage, newTableId, nextTurn } from './access.ts';
 import { strandedByRename } from './rename.ts';
-import { isSame, readThrough, stage, whole } from './rows.ts';
+import { isSame, limitsOfOneWrite, readThrough, SMALL, stage, whole } from './rows.ts';
 
 /** The options of `states(storage).copy()`. */
 export interface CopyOptions {
@@ -102,7 +102,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
       isSame(value, other && paced(other, pause));
     if (await target.lookAtOpen(key, opened, compare).catch(differs)) return 'unchanged';
     if (old !== undefined && !overwrite) return 'differs';
-    const all = await whole(value, opened.canAppend);
+    const all = await whole(value, limitsOfOneWrite(opened, old !== undefined));
     if (all !== undefined) {
       // An append puts the rows apart at once, but would keep the events and receipts of an old value.
       await target.save(key, all, opened, opened.keepsApart && opened.isNew && all.lists?.rows !== undefined);
@@ -129,7 +129,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     // Few snapshots run at a time, so that of a small key ends before the write.
     const small = await look(async (value) => {
       for (const entity of await awaitedBy(value)) awaited.add(entity);
-      return value.rows === undefined ? value.envelope : await whole(value, true);
+      return value.rows === undefined ? value.envelope : await whole(value, SMALL);
     });
     if (small === undefined) return await look((value) => write(renamed(key), value));
     return small === 'gone' ? small : await write(renamed(key), { envelope: small });

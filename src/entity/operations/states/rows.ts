@@ -20,6 +20,21 @@ type Row = readonly [table: number, key: string, value: unknown];
 /** In bytes of heap. Many keys that are small may be in memory at a time, but only few pages. */
 const SMALL_BYTES = 100_000;
 const PAGE_BYTES = 500_000;
+const REPLACED_BYTES = 16_000_000;
+
+/** The bytes of a key's events and receipts, and of its rows. */
+type Limits = Readonly<Record<'lists' | 'rows', number>>;
+
+export const SMALL: Limits = { lists: PAGE_BYTES, rows: SMALL_BYTES };
+
+/** Staging deletes an old value first, so a write that replaces a value may be larger. */
+export function limitsOfOneWrite(
+  target: { canAppend: boolean; keepsApart: boolean },
+  replaces: boolean,
+): Limits {
+  if (!target.canAppend) return { lists: Number.POSITIVE_INFINITY, rows: Number.POSITIVE_INFINITY };
+  return replaces ? { lists: REPLACED_BYTES, rows: target.keepsApart ? SMALL_BYTES : REPLACED_BYTES } : SMALL;
+}
 
 const weightOfRow = ([, key, value]: Row): number => 100 + key.length + weightOf(value);
 
@@ -80,12 +95,10 @@ export async function withLists(value: Value, maxBytes: number): Promise<Envelop
   return normalized({ ...envelope, lists: { ...envelope.lists!, events, receipts } });
 }
 
-/** Returns the envelope with all that the key has. @param onlySmall - returns undefined for a large key */
-export async function whole(value: Value, onlySmall: boolean): Promise<Envelope | undefined> {
-  const envelope = await withLists(value, onlySmall ? PAGE_BYTES : Number.POSITIVE_INFINITY);
-  return (
-    envelope && (await withRows({ ...value, envelope }, onlySmall ? SMALL_BYTES : Number.POSITIVE_INFINITY))
-  );
+/** Returns the envelope with all that the key has, or undefined if the key exceeds a limit. */
+export async function whole(value: Value, limits: Limits): Promise<Envelope | undefined> {
+  const envelope = await withLists(value, limits.lists);
+  return envelope && (await withRows({ ...value, envelope }, limits.rows));
 }
 
 /** Throws if an event or a receipt cannot be read. */
