@@ -15,6 +15,7 @@ import { isCode } from '../files/disk.ts';
 import { isName } from '../files/names.ts';
 import { parseFile } from '../files/state-file.ts';
 import { whyNotLocal } from '../sqlite/sharing.ts';
+import { HeldFiles } from './held-files.ts';
 import { type Content, hasState, isUnchanged, readKey, type Version } from './key-file.ts';
 
 /** A copy gives up when it has tried for so long, and has also made `MIN_PASSES`. */
@@ -44,7 +45,9 @@ export interface Totals {
  */
 export async function copyFiles(root: string, to: string): Promise<Totals> {
   mkdirSync(to);
-  const totals = await new FilesCopy(root, to).run();
+  const isLocal = whyNotLocal(join(root, 'keys')) === undefined;
+  const held = new HeldFiles(isLocal);
+  const totals = await new FilesCopy(root, to, isLocal, held).run().finally(() => held.close());
   if (existsSync(join(root, 'keys', JOURNAL_MARK))) writeFileSync(join(to, JOURNAL_MARK), '');
   return totals;
 }
@@ -53,6 +56,7 @@ class FilesCopy {
   readonly #root: string;
   readonly #to: string;
   readonly #isLocal: boolean;
+  readonly #held: HeldFiles;
   /** The version of each copy, by its path below `keys`. */
   readonly #tiers = TIER_SIZES.map(() => new Map<string, Version>());
   /** Undefined stands for a file that has been deleted. */
@@ -60,10 +64,11 @@ class FilesCopy {
   #unwrittenBytes = 0;
   #yieldedMs = performance.now();
 
-  constructor(root: string, to: string) {
+  constructor(root: string, to: string, isLocal: boolean, held: HeldFiles) {
     this.#root = root;
     this.#to = to;
-    this.#isLocal = whyNotLocal(join(root, 'keys')) === undefined;
+    this.#isLocal = isLocal;
+    this.#held = held;
   }
 
   async run(): Promise<Totals> {
@@ -113,7 +118,7 @@ class FilesCopy {
 
   /** Returns false if the key has no file. */
   #copy(name: string): boolean {
-    const found = readKey(this.#root, name);
+    const found = readKey(this.#root, name, { holder: this.#held });
     if (found === undefined || !hasState(found.content)) return false;
     this.#unwrittenBytes += sizeOf(found.content) - sizeOf(this.#unwritten.get(name));
     this.#unwritten.set(name, found.content);

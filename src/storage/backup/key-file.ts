@@ -4,7 +4,8 @@
  * `stat` alone cannot tell: a save may reuse the inode of an earlier file within one tick of the volume's
  * clock. So a check also compares the first line, which has the hash of the state or the random id of a
  * journal. A journal only grows, so its size tells the rest. Once a file has stayed the same for longer than
- * any tick, a later save must change its time, and `stat` is enough.
+ * any tick, a later save must change its time, and `stat` is enough. `held-files.ts` covers a state that
+ * changes and changes back.
  *
  * All calls are synchronous, because the shorter a pass is, the likelier no save falls into it.
  */
@@ -23,7 +24,7 @@ import { join } from 'node:path';
 import { isCode } from '../files/disk.ts';
 
 /** FAT has the coarsest times, with two seconds. */
-const TICK_MS = 2_100;
+export const TICK_MS = 2_100;
 /** So many bytes of the first line include the hash or the id. */
 const HEAD_BYTES = 48;
 /** The name of a state in format 1. */
@@ -41,6 +42,16 @@ export interface Version {
   readonly seenMs: number;
   /** Whether `stat` is enough to notice the next change. */
   isSettled: boolean;
+  /** The time of day just before the file was opened. */
+  readonly openedAtMs: number;
+  /** Set if a change may have gone unnoticed. */
+  isDoubtful?: boolean;
+}
+
+interface ReadOptions {
+  readonly maxBytes?: number;
+  /** Gets the open file after the read, and must close it. */
+  readonly holder?: { take(path: string, descriptor: number, version: Version): void };
 }
 
 interface Found {
@@ -48,26 +59,29 @@ interface Found {
   readonly content: Content;
 }
 
-const hasStats = (version: Version, found: Pick<Stats, 'ino' | 'size' | 'ctimeMs'> | undefined): boolean =>
-  version.ino === found?.ino && version.size === found.size && version.ctimeMs === found.ctimeMs;
+export const hasStats = (
+  version: Version,
+  found: Pick<Stats, 'ino' | 'size' | 'ctimeMs'> | undefined,
+): boolean => version.ino === found?.ino && version.size === found.size && version.ctimeMs === found.ctimeMs;
 
 /**
  * @param name - the path below `keys`, such as `room/42`
  * @param isLocal - false on a network volume, whose client answers `stat` from a cache, but not `open`
  */
 export function isUnchanged(root: string, name: string, version: Version, isLocal: boolean): boolean {
+  if (version.isDoubtful) return false;
   if (version.isSettled)
     return hasStats(version, statSync(`${root}/keys/${name}`, { throwIfNoEntry: false }));
   const isOld = performance.now() - version.seenMs > TICK_MS;
-  const now = readKey(root, name, HEAD_BYTES);
+  const now = readKey(root, name, { maxBytes: HEAD_BYTES });
   if (now?.version.head !== version.head || !hasStats(version, now.version)) return false;
   version.isSettled = isOld && isLocal && Buffer.isBuffer(now.content);
   return true;
 }
 
 /** Returns undefined if nothing is stored. */
-export function readKey(root: string, name: string, maxBytes = Number.POSITIVE_INFINITY): Found | undefined {
-  const read = (folder: string): Found | undefined => readPath(`${root}/${folder}/${name}`, maxBytes);
+export function readKey(root: string, name: string, options: ReadOptions): Found | undefined {
+  const read = (folder: string): Found | undefined => readPath(`${root}/${folder}/${name}`, options);
   const found = read('keys');
   // A conversion from format 1 moves the state to `migrating`, and from there back to `keys`.
   return found !== undefined && hasState(found.content) ? found : (read('migrating') ?? read('keys'));
@@ -76,9 +90,12 @@ export function readKey(root: string, name: string, maxBytes = Number.POSITIVE_I
 export const hasState = (content: Content): boolean =>
   Buffer.isBuffer(content) || [...content.keys()].some((path) => OLD_STATE.test(path));
 
-function readPath(path: string, maxBytes: number): Found | undefined {
+function readPath(path: string, options: ReadOptions): Found | undefined {
+  const { maxBytes = Number.POSITIVE_INFINITY, holder } = options;
+  const openedAtMs = Date.now();
   if (statSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
   let descriptor: number | undefined;
+  let version: Version | undefined;
   try {
     descriptor = openSync(path, 'r');
     const stats = fstatSync(descriptor);
@@ -90,14 +107,16 @@ function readPath(path: string, maxBytes: number): Found | undefined {
       ? content.toString('latin1', 0, HEAD_BYTES)
       : hash('sha256', [...content.keys()].join());
     const { ino, size, ctimeMs } = stats;
-    return { version: { ino, size, ctimeMs, head, seenMs: performance.now(), isSettled: false }, content };
+    version = { ino, size, ctimeMs, head, openedAtMs, seenMs: performance.now(), isSettled: false };
+    return { version, content };
   } catch (error) {
     if (!isCode(error, 'ENOENT', 'ENOTDIR', 'ESTALE')) throw error;
   } finally {
-    if (descriptor !== undefined) closeSync(descriptor);
+    if (holder && version) holder.take(path, descriptor!, version);
+    else if (descriptor !== undefined) closeSync(descriptor);
   }
   // A host has replaced the file or folder during the read.
-  return readPath(path, maxBytes);
+  return readPath(path, options);
 }
 
 function readStart(descriptor: number, length: number): Buffer {

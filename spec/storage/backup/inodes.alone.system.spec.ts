@@ -1,0 +1,72 @@
+/** A backup of files on a file system whose times have whole seconds, and that reuses each free inode. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, it, vi } from 'vitest';
+import { copyFiles } from '../../../src/storage/backup/files.ts';
+import { headOf } from '../../../src/storage/files/state-file.ts';
+import { StateCodec } from '../../../src/storage/state-codec.ts';
+import { contentOf } from './cases.ts';
+import { newFolder } from './manual.ts';
+
+const disk = vi.hoisted(() => ({
+  beforeOpen: undefined as ((path: string) => void) | undefined,
+  files: new Map<string, { ino: number; ctimeMs: number }>(),
+  open: new Map<number, { ino: number } | undefined>(),
+}));
+
+vi.mock('node:fs', async (original) => {
+  const fs = await original<typeof import('node:fs')>();
+  const changed = (stats, file) => stats && Object.assign(stats, file);
+  return {
+    ...fs,
+    statSync: (path, options) => changed(fs.statSync(path, options), disk.files.get(path)),
+    fstatSync: (descriptor) => changed(fs.fstatSync(descriptor), disk.open.get(descriptor)),
+    openSync: (path, flags) => {
+      disk.beforeOpen?.(path);
+      const descriptor = fs.openSync(path, flags);
+      disk.open.set(descriptor, disk.files.get(path));
+      return descriptor;
+    },
+    closeSync: (descriptor) => {
+      disk.open.delete(descriptor);
+      fs.closeSync(descriptor);
+    },
+  };
+});
+
+afterEach(() => {
+  disk.beforeOpen = undefined;
+  vi.useRealTimers();
+});
+
+function save(path: string, value: number): void {
+  const bytes = new StateCodec().encode(value);
+  writeFileSync(
+    path,
+    Buffer.concat([Buffer.from(headOf('k/1', { shard: 0, alarm: undefined }, bytes)), bytes]),
+  );
+  const old = disk.files.get(path);
+  const isHeld = old !== undefined && [...disk.open.values()].includes(old);
+  disk.files.set(path, { ino: (old?.ino ?? 1) + Number(isHeld), ctimeMs: Date.now() - (Date.now() % 1_000) });
+}
+
+it.each([2, 300])('a key that changes and changes back is noticed, among %i recent keys', async (count) => {
+  vi.useFakeTimers({ toFake: ['Date', 'performance'], now: 1_000_000 });
+  const [root, copy] = [newFolder(), newFolder()];
+  mkdirSync(join(root, 'keys/k'), { recursive: true });
+  for (let key = 0; key < count; key += 1) save(join(root, `keys/k/${key}`), 0);
+  // One coin is always with the key that is being read, and no two keys ever have it together.
+  const players: string[] = [];
+  let [moves, opens] = [0, 0];
+  disk.beforeOpen = (path) => {
+    if (!disk.files.has(path)) return;
+    if (++opens > 10 * count) vi.advanceTimersByTime(10);
+    if (players.length < 2) players.push(path);
+    if (!players.includes(path) || ++moves > 8) return;
+    for (const player of players) save(player, 0);
+    save(path, 1);
+  };
+  await copyFiles(root, join(copy, 'keys'));
+  expect(disk.open.size).toBe(0);
+  expect(Object.values(await contentOf(copy)).filter(Boolean)).toEqual([1]);
+});
