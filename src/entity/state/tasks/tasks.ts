@@ -316,14 +316,18 @@ export class Tasks implements TaskOwner, Part {
   /** Lets the running steps end, if they are quick, and records their results. A failure counts as none. */
   async leave(): Promise<void> {
     const attempts = [...this.#all.values()].flatMap(({ attempts }) => attempts);
+    const haveEnded = (): boolean =>
+      attempts.every(({ hasBegun, outcome }) => !hasBegun || outcome !== undefined);
     const ended = new Promise<void>((resolve) => {
       this.#onOutcome = () => {
-        if (attempts.every(({ hasBegun, outcome }) => !hasBegun || outcome !== undefined)) resolve();
+        if (haveEnded()) resolve();
       };
     });
     this.#onOutcome!();
     if (attempts.length === 0) return;
     await atMost(this.system.clock, GRACE_MS, ended);
+    // After the program was busy, our timer can fire before the results that have arrived meanwhile are read.
+    if (!haveEnded()) await new Promise<void>((resolve) => this.system.clock.setImmediate(resolve));
     if (this.#isClosed || this.#life.process.exit !== undefined) return;
     const permits = [...this.#all.values()].flatMap((task) => task.permits);
     await this.state.handlers.run(() => {
