@@ -60,7 +60,9 @@ export function viewOf(node: Node, runtime: Runtime, startedMs: number): NodeVie
 function summaryOf(node: Node, runtime: Runtime, startedMs: number): unknown {
   const { processes, discovery, env, entities } = runtime;
   const storageProblem =
-    entities.problems.map((why) => `it gets no keys, because ${why}`)[0] ??
+    [...entities.problems, ...entities.siblings.problems].map(
+      (why) => `it gets no keys, because ${why}`,
+    )[0] ??
     entities.unusableStorages[0] ??
     entities.meter.trouble;
   return {

@@ -547,8 +547,8 @@ export class Node {
   // ---- other nodes
 
   /**
-   * Connects to a node. Resolves at once if it is connected already. Two hosts of one folder are connected
-   * from their start, and share its keys evenly after this call.
+   * Connects to a node. An existing connection is kept. Two hosts of one folder are connected from their
+   * start, and this call makes them share its keys evenly.
    *
    * @throws ConnectionError if the node cannot be reached
    * @throws HandshakeError if one of the nodes refuses, for example because the cookies differ

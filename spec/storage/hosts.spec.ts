@@ -27,7 +27,7 @@ beforeEach(() => {
   return () => rmSync(root, { recursive: true });
 });
 
-const NODE = { node: 'a@127.0.0.1', creation: 1, port: 1, entities: ['till'], join: true };
+const NODE = { node: 'a@127.0.0.1', creation: 1, port: 1, entities: ['till'], storages: [], join: true };
 const enter = () => new OwnEntry({ backend: 'files', path, join: true }, NODE);
 
 /** Lists this process, and then changes its entry. */

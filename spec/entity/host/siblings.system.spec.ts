@@ -15,6 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { GRACE_MS } from '../../../src/entity/state/tasks/attempt.ts';
 import { actor, entity, files, local, memory, type Node, singleton, sqlite } from '../../../src/index.ts';
 import { livingHosts } from '../../../src/storage/hosts/index.ts';
 import { compiled } from '../../support/compiled.ts';
@@ -131,7 +132,7 @@ describe('a newcomer', () => {
     expect(await Promise.all(KEYS.map((key) => till(script, key).read()))).toEqual(KEYS.map(() => 1));
   });
 
-  it('that is killed repeats no step of the server', async () => {
+  it("that coordinates and is killed leaves the server's steps running", async () => {
     const server = await start({ name: nodes.name('z') });
     await Promise.all(KEYS.map((key) => till(server, key).audit()));
     await expect.poll(() => steps).toBe(KEYS.length);
@@ -204,9 +205,32 @@ describe('a host of local() that cannot join', () => {
     const reason = new RegExp(`process ${pid} .* cannot be joined: .*${why}`);
     await nodes.logged(reason);
     await expect(till(second, 'a', 300).add()).rejects.toThrow(reason);
+    expect(second.inspect().entities.hosted.till.unjoined).toMatch(reason);
     expect((await fetch(new URL('/ready', second.adminUrl))).status).toBe(200);
     await first.kill();
     expect(await till(second).add()).toBe(2);
+  });
+
+  it('stays apart from a process that keeps another entity in another storage', async () => {
+    const shelfIn = (folder: string) =>
+      entity('shelf', { storage: files(join(root, folder)), state: { n: 0 } }, (self) => ({
+        add: () => ++self.state.n,
+      }));
+    const addIn = async (folder: string) => {
+      const Shelf = shelfIn(folder);
+      return (await start({ entities: [Till, Shelf] })).client(Shelf('a'), { timeout: 60_000 }).add();
+    };
+    expect([await addIn('live'), await addIn('live'), await addIn('drill')]).toEqual([1, 2, 1]);
+    await nodes.logged(/the two keep shelf in different storages/);
+  });
+
+  it('takes no keys while an earlier entry cannot be read', async () => {
+    const entry = join(data, '.keys-hosts', '1_0123456789abcdef');
+    mkdirSync(entry, { recursive: true });
+    const node = await start();
+    await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot find out whether .*EISDIR/);
+    rmSync(entry, { recursive: true });
+    expect(await till(node, 'b').add()).toBe(1);
   });
 
   it('waits for a frozen process, and joins when that goes on', async () => {
@@ -237,6 +261,36 @@ describe('a host of local() that cannot join', () => {
     await nodes.logged(/gets no keys/);
     await expect(till(second, 'a', 300).read()).rejects.toThrow(`process ${pid} `);
   });
+});
+
+it('a step whose result arrives while its leaving host is busy is not repeated', async () => {
+  const { port1, port2 } = new MessageChannel();
+  onTestFinished(() => port1.close());
+  const Job = entity('job', { state: {} }, (self) => {
+    const work = self.task('work', ({ step }) =>
+      step('ask', async () => void (steps++ === 0 && (await once(port1, 'message')))),
+    );
+    return { start: () => work.start(), status: () => work.status };
+  });
+  // The result arrives just before the timer of the grace time fires, as after a long sync.
+  const { env } = nodes.options();
+  let isStopping = false;
+  const clock = Object.create(env.clock);
+  clock.setTimeout = (run: () => void, ms: number) => {
+    const isGrace = isStopping && ms === GRACE_MS;
+    return env.clock.setTimeout(() => {
+      if (isGrace) port2.postMessage('result');
+      run();
+    }, ms);
+  };
+  const first = await start({ entities: [Job], env: { ...env, clock } });
+  await first.call(Job('a'), 'start');
+  await expect.poll(() => steps).toBe(1);
+  isStopping = true;
+  await first.stop();
+  const second = await start({ entities: [Job] });
+  await expect.poll(() => second.call(Job('a'), 'status')).toBe('done');
+  expect(steps).toBe(1);
 });
 
 it('a worker thread that was terminated keeps nobody waiting', async () => {

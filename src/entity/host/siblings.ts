@@ -49,6 +49,11 @@ export class Siblings {
     for (const { disk } of groups.values()) checkNoRestore(disk.path);
   }
 
+  /** Why this node gets no keys. The node stays ready, or a deploy would never stop the earlier host. */
+  get problems(): string[] {
+    return [...this.#core.hosted.values()].flatMap(({ whyBarred }) => whyBarred ?? []);
+  }
+
   get hasUnjoined(): boolean {
     return this.#joins.some(({ hasUnjoined }) => hasUnjoined);
   }

@@ -11,7 +11,7 @@ import { messageOf } from '../../errors.ts';
 import { hostOf } from '../../node-name.ts';
 import { isLoopback } from '../../platform/address.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
-import { type ListedHost, OwnEntry } from '../../storage/hosts/index.ts';
+import { type ListedHost, OwnEntry, storageIdOf } from '../../storage/hosts/index.ts';
 import type { OnDisk } from '../../storage/on-disk.ts';
 import type { HostCore } from './core.ts';
 import type { HostedEntity } from './hosted-entity.ts';
@@ -48,6 +48,8 @@ export class StorageJoin {
   readonly #entities: readonly HostedEntity[];
   readonly #place: string;
   readonly #entry: OwnEntry;
+  /** By entity, for all entities of this node. */
+  readonly #storageIds = new Map<string, string>();
   readonly #onFound: (host: ListedHost, shared: HostedEntity) => void;
   readonly #startedMs: number;
   readonly #unjoined = new Map<string, Earlier>();
@@ -73,12 +75,17 @@ export class StorageJoin {
     this.tried = new Promise((resolve) => {
       this.#onTried = resolve;
     });
+    for (const { name, definition } of core.hosted.values()) {
+      const id = storageIdOf(definition.options.storage);
+      if (id !== undefined) this.#storageIds.set(name, id);
+    }
     this.#entry = new OwnEntry(disk, {
       node: system.node,
       creation: system.creation,
       address: options.address,
       port: options.port()!,
       entities: entities.map(({ name }) => name),
+      storages: [...this.#storageIds],
       join: disk.join,
     });
     this.#look();
@@ -104,17 +111,20 @@ export class StorageJoin {
     if (this.#isClosed || this.#core.machine.isLeaving) return;
     const { list, earlier, failure } = this.#entry;
     if (failure !== undefined) this.#reportBrokenList(failure);
-    let hosts: ListedHost[];
-    try {
-      hosts = list.examine(earlier.filter((id) => !this.#settled.has(id)));
-    } catch (error) {
-      this.#reportBrokenList(error);
-      return;
+    const hosts: ListedHost[] = [];
+    let unreadable: string | undefined;
+    for (const id of earlier.filter((id) => !this.#settled.has(id))) {
+      try {
+        hosts.push(...list.examine([id]));
+      } catch (error) {
+        this.#reportBrokenList(error);
+        unreadable = `it cannot find out whether the host ${id} in ${list.folder} lives: ${messageOf(error)}`;
+      }
     }
     for (const id of this.#unjoined.keys())
       if (!hosts.some((one) => one.id === id)) this.#unjoined.delete(id);
     for (const host of hosts) this.#approach(host);
-    for (const hosted of this.#entities) this.#decide(hosted);
+    for (const hosted of this.#entities) this.#decide(hosted, unreadable);
     if ([...this.#unjoined.values()].every(({ phase }) => phase !== 'connecting')) this.#onTried();
   }
 
@@ -147,11 +157,7 @@ export class StorageJoin {
     // A starting node can connect only after this turn of the event loop.
     await Promise.resolve();
     try {
-      if (!sharesLoopback && isLoopback(address))
-        throw new Error(
-          'it listens only inside another container or machine. Give each its BEAMISH_HOST, and both one BEAMISH_COOKIE',
-        );
-      if (node === system.node) throw new Error('both nodes have the same name. Give each its own, or none');
+      this.#checkJoinable(earlier.host);
       await options.connect(node, address, port);
       earlier.phase = 'connected';
       earlier.obstacle = 'it is still starting, or stops';
@@ -168,26 +174,52 @@ export class StorageJoin {
     this.#look();
   }
 
-  /** Decides whether this host may have keys of the entity now. */
-  #decide(hosted: HostedEntity): void {
+  /** @throws Error with the obstacle */
+  #checkJoinable(host: ListedHost): void {
+    if (!host.sharesLoopback && isLoopback(addressOf(host)))
+      throw new Error(
+        'it listens only inside another container or machine. Give each its BEAMISH_HOST, and both one BEAMISH_COOKIE',
+      );
+    if (host.node === this.#core.system.node)
+      throw new Error('both nodes have the same name. Give each its own, or none');
+    // A cluster shares all entities. So one common folder would mix production with a copy of its database.
+    for (const [entity, id] of host.storages) {
+      const isInThisList =
+        host.entities.includes(entity) && this.#entities.some(({ name }) => name === entity);
+      if (!isInThisList && id !== (this.#storageIds.get(entity) ?? id))
+        throw new Error(`the two keep ${entity} in different storages. Let them share all storages, or none`);
+    }
+  }
+
+  /**
+   * Decides whether this host may have keys of the entity now.
+   * @param unreadable - set if an earlier entry cannot be examined, and so may be a living host
+   */
+  #decide(hosted: HostedEntity, unreadable: string | undefined): void {
     const { system, machine } = this.#core;
-    const isLate = system.clock.nowMs() - this.#startedMs >= PATIENCE_MS;
-    let whyBarred: string | undefined;
+    const { clock, logger } = system;
+    const isLate = clock.nowMs() - this.#startedMs >= PATIENCE_MS;
+    // `files()` and `sqlite()` were released as usable without a connection.
+    const mustJoin = this.#disk.backend === 'local' && this.#disk.join;
+    let whyBarred = mustJoin ? unreadable : undefined;
     for (const { host, phase, obstacle } of this.#unjoined.values()) {
       if (!host.entities.includes(hosted.name)) continue;
       const why = `process ${host.pid} on ${host.machine} (${host.node}) uses ${this.#place} too, and cannot be joined: ${obstacle.replace(/\.$/, '')}`;
       // Until this host opens, its discovery may find another way to that host.
-      const hasFailed = machine.isOpen && (phase === 'refused' || (phase === 'connecting' && isLate));
-      const cause = `cannot join on ${this.#place}`;
-      if (hasFailed && this.#disk.backend !== 'local') {
-        // `files()` and `sqlite()` were released as usable without a connection.
+      const hasFailed = machine.isOpen && (phase === 'refused' || isLate);
+      if (hasFailed && !mustJoin && phase !== 'connected') {
         const line = `${why}. Both processes run the keys of ${hosted.name}, so reads can be stale and steps can run twice. To accept that, give the storage { join: false }`;
-        system.logger.oncePerHour('node', cause, line, 'error');
+        logger.oncePerHour('node', `runs twice on ${this.#place}`, line, 'error');
         continue;
       }
-      whyBarred ??= `${why}. This node takes over when that process ends`;
+      const reason = `${why}. This node takes over when that process ends`;
+      whyBarred ??= reason;
       if (hasFailed)
-        system.logger.oncePerMinute('node', cause, `this node gets no keys, because ${whyBarred}`);
+        logger.oncePerMinute(
+          'node',
+          `barred from ${this.#place}`,
+          `this node gets no keys, because ${reason}`,
+        );
     }
     const hasChanged = (whyBarred === undefined) !== (hosted.whyBarred === undefined);
     hosted.whyBarred = whyBarred;
@@ -196,7 +228,7 @@ export class StorageJoin {
 
   #reportBrokenList(error: unknown): void {
     const { folder } = this.#entry.list;
-    const line = `cannot use the list of hosts in ${folder}: ${messageOf(error)}. A second OS process on ${this.#place} may run each key again. Check that the program may read and write there, and that the disk has room`;
+    const line = `cannot use the list of hosts in ${folder}: ${messageOf(error)}. The OS processes on ${this.#place} need that list to run each key only once. Check that the program may read and write there, and that the disk has room`;
     if (this.#disk.join) this.#core.system.logger.oncePerHour('node', `cannot use ${folder}`, line, 'warn');
   }
 

@@ -53,6 +53,8 @@ export interface EntityNumbers {
    * `onPartition: 'stop'` while too few nodes are connected.
    */
   readonly hasLease: boolean;
+  /** Why this node takes no keys: it has not joined an earlier OS process on its folder. Absent otherwise. */
+  readonly unjoined?: string;
 }
 
 /** The entities of one node, in `node.inspect()`. */
@@ -340,6 +342,7 @@ function numbersOf(hosted: EntityOfHost, { clock, telemetry }: Host['system']): 
     ...(stuckAlarms.size > 0 && { keysWithStuckAlarms: stuckAlarms.size }),
     ...(stuckSends.size > 0 && { removedKeysWithStuckSends: stuckSends.size }),
     hasLease: clock.nowMs() < hosted.leaseMs,
+    ...(hosted.whyBarred && { unjoined: hosted.whyBarred }),
   };
 }
 

@@ -98,7 +98,7 @@ export type HostAction =
       readonly node: string;
       readonly creation: number;
       readonly port: number;
-      /** The node may belong to another cluster. Report only its end: a host would connect to a living one. */
+      /** The node may be of another cluster. Report only its end, because hosts connect to living nodes. */
       readonly mayBeForeign?: boolean;
     }
   /** Replaces a connection through which nothing arrives. */

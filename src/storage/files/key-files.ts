@@ -308,7 +308,7 @@ export class KeyFiles {
   async #fencedError(key: string, own: string): Promise<FencedError> {
     const other = await otherProgram(dirname(own));
     if (other === undefined) return new FencedError(key);
-    const why = `another program (${other}) has opened ${key} in ${this.#root}, so this change was not saved. After a failover, that is expected. Otherwise, if both programs should share the keys, connect them with the option discovery. If not, give each its own folder`;
+    const why = `another program (${other}) has opened ${key} in ${this.#root}, so this change was not saved. After a failover, that is expected. Otherwise, the two programs have not joined: give them one cookie and leave out join: false, or on several machines use the option discovery. If they should not share keys, give each its own folder`;
     return new FencedError(key, why, this.#fileOf(key));
   }
 }

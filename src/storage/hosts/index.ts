@@ -18,7 +18,12 @@
  * A copy of the data contains the entries of the original. Each entry names the folder into which it was
  * written, so the readers of a copy delete these entries.
  */
-import { HostList, type ListedHost } from './list.ts';
+import { mkdirSync, statSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { abilitiesOf } from '../abilities.ts';
+import type { Storage } from '../index.ts';
+import { attempt } from './life.ts';
+import { HostList, identityOf, type ListedHost } from './list.ts';
 
 export { OwnEntry } from './own-entry.ts';
 export type { ListedHost };
@@ -33,4 +38,20 @@ export async function livingHosts(data: string): Promise<ListedHost[]> {
     if (hosts.every(({ life }) => life === 'alive')) return hosts;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
+}
+
+/**
+ * Names a folder or a database, so that two hosts can compare theirs before they connect. Returns undefined
+ * if two OS processes have no common name for the storage, as on a network volume.
+ */
+export function storageIdOf(storage: Storage | undefined): string | undefined {
+  const { onDisk, arbiter } = abilitiesOf(storage);
+  if (onDisk === undefined) return arbiter && storage!.place;
+  return attempt(() => {
+    if (onDisk.backend === 'files') mkdirSync(dirname(onDisk.path), { recursive: true });
+    const { folder, isOnNetwork } = new HostList(onDisk.path);
+    // Containers mount one volume under different paths.
+    const parent = identityOf(statSync(dirname(folder), { bigint: true }));
+    return isOnNetwork ? undefined : `${parent} ${basename(folder)}`;
+  });
 }

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { boolean, fields, integer, listOf, number, optional, string } from '../../term/shape.ts';
+import { boolean, fields, integer, listOf, number, optional, positions, string } from '../../term/shape.ts';
 import { isCode } from '../files/disk.ts';
 import { whyNotLocal } from '../sqlite/sharing.ts';
 import { attempt, isLockHeld, isRunning, type OsProcess, thisProcess } from './life.ts';
@@ -19,6 +19,8 @@ export interface ListedNode {
   readonly address?: string | undefined;
   readonly port: number;
   readonly entities: readonly string[];
+  /** The `storageIdOf` of all entities of the node, also of those that are stored elsewhere. */
+  readonly storages: readonly (readonly [entity: string, id: string])[];
   readonly join: boolean;
 }
 
@@ -36,6 +38,7 @@ const faultOfEntry = fields<Entry>({
   address: optional(string),
   port: integer(1, 0xffff),
   entities: listOf(string),
+  storages: listOf(positions(string, string)),
   join: boolean,
   pid: integer(1, 2 ** 31 - 1),
   thread: number,

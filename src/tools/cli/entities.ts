@@ -139,9 +139,14 @@ function hostTable(hosts: readonly Host[]): string[] {
       numbers.shards,
       numbers.runningKeys,
       numbers.keysWithAlarms,
-      numbers.hasLease ? 'ready' : 'waits for its lease',
+      stateOf(numbers),
     ]),
   );
+}
+
+function stateOf({ hasLease, unjoined }: EntityNumbers): string {
+  if (unjoined !== undefined) return `gets no keys, because ${printable(unjoined)}`;
+  return hasLease ? 'ready' : 'waits for its lease';
 }
 
 function keyLines({ keys, hasMore }: KeysPage): string[] {
