@@ -38,10 +38,10 @@ export async function prepared(kind: Kind, top = newFolder()) {
   return { top, data, backup, saved };
 }
 
-export async function startHost(folder: string) {
+export async function startHost(folder: string, backend = local) {
   const nodes = await Nodes.open();
   onTestFinished(() => nodes.close());
-  return await nodes.start({ entities: [Cart], storage: local(folder) });
+  return await nodes.start({ entities: [Cart], storage: backend(folder) });
 }
 
 /** Runs `beamish states`, with a fault in place of one of its renames. */
@@ -66,16 +66,19 @@ export function backupCases(kind: Kind, rounds: number): void {
     expect(fs.statSync(join(cwd, 'data/keys')).isDirectory()).toBe(kind === 'files');
     const names = Array.from({ length: rounds }, (_, at) => `day-${at}`);
     const follow = (heading: string, name = names[0]!) => run(commandsOf(heading).replace('monday', name));
-    for (const name of names) await follow('Back up a folder', name);
+    for (const name of names) expect(await follow('Back up a folder', name)).toMatch(/20 keys of .*data/);
+    await expect(states(local(join(cwd, 'new'))).restore(join(cwd, 'data'))).rejects.toThrow('live data of');
     await expect(follow('Restore a folder')).rejects.toThrow(/process \d+ on .* hosts account/);
     expect(await follow('A restore drill')).toMatch(/account +20/);
     await kill();
+    const swapped = states(local(join(cwd, 'backups/day-0'))).restore(join(cwd, 'data'));
+    await expect(swapped).rejects.toThrow('is itself a backup');
     const entries = [];
     for (const name of names) {
-      await follow('Restore a folder', name);
+      expect(await follow('Restore a folder', name)).toMatch(/20 keys into .*data/);
       entries.push(await audit('local:data'));
     }
-    expect(entries.at(-1)).toBeGreaterThan(entries[0]!);
+    if (rounds > 1) expect(entries.at(-1)).toBeGreaterThan(entries[0]!);
   });
 
   it('a backup opens as a storage, and a restore undoes changes, additions and removals', async () => {
@@ -87,6 +90,37 @@ export function backupCases(kind: Kind, rounds: number): void {
     await states(local(backup)).put('cart/eve', 5);
     await saved.restore(backup);
     expect(await saved.list()).toContain('cart/eve');
+  });
+
+  it('a restore replaces a backup only after a node has used it', async () => {
+    const { data, backup } = await prepared(kind);
+    const restore = () => states(local(backup)).restore(data);
+    await expect(restore()).rejects.toThrow('is itself a backup');
+    expect(await contentOf(backup)).toEqual(OLD);
+    await (await startHost(backup)).stop();
+    await restore();
+    await restore();
+    expect(await contentOf(backup)).toEqual(PRESENT);
+  });
+
+  it('a drill is as private as its backup, and can be repeated', async () => {
+    const { top, backup } = await prepared(kind);
+    const drill = join(top, 'drill');
+    await states(local(drill)).restore(backup);
+    fs.writeFileSync(join(drill, 'backup.json'), '"of the user"');
+    await states(local(drill)).restore(backup);
+    expect(fs.readdirSync(drill)).toEqual(['backup.json', 'keys']);
+    for (const path of [drill, fileIn(drill)]) expect(fs.statSync(path).mode & 0o077).toBe(0);
+  });
+
+  it('the storage of a node that has saved nothing is backed up and restored', async () => {
+    const { top, saved } = await prepared(kind);
+    const [empty, backup] = [join(top, 'empty'), join(top, 'next')];
+    const backend = kind === 'files' ? files : local;
+    await (await startHost(empty, backend)).stop();
+    await states(backend(empty)).backup(backup);
+    await saved.restore(backup);
+    expect(await saved.list()).toEqual([]);
   });
 
   it('a backup takes an empty folder, but no used path, no path in the storage, and no missing storage', async () => {

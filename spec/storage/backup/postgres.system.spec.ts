@@ -1,11 +1,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { states } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { needs } from '../../support/needs.ts';
+import { Nodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { runs } from '../../support/seeds.ts';
+import { Cart } from './cases.ts';
 import { commandsOf, newShell } from './manual.ts';
 
 const [BACKUP, RESTORE] = [commandsOf('Back up PostgreSQL'), commandsOf('Restore PostgreSQL')];
@@ -38,6 +40,33 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
       await run(`cp ${round}.dump beamish.dump && ${RESTORE}`);
       await audit(url);
     }
+  });
+
+  it('a node on a copy says that it waits for the copied lease, and then gets keys', {
+    tags: 'slow',
+  }, async () => {
+    const [original, copy] = [await shellFor('original'), await shellFor('copied')];
+    const nodes = await Nodes.open();
+    onTestFinished(() => nodes.close());
+    const start = (url: string) => nodes.start({ entities: [Cart], storage: postgres(url) });
+    await (await start(original.url)).client(Cart('ada')).add();
+    await original.run(`${BACKUP} && pg_restore --dbname='${copy.url}' beamish.dump`);
+    const node = await start(copy.url);
+    const add = (key: string, timeout: number) => node.client(Cart(key), { timeout }).add();
+    await expect
+      .poll(() => add('ben', 500).catch(String), { timeout: 20_000 })
+      .toMatch('waits for that lease to end');
+    expect(await add('ada', 60_000)).toBe(2);
+  });
+
+  it('a role without grants is told those that let it list the states', async () => {
+    await states(postgres(server.url)).put('cart/ada', 1);
+    await server.query('CREATE ROLE support LOGIN');
+    const list = () => states(postgres(server.urlOf('postgres', 'support'))).list();
+    const message = String(await list().catch(String));
+    for (const [grant] of message.matchAll(/GRANT (?:USAGE|SELECT) ON .*? TO/g))
+      await server.query(`${grant} support`);
+    expect(await list()).toEqual(['cart/ada']);
   });
 
   it('a dump from before an upgrade is restored, and a bad dump changes nothing', async () => {

@@ -2,20 +2,43 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { files, local, sqlite, states } from '../../../src/index.ts';
+import { load } from '../../../src/storage/sqlite/file.ts';
 import { needsSqlite } from '../../support/needs.ts';
 import { runs } from '../../support/seeds.ts';
 import { backupCases, Cart, contentOf, OLD, PRESENT, prepared, startHost } from './cases.ts';
 
 describe('with SQLite', needsSqlite, () => {
-  backupCases('SQLite', runs(20, 2));
+  backupCases('SQLite', runs(20, 1));
 
   it('the backup of sqlite() is one file, which local() restores too', async () => {
     const { top, data, backup, saved } = await prepared('SQLite');
     const file = join(top, 'new/shop.db');
     await states(sqlite(join(backup, 'keys'))).backup(file);
+    await expect(states(sqlite(file)).restore(data)).rejects.toThrow('is itself a backup');
+    await expect(states(sqlite(top)).restore(file)).rejects.toThrow('Give the path of a database file');
+    fs.chmodSync(top, 0o755);
+    await states(sqlite(join(top, 'drill.db'))).restore(file);
+    expect(fs.statSync(join(top, 'drill.db')).mode & 0o777).toBe(0o600);
     await saved.restore(file);
     expect(fs.readdirSync(join(top, 'new'))).toEqual(['shop.db']);
     expect(await contentOf(data)).toEqual(OLD);
+  });
+
+  it("another program's database is not backed up or replaced, and an empty file is only replaced", async () => {
+    const { top, backup } = await prepared('SQLite');
+    const file = join(top, 'users.db');
+    const saved = states(sqlite(file));
+    const database = new (load().DatabaseSync)(file);
+    database.exec('CREATE TABLE users (name)');
+    await expect(saved.backup(join(top, 'next'))).rejects.toThrow('not a storage of Beamish');
+    await expect(saved.restore(backup)).rejects.toThrow('tables of another program');
+    database.exec('CREATE TABLE entities (key)');
+    database.close();
+    await expect(saved.restore(backup)).rejects.toThrow('tables of another program');
+    fs.truncateSync(file);
+    await expect(saved.backup(join(top, 'next'))).rejects.toThrow('not a storage of Beamish');
+    await saved.restore(backup);
+    expect(await saved.list()).toEqual(Object.keys(OLD));
   });
 
   it('a backup inside the app has the writes in the log, and keeps the locks of the app', async () => {

@@ -57,9 +57,15 @@ export class LeaseStatus {
     const why = this.#blocked ?? this.#lapse?.why ?? this.#storageProblem ?? 'no answer so far';
     if (!hasLease) return `it has no lease from the database: ${why}`;
     if (this.#storageProblem !== undefined) return `it cannot load or save: ${this.#storageProblem}`;
-    return machine.isOutnumbered
+    if (!machine.isOutnumbered) return undefined;
+    const former = machine.others
+      .all()
+      .find(
+        ({ isRival, row, renewedMs }) => isRival && row.formerPort !== undefined && renewedMs === undefined,
+      );
+    return former === undefined
       ? 'it reaches too few of the nodes that keep these entities in its database. Check the network, the cookie and the option discovery'
-      : undefined;
+      : `the database lists ${former.row.node} from before it was restored, copied or restarted. This node waits for that lease to end, which needs no action`;
   }
 
   /** Why the database may not give this host a shard that the coordinator has proposed. */

@@ -46,10 +46,14 @@ export async function writeBackup(onDisk: OnDisk, target: string): Promise<void>
     // The folders that protect the states from other users may not be around the backup.
     if (isFolder) mkdirSync(made, 0o700);
     const copy = isFolder ? join(made, 'keys') : made;
-    if (kind === 'files')
-      writeFileSync(join(made, MANIFEST), JSON.stringify(await copyFiles(dirname(data), copy)));
-    else await copyDatabase(data, copy);
-    if (!isFolder) await isDone(chmod(made, 0o600), 'EPERM', 'ENOTSUP', 'ENOSYS');
+    if (kind === 'files') {
+      const totals = await copyFiles(dirname(data), copy);
+      if (totals.keys === 0 && hasForeignFiles(data)) throw notAStorage(onDisk, 'has only other files');
+      writeFileSync(join(made, MANIFEST), JSON.stringify(totals));
+    } else {
+      if (!(await copyDatabase(data, copy))) throw notAStorage(onDisk, 'has no table of states');
+      await isDone(chmod(copy, 0o600), 'EPERM', 'ENOTSUP', 'ENOSYS');
+    }
     await persist(made);
     checkFree(target, isFolder);
     if (existsSync(target)) rmdirSync(target);
@@ -57,6 +61,16 @@ export async function writeBackup(onDisk: OnDisk, target: string): Promise<void>
     await sync(dirname(target));
   });
 }
+
+const notAStorage = ({ path, backend }: OnDisk, why: string): OptionsError =>
+  new OptionsError(
+    'storage',
+    `no backup was made, because ${path} is not a storage of Beamish: it ${why}. Give the path that your app gives to ${backend}()`,
+  );
+
+/** The folder `keys` of a storage has only folders and hidden files. */
+const hasForeignFiles = (keys: string): boolean =>
+  readdirSync(keys, { withFileTypes: true }).some((entry) => entry.isFile() && !entry.name.startsWith('.'));
 
 /** A folder may replace an empty one, unless that is a mount point. */
 function checkFree(target: string, isFolder: boolean): void {

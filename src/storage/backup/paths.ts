@@ -23,9 +23,14 @@ export function checkUsable({ backend, path }: OnDisk, kind: Kind, holder: strin
   if (obstacle !== undefined)
     throw new OptionsError(
       'storage',
-      `local() cannot use the SQLite database ${holder} here, because ${obstacle}. Use a newer runtime and a local disk`,
+      `${holder} is a file, and local() cannot open files with SQLite here, because ${obstacle}. Use a newer runtime and a local disk`,
     );
-  if (backend === (kind === 'files' ? 'sqlite' : 'files'))
+  if (backend === 'sqlite' && kind === 'files')
+    throw new OptionsError(
+      'storage',
+      `${holder} is a folder, which sqlite() cannot use. Give the path of a database file, or use local() for a folder of states`,
+    );
+  if (backend === 'files' && kind === 'SQLite')
     throw new OptionsError(
       'storage',
       `${holder} keeps its states in ${kind}, which ${backend}() cannot use. Use local(), or convert the states with: beamish states copy`,

@@ -5,11 +5,13 @@
  * exchanged. A mark is on the disk during the renames, and no host starts while it is there.
  */
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { chmod } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../errors.ts';
 import { JOURNAL_MARK, ORIGIN } from '../files/alarm-files.ts';
-import { list, sync, write } from '../files/disk.ts';
+import { isCode, isDone, list, sync, write } from '../files/disk.ts';
 import { textOf } from '../files/names.ts';
+import { livingHosts } from '../hosts/index.ts';
 import type { OnDisk } from '../on-disk.ts';
 import { copyFiles, namesIn, type Totals } from './files.ts';
 import {
@@ -22,7 +24,13 @@ import {
   realPathOf,
   restoreMarkOf,
 } from './paths.ts';
-import { copyDatabase, entitiesInDatabase } from './sqlite.ts';
+import {
+  copyDatabase,
+  entitiesInDatabase,
+  isUntouchedDatabase,
+  markAsUsed,
+  roleOfDatabase,
+} from './sqlite.ts';
 import { isStaging, persist, withStaging } from './staging.ts';
 
 /** Each page size of SQLite is a multiple of this. */
@@ -46,16 +54,21 @@ export async function restoreBackup(onDisk: OnDisk, backup: string, hosts: HostC
   if (kind === undefined) throw notABackup(backup, `there is no ${source}`);
   if (backup.split(sep).some(isStaging)) throw notABackup(backup, 'it was never finished');
   checkNoRestore(source);
+  // SQLite would fill the rest of the last page with zeros.
+  if (kind === 'SQLite' && statSync(source).size % MIN_PAGE_BYTES !== 0)
+    throw notABackup(source, 'it is neither a folder nor a whole SQLite database');
   checkUsable(onDisk, kind, source);
-  checkApart(data, kind, source);
   const present = kindAt(data) ?? kind;
+  if (onDisk.backend === 'sqlite') checkUsable(onDisk, present, data);
+  checkApart(data, kind, source);
   if (present !== kind)
     throw new OptionsError(
       'path',
       `the backup ${backup} keeps its states in ${kind}, and ${data} in ${present}. Restore it into a new folder, and use that in place of ${dirname(data)}`,
     );
+  await checkNotLive(source);
   await hosts.look();
-  await (kind === 'files' ? restoreFiles(data, backup, hosts) : restoreDatabase(data, source, hosts));
+  await (kind === 'files' ? restoreFiles(data, backup, hosts) : restoreDatabase(data, source, backup, hosts));
 }
 
 const notABackup = (path: string, why: string): OptionsError =>
@@ -64,15 +77,73 @@ const notABackup = (path: string, why: string): OptionsError =>
     `${path} was not restored, because ${why}. Give a path that "beamish states backup" has written`,
   );
 
-async function restoreDatabase(data: string, source: string, hosts: HostChecks): Promise<void> {
-  const file = realPathOf(data);
-  // SQLite would fill the rest of the last page with zeros.
-  if (statSync(source).size % MIN_PAGE_BYTES !== 0) throw notABackup(source, 'it is not a whole database');
-  await withStaging(dirname(file), async (staging) => {
+const ORDER = 'Name the storage first, and then the backup';
+
+const targetIsBackup = (path: string): OptionsError =>
+  new OptionsError(
+    'storage',
+    `nothing was restored, because ${path} is itself a backup. ${ORDER}. If you do want to replace this backup, move it away first`,
+  );
+
+async function checkNotLive(source: string): Promise<void> {
+  // A read-only snapshot of a network volume lists hosts that cannot be asked.
+  const [host] = await livingHosts(source).catch((error: unknown) =>
+    isCode(error, 'EROFS', 'EACCES') ? [] : Promise.reject(error),
+  );
+  if (host !== undefined)
+    throw new OptionsError(
+      'path',
+      `nothing was restored, because ${source} is the live data of ${host.node} (process ${host.pid} on ${host.machine}). ${ORDER}`,
+    );
+}
+
+interface Copying {
+  readonly staging: string;
+  readonly copy: string;
+  persistCopy(): Promise<void>;
+}
+
+/** A target that exists keeps its permissions. A new one admits nobody who may not read the backup. */
+async function withCopy(
+  target: string,
+  backup: string,
+  work: (copying: Copying) => Promise<void>,
+): Promise<void> {
+  const folder = dirname(target);
+  const [hasFolder, hasTarget] = [existsSync(folder), existsSync(target)];
+  const readers = statSync(backup).mode;
+  const denied = hasTarget ? 0 : (readers & 0o040 ? 0 : 0o070) | (readers & 0o004 ? 0 : 0o007);
+  await withStaging(folder, async (staging) => {
+    const { uid, gid, mode } = statSync(hasTarget ? target : folder);
+    const like = { uid, gid, mode: mode & 0o7777 & ~denied };
+    if (!hasFolder) await isDone(chmod(folder, like.mode), 'EPERM', 'ENOTSUP', 'ENOSYS');
     const copy = join(staging, 'new');
-    const entities = (await copyDatabase(source, copy)) ? await entitiesInDatabase(copy) : [];
-    if (entities.length === 0) throw notABackup(source, 'it has no states');
-    await persist(copy, statSync(existsSync(file) ? file : dirname(file)));
+    await work({ staging, copy, persistCopy: () => persist(copy, like) });
+  });
+}
+
+async function restoreDatabase(
+  data: string,
+  source: string,
+  backup: string,
+  hosts: HostChecks,
+): Promise<void> {
+  const file = realPathOf(data);
+  const role = existsSync(file) ? await roleOfDatabase(file) : undefined;
+  if (role === 'backup') throw targetIsBackup(data);
+  if (role === 'foreign')
+    throw new OptionsError(
+      'storage',
+      `nothing was restored, because ${data} has only tables of another program, which would be lost. Check the path, or restore into a new file`,
+    );
+  await withCopy(file, backup, async ({ staging, copy, persistCopy }) => {
+    if (!(await copyDatabase(source, copy))) throw notABackup(source, 'it has no states');
+    const entities = await entitiesInDatabase(copy);
+    // A plain copy of a live database may have left all its states behind in the log.
+    if (entities.length === 0 && !(await isUntouchedDatabase(source)))
+      throw notABackup(source, 'it has no states');
+    await markAsUsed(copy);
+    await persistCopy();
     // Damage to the present database may be the reason for the restore.
     const present = existsSync(file) ? await entitiesInDatabase(file).catch(() => []) : [];
     await hosts.ask([...entities, ...present]);
@@ -83,26 +154,35 @@ async function restoreDatabase(data: string, source: string, hosts: HostChecks):
 async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Promise<void> {
   const root = dirname(keys);
   const isNew = !existsSync(keys);
-  await withStaging(root, async (staging) => {
-    const copy = join(staging, 'new');
+  const manifests = [join(root, MANIFEST)].filter(isManifest);
+  const isUsed = existsSync(join(root, 'open')) || existsSync(join(keys, ORIGIN));
+  if (manifests.length > 0 && !isUsed) throw targetIsBackup(root);
+  await withCopy(keys, backup, async ({ staging, copy, persistCopy }) => {
     checkTotals(backup, await copyFiles(backup, copy));
-    await persist(copy, statSync(isNew ? root : keys));
+    await persistCopy();
     await hosts.ask([...namesIn(copy), ...namesIn(keys)].flatMap((name) => textOf(name) ?? []));
     const arrivals: Move[] = isNew
       ? [[copy, keys]]
       : (await list(copy)).map((name) => [join(copy, name), join(keys, name)]);
     await exchange(keys, hosts, () => {
       const present = [ORIGIN, JOURNAL_MARK, ...namesIn(keys)].map((name) => join(keys, name));
-      return [...away([...companionsOf(keys, 'files'), ...present], staging), ...arrivals];
+      // The manifest goes first, or the folder would look like an untouched backup after a kill.
+      return [...away([...manifests, ...companionsOf(keys, 'files'), ...present], staging), ...arrivals];
     });
   });
 }
 
+/** The user may have a file of the same name. */
+const isManifest = (file: string): boolean =>
+  existsSync(file) && /^\{"keys":\d+,"bytes":\d+\}$/.test(readFileSync(file, 'utf8'));
+
 function checkTotals(backup: string, totals: Totals): void {
-  if (totals.keys === 0) throw notABackup(backup, 'it has no states');
   const manifest = join(backup, MANIFEST);
   // A plain copy of a folder has no manifest, and a node that has opened the backup may have changed it.
-  if (!existsSync(manifest) || existsSync(join(backup, 'open'))) return;
+  if (!existsSync(manifest) || existsSync(join(backup, 'open'))) {
+    if (totals.keys === 0) throw notABackup(backup, 'it has no states');
+    return;
+  }
   const [written, found] = [readFileSync(manifest, 'utf8'), JSON.stringify(totals)];
   if (written !== found)
     throw new Error(

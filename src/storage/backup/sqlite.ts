@@ -2,8 +2,9 @@
  * Copies and examines SQLite databases on a thread, because a statement blocks until it is done. Only SQLite
  * may open a live database: when `node:fs` closes the file, this OS process loses all its locks on it.
  */
+import { accessSync, constants } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import { checkTables, load } from '../sqlite/file.ts';
+import { COLUMNS, checkTables, isLocked, load } from '../sqlite/file.ts';
 import { fromText } from '../sqlite/reader.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
@@ -55,6 +56,31 @@ export async function copyDatabase(file: string, to: string): Promise<boolean> {
     return checkTables(copy, file).hasStates;
   } finally {
     copy.close();
+  }
+}
+
+/** `VACUUM INTO` writes a database without a write-ahead log. A node or a restore turns the log on for good. */
+export const isUntouchedDatabase = async (file: string): Promise<boolean> =>
+  (await query(file, 'PRAGMA journal_mode'))[0] !== 'wal';
+
+export async function markAsUsed(file: string): Promise<void> {
+  await query(file, 'PRAGMA journal_mode = WAL');
+}
+
+/** Says what a restore would replace. An empty or damaged database counts as `data`. */
+export async function roleOfDatabase(file: string): Promise<'data' | 'backup' | 'foreign'> {
+  const sql = `SELECT CASE
+    WHEN NOT EXISTS (SELECT 1 FROM sqlite_master) THEN 'data'
+    WHEN (SELECT count(*) FROM pragma_table_info('entities') WHERE name IN (${COLUMNS.map(() => '?')})) < ${COLUMNS.length} THEN 'foreign'
+    WHEN (SELECT * FROM pragma_journal_mode) = 'wal' THEN 'data'
+    ELSE 'backup' END`;
+  try {
+    return (await query(file, sql, ...COLUMNS))[0] as 'data' | 'backup' | 'foreign';
+  } catch (error) {
+    // A database that is locked, or that this user may not read, can be healthy.
+    if (isLocked(error)) throw error;
+    accessSync(file, constants.R_OK);
+    return 'data';
   }
 }
 

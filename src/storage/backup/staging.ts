@@ -45,7 +45,7 @@ const discard = (folder: string): Promise<void> =>
  * Syncs a file, or a folder with all its contents.
  * @param like - gives its owner and permissions, so that the app can write what root has restored
  */
-export async function persist(top: string, like?: Stats): Promise<void> {
+export async function persist(top: string, like?: Pick<Stats, 'uid' | 'gid' | 'mode'>): Promise<void> {
   await walk(top, (await stat(top)).isDirectory(), async (path, isFolder) => {
     // Windows syncs a file only if it is open for writing.
     const handle = isFolder ? undefined : await open(path, 'r+');

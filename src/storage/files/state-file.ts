@@ -126,11 +126,20 @@ export async function readLine(file: string): Promise<string | undefined> {
   }
 }
 
+export class DamagedFileError extends DamagedError {
+  /** The message without the advice. */
+  readonly reason: string;
+
+  constructor(reason: string, cause: unknown) {
+    super(`${reason}. Restore it from a backup, or delete it to start this key without a saved state`, {
+      cause,
+    });
+    this.reason = reason;
+  }
+}
+
 export function damaged(file: string, why: string, cause?: unknown): Error {
-  return new DamagedError(
-    `${file} is damaged: ${why}. Restore it from a backup, or delete it to start this key without a saved state`,
-    { cause },
-  );
+  return new DamagedFileError(`${file} is damaged: ${why}`, cause);
 }
 
 function hashOf(rest: string, state: Uint8Array): string {

@@ -17,6 +17,7 @@ import {
 import { missingTable, type RowPage, type RowRange } from '../rows.ts';
 import { fullKeyOf, idOf, type KeyColumns, toText } from './columns.ts';
 import type { Database, Query, Snapshots } from './database.ts';
+import { Failure, isOfRowSecurity, NOT_PERMITTED } from './failure.ts';
 import { COUNTED, listReads } from './list-reads.ts';
 import { Reads } from './reads.ts';
 import type { FoundRows } from './row-reads.ts';
@@ -29,12 +30,21 @@ const bytesOf = (key: string): Buffer => Buffer.from(idOf(key), 'base64');
 export function inspectionIn(database: Database, states: () => States): Inspection {
   const { schema } = database;
 
+  /** The usual advice would let a reader change all states. */
+  const adviseGrants = (error: unknown): never => {
+    if (!(error instanceof Failure) || error.code !== NOT_PERMITTED || isOfRowSecurity(error)) throw error;
+    const advice = `To read states, this role needs: GRANT USAGE ON SCHEMA ${schema} TO NAME; GRANT SELECT ON ALL TABLES IN SCHEMA ${schema} TO NAME. To change them too, it needs the SQL that "npx beamish schema --role NAME" prints`;
+    throw new Failure(database.place, error.cause, error.code, advice);
+  };
+  const look = <R = Record<string, unknown>>(sql: string, values?: readonly unknown[]): Promise<R[]> =>
+    database.look<R>(sql, values).catch(adviseGrants);
+
   const checkSchema = async (): Promise<void> => {
     if (database.isPrepared) return;
-    const [row] = await database.look(`SELECT ${hasVersion(database.schemaName)} AS found`);
+    const [row] = await look(`SELECT ${hasVersion(database.schemaName)} AS found`);
     if (row!.found !== true)
       throw new MissingStorageError(`there is no ${database.place}. Check the URL and the schema`);
-    const [newer] = await database.look(
+    const [newer] = await look(
       `SELECT version FROM ${schema}.beamish_version WHERE compatible_with > ${VERSION}`,
     );
     if (newer !== undefined)
@@ -53,7 +63,7 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
       ORDER BY id LIMIT ${KEYS_PER_PAGE}`;
     for (let after = ''; ; ) {
       const values = [Buffer.from(after, 'hex'), entity && toText(entity)];
-      const rows = await database.look<KeyColumns & { last: string }>(sql, values);
+      const rows = await look<KeyColumns & { last: string }>(sql, values);
       yield rows.map(fullKeyOf);
       if (rows.length < KEYS_PER_PAGE) return;
       after = rows.at(-1)!.last;

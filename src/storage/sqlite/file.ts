@@ -16,7 +16,7 @@ const READ_BUSY_MS = 1_000;
  * format. If the database also has tables of the user, `user_version` belongs to the user.
  */
 const FORMAT = 1;
-const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
+export const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];
 
 /**
  * Without `fullfsync`, macOS leaves a write in the cache of the disk. `secure_delete` overwrites old states.

@@ -1,8 +1,10 @@
 /** `beamish states`: the methods of `states()` as commands. */
+import { statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { buffer as readAll } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
-import type { CopyReport, States, Storage } from '../../index.ts';
+import { type CopyReport, files, type States, type Storage, sqlite } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import {
@@ -327,15 +329,26 @@ async function reindex({ input, io, saved, args: [entity = ''] }: Context): Prom
   print(input, io, { keys }, () => [line]);
 }
 
-async function backup({ input, io, saved, args: [path = ''] }: Context): Promise<void> {
+async function backup({ input, io, storage, saved, args: [path = ''] }: Context): Promise<void> {
   await saved.backup(path);
-  print(input, io, { path }, () => [`wrote the backup ${printable(path)}`]);
+  // `local()` would refuse a database on a network volume.
+  const data = statSync(path).isFile() ? path : join(path, 'keys');
+  const keys = await countKeys(statSync(data).isFile() ? sqlite(data) : files(path));
+  print(input, io, { path, storage: storage.place, keys }, () => [
+    `wrote the backup ${printable(path)} with ${keysText(keys)} of ${printable(storage.place!)}`,
+  ]);
 }
 
-async function restore({ input, io, saved, args: [path = ''] }: Context): Promise<void> {
+async function restore({ input, io, storage, saved, args: [path = ''] }: Context): Promise<void> {
   await saved.restore(path);
-  print(input, io, { path }, () => [`restored the backup ${printable(path)}`]);
+  const keys = await countKeys(storage);
+  print(input, io, { path, storage: storage.place, keys }, () => [
+    `restored the backup ${printable(path)} with ${keysText(keys)} into ${printable(storage.place!)}`,
+  ]);
 }
+
+const countKeys = async (storage: Storage): Promise<number> =>
+  (await keyCountsIn(storage)).reduce((sum, { keys }) => sum + keys, 0);
 
 const keysText = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
 

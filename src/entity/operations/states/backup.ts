@@ -5,11 +5,15 @@ import { messageOf, OptionsError } from '../../../errors.ts';
 import { abilitiesOf } from '../../../storage/abilities.ts';
 import { restoreBackup, writeBackup } from '../../../storage/backup/index.ts';
 import { isCode } from '../../../storage/files/disk.ts';
+import { DamagedFileError } from '../../../storage/files/state-file.ts';
 import { livingHosts } from '../../../storage/hosts/index.ts';
 import type { Storage } from '../../../storage/index.ts';
 import type { OnDisk } from '../../../storage/on-disk.ts';
 import type { Hooks } from './access.ts';
 import { usersOf } from './users.ts';
+
+/** Matches `s3://` and `local:`, but neither the drive in `C://backups` nor the time in `monday-03:00`. */
+const SCHEME = /^(?:[a-z][a-z\d+.-]+:\/\/|(?:local|files?|sqlite):)/i;
 
 export async function backup(storage: Storage, path: string): Promise<void> {
   await writeBackup(onDiskOf(storage, 'backup', path), resolve(path)).catch((cause: unknown) => {
@@ -38,12 +42,22 @@ export async function restore(storage: Storage, path: string, hooks: Hooks): Pro
       await storage.close?.();
     },
   }).catch((cause: unknown) => {
-    throw explained(`cannot restore ${storage.place} from ${path}`, cause);
+    const what = `cannot restore ${storage.place} from ${path}`;
+    if (cause instanceof DamagedFileError)
+      throw new Error(`${what}: ${cause.reason}. Copy this backup again, or use another one`, { cause });
+    throw explained(what, cause);
   });
 }
 
 function onDiskOf(storage: Storage, action: 'backup' | 'restore', path: string): OnDisk {
   checkText('path', path, 'the path of a backup');
+  // The rest of a URL may have a password.
+  const [scheme] = SCHEME.exec(path) ?? [];
+  if (scheme !== undefined)
+    throw new OptionsError(
+      'path',
+      `the path of a backup cannot begin with "${scheme}". Give a plain path on this machine, such as backups/monday`,
+    );
   const { onDisk, inspection: { backupCommands } = {} } = abilitiesOf(storage);
   if (onDisk !== undefined) return onDisk;
   const outcome = action === 'backup' ? 'no backup was made' : 'nothing was restored';

@@ -103,11 +103,12 @@ export interface States {
   backup(path: string): Promise<void>;
   /**
    * Replaces all states of `local()`, `sqlite()` or `files()` with those of a backup. Stop all nodes first.
-   * If the backup is damaged or has no states, the promise rejects, and the storage stays as it is.
+   * If the backup is damaged or incomplete, the promise rejects, and the storage stays as it is.
    *
    * @param path - the file or folder that `backup` has written
-   * @throws OptionsError if a host uses the storage, or the storage has another backend. For `postgres()`,
-   *   the message has the commands to run instead
+   * @throws OptionsError if a host uses the storage or the backup, or if the storage is itself a backup, is
+   *   another program's database, or has another backend. For `postgres()`, the message has the commands to
+   *   run instead
    */
   restore(path: string): Promise<void>;
 }
