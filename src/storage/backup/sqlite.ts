@@ -59,7 +59,7 @@ export async function copyDatabase(file: string, to: string): Promise<boolean> {
   }
 }
 
-/** `VACUUM INTO` writes a database without a write-ahead log. A node or a restore turns the log on for good. */
+/** `VACUUM INTO` writes a database without a write-ahead log. A node or a restore turns the log on. */
 export const isUntouchedDatabase = async (file: string): Promise<boolean> =>
   (await query(file, 'PRAGMA journal_mode'))[0] !== 'wal';
 
