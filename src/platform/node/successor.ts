@@ -20,8 +20,9 @@ export async function startSuccessor(): Promise<Successor> {
   if (problem !== undefined) throw new ConnectionError(problem);
   const child = spawn(process.execPath, [fileURLToPath(PORT_MAPPER_FILE)], {
     cwd: '/',
-    // Flags such as --inspect are for this program.
-    env: { ...process.env, NODE_OPTIONS: undefined },
+    // Flags such as --inspect are for this program. With the variable of `node --watch`, the child would
+    // report each module that it loads, and those messages would count as answers.
+    env: { ...process.env, NODE_OPTIONS: undefined, WATCH_REPORT_DEPENDENCIES: undefined },
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     serialization: 'advanced',
     // A terminal that closes does not end it.
