@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { inspect } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
@@ -13,11 +14,12 @@ it('overlong credentials fail a call without a timeout, and shorter ones then co
   const server = createServer();
   serve(node, server, { actors, authorize: () => 'ada' });
   await once(server.listen(0, '127.0.0.1'), 'listening');
+  const errors: string[] = [];
   let token = 'x'.repeat(6_143);
   const live = connect<typeof actors>(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, {
     WebSocket,
     credentials: () => token,
-    onError: () => {},
+    onError: (error) => errors.push(inspect(error)),
   });
   onTestFinished(() => {
     live.close();
@@ -28,6 +30,7 @@ it('overlong credentials fail a call without a timeout, and shorter ones then co
     message: expect.stringContaining('have 6145 bytes. Send at most 6144'),
     mayHaveRun: false,
   });
+  expect(errors).toEqual([expect.stringMatching(/^TypeError: connect: the credentials/)]);
   token = token.slice(1);
   expect(await live.greeter().greet()).toBe('hello');
 });

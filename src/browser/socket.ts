@@ -163,10 +163,14 @@ export class Socket {
     const failed = (error: unknown): void => {
       if (this.#attempt !== attempt) return;
       this.problem = error;
-      // The server would refuse them in this way, if a header of that length reached it.
-      if (error instanceof OverlongCredentials) this.#lost(CLOSE.unauthorized, error.message);
-      else this.#lost();
-      this.#owner.failed(error);
+      const isOverlong = error instanceof OverlongCredentials;
+      if (isOverlong) {
+        // The server would refuse them in this way, and a second try would not make them shorter.
+        this.#wasRefused = true;
+        this.#lost(CLOSE.unauthorized, error.message);
+      } else this.#lost();
+      // A console would print the minified name of the class.
+      this.#owner.failed(isOverlong ? new TypeError(error.message) : error);
     };
     const open = (make: () => WebSocketLike): void => {
       if (this.#attempt === attempt) this.#attach(make());
