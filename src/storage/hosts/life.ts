@@ -5,7 +5,7 @@ import { threadId } from 'node:worker_threads';
 import { isCode } from '../files/disk.ts';
 import type { Database } from '../sqlite/appends.ts';
 import { isLocked } from '../sqlite/file.ts';
-import { lockWatch } from '../sqlite/locks.ts';
+import { openLockWatch } from '../sqlite/locks.ts';
 import { findSqlite } from '../sqlite/sharing.ts';
 
 /** Only Linux tells the optional fields. */
@@ -76,11 +76,16 @@ export function takeLock(file: string): Lock {
   try {
     // The timeout outlasts the `isLockHeld` of another process.
     database.exec('PRAGMA busy_timeout = 100; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+    const watch = openLockWatch([file]);
+    const release = (): void => {
+      watch.close();
+      database.close();
+    };
+    return { isHeld: watch.hasLocks, release };
   } catch (error) {
     database.close();
     throw error;
   }
-  return { isHeld: lockWatch([file]), release: () => database.close() };
 }
 
 /** Returns undefined if this process cannot find out. */

@@ -16,22 +16,17 @@ import {
 /** Whether this system has ever shown a lock. Some sandboxes have a `/proc` that shows none. */
 let showsLocks = false;
 
-/**
- * Returns a function that tells whether this OS process still has a lock on each of the files. Call
- * `lockWatch` while the files are locked. Where the system does not show locks, the answer is always true.
- */
-export function lockWatch(files: readonly string[]): () => boolean {
-  const descriptors = lockedDescriptors(files);
-  return () => descriptors.every((locked) => locked.some(hasLock));
-}
-
-export interface OpenLockWatch {
+export interface LockWatch {
+  /** Whether this OS process still has a lock on each file. Always true if the system does not show locks. */
   hasLocks(): boolean;
   close(): void;
 }
 
-/** Like `lockWatch`, for a check after each commit. Open files in `/proc` make a check four times as fast. */
-export function openLockWatch(files: readonly string[]): OpenLockWatch {
+/**
+ * Watches the locks on the files. Call this while the files are locked. The watch keeps files in `/proc`
+ * open, which makes a check four times as fast.
+ */
+export function openLockWatch(files: readonly string[]): LockWatch {
   const infos = lockedDescriptors(files).map((locked) => locked.map((one) => openSync(infoOf(one), 'r')));
   const bytes = Buffer.alloc(512);
   const showsLock = (info: number): boolean =>

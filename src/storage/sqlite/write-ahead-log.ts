@@ -7,7 +7,7 @@
 import { statSync } from 'node:fs';
 import type { Database } from './appends.ts';
 import { isDiskFailure, isLocked, placeOf } from './file.ts';
-import { type OpenLockWatch, openLockWatch } from './locks.ts';
+import { type LockWatch, openLockWatch } from './locks.ts';
 
 export type Loss = 'log' | 'index' | 'locks';
 
@@ -27,7 +27,7 @@ export class WriteAheadLog {
   readonly #log: string;
   readonly #hasLog: () => boolean;
   readonly #hasIndex: () => boolean;
-  readonly #locks: OpenLockWatch;
+  readonly #locks: LockWatch;
   /** The log's size and time of change at the last `checkpointIfIdle`. */
   #lastSeen = '';
 
