@@ -2,7 +2,8 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { actor, at, entity, hosts, memory, type NodeOptions } from '../../src/index.ts';
+import { ENTITIES } from '../../src/entity/host/protocol.ts';
+import { actor, at, entity, hosts, memory, type NodeOptions, type Storage, tuple } from '../../src/index.ts';
 import { heap } from '../../src/platform/node/heap.ts';
 import { compiled } from '../support/compiled.ts';
 import { history, Nodes } from '../support/nodes.ts';
@@ -66,22 +67,73 @@ describe.each(['msgpack', 'etf'] as const)('a node with a small heap and the pay
   });
 });
 
-it('a host names a moving key whose state does not fit into its heap', { tags: 'slow' }, async () => {
-  const Note = entity('note', (self, _key: string, saved = '') => {
-    let text = saved;
-    self.onSave(() => text);
-    const fill = () => {
-      text = 'a'.repeat(200_000);
-    };
-    return { fill };
-  });
-  const first = await nodes.start({ entities: [Note] });
-  for (const key of 'abcdefghij') await first.client(Note(key), PATIENT).fill();
-  const full = vi.spyOn(heap, 'watch').mockReturnValue({ hasRoom: () => false, stop: () => {} });
-  nodes.atEnd(() => full.mockRestore());
-  await nodes.start({ entities: [Note], entityWeight: 100, discovery: hosts([first.name]) });
-  await nodes.logged(/the state of note\/[a-j].* is lost: no readable state.*give note a storage/);
-});
+describe.each(['msgpack', 'etf'] as const)(
+  'a node whose heap seems full, with the payload %s,',
+  (payload) => {
+    const LONG = 'a'.repeat(200_000);
+    beforeEach(() => {
+      const full = vi.spyOn(heap, 'watch').mockReturnValue({ hasRoom: () => false, stop: () => {} });
+      return () => full.mockRestore();
+    });
+
+    it('takes the states of moving keys', async () => {
+      const Note = entity('note', (self, _key: string, saved = '') => {
+        let text = saved;
+        self.onSave(() => text);
+        const fill = () => {
+          text = LONG;
+        };
+        return { fill, size: () => text.length, host: () => self.node };
+      });
+      const options = { payload, entities: [Note] };
+      const first = await nodes.start(options);
+      const notes = [...'abcdefghij'].map((key) => first.client(Note(key), PATIENT));
+      for (const note of notes) await note.fill();
+      const second = await nodes.start({ ...options, entityWeight: 100, discovery: hosts([first.name]) });
+      await expect.poll(() => Promise.all(notes.map((note) => note.host())), PATIENT).toContain(second.name);
+      for (const note of notes) expect(await note.size()).toBe(LONG.length);
+    });
+
+    it('takes the answer of an entity host, but not that of a key', async () => {
+      const Note = entity('note', { state: { text: '' } }, (self) => ({
+        fill: () => (self.state.text = LONG),
+      }));
+      // Only the host of a key reads a custom backend.
+      const inner = memory();
+      const storage: Storage = {
+        open: inner.open.bind(inner),
+        remove: inner.remove.bind(inner),
+        due: inner.due.bind(inner),
+        keys: inner.keys.bind(inner),
+        save: inner.save.bind(inner),
+      };
+      const host = await nodes.start({ payload, entities: [Note], storage });
+      const node = await nodes.start({ payload });
+      await node.connect(host.name);
+      await expect(node.client(Note('k')).fill()).rejects.toThrow('--max-old-space-size');
+      const answer = await node.call(at(host.name, ENTITIES), 'peek', 'note', '"k"', false);
+      expect(answer).toMatchObject({ envelope: { state: { text: LONG } } });
+    });
+
+    it('takes the groups and global names of another node', async () => {
+      const [node, other] = [await nodes.start({ payload }), await nodes.start({ payload })];
+      const [pid, name] = [other.spawn(Counter), tuple(LONG)];
+      other.groups.join(name, pid);
+      await other.global.register(name, pid);
+      await node.connect(other.name);
+      const known = () => [...node.groups.members(name), node.global.whereis(name)].map(String);
+      await expect.poll(known, { timeout: 10_000 }).toEqual([String(pid), String(pid)]);
+    });
+
+    it('says that an actor or entity has refused a call', async () => {
+      const host = await nodes.start({ payload, entities: [Tally], storage: memory() });
+      const node = await nodes.start({ payload });
+      await node.connect(host.name);
+      for (const target of [node.client(Counter, host.spawn(Counter)), node.client(Tally('k'))])
+        await expect(target.count(LONG)).rejects.toThrow(/refused it.*--max-old-space-size/);
+    });
+  },
+);
 
 it('a call or cast from another node is refused if it has more than 65,535 arguments', async () => {
   const [node, host] = [await nodes.start(), await nodes.start({ entities: [Tally], storage: memory() })];

@@ -10,16 +10,15 @@
 import type { BeamishError } from '../errors.ts';
 import type { Telemetry } from '../platform/events.ts';
 import type { Logger } from '../platform/logger.ts';
-import type { ProcessSystem } from '../process/index.ts';
-import { type Atom, atom } from '../term/atom.ts';
-import { Pid, type Ref } from '../term/identifiers.ts';
+import { At, DECODE_ERROR, type ProcessSystem } from '../process/index.ts';
+import type { Atom } from '../term/atom.ts';
+import { Pid, Ref } from '../term/identifiers.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import type { CallTime, ControlSink } from '../wire/control/sink.ts';
 import { Unreadable } from '../wire/payload/unreadable.ts';
 import type { Connection } from './connection.ts';
 import { GOODBYE } from './goodbye.ts';
 
-const DECODE_ERROR = atom('decode_error');
 /**
  * A control message begins with the number of its operation. Messages with an unknown number are ignored and
  * counted, separately for each number up to this one. OTP 29 uses numbers up to 37.
@@ -67,6 +66,17 @@ export class Inbound implements ControlSink {
     this.#spawner = spawner;
     this.#telemetry = telemetry;
     this.#logger = logger;
+  }
+
+  isEssential(to: Pid | Atom | Ref): boolean {
+    const processes = this.#processes;
+    if (to instanceof Ref) {
+      // A process that replicates has the same name on each node.
+      const target = processes.calls.pendingCallOf(to)?.target;
+      return target instanceof At && this.isEssential(target.name);
+    }
+    const process = to instanceof Pid ? processes.lookup(to) : processes.named(to.name);
+    return process?.extras?.replicates === true;
   }
 
   send(from: Pid | undefined, to: Pid, message: unknown): void {

@@ -21,6 +21,7 @@ import {
 import { OVERLOADED } from './overload.ts';
 import { type CallFailure, type PendingCall, tooManyArguments } from './pending-calls.ts';
 import {
+  DECODE_ERROR,
   DRAINING,
   describeDeadlock,
   describeReason,
@@ -144,7 +145,8 @@ function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: 
   if (isMissingMethod(reason))
     return `${target} has no such method. If its node runs an older version of your program, update it first`;
   // Another node reports the exit of a key as a refusal of the process that has passed the call on.
-  if (call.routed !== undefined && call.target instanceof At && call.mayHaveRun) return `${target} exited`;
+  if (call.routed !== undefined && call.target instanceof At && call.mayHaveRun && kind !== DECODE_ERROR)
+    return `${target} exited`;
   return how === 'refused' ? `${target} refused it` : `${target} exited`;
 }
 

@@ -135,6 +135,7 @@ export {
 } from './pending-calls.ts';
 export { type Behaviour, BUSY, ENDING, Process, READY, runningProcess } from './process.ts';
 export {
+  DECODE_ERROR,
   DRAINING,
   describePid,
   describeReason,

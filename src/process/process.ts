@@ -186,6 +186,11 @@ class Extras {
   controller: AbortController | undefined = undefined;
   keepsFloats = false;
   /**
+   * Whether this built-in process shares state with the processes of its name on other nodes. Nobody would
+   * repeat a refused message between them, so the heap guard lets their messages pass.
+   */
+  replicates = false;
+  /**
    * The process that writes the output of this process. If it is not set, the process `user` of this node
    * does.
    */

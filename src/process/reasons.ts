@@ -39,6 +39,8 @@ export const DRAINING = atom('draining');
 const MOVED = atom('moved');
 const NOT_RUN = atom('not_run');
 const ENCODE_ERROR = atom('encode_error');
+/** Begins the reason of a node that could not read a message. */
+export const DECODE_ERROR = atom('decode_error');
 /**
  * In a stack trace of Erlang, `{file, Path}` names the source file. The path is a list of character codes.
  */

@@ -171,8 +171,9 @@ export class Entities {
   #service(): AnyActor {
     const core = this.#core;
     const { hosted, routes, moves, copies } = core;
-    return actor(ENTITIES, (self) =>
-      checkingArguments({
+    return actor(ENTITIES, (self) => {
+      core.system.lookup(self.pid)!.extra.replicates = true;
+      return checkingArguments({
         ...this.view.methods(self),
         ...this.#messenger.methods(self),
         declare: (node: string, state: PeerState, port?: number) =>
@@ -218,8 +219,8 @@ export class Entities {
           return true;
         },
         copies: (method: never, args: readonly unknown[]) => copies.answer(method, args),
-      }),
-    );
+      });
+    });
   }
 
   // ---- The actions of the machines ----

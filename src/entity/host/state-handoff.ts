@@ -163,12 +163,11 @@ export class StateHandoff {
     const awaited = keys.filter(expects);
     for (const [at, key] of keys.entries())
       this.#step(key, { type: 'answered', from, answer: answers[at] ?? failure });
-    const givenUp = awaited.filter((key) => !expects(key));
-    if (answers.length === 0) this.reportLost(from, givenUp);
-    // For example, this node has refused the message, because the state does not fit into its heap.
-    const gone = new Set(keys.filter((_, at) => answers[at] === 'none'));
-    const missing = givenUp.filter((key) => gone.has(key));
-    this.reportLost(from, missing, `no readable state has arrived from ${from}`);
+    if (answers.length === 0)
+      this.reportLost(
+        from,
+        awaited.filter((key) => !expects(key)),
+      );
   }
 
   /** Asks another host whether it will send the states of these keys. */
@@ -178,15 +177,11 @@ export class StateHandoff {
     return (await peers.call(host, 'willSend', args, timeout)) as readonly Sending[];
   }
 
-  reportLost(
-    node: string,
-    keys: readonly string[],
-    why = `the connection to ${node} broke while it moved`,
-  ): void {
+  reportLost(node: string, keys: readonly string[]): void {
     if (keys.length === 0 || this.#keys.traits.storage !== 'none') return;
     const { name } = this.#entity.definition;
     const names = listed(keys.map((key) => fullKey(name, key)));
-    const line = `the state of ${names} is lost: ${why}. To keep it, give ${name} a storage`;
+    const line = `the state of ${names} is lost: the connection to ${node} broke while it moved. To keep it, give ${name} a storage`;
     this.#links.system.logger.warn('process', line);
   }
 }

@@ -123,6 +123,7 @@ class NameServer {
     const server = processes.lookup(self.pid)!;
     // This keeps the names 1 and 1.0 different.
     server.extra.keepsFloats = true;
+    server.extra.replicates = true;
     this.#roles = { server, locker: this.#spawn(forward) };
     // The names of processes on other nodes come back when this node joins the other nodes again.
     for (const { name, pid } of [...table.all()]) {

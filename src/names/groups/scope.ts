@@ -191,6 +191,7 @@ export class Scope implements api.Scope {
     this.#process = processes.lookup(self.pid)!;
     // This keeps the groups 1 and 1.0 different.
     this.#process.extra.keepsFloats = true;
+    this.#process.extra.replicates = true;
     self.signal.addEventListener('abort', () => this.#ended(self));
     self.monitorNodes(true, { nodeType: 'visible' });
     self.onDown(({ ref, pid }) => {

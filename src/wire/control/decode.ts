@@ -15,7 +15,7 @@
 import { DecodeError, LimitError, messageOf } from '../../errors.ts';
 import type { Heap } from '../../platform/index.ts';
 import type { Atom } from '../../term/atom.ts';
-import { Pid } from '../../term/identifiers.ts';
+import { Pid, type Ref } from '../../term/identifiers.ts';
 import { COMPRESSED, NEW_PID_EXT, PID_EXT, type TermDecoder } from '../../term/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { MSGPACK_MAGIC } from '../payload/heads.ts';
@@ -44,7 +44,7 @@ export interface DistDecoderOptions {
    */
   readonly headers?: boolean;
   readonly fragments?: AssemblyLimits | undefined;
-  /** A payload that does not fit into it is `Unreadable`. */
+  /** A payload that does not fit into it is `Unreadable`, unless the sink calls the payload essential. */
   readonly heap?: Heap | undefined;
 }
 
@@ -262,7 +262,7 @@ export class DistDecoder {
         this.#expect(3);
         const from = terms.readPid();
         const alias = terms.readRef();
-        this.sink.aliasSend(from, alias, this.#payload());
+        this.sink.aliasSend(from, alias, this.#payload(alias));
         return;
       }
       case op.CALL: {
@@ -280,7 +280,7 @@ export class DistDecoder {
       case op.REPLY: {
         this.#expect(2);
         const ref = terms.readRef();
-        this.sink.reply(ref, this.#payload());
+        this.sink.reply(ref, this.#payload(ref));
         return;
       }
       case op.MONITOR_P: {
@@ -448,7 +448,7 @@ export class DistDecoder {
     const name = named ? terms.readAtom() : undefined;
     const pid = alias === undefined && name === undefined ? terms.readPid() : undefined;
     terms.receiver = name ?? pid;
-    const payload = this.#payload();
+    const payload = this.#payload(alias);
     if ((flags & op.ALTACT_EXIT) !== 0) {
       if (pid === undefined) this.sink.unknown(op.ALTACT_SIG_SEND);
       else this.sink.exit2(from, pid, payload);
@@ -458,19 +458,19 @@ export class DistDecoder {
   }
 
   /** Ignores bytes after a payload in Erlang's format, as OTP does. */
-  #payload(): unknown {
+  #payload(answered?: Ref): unknown {
     const terms = this.#terms;
     if (this.#hasToken && !this.#readToken()) return this.#token;
     const { buffer, position, end } = terms;
     if (position >= end) this.#fail('the payload is missing');
     const first = buffer[position];
     const packed = first === MSGPACK_MAGIC ? this.#packed : undefined;
-    if (this.#atoms !== undefined || packed !== undefined) return this.#value(packed);
+    if (this.#atoms !== undefined || packed !== undefined) return this.#value(packed, answered);
     if (first !== op.VERSION_MAGIC) this.#fail(`expected the version byte 131 of a payload, got ${first}`);
     if (buffer[position + 1] === COMPRESSED && position + 1 < end)
       this.#fail('got a compressed payload, which is not allowed in frames');
     terms.position = position + 1;
-    return this.#value();
+    return this.#value(undefined, answered);
   }
 
   /** Peers without the flag EXIT_PAYLOAD send the reason as the last element of the control tuple. */
@@ -492,10 +492,13 @@ export class DistDecoder {
    * Returns an `Unreadable` if the value cannot be read. Only this message is lost then, because the frame
    * has a known end.
    * @param packed - reads the value if it has the format of Beamish nodes
+   * @param answered - the call that the value answers
    */
-  #value(packed?: Pick<PayloadCodec, 'read'>): unknown {
+  #value(packed?: Pick<PayloadCodec, 'read'>, answered?: Ref): unknown {
     const terms = this.#terms;
     terms.beginGuard(this.#heap);
+    const to = answered ?? terms.receiver;
+    if (terms.guard !== undefined && to !== undefined && this.sink.isEssential?.(to)) terms.endGuard();
     try {
       return packed === undefined
         ? terms.readTerm()

@@ -11,6 +11,11 @@ export type CallTime = readonly [leftMs: number, timeoutMs: number];
  * example because it is too long.
  */
 export interface ControlSink {
+  /**
+   * Whether a message to this process, or the answer to this call, must be read even if the heap seems too
+   * small. @default false
+   */
+  isEssential?(to: Pid | Atom | Ref): boolean;
   /** SEND or SEND_SENDER. `from` is undefined for SEND. */
   send(from: Pid | undefined, to: Pid, message: unknown): void;
   /** REG_SEND: a message to a registered name. */
