@@ -9,6 +9,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -184,11 +185,14 @@ describe('a newcomer', () => {
     await expect.poll(() => first.nodes()).toEqual([second.name]);
   });
 
-  it('runs with a warning if it cannot use the list', async () => {
+  it('takes no keys until it can read the list', async () => {
     mkdirSync(data);
     symlinkSync('.keys-hosts', join(data, '.keys-hosts'));
-    expect(await till(await start()).add()).toBe(1);
+    const node = await start();
     await nodes.logged(/^cannot use the list of hosts in .*ELOOP/);
+    await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot read .*ELOOP/);
+    unlinkSync(join(data, '.keys-hosts'));
+    expect(await till(node, 'b').add()).toBe(1);
   });
 });
 

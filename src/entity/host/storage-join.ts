@@ -109,10 +109,10 @@ export class StorageJoin {
 
   #look(): void {
     if (this.#isClosed || this.#core.machine.isLeaving) return;
-    const { list, earlier, failure } = this.#entry;
+    const { list, earlier, knowsEarlier, failure } = this.#entry;
     if (failure !== undefined) this.#reportBrokenList(failure);
     const hosts: ListedHost[] = [];
-    let unreadable: string | undefined;
+    let unreadable = knowsEarlier ? undefined : `it cannot read ${list.folder}: ${messageOf(failure)}`;
     for (const id of earlier.filter((id) => !this.#settled.has(id))) {
       try {
         hosts.push(...list.examine([id]));
@@ -191,30 +191,39 @@ export class StorageJoin {
     }
   }
 
+  /** `files()` and `sqlite()` were released as usable without a connection. */
+  get #mustJoin(): boolean {
+    return this.#disk.backend === 'local' && this.#disk.join;
+  }
+
+  #verdictOf({ phase }: Earlier): 'wait' | 'wait and warn' | 'run keys twice' {
+    const { system, machine } = this.#core;
+    const isLate = system.clock.nowMs() - this.#startedMs >= PATIENCE_MS;
+    // Until this host opens, its discovery may find another way to that host.
+    if (!machine.isOpen || !(phase === 'refused' || isLate)) return 'wait';
+    return this.#mustJoin || phase === 'connected' ? 'wait and warn' : 'run keys twice';
+  }
+
   /**
    * Decides whether this host may have keys of the entity now.
-   * @param unreadable - set if an earlier entry cannot be examined, and so may be a living host
+   * @param unreadable - set if the list or an entry cannot be examined, and so may hide a living host
    */
   #decide(hosted: HostedEntity, unreadable: string | undefined): void {
-    const { system, machine } = this.#core;
-    const { clock, logger } = system;
-    const isLate = clock.nowMs() - this.#startedMs >= PATIENCE_MS;
-    // `files()` and `sqlite()` were released as usable without a connection.
-    const mustJoin = this.#disk.backend === 'local' && this.#disk.join;
-    let whyBarred = mustJoin ? unreadable : undefined;
-    for (const { host, phase, obstacle } of this.#unjoined.values()) {
+    const { logger } = this.#core.system;
+    let whyBarred = this.#mustJoin ? unreadable : undefined;
+    for (const earlier of this.#unjoined.values()) {
+      const { host, obstacle } = earlier;
       if (!host.entities.includes(hosted.name)) continue;
       const why = `process ${host.pid} on ${host.machine} (${host.node}) uses ${this.#place} too, and cannot be joined: ${obstacle.replace(/\.$/, '')}`;
-      // Until this host opens, its discovery may find another way to that host.
-      const hasFailed = machine.isOpen && (phase === 'refused' || isLate);
-      if (hasFailed && !mustJoin && phase !== 'connected') {
+      const verdict = this.#verdictOf(earlier);
+      if (verdict === 'run keys twice') {
         const line = `${why}. Both processes run the keys of ${hosted.name}, so reads can be stale and steps can run twice. To accept that, give the storage { join: false }`;
         logger.oncePerHour('node', `runs twice on ${this.#place}`, line, 'error');
         continue;
       }
       const reason = `${why}. This node takes over when that process ends`;
       whyBarred ??= reason;
-      if (hasFailed)
+      if (verdict === 'wait and warn')
         logger.oncePerMinute(
           'node',
           `barred from ${this.#place}`,

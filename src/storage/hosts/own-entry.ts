@@ -31,6 +31,8 @@ export class OwnEntry {
   earlier: readonly string[] = [];
   /** Why this host is not listed. Each `refresh` tries again. */
   failure: unknown;
+  /** False until the list could be read once. Until then, any host may have come earlier. */
+  knowsEarlier = false;
   readonly #node: ListedNode;
   readonly #hasLock: boolean;
   #id = '';
@@ -46,14 +48,21 @@ export class OwnEntry {
     // A program with files must not load SQLite, which prints a warning.
     const usesSqlite = backend === 'sqlite' || attempt(() => statSync(path).isFile()) === true;
     this.#hasLock = usesSqlite && process.platform === 'linux' && !this.list.isOnNetwork;
-    const listed = (): string[] => attempt(() => this.list.ids()) ?? [];
-    for (;;) {
-      this.#id = `${Math.max(0, ...listed().map(numberOf)) + 1}_${randomBytes(8).toString('hex')}`;
-      this.#write();
-      this.earlier = listed().filter((id) => id !== this.#id);
-      if (this.earlier.every((id) => isBefore(id, this.#id))) return;
-      // A host with a higher number may have read the list before our entry was there, so go behind it.
-      this.#withdraw();
+    this.#enter();
+  }
+
+  #enter(): void {
+    try {
+      while (!this.knowsEarlier) {
+        // A host with a higher number may have read the list before our entry was there, so go behind it.
+        this.#withdraw();
+        this.#id = `${Math.max(0, ...this.list.ids().map(numberOf)) + 1}_${randomBytes(8).toString('hex')}`;
+        this.#write();
+        this.earlier = this.list.ids().filter((id) => id !== this.#id);
+        this.knowsEarlier = this.earlier.every((id) => isBefore(id, this.#id));
+      }
+    } catch (error) {
+      this.failure = error;
     }
   }
 
@@ -99,6 +108,7 @@ export class OwnEntry {
       },
     );
     if (this.#isClosed) return;
+    if (!this.knowsEarlier) return this.#enter();
     const isListed = stats && identityOf(stats) === this.#folderIdentity && names.includes(this.#id);
     if (!isListed || (this.#hasLock && !this.#lock?.isHeld())) this.#write();
     for (const name of names)
@@ -113,7 +123,7 @@ export class OwnEntry {
 
   #withdraw(): void {
     this.#unlock();
-    this.list.remove(this.#id);
+    if (this.#id !== '') this.list.remove(this.#id);
   }
 
   close(): void {
