@@ -1,5 +1,6 @@
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { files, local, sqlite, states } from '../../../src/index.ts';
 import { load } from '../../../src/storage/sqlite/file.ts';
@@ -40,6 +41,41 @@ describe('with SQLite', needsSqlite, () => {
     await saved.restore(backup);
     expect(await saved.list()).toEqual(Object.keys(OLD));
   });
+
+  it("a restore loses neither the user's newer table nor a file that is no database", async () => {
+    const { top, data, backup, saved } = await prepared('SQLite');
+    const database = new (load().DatabaseSync)(join(data, 'keys'));
+    database.exec('CREATE TABLE users (name)');
+    database.close();
+    await expect(saved.restore(backup)).rejects.toThrow('the backup lacks: ["users"]');
+    fs.writeFileSync(join(top, 'notes.txt'), 'my notes');
+    await states(sqlite(join(top, 'notes.txt'))).restore(backup);
+    const kept = fs.readdirSync(top).find((name) => name.startsWith('notes.txt.damaged-'));
+    expect(fs.readFileSync(join(top, kept), 'utf8')).toBe('my notes');
+  });
+
+  it("a backup has the commits in a crashed program's log, and leaves that log as it is", async () => {
+    const { top, data } = await prepared('SQLite');
+    await (await startHost(data)).client(Cart('ada')).add();
+    const crashed = join(top, 'crashed');
+    execFileSync('cp', ['-r', data, crashed]);
+    const log = fs.readFileSync(join(crashed, 'keys-wal'));
+    await states(local(crashed)).backup(join(top, 'next'));
+    expect(fs.readFileSync(join(crashed, 'keys-wal')).equals(log)).toBe(true);
+    expect(await contentOf(join(top, 'next'))).toMatchObject({ 'cart/ada': { count: 3 } });
+  });
+
+  it.each(['keys/id_rsa', 'keys/prod/tls', 'alarms/rules.yml'])(
+    'a restore of files does not delete %s',
+    async (name) => {
+      const { top, backup } = await prepared('files');
+      const file = join(top, 'app', name);
+      fs.mkdirSync(dirname(file), { recursive: true });
+      fs.writeFileSync(file, 'mine\n');
+      await expect(states(local(join(top, 'app'))).restore(backup)).rejects.toThrow('would be lost');
+      expect(fs.readFileSync(file, 'utf8')).toBe('mine\n');
+    },
+  );
 
   it('a backup inside the app has the writes in the log, and keeps the locks of the app', async () => {
     const { top, data, saved } = await prepared('SQLite');

@@ -177,6 +177,20 @@ function* keyNamesIn(root: string): Generator<string> {
     }
 }
 
+/** Whether at least one file in `keys` is a state that can be read. */
+export function hasStates(root: string): boolean {
+  for (const name of keyNamesIn(root)) {
+    try {
+      const content = readKey(root, name, {})?.content;
+      if (Buffer.isBuffer(content)) parseFile(name, content);
+      if (content !== undefined && hasState(content)) return true;
+    } catch {
+      // The next file may be whole.
+    }
+  }
+  return false;
+}
+
 /** Lists the entries that belong to the storage. A missing folder has none. */
 export function* namesIn(folder: string): Generator<string> {
   try {

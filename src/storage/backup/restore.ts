@@ -4,7 +4,7 @@
  * No single rename can do that: a database has logs, and the folder `keys` may be a link, so its contents are
  * exchanged. A mark is on the disk during the renames, and no host starts while it is there.
  */
-import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../errors.ts';
@@ -13,7 +13,7 @@ import { isCode, isDone, list, sync, write } from '../files/disk.ts';
 import { textOf } from '../files/names.ts';
 import { livingHosts } from '../hosts/index.ts';
 import type { OnDisk } from '../on-disk.ts';
-import { copyFiles, namesIn, type Totals } from './files.ts';
+import { copyFiles, hasStates, namesIn, type Totals } from './files.ts';
 import {
   checkApart,
   checkNoRestore,
@@ -30,6 +30,7 @@ import {
   isUntouchedDatabase,
   markAsUsed,
   roleOfDatabase,
+  userTablesIn,
 } from './sqlite.ts';
 import { isStaging, persist, withStaging } from './staging.ts';
 
@@ -142,13 +143,43 @@ async function restoreDatabase(
     // A plain copy of a live database may have left all its states behind in the log.
     if (entities.length === 0 && !(await isUntouchedDatabase(source)))
       throw notABackup(source, 'it has no states');
+    if (role === 'data') await checkTablesStay(file, copy);
     await markAsUsed(copy);
     await persistCopy();
     // Damage to the present database may be the reason for the restore.
     const present = existsSync(file) ? await entitiesInDatabase(file).catch(() => []) : [];
     await hosts.ask([...entities, ...present]);
-    await exchange(data, hosts, () => [...away(companionsOf(data, 'SQLite'), staging), [copy, file]]);
+    // What SQLite cannot read may be any file of the user, named by mistake.
+    const kept: Move[] = role === 'damaged' ? [[file, `${file}.damaged-${Date.now()}`]] : [];
+    await exchange(data, hosts, () => [
+      ...away(companionsOf(data, 'SQLite'), staging),
+      ...kept,
+      [copy, file],
+    ]);
   });
+}
+
+async function checkTablesStay(file: string, copy: string): Promise<void> {
+  const restored = await userTablesIn(copy);
+  const lost = (await userTablesIn(file)).filter((table) => !restored.includes(table));
+  if (lost.length > 0)
+    throw new OptionsError(
+      'storage',
+      `nothing was restored, because ${file} has tables that the backup lacks: ${JSON.stringify(lost)}. Drop them, or restore into a new file`,
+    );
+}
+
+/** Any project may have a folder `keys` or `alarms`, which a mistyped path must not delete. */
+function checkNotForeign(keys: string): void {
+  if (existsSync(restoreMarkOf(keys)) || hasStates(dirname(keys))) return;
+  const isFilled = (path: string): boolean =>
+    existsSync(path) && (kindAt(path) !== 'files' || readdirSync(path).some((name) => !name.startsWith('.')));
+  const foreign = [keys, ...companionsOf(keys, 'files')].find(isFilled);
+  if (foreign !== undefined)
+    throw new OptionsError(
+      'storage',
+      `nothing was restored, because ${foreign} would be lost, and has no states of Beamish. Check the path, or restore into a new folder`,
+    );
 }
 
 async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Promise<void> {
@@ -157,6 +188,7 @@ async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Pr
   const manifests = [join(root, MANIFEST)].filter(isManifest);
   const isUsed = existsSync(join(root, 'open')) || existsSync(join(keys, ORIGIN));
   if (manifests.length > 0 && !isUsed) throw targetIsBackup(root);
+  if (!isUsed) checkNotForeign(keys);
   await withCopy(keys, backup, async ({ staging, copy, persistCopy }) => {
     checkTotals(backup, await copyFiles(backup, copy));
     await persistCopy();

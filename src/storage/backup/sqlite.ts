@@ -4,16 +4,17 @@
  */
 import { accessSync, constants } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import { COLUMNS, checkTables, isLocked, load } from '../sqlite/file.ts';
+import { COLUMNS, checkTables, hasLog, isLocked, load } from '../sqlite/file.ts';
 import { fromText } from '../sqlite/reader.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
 const BUSY_MS = 10_000;
+const OWN_TABLE = /^(sqlite_.*|entities|entity_(events|receipts|tables|rows|terms|places))$/;
 
 /** A string, so that it needs no file of its own in a bundle. */
 const PROGRAM = `
-const { parentPort, workerData: { file, sql, values } } = process.getBuiltinModule('node:worker_threads');
-const database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(file);
+const { parentPort, workerData: { file, readOnly, sql, values } } = process.getBuiltinModule('node:worker_threads');
+const database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(file, { readOnly });
 try {
   database.exec('PRAGMA busy_timeout = ${BUSY_MS}');
   parentPort.postMessage(database.prepare(sql).all(...values).map((row) => Object.values(row)[0]));
@@ -30,7 +31,8 @@ function query(file: string, sql: string, ...values: readonly string[]): Promise
       eval: true,
       execArgv: ['--no-warnings'],
       env: {},
-      workerData: { file, sql, values },
+      // As in `connectToRead`, the log of a crashed program stays as it is.
+      workerData: { file, readOnly: hasLog(file), sql, values },
     })
       .on('message', (rows: unknown[]) => {
         column = rows;
@@ -67,8 +69,8 @@ export async function markAsUsed(file: string): Promise<void> {
   await query(file, 'PRAGMA journal_mode = WAL');
 }
 
-/** Says what a restore would replace. An empty or damaged database counts as `data`. */
-export async function roleOfDatabase(file: string): Promise<'data' | 'backup' | 'foreign'> {
+/** Says what a restore would replace. An empty database counts as `data`. */
+export async function roleOfDatabase(file: string): Promise<'data' | 'backup' | 'foreign' | 'damaged'> {
   const sql = `SELECT CASE
     WHEN NOT EXISTS (SELECT 1 FROM sqlite_master) THEN 'data'
     WHEN (SELECT count(*) FROM pragma_table_info('entities') WHERE name IN (${COLUMNS.map(() => '?')})) < ${COLUMNS.length} THEN 'foreign'
@@ -80,11 +82,17 @@ export async function roleOfDatabase(file: string): Promise<'data' | 'backup' | 
     // A database that is locked, or that this user may not read, can be healthy.
     if (isLocked(error)) throw error;
     accessSync(file, constants.R_OK);
-    return 'data';
+    return 'damaged';
   }
 }
 
 export async function entitiesInDatabase(file: string): Promise<string[]> {
   const sql = `SELECT DISTINCT substr(key, 1, instr(key || '/', '/') - 1) FROM entities WHERE state IS NOT NULL`;
   return (await query(file, sql)).map(fromText);
+}
+
+/** Returns the tables that neither SQLite nor Beamish has made. */
+export async function userTablesIn(file: string): Promise<unknown[]> {
+  const tables = await query(file, "SELECT name FROM sqlite_master WHERE type = 'table'");
+  return tables.filter((name) => !OWN_TABLE.test(String(name)));
 }

@@ -44,6 +44,9 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/is full/, 'Free some space on the disk'],
 ];
 
+export const hasLog = (file: string): boolean =>
+  (statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
+
 /**
  * A read-only connection would leave the files `-wal` and `-shm` behind, so this one usually only refuses
  * writes. But if the log has commits, for example after a crash, such a connection would move them into the
@@ -52,8 +55,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 export function connectToRead(DatabaseSync: Sqlite['DatabaseSync'], file: string): Database | undefined {
   if (placeOf(file) === '')
     throw new MissingStorageError(`there is no file ${resolve(file)}. Give the file of sqlite()`);
-  const hasLog = (statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
-  const database = new DatabaseSync(file, { readOnly: hasLog });
+  const database = new DatabaseSync(file, { readOnly: hasLog(file) });
   let hasStates = false;
   try {
     database.exec(`PRAGMA query_only = ON; PRAGMA busy_timeout = ${READ_BUSY_MS}`);

@@ -84,7 +84,7 @@ export class Scan {
     return await this.#limited(reader, address, read());
   }
 
-  /** Lets `work` read all that is stored of a key, including its rows. */
+  /** Lets `work` read all that is stored of a key, including its rows. Only tests call this. */
   whole<T>(definition: Definition, key: string, work: (value: Value | undefined) => Promise<T>): Promise<T> {
     return this.look(definition, key, 'rows', work);
   }

@@ -129,9 +129,9 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     // Few snapshots run at a time, so that of a small key ends before the write.
     const small = await look(async (value) => {
       for (const entity of await awaitedBy(value)) awaited.add(entity);
-      return value.rows === undefined ? value.envelope : await whole(value, SMALL);
+      return value.rows === undefined ? value.envelope : ((await whole(value, SMALL)) ?? ('large' as const));
     });
-    if (small === undefined) return await look((value) => write(renamed(key), value));
+    if (small === 'large') return await look((value) => write(renamed(key), value));
     return small === 'gone' ? small : await write(renamed(key), { envelope: small });
   };
 

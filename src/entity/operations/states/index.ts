@@ -218,6 +218,7 @@ async function mayHave(access: Access, key: string): Promise<boolean> {
 async function openToPut(access: Access, key: string, repair: boolean): Promise<OpenKey> {
   const opened = await access.open(key, repair);
   try {
+    // The look itself decodes a short list of receipts, even without further work.
     await access.lookAtOpen(key, opened, repair ? readLists : async () => {});
     return opened;
   } catch (error) {
