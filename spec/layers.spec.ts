@@ -116,6 +116,7 @@ const OUTSIDE_FILES = [
   'discovery/kubernetes-api.ts',
   'entity/operations/states/access.ts',
   'storage/backup/files.ts',
+  'storage/backup/foreign.ts',
   'storage/backup/held-files.ts',
   'storage/backup/index.ts',
   'storage/backup/key-file.ts',

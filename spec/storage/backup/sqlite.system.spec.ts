@@ -65,17 +65,28 @@ describe('with SQLite', needsSqlite, () => {
     expect(await contentOf(join(top, 'next'))).toMatchObject({ 'cart/ada': { count: 3 } });
   });
 
-  it.each(['keys/id_rsa', 'keys/prod/tls', 'alarms/rules.yml'])(
+  it.each(['keys/id_rsa', 'keys/prod/tls', 'alarms/rules.yml', 'open/todo.md'])(
     'a restore of files does not delete %s',
     async (name) => {
       const { top, backup } = await prepared('files');
       const file = join(top, 'app', name);
       fs.mkdirSync(dirname(file), { recursive: true });
       fs.writeFileSync(file, 'mine\n');
-      await expect(states(local(join(top, 'app'))).restore(backup)).rejects.toThrow('would be lost');
+      await expect(states(local(join(top, 'app'))).restore(backup)).rejects.toThrow(
+        'not a storage of Beamish',
+      );
       expect(fs.readFileSync(file, 'utf8')).toBe('mine\n');
     },
   );
+
+  it('a restore of files replaces a folder whose states were deleted', async () => {
+    const { data, backup, saved } = await prepared('files');
+    for (const paths of [['keys'], ['keys/cart/ada', 'keys/cart/ben']]) {
+      for (const path of paths) fs.rmSync(join(data, path), { recursive: true });
+      await saved.restore(backup);
+      expect(await contentOf(data)).toEqual(OLD);
+    }
+  });
 
   it('a backup inside the app has the writes in the log, and keeps the locks of the app', async () => {
     const { top, data, saved } = await prepared('SQLite');

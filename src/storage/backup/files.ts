@@ -168,27 +168,13 @@ const sizeOf = (content: Content | undefined): number =>
  * Lists the keys that may have a file, most of them twice. Some file systems leave a file out of a listing
  * if a save replaces it meanwhile. The folder of such a key in `open` is never renamed.
  */
-function* keyNamesIn(root: string): Generator<string> {
+export function* keyNamesIn(root: string): Generator<string> {
   for (const folder of ['open', 'migrating', 'keys'])
     for (const entity of namesIn(join(root, folder))) {
       // Throws for a link to a volume that is not mounted, whose keys would be missing in the copy.
       if (folder === 'keys') statSync(join(root, folder, entity));
       for (const name of namesIn(join(root, folder, entity))) yield `${entity}/${name}`;
     }
-}
-
-/** Whether at least one file in `keys` is a state that can be read. */
-export function hasStates(root: string): boolean {
-  for (const name of keyNamesIn(root)) {
-    try {
-      const content = readKey(root, name, {})?.content;
-      if (Buffer.isBuffer(content)) parseFile(name, content);
-      if (content !== undefined && hasState(content)) return true;
-    } catch {
-      // The next file may be whole.
-    }
-  }
-  return false;
 }
 
 /** Lists the entries that belong to the storage. A missing folder has none. */

@@ -22,6 +22,7 @@ import { isDone, sync } from '../files/disk.ts';
 import type { OnDisk } from '../on-disk.ts';
 import { MissingStorageError } from '../reader.ts';
 import { copyFiles } from './files.ts';
+import { checkNotForeign } from './foreign.ts';
 import { checkApart, checkNoRestore, checkUsable, companionsOf, kindAt, MANIFEST } from './paths.ts';
 import { copyDatabase } from './sqlite.ts';
 import { persist, withStaging } from './staging.ts';
@@ -39,6 +40,7 @@ export async function writeBackup(onDisk: OnDisk, target: string): Promise<void>
       `there is no ${data}, so no backup was made. Give the path of ${onDisk.backend}()`,
     );
   checkUsable(onDisk, kind, data);
+  if (kind === 'files') checkNotForeign(data);
   checkApart(data, kind, target);
   checkFree(target, isFolder);
   await withStaging(dirname(target), async (staging) => {
@@ -48,10 +50,9 @@ export async function writeBackup(onDisk: OnDisk, target: string): Promise<void>
     const copy = isFolder ? join(made, 'keys') : made;
     if (kind === 'files') {
       const totals = await copyFiles(dirname(data), copy);
-      if (totals.keys === 0 && hasForeignFiles(data)) throw notAStorage(onDisk, 'has only other files');
       writeFileSync(join(made, MANIFEST), JSON.stringify(totals));
     } else {
-      if (!(await copyDatabase(data, copy))) throw notAStorage(onDisk, 'has no table of states');
+      if (!(await copyDatabase(data, copy))) throw notAStorage(onDisk);
       await isDone(chmod(copy, 0o600), 'EPERM', 'ENOTSUP', 'ENOSYS');
     }
     await persist(made);
@@ -62,15 +63,11 @@ export async function writeBackup(onDisk: OnDisk, target: string): Promise<void>
   });
 }
 
-const notAStorage = ({ path, backend }: OnDisk, why: string): OptionsError =>
+const notAStorage = ({ path, backend }: OnDisk): OptionsError =>
   new OptionsError(
     'storage',
-    `no backup was made, because ${path} is not a storage of Beamish: it ${why}. Give the path that your app gives to ${backend}()`,
+    `no backup was made, because ${path} is not a storage of Beamish: it has no table of states. Give the path that your app gives to ${backend}()`,
   );
-
-/** The folder `keys` of a storage has only folders and hidden files. */
-const hasForeignFiles = (keys: string): boolean =>
-  readdirSync(keys, { withFileTypes: true }).some((entry) => entry.isFile() && !entry.name.startsWith('.'));
 
 /** A folder may replace an empty one, unless that is a mount point. */
 function checkFree(target: string, isFolder: boolean): void {

@@ -4,7 +4,7 @@
  * No single rename can do that: a database has logs, and the folder `keys` may be a link, so its contents are
  * exchanged. A mark is on the disk during the renames, and no host starts while it is there.
  */
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../errors.ts';
@@ -13,7 +13,8 @@ import { isCode, isDone, list, sync, write } from '../files/disk.ts';
 import { textOf } from '../files/names.ts';
 import { livingHosts } from '../hosts/index.ts';
 import type { OnDisk } from '../on-disk.ts';
-import { copyFiles, hasStates, namesIn, type Totals } from './files.ts';
+import { copyFiles, namesIn, type Totals } from './files.ts';
+import { checkNotForeign } from './foreign.ts';
 import {
   checkApart,
   checkNoRestore,
@@ -62,6 +63,7 @@ export async function restoreBackup(onDisk: OnDisk, backup: string, hosts: HostC
   const present = kindAt(data) ?? kind;
   if (onDisk.backend === 'sqlite') checkUsable(onDisk, present, data);
   checkApart(data, kind, source);
+  if (present === 'files') checkNotForeign(data);
   if (present !== kind)
     throw new OptionsError(
       'path',
@@ -150,12 +152,12 @@ async function restoreDatabase(
     const present = existsSync(file) ? await entitiesInDatabase(file).catch(() => []) : [];
     await hosts.ask([...entities, ...present]);
     // What SQLite cannot read may be any file of the user, named by mistake.
-    const kept: Move[] = role === 'damaged' ? [[file, `${file}.damaged-${Date.now()}`]] : [];
-    await exchange(data, hosts, () => [
-      ...away(companionsOf(data, 'SQLite'), staging),
-      ...kept,
-      [copy, file],
-    ]);
+    const kept = `${file}.damaged-${Date.now()}`;
+    await exchange(data, hosts, () => {
+      const logs = companionsOf(data, 'SQLite').filter((path) => existsSync(path));
+      const keep = (path: string): Move => [path, kept + path.slice(file.length)];
+      return [...(role === 'damaged' ? [...logs, file].map(keep) : away(logs, staging)), [copy, file]];
+    });
   });
 }
 
@@ -169,26 +171,12 @@ async function checkTablesStay(file: string, copy: string): Promise<void> {
     );
 }
 
-/** Any project may have a folder `keys` or `alarms`, which a mistyped path must not delete. */
-function checkNotForeign(keys: string): void {
-  if (existsSync(restoreMarkOf(keys)) || hasStates(dirname(keys))) return;
-  const isFilled = (path: string): boolean =>
-    existsSync(path) && (kindAt(path) !== 'files' || readdirSync(path).some((name) => !name.startsWith('.')));
-  const foreign = [keys, ...companionsOf(keys, 'files')].find(isFilled);
-  if (foreign !== undefined)
-    throw new OptionsError(
-      'storage',
-      `nothing was restored, because ${foreign} would be lost, and has no states of Beamish. Check the path, or restore into a new folder`,
-    );
-}
-
 async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Promise<void> {
   const root = dirname(keys);
   const isNew = !existsSync(keys);
   const manifests = [join(root, MANIFEST)].filter(isManifest);
   const isUsed = existsSync(join(root, 'open')) || existsSync(join(keys, ORIGIN));
   if (manifests.length > 0 && !isUsed) throw targetIsBackup(root);
-  if (!isUsed) checkNotForeign(keys);
   await withCopy(keys, backup, async ({ staging, copy, persistCopy }) => {
     checkTotals(backup, await copyFiles(backup, copy));
     await persistCopy();

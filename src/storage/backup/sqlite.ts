@@ -9,7 +9,7 @@ import { fromText } from '../sqlite/reader.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
 const BUSY_MS = 10_000;
-const OWN_TABLE = /^(sqlite_.*|entities|entity_(events|receipts|tables|rows|terms|places))$/;
+const BUILT_IN_TABLE = /^(sqlite_.*|entities|entity_(events|receipts|tables|rows|terms|places))$/;
 
 /** A string, so that it needs no file of its own in a bundle. */
 const PROGRAM = `
@@ -94,5 +94,5 @@ export async function entitiesInDatabase(file: string): Promise<string[]> {
 /** Returns the tables that neither SQLite nor Beamish has made. */
 export async function userTablesIn(file: string): Promise<unknown[]> {
   const tables = await query(file, "SELECT name FROM sqlite_master WHERE type = 'table'");
-  return tables.filter((name) => !OWN_TABLE.test(String(name)));
+  return tables.filter((name) => !BUILT_IN_TABLE.test(String(name)));
 }

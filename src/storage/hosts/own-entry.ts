@@ -53,8 +53,8 @@ export class OwnEntry {
 
   #enter(): void {
     try {
+      // Repeats if a host with a higher number has appeared, which may have missed our entry.
       while (!this.knowsEarlier) {
-        // A host with a higher number may have read the list before our entry was there, so go behind it.
         this.#withdraw();
         this.#id = `${Math.max(0, ...this.list.ids().map(numberOf)) + 1}_${randomBytes(8).toString('hex')}`;
         this.#write();
