@@ -75,6 +75,19 @@ const noStreamIsStuck: Predicate = (cluster) => {
   return stuck.length === 0 || `bytes are stuck between ${stuck[0]}`;
 };
 
+/**
+ * Packet loss can delay a message by over 12 s. If that message is global's request to disconnect after the last fault,
+ * the nodes look converged until it arrives.
+ */
+const noSegmentIsLate: Predicate = (cluster) => {
+  const up = cluster.nodes().map(({ name }) => name);
+  for (const from of up)
+    for (const to of up)
+      if (from !== to && cluster.network.link(from, to).retransmitsUntilMs >= cluster.nowMs)
+        return `TCP still retransmits from ${from} to ${to}`;
+  return true;
+};
+
 /** After any faults, all nodes connect again and stay connected, and no link or monitor of a process that has ended is left. */
 async function membershipConverges(seed: number, planner: Planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'membership');
@@ -87,7 +100,7 @@ async function membershipConverges(seed: number, planner: Planner = randomPlan):
     cluster: { replay: replayOf(seed) },
     node: { discovery, netTickTime },
     always: [nodeEventsAlternate(), oneConnectionPerPair()],
-    eventually: [converged, noStreamIsStuck],
+    eventually: [converged, noStreamIsStuck, noSegmentIsLate],
     withinMs: 200_000,
     quietMs: 20_000,
     // Signals can take seconds. So wait until, at some moment, no link or monitor refers to a process that has ended.

@@ -121,6 +121,8 @@ export class Link {
   readonly #random: SeededRandom;
   /** When the queue of a link with limited bandwidth will be empty. */
   #emptyAtMs = 0;
+  /** When the last TCP segment that `loss` has delayed arrives. @internal */
+  retransmitsUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(settings: LinkSettings, random: SeededRandom) {
     this.settings = settings;
@@ -159,8 +161,10 @@ export class Link {
 
   streamLatencyMs(bytes: number, nowMs: number): number {
     let totalMs = this.#queueMs(bytes, nowMs) + this.latencyMs();
-    for (let lost = 0; lost < MAX_RETRANSMITS && this.#random.chance(this.settings.loss); lost++)
+    for (let lost = 0; lost < MAX_RETRANSMITS && this.#random.chance(this.settings.loss); lost++) {
       totalMs += RETRANSMIT_MS * 2 ** lost;
+      this.retransmitsUntilMs = Math.max(this.retransmitsUntilMs, nowMs + totalMs);
+    }
     return totalMs;
   }
 
