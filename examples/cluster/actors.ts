@@ -20,6 +20,9 @@ export const Talker = actor('talker', (_self, member: MemberName, greeted: (text
   };
 });
 
+/** One member spawns this actor on another member. */
+export const Scout = actor('scout', () => ({ where: () => `OS process ${process.pid}` }));
+
 const segmenter = new Intl.Segmenter(undefined, { granularity: 'grapheme' });
 
 export function answer(member: MemberName, text: string): string {

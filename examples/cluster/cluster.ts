@@ -15,6 +15,7 @@ import {
   type MemberEvent,
   type MemberName,
 } from './events.ts';
+import { whyNoMulticast } from './multicast.ts';
 import { type FakeProvider, startProvider } from './provider.ts';
 import { type ClusterState, INITIAL_STATE, reduce } from './state.ts';
 
@@ -37,6 +38,8 @@ export class Cluster {
   readonly ports: ClusterPorts;
   readonly cookie: string;
   readonly provider: FakeProvider;
+  /** Why multicast does not work on this machine. If it is set, the members use `hosts()` instead of gossip. */
+  readonly whyNoMulticast: string | undefined;
   readonly folder = mkdtempSync(join(tmpdir(), 'beamish-demo-'));
   /** When this signal is aborted, all pending promises of `until` reject. */
   readonly #signal: AbortSignal;
@@ -49,13 +52,21 @@ export class Cluster {
   static async create(cookie: string, signal: AbortSignal): Promise<Cluster> {
     let cluster: Cluster | undefined;
     const provider = await startProvider((event) => cluster?.emit(event));
-    cluster = new Cluster(await freePorts(), provider, cookie, signal);
+    const ports = await freePorts();
+    cluster = new Cluster(ports, await whyNoMulticast(ports.gossipPort), provider, cookie, signal);
     return cluster;
   }
 
-  private constructor(ports: ClusterPorts, provider: FakeProvider, cookie: string, signal: AbortSignal) {
+  private constructor(
+    ports: ClusterPorts,
+    whyNoMulticast: string | undefined,
+    provider: FakeProvider,
+    cookie: string,
+    signal: AbortSignal,
+  ) {
     this.provider = provider;
     this.ports = ports;
+    this.whyNoMulticast = whyNoMulticast;
     this.cookie = cookie;
     this.#signal = signal;
   }
@@ -106,6 +117,7 @@ export class Cluster {
       type: 'start',
       name,
       cookie: this.cookie,
+      strategy: this.whyNoMulticast === undefined ? 'gossip' : 'hosts',
       ...this.ports,
       providerPort: this.provider.port,
       folder: this.folder,

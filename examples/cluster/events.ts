@@ -11,6 +11,7 @@ export interface StartInstruction {
   readonly type: 'start';
   readonly name: MemberName;
   readonly cookie: string;
+  readonly strategy: 'gossip' | 'hosts';
   readonly gossipPort: number;
   readonly epmdPort: number;
   readonly providerPort: number;
@@ -21,6 +22,7 @@ export interface StartInstruction {
 export type Instruction =
   | StartInstruction
   | { readonly type: 'call'; readonly id: number; readonly to: MemberName; readonly text: string }
+  | { readonly type: 'spawn'; readonly on: MemberName }
   | { readonly type: 'place order' | 'pack order' }
   | { readonly type: 'stop' };
 
@@ -30,6 +32,7 @@ export type MemberEvent =
   | { readonly type: 'nodeup'; readonly node: MemberName; readonly peer: string }
   | { readonly type: 'nodedown'; readonly node: MemberName; readonly peer: string; readonly reason: string }
   | CallEvent
+  | SpawnEvent
   /** The member owns its share of the orders, so rebalancing will not move them. */
   | { readonly type: 'balanced'; readonly node: MemberName }
   /** The order's first step is committed. */
@@ -48,6 +51,14 @@ export interface CallEvent {
   readonly tookMs: number;
   /** The id of the instruction, or undefined for the calls that members make by themselves. */
   readonly id?: number;
+}
+
+/** `node` has spawned an actor on another node. `reply` says where the actor runs, or is the error. */
+export interface SpawnEvent {
+  readonly type: 'spawned';
+  readonly node: MemberName;
+  readonly ok: boolean;
+  readonly reply: string;
 }
 
 /** What the caller of the order has got: its result, or an error. */
@@ -93,6 +104,8 @@ export const CALLER: MemberName = 'ada';
 export const HOSTS = MEMBER_NAMES.filter((name) => name !== CALLER);
 
 export const HOST = '127.0.0.1';
+/** libcluster's multicast group. */
+export const GROUP = '233.252.1.32';
 
 export function nodeName(member: MemberName): string {
   return `${member}@${HOST}`;

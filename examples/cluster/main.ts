@@ -1,10 +1,11 @@
 /**
  * Three Node.js processes on this machine become one cluster. They find each other by gossip, call each
- * other's actors by name, and finish an order although the process that runs it is killed.
+ * other's actors by name, spawn an actor on another node, and finish an order although the process that runs
+ * it is killed. If multicast is blocked, they find each other by a list of names instead.
  *
  *   npm start              shows the cluster live; type a text, /kill cyd, /start cyd, /join or /quit
  *   npm start -- --plain   prints lines instead, also on a terminal
- *   npm start -- --once    runs all steps without input, and exits with 1 if one fails
+ *   npm start -- --once    runs all steps without input, and exits with 1 if one fails or multicast is blocked
  *
  * `npm start` works in a checkout of Beamish. In a project that has the packages beamish and tsx, write this
  * instead:
@@ -18,7 +19,7 @@ import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { Cluster } from './cluster.ts';
 import { CommandRunner, HELP, joinCommands, readCommand } from './commands.ts';
-import { runSteps, STEPS, STOP_STEP } from './steps.ts';
+import { noMulticastStep, runSteps, STEPS, STOP_STEP } from './steps.ts';
 import { eventLines } from './terminal/lines.ts';
 import { openLiveView } from './terminal/live.ts';
 import { clean } from './terminal/text.ts';
@@ -48,6 +49,10 @@ process.stdin.unref?.();
 
 async function runPlain(): Promise<boolean> {
   const stopPrinting = printEvents();
+  if (options.once && cluster.whyNoMulticast !== undefined) {
+    await cluster.stop();
+    return runSteps(cluster, [noMulticastStep(cluster.whyNoMulticast)]);
+  }
   const succeeded = await runSteps(cluster, STEPS, 0, quit.signal);
   if (succeeded && !options.once) {
     printJoinCommands();

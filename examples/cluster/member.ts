@@ -4,10 +4,11 @@
  * `cluster.ts` starts three of these processes and sends them instructions. It is not part of the cluster.
  */
 import { setTimeout } from 'node:timers/promises';
-import { global, gossip, local, type Node, startNode } from 'beamish';
-import { ACTORS, Talker } from './actors.ts';
+import { global, gossip, hosts, local, type Node, startNode } from 'beamish';
+import { ACTORS, Scout, Talker } from './actors.ts';
 import {
   CALLER,
+  GROUP,
   HOST,
   HOSTS,
   type Instruction,
@@ -31,7 +32,7 @@ let Order: ReturnType<typeof orderWith>;
 let timer: NodeJS.Timeout | undefined;
 
 async function start(instruction: StartInstruction): Promise<void> {
-  const { name, cookie, gossipPort, epmdPort, providerPort, folder } = instruction;
+  const { name, cookie, strategy, gossipPort, epmdPort, providerPort, folder } = instruction;
   Order = orderWith(providerAt(providerPort, name));
   node = await startNode({
     name: nodeName(name),
@@ -39,7 +40,12 @@ async function start(instruction: StartInstruction): Promise<void> {
     epmd: { port: epmdPort },
     // This example uses its own ports on the loopback interface, so that its nodes do not join other
     // clusters.
-    discovery: gossip({ port: gossipPort, multicastIf: HOST }),
+    discovery:
+      strategy === 'gossip'
+        ? gossip({ port: gossipPort, multicastAddr: GROUP, multicastIf: HOST })
+        : hosts(MEMBER_NAMES.map(nodeName)),
+    // Other nodes may spawn these actors here.
+    actors: [Scout],
     entities: name === CALLER ? [] : [Order],
     storage: local(folder),
   });
@@ -76,6 +82,11 @@ async function say(to: MemberName, text: string): Promise<string> {
   if (node.nodes().includes(nodeName(to))) await node.global.whenRegistered(ACTORS[to], { timeout: 30_000 });
   // No timeout: the call fails anyway when the other process ends or the connection is lost.
   return await node.client(Talker, global(ACTORS[to]), { timeout: Infinity }).say(text);
+}
+
+async function spawnScout(on: MemberName): Promise<string> {
+  const pid = await node.spawnOn(nodeName(on), Scout);
+  return await node.client(Scout, pid, { timeout: Infinity }).where();
 }
 
 function outcomeOf(reply: Promise<string>): Promise<{ ok: boolean; reply: string }> {
@@ -133,6 +144,10 @@ process.on('message', (instruction: Instruction) => {
     started = start(instruction);
   } else if (instruction.type === 'call') {
     void started.then(() => call(name, instruction.to, instruction.text, instruction.id));
+  } else if (instruction.type === 'spawn') {
+    void started
+      .then(() => outcomeOf(spawnScout(instruction.on)))
+      .then((outcome) => report({ type: 'spawned', node: name, ...outcome }));
   } else if (instruction.type === 'place order') {
     void started.then(() => placeOrder(name)).catch((error) => failed(name, error));
   } else if (instruction.type === 'pack order') {

@@ -7,6 +7,7 @@ import {
   nodeName,
   type ProviderEvent,
   type ResultEvent,
+  type SpawnEvent,
   type StepEvent,
 } from './events.ts';
 
@@ -18,6 +19,7 @@ export interface ClusterState {
   readonly steps: readonly StepEvent[];
   /** All requests that the provider has got. */
   readonly requests: readonly ProviderEvent[];
+  readonly spawned: SpawnEvent | undefined;
   readonly isPaid: boolean;
   readonly result: ResultEvent | undefined;
 }
@@ -58,6 +60,7 @@ export const INITIAL_STATE: ClusterState = {
   log: [],
   steps: [],
   requests: [],
+  spawned: undefined,
   isPaid: false,
   result: undefined,
 };
@@ -91,6 +94,8 @@ export function reduce(state: ClusterState, event: ClusterEvent, atMs: number): 
       return called(state, event, atMs);
     case 'request':
       return logged({ ...state, requests: [...state.requests, event] }, atMs, 'plain', requestText(event));
+    case 'spawned':
+      return { ...state, spawned: event };
     case 'paid':
       return { ...state, isPaid: true };
     case 'result':

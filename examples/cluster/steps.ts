@@ -2,7 +2,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { answer } from './actors.ts';
 import type { Cluster } from './cluster.ts';
-import { CALLER, HOSTS, MEMBER_NAMES, type MemberName, nodeName } from './events.ts';
+import { CALLER, HOST, HOSTS, MEMBER_NAMES, type MemberName, nodeName } from './events.ts';
 import { type ClusterState, isKilled, linked, PAIRS, upMembers } from './state.ts';
 
 interface Step {
@@ -12,11 +12,29 @@ interface Step {
   run(cluster: Cluster): Promise<string>;
 }
 
+const blocked = (why: string): string => `multicast is blocked on this machine (${why})`;
+
+/** `--once` is a check of gossip too, so it runs only this step if multicast is blocked. */
+export const noMulticastStep = (why: string): Step => ({
+  title: 'gossip needs multicast',
+  run: () =>
+    Promise.reject(
+      new Error(
+        `${blocked(why)}, so gossip cannot work. Allow UDP multicast on ${HOST}, or run npm start without --once`,
+      ),
+    ),
+});
+
 const CLUSTER_STEPS: readonly Step[] = [
   {
     title: 'three OS processes start',
     async run(cluster) {
       cluster.emit({ type: 'note', text: `orders are stored in ${cluster.folder}` });
+      if (cluster.whyNoMulticast !== undefined)
+        cluster.emit({
+          type: 'note',
+          text: `${blocked(cluster.whyNoMulticast)}, so the nodes use hosts() instead of gossip()`,
+        });
       for (const name of MEMBER_NAMES) cluster.start(name);
       await cluster.until(allUp, 'three nodes to start');
       return 'ada, ben and cyd run as three OS processes';
@@ -26,7 +44,8 @@ const CLUSTER_STEPS: readonly Step[] = [
     title: 'they look for each other',
     async run(cluster) {
       await cluster.until(allLinked, 'all pairs to connect');
-      return `they find each other by gossip: ${PAIRS.length} connections`;
+      const how = cluster.whyNoMulticast === undefined ? 'gossip' : 'hosts(), as multicast is blocked';
+      return `they find each other by ${how}: ${PAIRS.length} connections`;
     },
   },
   {
@@ -38,6 +57,18 @@ const CLUSTER_STEPS: readonly Step[] = [
       ]);
       await Promise.all(calls);
       return `they call each other's actors by cluster-wide names: ${calls.length} calls`;
+    },
+  },
+  {
+    title: 'ada spawns an actor on ben',
+    async run(cluster) {
+      cluster.send('ada', { type: 'spawn', on: 'ben' });
+      await cluster.until((state) => allUp(state) && state.spawned !== undefined, 'the new actor');
+      const { ok, reply } = cluster.state.spawned!;
+      if (!ok) throw new Error(`ada could not spawn an actor on ben: ${reply}`);
+      if (reply !== `OS process ${cluster.state.members.ben.osPid}`)
+        throw new Error(`the new actor runs in ${reply}, which is not ben`);
+      return `ada spawns an actor on ben, and it answers from ${reply}`;
     },
   },
 ];

@@ -60,6 +60,8 @@ describe('`npm start`', { timeout: 600_000 }, () => {
     const first = /Step 1 runs on (\w+)/.exec(text)?.[1];
     expect(text).toContain(`${first} has ended (SIGKILL)`);
     expect(text).toMatch(new RegExp(`Step 2 runs on (?!${first})`));
+    const ben = /ben starts as process (\d+)/.exec(text)?.[1];
+    expect(text).toContain(`ada spawns an actor on ben, and it answers from OS process ${ben}`);
     expect(text).toContain('counts 1 request, 1 charge');
     expect(all.filter((line) => line.length > 80)).toEqual([]);
     expect((await closed)[0]).toBe(0);
