@@ -563,6 +563,7 @@ export class Runtime {
       limits,
       connect: (nodeName, whereabouts) => this.#connectAt(nodeName, whereabouts),
       connected: (nodeName) => this.connections.up(nodeName) !== undefined,
+      isHiddenPeer: (nodeName) => this.connections.up(nodeName)?.peer.hidden === true,
       hasRestarted: (nodeName, creation) => {
         const known = this.connections.up(nodeName)?.peer.creation;
         return known !== undefined && creation !== undefined && known !== creation;

@@ -127,6 +127,10 @@ export class ConnectQueue {
     return this.#entries.get(name)?.failures ?? 0;
   }
 
+  isTrying(name: string): boolean {
+    return this.#entries.get(name)?.phase === 'trying';
+  }
+
   originOf(name: string): Origin | undefined {
     return this.#entries.get(name)?.origin;
   }

@@ -16,6 +16,7 @@ import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
 import { atMost } from '../platform/wait.ts';
+import { Answers } from './answers.ts';
 import { AWAY_BACKOFF_MS, ConnectQueue, type MissingNode } from './connect-queue.ts';
 import { isAway, isOtherName, kindOf, OTHER_COOKIE, UNRESOLVED } from './failures.ts';
 import { watchOwnHost } from './own-host.ts';
@@ -39,6 +40,8 @@ export interface DiscoveryOptions {
   readonly connected: (nodeName: string) => boolean;
   /** Whether the node is connected, and its connection is from before its last start. */
   readonly hasRestarted?: (nodeName: string, creation: number | undefined) => boolean;
+  /** Whether the node is connected and hidden, so that it tells a new node of no other nodes. */
+  readonly isHiddenPeer?: (nodeName: string) => boolean;
   /** Reports the port of a node, connected or not. */
   readonly heard: (nodeName: string, whereabouts: Whereabouts & { readonly port: number }) => void;
   readonly disconnect: (nodeName: string) => void;
@@ -108,6 +111,7 @@ export class Discovery {
     this.#strategies = [...this.#topologies].map(([topology, own]) => {
       const search = this.#settling.add(topology, own.strategy.kind);
       let answeredMs = Number.NEGATIVE_INFINITY;
+      const answers = new Answers();
       const context: Omit<StrategyContext, 'env' | 'failed'> = {
         topology,
         self,
@@ -131,11 +135,18 @@ export class Discovery {
             ? options.hasRestarted?.(nodeName, whereabouts?.creation) === true
             : this.#queue.originOf(nodeName) === undefined;
           if (!isConnected) this.#found(nodeName, topology, whereabouts);
+          else if (!isNew && !options.isHiddenPeer?.(nodeName)) answers.heard(nodeName);
           const nowMs = this.#clock.nowMs();
           const needsAnswer = isNew || (!isConnected && nowMs - answeredMs >= ANSWER_PAUSE_MS);
           if (!needsAnswer || nodeName === self.name) return;
           answeredMs = nowMs;
-          strategy.announce();
+          const othersHaveAnswered = answers.watch(nodeName);
+          // A connection or an attempt also tells that node of this one, unless it is older than the
+          // heartbeat: then it may belong to the time before a restart.
+          const isReached = () =>
+            !isConnected &&
+            (this.#connected(nodeName, topology, own) || (isNew && this.#queue.isTrying(nodeName)));
+          strategy.announce(() => !(othersHaveAnswered() && isReached()));
         },
         gone: (nodeName) => void this.#gone(nodeName, topology),
         ignored: (nodeName, reason) => {

@@ -61,8 +61,7 @@ export interface GossipOptions {
    * number of connected nodes, up to four fifths of the longest. With more than the default, nodes with
    * libcluster find this node later.
    *
-   * Nodes also answer the heartbeat of one that is not connected: within 100 ms, or 1 ms for each of their
-   * connections if that is longer.
+   * A new node does not wait for this pause, because a few nodes answer its first heartbeat.
    * @default 5000
    */
   readonly heartbeatPause?: number;

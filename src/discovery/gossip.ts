@@ -161,8 +161,8 @@ const EXPLANATIONS: Readonly<Record<Exclude<IgnoredCause, Foreign>, string>> = {
 };
 
 /**
- * Up to 100 nodes answer the first heartbeat of a new node within this time. The delay is
- * random, so they do not answer together.
+ * A cluster of up to 100 nodes answers the first heartbeat of a new node within this time. The delay is
+ * random, so most nodes hear the first answers before their own is due, and need not send it.
  */
 const ANNOUNCE_WITHIN_MS = 100;
 /** How long a starting node listens for the other answers after the first one. It allows for latency. */
@@ -200,8 +200,8 @@ class GossipDriver {
   /** Whether the latest heartbeat came back. Its further copies are not reported to the state machine. */
   #hasEcho = false;
   #noEchoReported = false;
-  /** Whether a heartbeat for a new node will be sent soon. */
-  #announces = false;
+  /** For each new node that awaits the next answer: whether that node still needs it. */
+  readonly #awaitedAnswers: (() => boolean)[] = [];
   #unlistedReported = false;
   readonly #received: EventPoint;
   readonly #clocks = () => ({
@@ -253,20 +253,18 @@ class GossipDriver {
         this.#actor.send({ type: 'stop' });
         this.#close();
       },
-      announce: () => this.#announce(),
+      announce: (isNeeded = () => true) => this.#announce(isNeeded),
     };
   }
 
   /** A large cluster spreads its answers over 1 ms for each node, which limits their rate. */
-  #announce(): void {
+  #announce(isNeeded: () => boolean): void {
     const { env, connectedNodes } = this.#context;
-    if (this.#announces) return;
+    if (this.#awaitedAnswers.push(isNeeded) > 1) return;
     const withinMs = Math.max(ANNOUNCE_WITHIN_MS, connectedNodes());
-    this.#announces = true;
     env.clock.setTimeout(
       () => {
-        this.#announces = false;
-        this.#sendHeartbeat();
+        if (this.#awaitedAnswers.splice(0).some((isStillNeeded) => isStillNeeded())) this.#sendHeartbeat();
       },
       env.random.between(0, withinMs),
     );

@@ -78,8 +78,11 @@ export interface StrategyHandle {
    * Discovery calls this function when the strategy has found a node that has just started, and at most once
    * a second for other nodes that are not connected. A strategy that sends the name of this node to others
    * sends it soon, because that node may not have found any node yet.
+   *
+   * A strategy that waits before it sends can call `isNeeded` after the wait. The result is false if enough
+   * other nodes have answered in the meantime.
    */
-  announce?(): void;
+  announce?(isNeeded?: () => boolean): void;
 }
 
 /**

@@ -93,8 +93,8 @@ export class SupervisedStrategy {
     await this.#end();
   }
 
-  announce(): void {
-    this.#handle?.announce?.();
+  announce(isNeeded: () => boolean): void {
+    this.#handle?.announce?.(isNeeded);
   }
 
   #crashed(scope: StrategyScope, error: unknown): void {

@@ -335,7 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'nodes do not answer the first heartbeat of a new node',
     file: 'discovery/discovery.ts',
-    find: 'strategy.announce();',
+    find: 'strategy.announce(() => !(othersHaveAnswered() && isReached()));',
     replace: '',
     caughtBy: 'restartsKeepStates',
   },
