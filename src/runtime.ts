@@ -31,6 +31,7 @@ import {
 } from './cluster/index.ts';
 import { Discovery, type Whereabouts } from './discovery/index.ts';
 import { type JoinedOptions, type JoiningNode, joined } from './discovery/joined.ts';
+import { QUIET_MS } from './discovery/settling.ts';
 import { Entities } from './entity/index.ts';
 import type { MissingHost } from './entity/placement/host-events.ts';
 import type { NodeToRegister } from './epmd/client.ts';
@@ -406,6 +407,7 @@ export class Runtime {
     const treeStarted = this.#tree.start();
     if (Object.keys(this.options.exports).length > 0) startTaskSupervisor(this.processes);
     const entitiesStarted = this.entities.start();
+    this.#awaitCluster();
     // A handshake takes several turns of the event loop, so the system processes exist before the first peer
     // is connected.
     this.connections.ready();
@@ -483,6 +485,27 @@ export class Runtime {
     });
     if (global.isPresent) this.processes.globals = global;
     return global;
+  }
+
+  /** Global names wait for the nodes that discovery finds, and for the earlier hosts of a folder. */
+  #awaitCluster(): void {
+    const { siblings } = this.entities;
+    const hasDiscovery = Object.keys(this.options.discovery).length > 0;
+    if (!this.global.isPresent || !(hasDiscovery || siblings.hasUnjoined)) return;
+    const found = (): string[] =>
+      (this.discovery?.missing() ?? []).flatMap(({ name, origin, error, foundAtMs }) => {
+        // Only the sender of a datagram is known to exist. A listed address may belong to a dead machine.
+        const mayLive =
+          origin.whereabouts?.from !== undefined || this.env.clock.nowMs() - foundAtMs < QUIET_MS;
+        return (mayLive && error === undefined) || this.connections.isAnswering(name) ? name : [];
+      });
+    this.global.awaitCluster({
+      whyUnsettled: () =>
+        hasDiscovery && this.discovery === undefined
+          ? 'discovery has not started'
+          : this.discovery?.whyUnsettled,
+      connecting: () => [...found(), ...siblings.connecting],
+    });
   }
 
   #makeEntities(): Entities {

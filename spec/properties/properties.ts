@@ -36,6 +36,7 @@ import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { densePlan, type Planner } from './dense.ts';
 import { limitsHold, lostPermitsEnd } from './limiters.ts';
 import { locksAreFreed } from './locks.ts';
+import { startingNodesRespectNames } from './starting-nodes.ts';
 import { onlyDurableStatesShow } from './states.ts';
 import { tablesAreSortedMaps } from './tables.ts';
 import { CallWorkload } from './workloads/calls.ts';
@@ -510,6 +511,7 @@ export const PROPERTIES = {
   actorGuaranteesHold,
   namesAndGroupsAgree,
   locksAreFreed,
+  startingNodesRespectNames,
   foreignNodesStayOut,
   replayedGossipChangesNothing,
   costsAreBounded,

@@ -12,6 +12,8 @@
  *   when the target ends.
  * - To a routed address: the `AddressRouter` finds the process, and goes on in one of the first two ways.
  *
+ * On a starting node, a call to an unknown global name first waits for the names of the cluster.
+ *
  * From another node, the answer is `{Ref, Reply}`. Even a late answer never reaches a mailbox, because `Ref`
  * shows that it belongs to a call. Between two Beamish nodes, the control message CALL replaces the monitor
  * and the request, and REPLY replaces the answer and the removal of the monitor.
@@ -30,6 +32,7 @@ import {
   At,
   addressOf,
   describeDestination,
+  Global,
   isRouted,
   type RoutedAddress,
 } from './destination.ts';
@@ -55,7 +58,7 @@ import { awaitRun, ticketIn } from './runs.ts';
 import { isHandle, readerOf } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
 
-type Target = Process | Pid | At | RoutedAddress;
+type Target = PendingCall['target'];
 
 export class Calls {
   readonly pending: PendingCalls;
@@ -100,7 +103,8 @@ export class Calls {
       const once = options && this.#onceOf(options);
       // Only the router can repeat a call.
       if (once !== undefined) target = to as RoutedAddress;
-      const copies = once !== undefined || (isRouted(to) && system.router!.wantsCopies(to));
+      const copies =
+        once !== undefined || target instanceof Global || (isRouted(to) && system.router!.wantsCopies(to));
       call = this.#make(
         caller,
         target,
@@ -120,11 +124,34 @@ export class Calls {
     this.pending.add(call, options?.timeout ?? DEFAULT_CALL_TIMEOUT_MS, options?.signal);
     if (call.settled) return call.promise;
     call.monitors = options?.monitor !== false;
-    if (target instanceof Process) {
-      if (!system.messages.post(target, call, caller.pid)) this.fail(call, 'refused', MAILBOX_FULL);
-    } else if (isRouted(target)) system.router!.dispatch(call, target);
-    else this.transmit(call, target);
+    this.#dispatch(call, target);
     return call.promise;
+  }
+
+  #dispatch(call: PendingCall, target: Target): void {
+    const system = this.#system;
+    if (target instanceof Process) {
+      if (!system.messages.post(target, call, call.caller.pid)) this.fail(call, 'refused', MAILBOX_FULL);
+    } else if (isRouted(target)) system.router!.dispatch(call, target);
+    else if (target instanceof Global) this.#awaitName(call, target);
+    else this.transmit(call, target);
+  }
+
+  /** The call goes on in the very turn in which the name arrives, so that no later call overtakes it. */
+  #awaitName(call: PendingCall, to: Global): void {
+    const { unlisten } = call;
+    const stop = this.#system.globals!.whenKnown(to.name, () => {
+      try {
+        call.target = this.#targetFor(call.caller, to);
+        this.#dispatch(call, call.target);
+      } catch (error) {
+        this.pending.reject(call, ofCall(error, false));
+      }
+    });
+    call.unlisten = () => {
+      unlisten?.();
+      stop();
+    };
   }
 
   #onceOf({
@@ -150,6 +177,7 @@ export class Calls {
     if (system.stopping && isOutside)
       throw new ExitError(SHUTDOWN, system.node, `${system.node} is stopping`);
     const target = system.messages.resolve(to);
+    if (target === undefined && to instanceof Global && system.globals?.whyStarting !== undefined) return to;
     if (target === undefined)
       throw new ExitError(NOPROC, describeDestination(to), noTargetText(to, system.globals !== undefined));
     if (target === caller) {
@@ -353,7 +381,7 @@ export class Calls {
 
   #settled(call: PendingCall): void {
     const { target } = call;
-    if (isRouted(target)) return;
+    if (isRouted(target) || target instanceof Global) return;
     if (!isRemote(target)) {
       target.extras?.unanswered?.delete(call);
       return;

@@ -14,6 +14,9 @@ export interface GlobalRegistry {
    * on every connected node. The name is free again after `unregister`, when the process ends, and when its
    * node is disconnected.
    *
+   * A starting node with discovery first waits for its first lookup, and for the names of the nodes that it
+   * finds. That wait counts towards `timeout`.
+   *
    * If this node cannot reach a member that has just joined through a third node, it tries six times, for
    * about 45 seconds. Meanwhile its own `register()`, `reRegister()` and `unregister()` wait, and so do nodes
    * that join through it. After a change has waited 25 seconds, the node gives up that member. Other nodes
@@ -35,7 +38,7 @@ export interface GlobalRegistry {
    * @throws NameTakenError if the name is taken
    * @throws ExitError if the process belongs to this node and has ended
    * @throws OptionsError if this node has no global names, as a hidden node
-   * @throws CallTimeoutError if the lock that protects the global names was not free in time
+   * @throws CallTimeoutError after `timeout` ms. The message says which node or lock has caused the delay
    */
   register(name: GlobalName | unknown, pid: AnyPid, options?: RegisterOptions): Promise<boolean>;
 
@@ -104,7 +107,8 @@ export interface GlobalRegistry {
 
   /**
    * Sets a lock on several nodes, as Erlang's `global:set_lock/3` does. While it is set, no other requester
-   * can lock the same resource.
+   * can lock the same resource. Without the option `nodes`, a starting node first waits for its cluster, as
+   * in `register`.
    *
    * @param id - `tuple(resource, requester)`, two values of your choice. Any other value is the resource.
    * Then the process that holds the lock is the requester.
@@ -222,6 +226,12 @@ export interface LockOptions {
   readonly nodes?: readonly string[];
   /** How often to try again after a refusal. @default Infinity */
   readonly retries?: number;
+  /**
+   * Milliseconds until the wait for the lock rejects with CallTimeoutError. The function of `trans` may run
+   * longer. `delLock` waits for no lock.
+   * @default Infinity
+   */
+  readonly timeout?: number;
   /** Aborts the wait for the lock. The promise rejects with the signal's reason, and no lock stays set. */
   readonly signal?: AbortSignal;
   /**

@@ -1,7 +1,7 @@
 /** Says in the error of a call without an answer what the called process has been doing, and since when. */
 import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
-import { At, describeDestination, isRouted } from './destination.ts';
+import { At, describeDestination, Global, isRouted } from './destination.ts';
 import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from './pending-calls.ts';
 import { BUSY, Process } from './process.ts';
 import { describePid } from './reasons.ts';
@@ -82,7 +82,8 @@ function describeWork({ doing, forMs, waitsFor, waiting, answersLater, paused }:
 }
 
 export function describeTarget({ target }: PendingCall): string {
-  if (isRouted(target) || target instanceof Pid || target instanceof At) return describeDestination(target);
+  if (isRouted(target) || target instanceof Pid || target instanceof At || target instanceof Global)
+    return describeDestination(target);
   return `${describePid(target.pid)} (${target.label})`;
 }
 
@@ -117,6 +118,7 @@ export class LateCalls {
       this.#system.sink.isConnecting?.(target.node) === true;
     const who = describeReceiver(call) + (isConnecting ? ', whose node is not connected yet,' : '');
     const late = `no answer from ${who} within ${call.timeoutMs} ms`;
+    if (target instanceof Global) return `${late}: ${this.#system.globals?.whyStarting}`;
     if (call.method === undefined) return late;
     if (call.awaitsRun)
       return `call of ${call.method} failed: ${late}; unless it is still queued, its run has begun, and goes on. To wait longer, give the call a longer timeout. In a task, use call()`;

@@ -14,7 +14,7 @@ import { Atom, atom, fitsAtom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import type { CallTiming } from './call-timing.ts';
-import { type At, type RoutedAddress, withKey } from './destination.ts';
+import { type At, type Global, type RoutedAddress, withKey } from './destination.ts';
 import type { Once } from './once.ts';
 import type { PlainCallOptions } from './options.ts';
 import type { Deadline } from './overload.ts';
@@ -46,7 +46,7 @@ export class PendingCall {
    * The process, or its address on another node. If a router finds the process, this changes each time that
    * the process moves.
    */
-  target: Process | Pid | At | RoutedAddress;
+  target: Process | Pid | At | RoutedAddress | Global;
   readonly method: string | undefined;
   readonly args: readonly unknown[];
   /** The request, if `method` is undefined. */
@@ -102,7 +102,7 @@ export class PendingCall {
 
   constructor(
     caller: Caller,
-    target: Process | Pid | At | RoutedAddress,
+    target: Process | Pid | At | RoutedAddress | Global,
     method: string | undefined,
     args: readonly unknown[],
     request: unknown,

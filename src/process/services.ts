@@ -147,6 +147,13 @@ export interface AddressRouter {
 
 export interface GlobalResolver {
   whereis(name: GlobalName): Pid | undefined;
+  /** Why a name that `whereis` does not find may exist all the same. Undefined once the node has joined. */
+  readonly whyStarting: string | undefined;
+  /**
+   * Calls `listener` once, when the name appears or `whyStarting` becomes undefined. Returns the function
+   * that ends the wait.
+   */
+  whenKnown(name: GlobalName, listener: () => void): () => void;
 }
 
 export interface Registry {

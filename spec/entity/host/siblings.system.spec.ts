@@ -248,6 +248,17 @@ describe('a host of local() that cannot join', () => {
     expect([await added, await first.ask('read')]).toEqual([2, '2']);
   });
 
+  it('takes no global lock until a frozen process has joined', { tags: ['slow'] }, async () => {
+    await (await startProcess()).ask('add');
+    const [{ pid, node }] = await livingHosts(join(data, 'keys'));
+    process.kill(pid, 'SIGSTOP');
+    const { global } = await start();
+    const outcome = await global.setLock('migration', { timeout: 100 }).catch(String);
+    process.kill(pid, 'SIGCONT');
+    expect(outcome).toContain(`no connection to ${node}`);
+    expect(await global.trans('migration', () => global.members())).toEqual([node]);
+  });
+
   it('is each but one of the processes that start together', async () => {
     const all = await Promise.all([1, 2, 3, 4].map((n) => startProcess({ cookie: `${nodes.cookie}-${n}` })));
     const outcomes = all.map((one) => Promise.race([one.ask('read'), one.printed(/gets no keys/)]));

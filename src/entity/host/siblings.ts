@@ -58,7 +58,12 @@ export class Siblings {
     return this.#joins.some(({ hasUnjoined }) => hasUnjoined);
   }
 
-  /** Waits for the connections, and for the global names, because registering a taken name kills a holder. */
+  /** The earlier hosts to which the first connection is under way. */
+  get connecting(): string[] {
+    return this.#joins.flatMap(({ connecting }) => connecting);
+  }
+
+  /** Waits for the connections, and for the global names, so that `whereis()` finds them. */
   connected(): Promise<void> {
     const { system, options } = this.#core;
     const tried = Promise.all(this.#joins.map(({ tried }) => tried));

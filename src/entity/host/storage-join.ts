@@ -96,6 +96,12 @@ export class StorageJoin {
     return this.#unjoined.size > 0;
   }
 
+  get connecting(): string[] {
+    return [...this.#unjoined.values()].flatMap(({ phase, host }) =>
+      phase === 'connecting' ? host.node : [],
+    );
+  }
+
   #schedule(): void {
     if (this.#isClosed) return;
     const isWaiting = this.#entities.some(({ whyBarred }) => whyBarred !== undefined);
@@ -125,7 +131,7 @@ export class StorageJoin {
       if (!hosts.some((one) => one.id === id)) this.#unjoined.delete(id);
     for (const host of hosts) this.#approach(host);
     for (const hosted of this.#entities) this.#decide(hosted, unreadable);
-    if ([...this.#unjoined.values()].every(({ phase }) => phase !== 'connecting')) this.#onTried();
+    if (this.connecting.length === 0) this.#onTried();
   }
 
   #approach(host: ListedHost): void {

@@ -11,6 +11,8 @@
  * send the result to all nodes of both. If both partitions have the same name for different processes, a
  * *resolver* decides which process keeps it: the function that the name was registered with.
  *
+ * A starting node has an empty table, so its changes, locks and calls wait (`first-join.ts`).
+ *
  * This file is the API. `server.ts` is the name server, and `machine.ts` decides what the name server does.
  * Connections belong to `cluster/`: the name server only asks for them (`Net`, `new-members.ts`).
  * `runtime.ts` creates the one `GlobalRegistry` of a node.
@@ -20,7 +22,7 @@ import { checkMs, checkOneOf, checkOptions } from '../../checks.ts';
 import { CallTimeoutError, ExitError, NameTakenError, OptionsError } from '../../errors.ts';
 import { tellEach } from '../../platform/listeners.ts';
 import type { Logger } from '../../platform/logger.ts';
-import { waitFor } from '../../platform/wait.ts';
+import { waitFor, within } from '../../platform/wait.ts';
 import type * as api from '../../process/global-registry.ts';
 import type {
   ChangeOptions,
@@ -49,7 +51,9 @@ import { equalTerms } from '../../term/order.ts';
 import { inspectTerm } from '../../term/print.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
 import type { Outcome } from './actions.ts';
-import type { GlobalMachine } from './machine.ts';
+import { Deadlines } from './deadlines.ts';
+import { FirstJoin, JOIN_WAIT_MS, type Search } from './first-join.ts';
+import type { MachineView } from './machine.ts';
 import { GLOBAL_NAME_SERVER } from './messages.ts';
 import { NameTable } from './names.ts';
 import type { Change } from './registrar.ts';
@@ -61,10 +65,13 @@ export type { Net };
 export { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER };
 
 const CHANGE_OPTIONS = ['timeout', 'signal'] as const;
-/** If a node takes longer to join, we assume that it has no global names. */
-const JOIN_WAIT_MS = 5_000;
 /** A join can keep the lock on names for half a minute. */
 const DEFAULT_CHANGE_TIMEOUT_MS = 60_000;
+
+const withTimeout = (options: ChangeOptions): ChangeOptions => ({
+  ...options,
+  timeout: options.timeout ?? DEFAULT_CHANGE_TIMEOUT_MS,
+});
 
 export interface GlobalRegistryOptions {
   readonly processes: ProcessSystem;
@@ -88,16 +95,30 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
   };
   /** Visible nodes that did not join in time. Later changes of names do not wait for them. */
   readonly #notJoining = new Set<string>();
-  /** Rejects the promises of `whenRegistered` when the node stops. */
+  /** Rejects the waits for a name and for the first join when the node stops. */
   readonly #waiting = new Set<(error: unknown) => void>();
-  #machine: Pick<GlobalMachine, 'known' | 'unsynced'> | undefined;
+  readonly #deadlines: Deadlines;
+  /** Called when the first join ends, or the node stops. */
+  readonly #afterFirstJoin = new Set<() => void>();
+  /** Undefined unless this node is starting. */
+  #firstJoin: FirstJoin | undefined;
+  #machine: MachineView | undefined;
   #lastRequest = 0;
+  #isStopped = false;
 
   /** @internal */
   constructor(options: GlobalRegistryOptions) {
     this.#o = options;
     this.#resolvers = new Resolvers(options.processes, options.logger);
-    this.#locks = new UserLocks(options.processes, options.net.visible, options.answerLimitMs);
+    const { processes, net, answerLimitMs } = options;
+    this.#deadlines = new Deadlines(processes, net, () => this.whyStarting ?? this.#whyIncomplete());
+    this.#locks = new UserLocks({
+      processes,
+      deadlines: this.#deadlines,
+      visible: net.visible,
+      started: (signal) => this.#started(signal),
+      answerLimitMs,
+    });
   }
 
   /** @internal */
@@ -131,7 +152,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     this.#requirePresence();
     checkOptions('', options, CHANGE_OPTIONS);
     const kept = copyTerm(name);
-    if (this.#table.get(kept) === undefined) return false;
+    if (this.#firstJoin === undefined && this.#table.get(kept) === undefined) return false;
     const { done } = await this.#change({ kind: 'unregister', name: kept }, options);
     return done;
   }
@@ -171,7 +192,18 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     this.#requirePresence();
     checkOptions('', options, ['nodes', ...CHANGE_OPTIONS]);
     const nodes = options.nodes === undefined ? this.#o.net.visible() : checkNodes(options.nodes, 0);
-    await this.#request('beamish_sync', [nodes.map(atom)], options);
+    const describe = (): [string, string] => {
+      const open = nodes.filter(
+        (node) => node !== this.#o.processes.node && !this.#machine?.synced.includes(node),
+      );
+      return [
+        `exchange global names with ${open.join(', ')}`,
+        'check that all nodes can connect to each other',
+      ];
+    };
+    await this.#deadlines.run(withTimeout(options), describe, (signal) =>
+      this.#request('beamish_sync', [nodes.map(atom)], { signal }),
+    );
   }
 
   // ---- events
@@ -231,6 +263,64 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     return await this.#locks.trans(id, fn, options);
   }
 
+  // ---- the start of the node
+
+  /** Makes changes, locks and calls wait until this node has joined the nodes that it finds. @internal */
+  awaitCluster(search: Search): void {
+    const { processes, logger, net, answerLimitMs } = this.#o;
+    this.#firstJoin = new FirstJoin({
+      clock: processes.clock,
+      logger,
+      net,
+      search,
+      machine: () => this.#machine,
+      limitMs: answerLimitMs,
+      ended: () => this.#endFirstJoin(),
+    });
+  }
+
+  /** @internal */
+  get whyStarting(): string | undefined {
+    if (this.#firstJoin === undefined || this.#isStopped) return undefined;
+    return `this node is still starting, and ${this.#firstJoin.why}`;
+  }
+
+  /** @internal */
+  whenKnown(name: unknown, listener: () => void): () => void {
+    const known = (): void => {
+      stop();
+      listener();
+    };
+    const unlisten = this.on('registered', (other) => {
+      if (equalTerms(other, name)) known();
+    });
+    const stop = (): void => {
+      unlisten();
+      this.#afterFirstJoin.delete(known);
+    };
+    this.#afterFirstJoin.add(known);
+    return stop;
+  }
+
+  #started(signal: AbortSignal): Promise<void> | undefined {
+    if (this.#firstJoin === undefined) return undefined;
+    if (this.#isStopped) return Promise.reject(stoppedError(this.#o.processes.node));
+    return waitFor<void>([signal], (resolve, reject) => {
+      this.#waiting.add(reject);
+      this.#afterFirstJoin.add(resolve);
+      return () => {
+        this.#waiting.delete(reject);
+        this.#afterFirstJoin.delete(resolve);
+      };
+    });
+  }
+
+  #endFirstJoin(): void {
+    this.#firstJoin = undefined;
+    for (const node of this.unsynced) this.#notJoining.add(node);
+    for (const listener of this.#afterFirstJoin) listener();
+  }
+
   // ---- for the runtime
 
   /** @internal */
@@ -268,7 +358,10 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
 
   /** @internal */
   stop(): void {
+    this.#isStopped = true;
+    this.#firstJoin?.stop();
     for (const reject of [...this.#waiting]) reject(stoppedError(this.#o.processes.node));
+    for (const listener of this.#afterFirstJoin) listener();
   }
 
   /** Functions that Erlang and Elixir nodes call on this node. @internal */
@@ -320,20 +413,37 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
       throw new OptionsError('global', `${processes.node} has no global names: ${absence}`);
   }
 
-  async #change(change: Change, options: ChangeOptions): Promise<Outcome> {
-    await this.#joined(options.signal);
+  #change(change: Change, options: ChangeOptions): Promise<Outcome> {
+    const { kind, name } = change;
     const { pid, resolver } = change.kind === 'unregister' ? {} : change;
-    return await this.#request('beamish_change', [atom(change.kind), change.name, pid, resolver], options);
+    const describe = (): [string, string] => [
+      `${kind === 'unregister' ? kind : 'register'} the global name ${inspectTerm(name)}`,
+      'the lock that protects the global names was not free. Retry later, or give a longer timeout',
+    ];
+    return this.#deadlines.run(withTimeout(options), describe, async (signal) => {
+      await this.#started(signal);
+      // The wait for silent nodes outlasts a short timeout, so that the next change need not wait for them.
+      await within([signal], () => this.#joined());
+      return await this.#request('beamish_change', [atom(kind), name, pid, resolver], { signal });
+    });
+  }
+
+  #whyIncomplete(): string | undefined {
+    const unconnected = this.members().filter((node) => !this.#o.net.isConnected(node));
+    const joining = [...unconnected, ...this.unsynced.filter((node) => !this.#notJoining.has(node))];
+    return joining.length === 0
+      ? undefined
+      : `this node has not exchanged names with ${joining.join(', ')} yet`;
   }
 
   /** Connected nodes must join first, so that they also get the next change of a name. */
-  async #joined(signal: AbortSignal | undefined): Promise<void> {
+  async #joined(): Promise<void> {
     const { unsynced } = this;
     for (const node of this.#notJoining) if (!unsynced.includes(node)) this.#notJoining.delete(node);
     const joining = unsynced.filter((node) => !this.#notJoining.has(node));
     if (joining.length === 0) return;
     try {
-      await this.sync({ nodes: joining, timeout: JOIN_WAIT_MS, ...(signal === undefined ? {} : { signal }) });
+      await this.#request('beamish_sync', [joining.map(atom)], { timeout: JOIN_WAIT_MS });
     } catch (error) {
       if (!(error instanceof CallTimeoutError)) throw error;
       for (const node of this.unsynced) if (joining.includes(node)) this.#notJoining.add(node);
@@ -342,7 +452,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
 
   async #request(method: string, args: readonly unknown[], options: ChangeOptions): Promise<Outcome> {
     const { processes } = this.#o;
-    const { timeout = DEFAULT_CHANGE_TIMEOUT_MS, signal } = options;
+    const { timeout = Number.POSITIVE_INFINITY, signal } = options;
     this.#lastRequest += 1;
     const request = this.#lastRequest;
     const to = new At(processes.node, atom(GLOBAL_NAME_SERVER));

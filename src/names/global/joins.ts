@@ -117,6 +117,11 @@ export class Joins {
     this.#o = options;
   }
 
+  /** The rest of the peer's partition. Undefined unless the peer has begun a join. */
+  membersOf(node: string): readonly string[] | undefined {
+    return this.#joins.get(node)?.hello?.members.filter((one) => one !== this.#o.members.self);
+  }
+
   isCurrent(node: string, myTag: unknown): boolean {
     return this.#joins.get(node)?.myTag === myTag;
   }

@@ -70,6 +70,8 @@ export type GlobalEvent =
   | { readonly type: 'sync'; readonly request: number; readonly nodes: readonly string[] }
   | { readonly type: 'withdraw'; readonly request: number };
 
+export type MachineView = Pick<GlobalMachine, 'known' | 'synced' | 'unsynced' | 'membersOf'>;
+
 export class GlobalMachine {
   readonly #self: string;
   readonly #table: NameTable;
@@ -161,6 +163,10 @@ export class GlobalMachine {
   /** Whether a node is a member to which this node has not connected yet. */
   isNewMember(node: string): boolean {
     return this.#members.isUnconnected(node);
+  }
+
+  membersOf(node: string): readonly string[] | undefined {
+    return this.#joins.membersOf(node);
   }
 
   get synced(): string[] {

@@ -45,6 +45,7 @@ export class Resolvers {
   readonly #logger: Logger;
   /** Names that were registered with a function of this program. */
   readonly #functions = new TermMap<Registration>();
+  readonly #reported = new WeakSet<Pid>();
 
   constructor(processes: ProcessSystem, logger: Logger) {
     this.#processes = processes;
@@ -104,13 +105,20 @@ export class Resolvers {
     }
   }
 
+  /** Logs each killed process once, even if this node has both the resolver and the process. */
+  reportKill(name: unknown, loser: Pid, winner: Pid | undefined): void {
+    if (this.#reported.has(loser)) return;
+    this.#reported.add(loser);
+    const keeper = winner === undefined ? 'No process' : `The process ${winner}`;
+    this.#logger.warn(
+      'registry',
+      `${loser} is killed in a conflict over the global name ${inspectTerm(name)}, which two nodes registered while they were not connected. ${keeper} keeps the name. To avoid the kill, see the option resolve of register()`,
+    );
+  }
+
   #randomExit(name: unknown, pid1: Pid, pid2: Pid): Pid {
     const [winner, loser] = byNode(pid1, pid2);
-    const text = inspectTerm(name);
-    this.#logger.info(
-      'registry',
-      `killing ${loser}: ${winner} has the same global name ${text} and keeps it`,
-    );
+    this.reportKill(name, loser, winner);
     this.#processes.exit(loser, KILL);
     return winner;
   }

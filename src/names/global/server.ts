@@ -20,6 +20,7 @@ import {
   type Deferred,
   Down,
   GEN_CAST,
+  KILLED,
   mfa,
   NOCONNECTION,
   NORMAL,
@@ -37,7 +38,7 @@ import type { Action, Clash, Role } from './actions.ts';
 import { NO_ANSWER } from './joins.ts';
 import { hold } from './locks.ts';
 import { ConnectFirst, cannotReach, expulsionCause } from './loopback-name.ts';
-import { type GlobalEvent, GlobalMachine, MALFORMED, MS_PER_NAME } from './machine.ts';
+import { type GlobalEvent, GlobalMachine, MALFORMED, type MachineView, MS_PER_NAME } from './machine.ts';
 import { GLOBAL_NAME_SERVER, inSync } from './messages.ts';
 import type { NameTable } from './names.ts';
 import { NewMembers } from './new-members.ts';
@@ -59,7 +60,7 @@ export interface ServerListener {
   unregistered(name: unknown, pid: Pid): void;
   conflict(conflict: GlobalConflict): void;
   /** `machine` belongs to the name server that has just started. */
-  started(machine: Pick<GlobalMachine, 'known' | 'unsynced'>): void;
+  started(machine: MachineView): void;
 }
 
 export interface ServerOptions {
@@ -110,6 +111,8 @@ class NameServer {
   readonly #newMembers: NewMembers;
   readonly #connectFirst: ConnectFirst;
   readonly #monitors = new Map<Pid, Ref>();
+  /** Processes of this node. The kill from a resolver arrives before the news of the conflict. */
+  readonly #killed = new WeakSet<Pid>();
   readonly #timers = new Map<number, unknown>();
   readonly #requests = new Map<number, Deferred>();
   /** Nodes that were connected when this name server started. It has to connect to them again. */
@@ -246,6 +249,7 @@ class NameServer {
 
   #down({ pid, ref, reason }: Down): void {
     if (!(pid instanceof Pid)) return;
+    if (reason === KILLED && pid.node === this.#self.node) this.#killed.add(pid);
     const isCurrent = (): boolean => this.#roles.server.alive && this.#monitors.get(pid)?.key === ref.key;
     const ended = (): void => {
       if (isCurrent() && this.#monitors.delete(pid)) this.#stepLater({ type: 'down', pid });
@@ -351,6 +355,8 @@ class NameServer {
       case 'conflict': {
         const { name, pids, winner } = action;
         logger.debug('registry', () => `name conflict name=${inspectTerm(name)} winner=${winner}`);
+        for (const pid of pids)
+          if (pid !== winner && this.#killed.has(pid)) this.#o.resolvers.reportKill(name, pid, winner);
         listener.conflict({ name, pids, winner });
         return;
       }

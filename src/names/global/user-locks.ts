@@ -24,27 +24,35 @@ import { copyTerm } from '../../term/index.ts';
 import { inspectTerm } from '../../term/print.ts';
 import { TermMap } from '../../term/term-map.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
+import type { Deadlines } from './deadlines.ts';
 import { bossOf, hold, retryPauseMs } from './locks.ts';
 import { delLock, GLOBAL_NAME_SERVER, type Lock, setLock } from './messages.ts';
 
-const LOCK_OPTIONS = ['nodes', 'retries', 'signal', 'holder'] as const;
+const LOCK_OPTIONS = ['nodes', 'retries', 'timeout', 'signal', 'holder'] as const;
 
 /** The processes that hold one lock, by the node on which it is set. */
 type Holders = Map<string, Process>;
 
+export interface UserLocksOptions {
+  readonly processes: ProcessSystem;
+  readonly deadlines: Deadlines;
+  readonly visible: () => readonly string[];
+  /** Resolves when a starting node has joined its cluster. Returns undefined after that. */
+  readonly started: (signal: AbortSignal) => Promise<void> | undefined;
+  /** How long a node may take to answer. After that, the lock is set without it. */
+  readonly answerLimitMs: number;
+}
+
 export class UserLocks {
+  readonly #o: UserLocksOptions;
   readonly #processes: ProcessSystem;
-  readonly #visible: () => readonly string[];
-  readonly #answerLimitMs: number;
   /** The owner of locks without the option `holder`. */
   #defaultOwner: Process | undefined;
   readonly #held = new WeakMap<Process, TermMap<Holders>>();
 
-  /** @param answerLimitMs - how long a node may take to answer. After that, the lock is set without it. */
-  constructor(processes: ProcessSystem, visible: () => readonly string[], answerLimitMs: number) {
-    this.#processes = processes;
-    this.#answerLimitMs = answerLimitMs;
-    this.#visible = visible;
+  constructor(options: UserLocksOptions) {
+    this.#o = options;
+    this.#processes = options.processes;
   }
 
   /** Returns false if a node still refuses the lock at the last retry. */
@@ -53,7 +61,7 @@ export class UserLocks {
     const kept = copyTerm(id);
     const owner = this.#owner(options.holder);
     const lock = lockOf(kept, owner.pid);
-    const holders = await this.#acquire(lock, this.#nodes(options), owner, options);
+    const holders = await this.#acquire(lock, owner, options);
     if (holders === undefined) return false;
     const locks = this.#held.get(owner) ?? new TermMap<Holders>();
     this.#held.set(owner, locks);
@@ -82,15 +90,14 @@ export class UserLocks {
     checkOptions('', options, LOCK_OPTIONS);
     const kept = copyTerm(id);
     const processes = this.#processes;
-    const nodes = this.#nodes(options);
     const ownsOwner = options.holder === undefined;
     const owner = ownsOwner ? processes.start(hold, []) : this.#owner(options.holder);
     const lock = lockOf(kept, owner.pid);
     try {
-      const holders = await this.#acquire(lock, nodes, owner, options);
+      const holders = await this.#acquire(lock, owner, options);
       if (holders === undefined) {
         const resource = inspectTerm(lock.elements[0]);
-        const where = `one of the nodes ${nodes.join(', ')}`;
+        const where = `one of the nodes ${this.#nodes(options).join(', ')}`;
         throw new NameTakenError(
           id,
           `cannot lock ${resource}: another process has the lock on ${where}, after ${options.retries} retries`,
@@ -113,25 +120,41 @@ export class UserLocks {
     }
   }
 
-  async #acquire(
+  #acquire(lock: Lock, owner: Process, options: LockOptions): Promise<Holders | undefined> {
+    return this.#o.deadlines.run(
+      options,
+      () => [
+        `lock ${inspectTerm(lock.elements[0])}`,
+        'another process has the lock. Retry later, or give a longer timeout',
+      ],
+      (signal) => this.#tryRepeatedly(lock, owner, options, signal),
+    );
+  }
+
+  async #tryRepeatedly(
     lock: Lock,
-    nodes: readonly string[],
     owner: Process,
-    { retries = Number.POSITIVE_INFINITY, signal }: LockOptions,
+    options: LockOptions,
+    signal: AbortSignal,
   ): Promise<Holders | undefined> {
+    const { retries = Number.POSITIVE_INFINITY } = options;
     checkNumber('retries', retries, 0, Number.POSITIVE_INFINITY);
+    const started = options.nodes === undefined ? this.#o.started(signal) : undefined;
+    if (started !== undefined) await started;
     for (let tries = 0; ; tries++) {
-      signal?.throwIfAborted();
+      signal.throwIfAborted();
+      // Nodes come and go while another process has the lock.
+      const nodes = this.#nodes(options);
       if (!owner.alive) throw deadError(owner);
       const holders: Holders = new Map();
       let isSet = false;
       try {
-        isSet = (await this.#try(lock, nodes, owner, holders)) && signal?.aborted !== true;
+        isSet = (await this.#try(lock, nodes, owner, holders, signal)) && !signal.aborted;
       } finally {
-        if (!isSet) await this.#release(lock, holders);
+        if (!isSet) await this.#release(lock, holders, signal);
       }
       if (isSet) return holders;
-      signal?.throwIfAborted();
+      signal.throwIfAborted();
       if (tries >= retries) return undefined;
       await this.#pause(tries + 1, owner, signal);
     }
@@ -142,12 +165,18 @@ export class UserLocks {
    * unless none answers.
    * @param holders - receives the holders, even if a node refuses
    */
-  async #try(lock: Lock, nodes: readonly string[], owner: Process, holders: Holders): Promise<boolean> {
+  async #try(
+    lock: Lock,
+    nodes: readonly string[],
+    owner: Process,
+    holders: Holders,
+    signal: AbortSignal,
+  ): Promise<boolean> {
     const boss = bossOf(nodes);
     for (const group of [[boss], nodes.filter((node) => node !== boss)]) {
       const asked = new Map(group.map((node) => [node, this.#startHolder(owner)]));
       for (const [node, holder] of asked) holders.set(node, holder);
-      const replies = await this.#ask(asked, setLock(lock));
+      const replies = await this.#ask(asked, setLock(lock), signal);
       for (const [node, holder] of asked) {
         if (replies.get(node) === true) continue;
         // If the node handles the request later, it frees the lock, because it finds that the holder has
@@ -170,24 +199,27 @@ export class UserLocks {
     return holder;
   }
 
-  async #release(lock: Lock, holders: Holders): Promise<void> {
+  /** After an abort, only the end of the holders frees the lock. */
+  async #release(lock: Lock, holders: Holders, signal?: AbortSignal): Promise<void> {
     const living = new Map([...holders].filter(([, holder]) => holder.alive));
     try {
-      await this.#ask(living, delLock(lock));
+      await this.#ask(living, delLock(lock), signal);
     } finally {
       for (const holder of living.values()) this.#processes.end(holder, NORMAL, undefined);
     }
   }
 
   /** Nodes that do not answer are missing in the result. */
-  async #ask(holders: Holders, request: Tuple): Promise<ReadonlyMap<string, unknown>> {
+  async #ask(holders: Holders, request: Tuple, signal?: AbortSignal): Promise<ReadonlyMap<string, unknown>> {
     const processes = this.#processes;
+    const options = { timeout: this.#o.answerLimitMs, ...(signal === undefined ? {} : { signal }) };
     const answers = new Map<string, unknown>();
     const ask = async ([node, holder]: readonly [string, Process]): Promise<void> => {
       const to = new At(node, atom(GLOBAL_NAME_SERVER));
       try {
-        answers.set(node, await processes.askTerm(to, request, { timeout: this.#answerLimitMs }, holder));
+        answers.set(node, await processes.askTerm(to, request, options, holder));
       } catch (error) {
+        signal?.throwIfAborted();
         // If this node's own name server has ended, its locks are lost.
         if (node === processes.node || !holder.alive) throw error;
       }
@@ -209,7 +241,7 @@ export class UserLocks {
   }
 
   #nodes({ nodes }: LockOptions): readonly string[] {
-    return nodes === undefined ? [this.#processes.node, ...this.#visible()] : checkNodes(nodes, 1);
+    return nodes === undefined ? [this.#processes.node, ...this.#o.visible()] : checkNodes(nodes, 1);
   }
 
   #owner(pid: Pid | undefined): Process {

@@ -1,0 +1,144 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { actor, global, gossip, hosts, type Node } from '../../../src/index.ts';
+import { SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
+
+const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
+const List = actor('list', () => {
+  const items: unknown[] = [];
+  return { add: (item: unknown) => items.push(item), read: () => items };
+});
+
+let cluster: SimCluster;
+let warnings: string[];
+beforeEach(() => {
+  cluster = new SimCluster({ seed: 1, latencyMs: 5 });
+  warnings = [];
+});
+afterEach(() => cluster.dispose());
+
+const start = (name: string, options: SimNodeOptions = {}): Promise<Node> =>
+  cluster.start(name, {
+    discovery: gossip({ secret: 'sim' }),
+    log: { debug() {}, info() {}, error() {}, warn: (line: string) => warnings.push(`${name} ${line}`) },
+    ...options,
+  });
+
+/** Starts a node that has the name `list` and the lock `migration`. */
+async function holder(name: string, options?: SimNodeOptions): Promise<Node> {
+  const node = await start(name, options);
+  await cluster.run(node.global.register('list', node.spawn(List)));
+  await cluster.run(node.global.setLock('migration'));
+  return node;
+}
+
+type Limits = { timeout?: number; signal?: AbortSignal };
+const CHANGES = {
+  register: (node: Node, limits: Limits): Promise<unknown> =>
+    node.global.register('new', node.spawn(List), limits),
+  trans: (node: Node, limits: Limits): Promise<unknown> => node.global.trans('new', () => {}, limits),
+};
+const WAITS = Object.entries({
+  ...CHANGES,
+  call: (node: Node, limits: Limits): Promise<unknown> => node.client(List, global('list'), limits).add(1),
+});
+
+describe('a starting node', () => {
+  it('gets neither a taken name nor a held lock', async () => {
+    await holder(B);
+    const a = await start(A);
+    const named = a.global.register('list', a.spawn(List), { ifTaken: 'false' });
+    const locked = a.global.setLock('migration', { retries: 0 });
+    expect(await cluster.run(Promise.all([named, locked]))).toEqual([false, false]);
+  });
+
+  it('frees a name that it does not know yet', async () => {
+    const b = await holder(B);
+    expect(await cluster.run((await start(A)).global.unregister('list'))).toBe(true);
+    expect(b.global.registered()).toEqual([]);
+  });
+
+  it('delivers calls to a name in order, with the arguments as they were, but not those that have timed out', async () => {
+    await holder(B);
+    const a = await start(A);
+    const list = a.client(List, global('list'));
+    const late = a
+      .client(List, global('list'), { timeout: 1 })
+      .add('late')
+      .catch((error: unknown) => error);
+    const item = { count: 1 };
+    void list.add(item);
+    item.count = 2;
+    const read = a.global.whenRegistered('list').then(() => list.read());
+    expect(await cluster.run(read)).toEqual([{ count: 1 }]);
+    expect(await late).toMatchObject({ code: 'CallTimeoutError', mayHaveRun: false });
+  });
+
+  it('fails a call with noproc if the cluster does not have the name, beside a dead address too', async () => {
+    await holder(B);
+    cluster.partition([A], [B]);
+    const a = await start(A, { discovery: hosts([B]) });
+    await expect(cluster.run(a.call(global('other'), 'read'))).rejects.toThrow('noproc');
+  });
+
+  it('waits for nothing without discovery', async () => {
+    const a = await start(A, { discovery: {} });
+    for (const change of Object.values(CHANGES)) await cluster.run(change(a, { timeout: 1 }));
+    await expect(a.call(global('list'), 'read')).rejects.toThrow('noproc');
+  });
+
+  it('does not wait for the names of a node that has none', async () => {
+    await start(B, { registry: false });
+    expect(await cluster.run(CHANGES.register(await start(A), { timeout: 1_000 }))).toBe(true);
+  });
+
+  it.each(WAITS)(
+    'ends the wait of %s at its timeout, its signal, and the stop of the node',
+    async (_, wait) => {
+      const a = await start(A);
+      await expect(cluster.run(wait(a, { timeout: 100 }))).rejects.toThrow(
+        /100 ms: this node is still starting/,
+      );
+      const controller = new AbortController();
+      const aborted = wait(a, { signal: controller.signal });
+      controller.abort(new Error('enough'));
+      await expect(aborted).rejects.toThrow('enough');
+      const stopped = wait(a, {}).catch((error: unknown) => error);
+      await cluster.run(a.stop());
+      expect(await stopped).toMatchObject({ code: 'ExitError' });
+    },
+  );
+
+  it.each(WAITS)('names the frozen member that delays its %s', async (_, wait) => {
+    await holder(B);
+    await cluster.run(CHANGES.trans(await start(C), {}));
+    cluster.pause(C);
+    await expect(cluster.run(wait(await start(A), { timeout: 10_000 }))).rejects.toThrow(C);
+  });
+});
+
+it.each(Object.entries(CHANGES))(
+  'a late %s names only the frozen node, and works after its return',
+  async (_, change) => {
+    const [a, , c] = [await start(A), await start(B), await start(C)];
+    await cluster.advance(3_000);
+    cluster.pause(B);
+    // This node keeps the lock on names while it waits for the frozen node.
+    void c.global.register('other', c.spawn(List));
+    await cluster.advance(100);
+    await expect(cluster.run(change(a, { timeout: 3_000 }))).rejects.toThrow(
+      `3000 ms: no answer from ${B}. `,
+    );
+    cluster.resume(B);
+    await cluster.run(change(c, { timeout: 3_000 }));
+  },
+);
+
+it.each([
+  [A, B],
+  [B, A],
+])('the node of a killed process logs the conflict once if %s connects', async (from, to) => {
+  for (const name of [A, B]) await holder(name, { discovery: {} });
+  await cluster.run(cluster.node(from).connect(to));
+  await cluster.advance(1_000);
+  expect(warnings.filter((line) => line.startsWith(B))).toEqual([expect.stringMatching(/is killed .*list/)]);
+});
