@@ -89,6 +89,15 @@ const noSegmentIsLate: Predicate = (cluster) => {
   return true;
 };
 
+/** For a condition that begins the quiet time, but need not hold at its end: a lossy link keeps delaying ticks. */
+function heldOnce(predicate: Predicate): Predicate {
+  let result: ReturnType<Predicate> = false;
+  return (cluster) => {
+    if (result !== true) result = predicate(cluster);
+    return result;
+  };
+}
+
 /** After any faults, all nodes connect again and stay connected, and no link or monitor of a process that has ended is left. */
 async function membershipConverges(seed: number, planner: Planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'membership');
@@ -101,7 +110,7 @@ async function membershipConverges(seed: number, planner: Planner = randomPlan):
     cluster: { replay: replayOf(seed) },
     node: { discovery, netTickTime },
     always: [nodeEventsAlternate(), oneConnectionPerPair()],
-    eventually: [converged, noStreamIsStuck, noSegmentIsLate],
+    eventually: [converged, noStreamIsStuck, heldOnce(all(converged, noStreamIsStuck, noSegmentIsLate))],
     withinMs: 200_000,
     quietMs: 20_000,
     // Signals can take seconds. So wait until, at some moment, no link or monitor refers to a process that has ended.
