@@ -1,6 +1,7 @@
 import { EncodeError } from '../errors.ts';
 import { isUnsendable } from '../process/index.ts';
 import { ByteWriter } from '../term/bytes/writer.ts';
+import { TermDecoder } from '../term/index.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
 
 /** A message with a state also contains its key, its alarms and the names of nodes. */
@@ -10,7 +11,7 @@ const KEPT_BYTES = 65_536;
 
 /** The format is that of messages between Beamish nodes, so the same values can be saved. */
 export class StateCodec {
-  readonly #payload = new MsgpackPayload();
+  readonly #payload = new MsgpackPayload({ terms: Object.assign(new TermDecoder(), { cachesPids: false }) });
   /** Undefined while it is in use: a getter of one state may encode another. */
   #writer: ByteWriter | undefined;
   /** The longest state. */

@@ -37,7 +37,8 @@ export class Pid<T = unknown> {
   // esbuild breaks private methods of other classes that have the same name as a field in `#field in this`.
   // So the fields `#pidWire`, `#refKey` and `#slot` have names that occur only once.
   #pidWire: Uint8Array | undefined = undefined;
-  #process: LocalProcess | undefined = undefined;
+  /** Null if a node of this program has made the pid, and no process runs with it. */
+  #process: LocalProcess | null | undefined = undefined;
   /** Never set. It only carries the type. */
   declare readonly __answers?: (type: T) => T;
 
@@ -73,12 +74,17 @@ export class Pid<T = unknown> {
    * node of the program, or to a stopped node with the same name. @internal
    */
   get process(): LocalProcess | undefined {
-    return #pidWire in this ? this.#process : undefined;
+    return #pidWire in this ? (this.#process ?? undefined) : undefined;
   }
 
   /** @internal */
   set process(process: LocalProcess | undefined) {
-    this.#process = process;
+    this.#process = process ?? null;
+  }
+
+  /** Whether the pid's own node has made this object, which it shows by setting `process`. @internal */
+  get isOriginal(): boolean {
+    return #pidWire in this && this.#process !== undefined;
   }
 
   [PRINT](): string {
@@ -134,8 +140,9 @@ export function publishPid(pid: Pid): void {
   if (!pid.isGenuine) return;
   const { node, id, serial, creation } = pid;
   const key = pidKey(node, id, serial, creation);
-  // The pid of a running process replaces any other object with the same parts.
-  if (pid.process !== undefined) pids.set(key, pid);
+  // The original replaces any other object with the same parts, even after its process has ended. Such an
+  // object can be left from an earlier simulation, whose seed gave its nodes the same creations.
+  if (pid.isOriginal) pids.set(key, pid);
   else if (pids.get(key) === undefined)
     pids.set(key, localNodes.get(node)?.pidOf(id, serial, creation) ?? pid);
 }

@@ -16,6 +16,8 @@ const PID_SLOTS = 256;
 export class IdentifierReader extends TermCursor {
   /** The atoms in the header of the current frame. ATOM_CACHE_REF contains an index into them. */
   atomRefs: readonly Atom[] = [];
+  /** Turn it off in a decoder that outlives nodes: a later simulation makes new pids with the same parts. */
+  cachesPids = true;
   /** If this number changes while a part of a term is read, the part contains an ATOM_CACHE_REF. */
   protected cacheRefsRead = 0;
   private readonly atomTable: (Atom | undefined)[] = new Array(ATOM_SLOTS).fill(undefined);
@@ -118,7 +120,7 @@ export class IdentifierReader extends TermCursor {
     )
       return known;
     const made = internPid(node, id, serial, creation);
-    this.pidTable[slot] = made;
+    if (this.cachesPids) this.pidTable[slot] = made;
     return made;
   }
 
