@@ -20,6 +20,7 @@ export const ELIXIR = [
   'src/elixir/lib/beamish/encoder.ex',
   'src/elixir/lib/beamish/entity.ex',
   'src/elixir/lib/beamish/error.ex',
+  'src/elixir/lib/beamish/reply_error.ex',
   'src/elixir/lib/beamish/stream.ex',
   'src/elixir/nodejs/lib/nodejs.ex',
 ];

@@ -89,10 +89,9 @@ export class ForeignNode {
   static startElixirNode(cookie: string, epmdPort: number): ForeignNode {
     const path = (file: string) => fileURLToPath(new URL(file, import.meta.url));
     // The other modules need the struct of run.ex. A file is required only once.
-    const modules = ['stream.ex', 'entity/run.ex', 'entity/*.ex', 'entity.ex'].flatMap((file) => [
-      '-r',
-      path(`../src/elixir/lib/beamish/${file}`),
-    ]);
+    const modules = ['reply_error.ex', 'stream.ex', 'entity/run.ex', 'entity/*.ex', 'entity.ex'].flatMap(
+      (file) => ['-r', path(`../src/elixir/lib/beamish/${file}`)],
+    );
     const [command, prefix] = otpCommand('elixir');
     const args = [
       '--name',

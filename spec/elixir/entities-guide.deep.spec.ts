@@ -25,7 +25,7 @@ it('the code of the guide "Entities from Elixir" works', needs('Erlang', 'Elixir
   onTestFinished(() => void host.kill('SIGKILL'));
   await once(host.stdout, 'data');
 
-  expect(examples).toHaveLength(3);
+  expect(examples).toHaveLength(6);
   for (const code of examples) expect(await cluster.run(code)).toBe(/# (.+)$/.exec(code)![1]);
 
   await cluster.run(read('../interop/fixtures/live-view.exs'));

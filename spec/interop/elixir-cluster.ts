@@ -64,7 +64,8 @@ export class ElixirCluster {
     const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.#folder, LIBRARY);
     // `call.ex` needs a guard of `run.ex`.
     const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
-    for (const file of ['stream.ex', ...parts, 'entity.ex'])
+    const errors = (await readdir(library)).filter((file) => file === 'reply_error.ex');
+    for (const file of [...errors, 'stream.ex', ...parts, 'entity.ex'])
       await cluster.run(await readFile(join(library, file), 'utf8'));
     await cluster.run(HELPERS);
     return cluster;

@@ -19,7 +19,15 @@ import { isOfProgram } from './drain.ts';
 import { type Deadline, type Remaining, remainingIn } from './overload.ts';
 import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall } from './pending-calls.ts';
 import type { Monitor, Process } from './process.ts';
-import { DRAINING, describePid, isUnsendable, notRunReason, replyErrorOf, replyReason } from './reasons.ts';
+import {
+  codedReply,
+  DRAINING,
+  describePid,
+  isUnsendable,
+  notRunReason,
+  replyErrorOf,
+  replyReason,
+} from './reasons.ts';
 import { isOfCall } from './refs.ts';
 import { isHandle } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
@@ -184,6 +192,12 @@ export class Answers {
       const what = error.data === undefined ? error.message : this.#valueFor(from, caller, error.data);
       this.sendAnswer(from, caller, tag, tuple(ERROR, what));
     }
+  }
+
+  /** For a caller in Elixir that has asked for the code and the message too. */
+  answerCodedError(from: Answering, caller: Pid, tag: unknown, error: ReplyError): void {
+    const reply = codedReply(error, (data) => this.#valueFor(from, caller, data));
+    this.sendAnswer(from, caller, tag, reply);
   }
 
   /**

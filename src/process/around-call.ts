@@ -17,7 +17,7 @@ export interface IncomingCall {
   readonly method: string;
   /** The arguments of the method. */
   readonly args: readonly unknown[];
-  /** What the caller has set with `withContext()`. Empty for callers on Erlang and Elixir nodes. */
+  /** What the caller has set with `withContext()`, or in Elixir with `:context` of `Beamish.Entity`. */
   readonly context: CallContext;
 }
 

@@ -286,6 +286,14 @@ export function reasonForBeam(reason: unknown, convert = (data: unknown) => data
   return tuple(new ErrorReason(error), tuple(REPLY, data === undefined ? data : convert(data)));
 }
 
+const CODED_REPLY = atom('$beamish:reply_error');
+
+/** Returns the term from which the Elixir package makes a `Beamish.ReplyError`. */
+export function codedReply(error: ReplyError, convert = (data: unknown) => data): Tuple {
+  const { code = 'ReplyError', message, data } = partsOfReply(error);
+  return tuple(CODED_REPLY, code, message.toWellFormed(), convert(data));
+}
+
 /** The reverse of `replyReason`. Returns undefined for any other reason. */
 export function replyErrorOf(reason: unknown): ReplyError | undefined {
   if (!(reason instanceof Tuple) || reason.length !== 2) return undefined;

@@ -8,11 +8,13 @@ import { Tuple, tuple } from '../../term/tuple.ts';
 import { abortError } from '../cancel.ts';
 import type { OpenStream, Process } from '../process.ts';
 import {
+  codedReply,
   describeThrown,
   isUnsendable,
   NORMAL,
   reasonAsText,
   reasonForBeam,
+  replyErrorOf,
   SHUTDOWN,
   unsendableReason,
 } from '../reasons.ts';
@@ -20,6 +22,7 @@ import { Down } from '../system-messages.ts';
 import {
   AT,
   BROWSER,
+  CODES,
   DONE,
   ERROR,
   FROM,
@@ -81,6 +84,7 @@ export class Producer implements OpenStream {
   #isForBrowser = false;
   /** A reader on an Erlang node may not expect `at`, which would then stay in its mailbox. */
   #wantsPositions = false;
+  #wantsCodes = false;
   /** The number of the last event that the reader may take from a relay. Set when the stream ends. */
   #until: number | undefined;
   /** How many items the reader has asked for and not got. */
@@ -317,6 +321,7 @@ export class Producer implements OpenStream {
     const [what, first, count, kind] = message instanceof Tuple ? message.elements : [];
     if (kind === BROWSER) this.#isForBrowser = true;
     if (kind === POSITIONS) this.#wantsPositions = true;
+    if (kind === CODES) this.#wantsCodes = true;
     if (what === MORE && first instanceof Pid && typeof count === 'number') this.#more(first, count);
     else if (what === PASS && this.#closed === undefined) this.#shared?.pass(first as number);
     else if (message === SHARE && this.#isForBrowser && this.#shared !== undefined) this.#share(this.#shared);
@@ -351,14 +356,19 @@ export class Producer implements OpenStream {
     if (!this.#process.alive) return;
     try {
       const isError = last.elements[0] === ERROR && this.#process.system.isBeam(this.#reader!);
-      const convert = this.owner.fromBeam && toTerm;
-      this.#send(isError ? tuple(ERROR, this.#process.pid, reasonForBeam(last.elements[2], convert)) : last);
+      this.#send(isError ? tuple(ERROR, this.#process.pid, this.#forBeam(last.elements[2])) : last);
     } catch (error) {
       if (!isUnsendable(error)) throw error;
       const [what, pid, content] = last.elements;
       this.#send(tuple(ERROR, pid, what === DONE ? unsendableReason(error) : reasonAsText(content)));
     }
     this.#exit(NORMAL);
+  }
+
+  #forBeam(reason: unknown): unknown {
+    const convert = this.owner.fromBeam && toTerm;
+    const error = this.#wantsCodes ? replyErrorOf(reason) : undefined;
+    return error === undefined ? reasonForBeam(reason, convert) : codedReply(error, convert);
   }
 
   #exit(reason: unknown): void {

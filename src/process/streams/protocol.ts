@@ -18,6 +18,7 @@ export const DONE = atom('done');
 export const ERROR = atom('error');
 export const BROWSER = atom('browser');
 export const POSITIONS = atom('positions');
+export const CODES = atom('codes');
 export const SKIPPED = atom('skipped');
 export const SHARE = atom('share');
 export const PASS = atom('pass');

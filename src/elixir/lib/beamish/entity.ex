@@ -16,13 +16,14 @@ defmodule Beamish.Entity do
 
   ## Errors
 
-  A `ReplyError` is returned as `{:error, data_or_message}`. Otherwise the caller exits, as with any GenServer:
+  A `ReplyError` is returned as `{:error, data_or_message}`, or with `errors: :struct` as `{:error, %Beamish.ReplyError{}}`.
+  Otherwise the caller exits, as with any GenServer:
 
     * `{:no_host, entity}` - no connected node hosts this entity. The call has waited for one for 4 seconds; with `call/3`, for
       four fifths of its timeout
     * `{:undef, method}` - the entity has no such method
     * `{:undone, error}` - the method of an entity with `state` has thrown, and its changes are undone
-    * `{:badarg, why}` - an entity got no key, or a singleton got one
+    * `{:badarg, why}` - an entity got no key, a singleton got one, or the context is too large
     * `:mailbox_full` - the key is overloaded, and the method has not run
     * `:timeout` - the method may have run, or may still run
     * `{:nodedown, host}`, `:shutdown` - the host that took the call, or the key's owner, was lost or stopped without a drain. The
@@ -32,7 +33,8 @@ defmodule Beamish.Entity do
     * `:idempotency_unsupported` - the entity has no option `state`
     * `{:stuck, why}` - the method has returned `task.run()`, and that task is stuck
     * `{:forgotten, why}` - its run has ended while the caller was cut off, and the result is no longer kept
-    * `{:unsupported, why}` - `GenServer.stop/3` and the functions of `:sys` do not work with these names
+    * `{:unsupported, why}` - `GenServer.stop/3` and the functions of `:sys` do not work with these names. Or the call has `:context`
+      or `errors: :struct`, and has reached a host of Beamish 0.2.0 or earlier. The method has not run
   """
 
   import Kernel, except: [send: 2]
@@ -42,7 +44,11 @@ defmodule Beamish.Entity do
   @typedoc "The name of an entity and a key, or the name of a singleton."
   @type address :: {String.t(), String.t()} | String.t()
 
+  @typedoc "The options that `call/3` and `stream/3` share."
+  @type option :: {:retry, boolean} | {:context, map | nil} | {:errors, :data | :struct}
+
   @default_timeout 5_000
+  @shared_defaults [retry: false, context: nil, errors: :data]
 
   @doc """
   Like `GenServer.call/3`, with options:
@@ -51,23 +57,38 @@ defmodule Beamish.Entity do
     * `:idempotency_key` - a string. The call commits at most once, and is repeated after a lost node until its timeout. A
       repetition gets the first answer, also if that call came from JavaScript with the same `idempotencyKey`
     * `:retry` - `true` gives the call a new idempotency key. With a timeout above 15 seconds, it then survives the crash of a host
+    * `:context` - a map, which the method reads as `self.context`, and middleware as `context`. It is converted as with
+      `values: 'json'`, and may have 16,384 characters as JSON
+    * `:errors` - with `:struct`, a `ReplyError` or a cancelled run is returned as `{:error, %Beamish.ReplyError{}}`, which has
+      the code, the message and the data. Defaults to `:data`, which returns `{:error, data_or_message}`
 
   If the method returns `task.run()`, the call returns the result of that run, or `{:error, message}` if it is cancelled. The default
   timeout then covers only the start, and a `:timeout` that you give covers the whole wait. The wait outlasts moves, crashes and times
   without a host, and never repeats the method.
   """
-  @spec call(address, term, timeout: timeout(), idempotency_key: String.t() | nil, retry: boolean) :: term
+  @spec call(address, term, [option | {:timeout, timeout()} | {:idempotency_key, String.t() | nil}]) :: term
   def call(address, request, options \\ []) do
     has_timeout? = Keyword.has_key?(options, :timeout)
-    options = Keyword.validate!(options, timeout: @default_timeout, idempotency_key: nil, retry: false)
+    options = Keyword.validate!(options, [timeout: @default_timeout, idempotency_key: nil] ++ @shared_defaults)
     Enum.each(options, &check_option/1)
     {entity, key} = parse(address)
     ask = &GenServer.call({:via, __MODULE__, {entity, key, &1}}, request, &1[:timeout])
 
     case ask.(if has_timeout?, do: options, else: [run: :pass] ++ options) do
-      run when Run.is_run(run) -> ask.(run: run, timeout: :infinity)
+      run when Run.is_run(run) -> ask.(run: run, timeout: :infinity, errors: options[:errors])
       reply -> reply
     end
+  end
+
+  @doc """
+  Like `GenServer.cast/2`, with the option `:context` of `call/3`. A host drops the cast, and logs a warning, if the context is
+  too large, or if the host runs Beamish 0.2.0 or earlier.
+  """
+  @spec cast(address, term, context: map | nil) :: :ok
+  def cast(address, request, options \\ []) do
+    options |> Keyword.validate!([:context]) |> Enum.each(&check_option/1)
+    send(address, {:"$gen_cast", Call.with_options(request, options)})
+    :ok
   end
 
   @doc """
@@ -83,14 +104,24 @@ defmodule Beamish.Entity do
   in `call/3`, and waits at least 20 seconds, so the stream opens while a host is frozen or lost.
 
   The reader exits if the first call fails, and with `{:error, data_or_message}` if the method throws a `ReplyError`.
+
+  `:context` and `:errors` are as in `call/3`. A stream that resumes passes its context again. With `errors: :struct`, the reader
+  exits with `{:error, %Beamish.ReplyError{}}`, even if the error is thrown after some items.
   """
-  @spec stream(address, term, [Beamish.Stream.option() | {:retry, boolean}]) :: Enumerable.t()
+  @spec stream(address, term, [Beamish.Stream.option() | option]) :: Enumerable.t()
   def stream(address, request, options \\ []) do
     parsed = parse(address)
-    {retry, options} = Keyword.pop(options, :retry, false)
-    check_option({:retry, retry})
-    ask = &call(address, request, timeout: &1, retry: retry)
-    source = %{ask: ask, retries?: retry, moved?: &Hosts.moved?(parsed, &1)}
+    {shared, options} = Keyword.split(options, Keyword.keys(@shared_defaults))
+    shared = for {name, default} <- @shared_defaults, do: {name, Keyword.get(shared, name, default)}
+    Enum.each(shared, &check_option/1)
+
+    source = %{
+      ask: &call(address, request, [timeout: &1] ++ shared),
+      retries?: shared[:retry],
+      moved?: &Hosts.moved?(parsed, &1),
+      convert_error: Beamish.ReplyError.converter(shared[:errors])
+    }
+
     Beamish.Stream.follow(source, options, {__MODULE__, :stream, [address, request]})
   end
 
@@ -118,9 +149,17 @@ defmodule Beamish.Entity do
   defp check_option({:timeout, ms}) when ms == :infinity or (is_integer(ms) and ms >= 0), do: :ok
   defp check_option({:retry, retry}) when is_boolean(retry), do: :ok
   defp check_option({:idempotency_key, nil}), do: :ok
+  defp check_option({:context, map}) when map == nil or (is_map(map) and not is_struct(map)), do: :ok
+  defp check_option({:errors, form}) when form in [:data, :struct], do: :ok
 
   defp check_option({name, value}) do
-    expected = [timeout: "milliseconds or :infinity", retry: "a boolean", idempotency_key: "a string that is not empty"]
+    expected = [
+      timeout: "milliseconds or :infinity",
+      retry: "a boolean",
+      idempotency_key: "a string that is not empty",
+      context: ~s(a map, such as %{user: "ada"}),
+      errors: ":data or :struct"
+    ]
 
     unless name == :idempotency_key and text?(value),
       do: raise(ArgumentError, "expected #{inspect(name)} to be #{expected[name]}, got: #{inspect(value)}")

@@ -69,7 +69,8 @@ defmodule Beamish.Stream do
   @doc false
   # `source.ask` gets a timeout and returns a handle. It is called again whenever the producer of a stream that resumes is lost,
   # or `source.moved?` says that its node has been replaced. The connection to a frozen node closes only after `net_ticktime`.
-  # With `source.retries?`, `source.ask` itself repeats a call that is lost.
+  # With `source.retries?`, `source.ask` itself repeats a call that is lost. With `source.convert_error`, the producer sends the
+  # code of a `ReplyError`, and that function converts the reason.
   def follow(source, options, location) do
     reader = reader(options, source, location)
     Stream.resource(fn -> reader end, &next/1, &close/1)
@@ -120,6 +121,8 @@ defmodule Beamish.Stream do
   defp attach(reader, handle) do
     [_, producer | rest] = Tuple.to_list(handle)
     monitor = Process.monitor(producer)
+    # A producer that has already failed answers the first message with its error.
+    if reader.source[:convert_error], do: send(producer, {:more, self(), 0, :codes})
     # Only the handle of a stream that resumes has more elements: its address and its position.
     if rest != [], do: send(producer, {:more, self(), 0, :positions})
     if rest != [] and reader.position, do: send(producer, {:from, reader.position})
@@ -158,7 +161,7 @@ defmodule Beamish.Stream do
       {:item, ^producer, item, position, missed} -> reader |> advance(position, missed) |> give(item)
       {:at, ^producer, position, missed} -> {[], advance(reader, position, missed)}
       {:done, ^producer, _value} -> {:halt, reader}
-      {:error, ^producer, reason} -> fail(reader, reason)
+      {:error, ^producer, reason} -> fail(reader, convert_error(reader, reason))
       {:DOWN, ^monitor, _, _, reason} -> if reader.resumes?, do: {[], lost(reader)}, else: fail(reader, reason)
       message when is_of_producer(message) and is_map_key(abandoned, elem(message, 1)) -> {[], reader}
     after
@@ -220,6 +223,9 @@ defmodule Beamish.Stream do
 
     %{reader | position: position(position), missed: missed}
   end
+
+  defp convert_error(%{source: %{convert_error: convert}}, reason) when convert != nil, do: convert.(reason)
+  defp convert_error(_reader, reason), do: reason
 
   defp lost(reader), do: %{reader | producer: nil, failures: reader.failures + 1}
   defp fail(reader, reason), do: exit({reason, reader.location})

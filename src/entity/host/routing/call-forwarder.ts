@@ -30,6 +30,7 @@ import { atom } from '../../../term/atom.ts';
 import { Pid } from '../../../term/identifiers.ts';
 import { Tuple, tuple } from '../../../term/tuple.ts';
 import type { Definition } from '../../key/definition.ts';
+import { contextInOptions, hasOptions, wantsCodes, withoutOptions } from './elixir-options.ts';
 import { ENTITY_MESSAGE, type Router, SENDS_AGAIN } from './router.ts';
 
 const CANCELLED = atom('cancelled');
@@ -109,7 +110,9 @@ class CallForwarder implements Behaviour {
       (error) => {
         if (error === CANCELLED) return;
         this.#answer(caller, tag, () => {
-          if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
+          if (error instanceof ReplyError && wantsCodes(this.#read(content)?.request))
+            answers.answerCodedError(process, caller, tag, error);
+          else if (error instanceof ReplyError) answers.answerTermError(process, caller, tag, error);
           else if (!isBeamish && relayed?.target instanceof At && isUnreachable(error))
             // Erlang would turn `noconnection` into a `nodedown` of this node.
             answers.refuseTerm(process, caller, tag, tuple(NODEDOWN, atom(relayed.target.node)));
@@ -148,11 +151,13 @@ class CallForwarder implements Behaviour {
     onCancel: (cancel: () => void, call: PendingCall) => void,
   ): Promise<unknown> {
     const wanted = this.#read(content);
-    if (wanted === undefined)
-      return Promise.reject(
-        ofCall(new ExitError(tuple(BADARG, content), this.#definition.name, BAD_REQUEST), false),
-      );
-    const [once, request] = Once.unwrap(wanted.request, this.#process.system.clock.nowMs());
+    if (wanted === undefined) return this.#refuse(content, BAD_REQUEST);
+    try {
+      context ??= contextInOptions(wanted.request);
+    } catch (error) {
+      return this.#refuse(messageOf(error), messageOf(error));
+    }
+    const [once, request] = Once.unwrap(withoutOptions(wanted.request), this.#process.system.clock.nowMs());
     const call = new PendingCall(caller, wanted.to, undefined, [], request, undefined);
     call.once = once;
     call.trace = trace;
@@ -164,6 +169,10 @@ class CallForwarder implements Behaviour {
     onCancel(() => pending.cancel(call, CANCELLED), call);
     this.#router.dispatch(call, wanted.to);
     return call.promise;
+  }
+
+  #refuse(what: unknown, why: string): Promise<never> {
+    return Promise.reject(ofCall(new ExitError(tuple(BADARG, what), this.#definition.name, why), false));
   }
 
   #answer(caller: Pid, tag: unknown, send: () => void): void {
@@ -182,15 +191,24 @@ class CallForwarder implements Behaviour {
 
   #cast(content: unknown, context: CallContext | undefined): void {
     const wanted = this.#read(content);
-    const method = methodOf(wanted?.request);
-    const excess = tooManyArguments(wanted?.request);
-    if (excess !== undefined) {
-      const { name } = this.#definition;
-      const line = `${name} has dropped a cast, because ${excess}`;
-      this.#process.system.logger.oncePerHour('process', `wide cast to ${name}`, line, 'warn');
-    }
+    const request = withoutOptions(wanted?.request);
+    const method = methodOf(request);
+    const excess = tooManyArguments(request);
+    if (excess !== undefined) this.#warnOfDrop('wide cast', excess);
     if (wanted === undefined || method === undefined) return;
-    this.#router.send(wanted.to, new Cast(method, argsOf(wanted.request), context));
+    try {
+      context ??= contextInOptions(wanted.request);
+    } catch (error) {
+      this.#warnOfDrop('context of a cast', messageOf(error));
+      return;
+    }
+    this.#router.send(wanted.to, new Cast(method, argsOf(request), context));
+  }
+
+  #warnOfDrop(kind: string, why: string): void {
+    const { name } = this.#definition;
+    const line = `${name} has dropped a cast, because ${why}`;
+    this.#process.system.logger.oncePerHour('process', `${kind} to ${name}`, line, 'warn');
   }
 
   /** Returns undefined if `content` has no key, or a key that is no text. */
@@ -221,6 +239,12 @@ function textOf(key: unknown): string | undefined {
   return isText ? key.map((code) => String.fromCodePoint(code)).join('') : undefined;
 }
 
+/** Converts the request, and leaves its options as they are. */
+function optionsToJson(request: unknown): unknown {
+  if (!hasOptions(request)) return onceToJson(request);
+  return tuple(...request.elements.slice(0, -1), onceToJson(withoutOptions(request)));
+}
+
 /** Converts the request, and leaves its idempotency key as it is. */
 function onceToJson(request: unknown): unknown {
   const [once, inner] = Once.unwrap(request, 0);
@@ -230,7 +254,7 @@ function onceToJson(request: unknown): unknown {
 function keyedToJson(message: unknown): unknown {
   const convert = (content: unknown): unknown =>
     content instanceof Tuple && content.length === 2
-      ? tuple(content.at(0), onceToJson(content.at(1)))
+      ? tuple(content.at(0), optionsToJson(content.at(1)))
       : content;
   return messageToJson(message, convert, requestToJson);
 }
@@ -238,6 +262,6 @@ function keyedToJson(message: unknown): unknown {
 export function forwarderOf(definition: Definition, router: Router): AnyActor {
   const behave = (process: Process): CallForwarder => new CallForwarder(definition, router, process);
   const { name, isSingleton, usesJson } = definition;
-  const fromBeam = isSingleton ? (message: unknown) => messageToJson(message, onceToJson) : keyedToJson;
+  const fromBeam = isSingleton ? (message: unknown) => messageToJson(message, optionsToJson) : keyedToJson;
   return asService({ name, behave, ...(usesJson && { fromBeam }) } as unknown as AnyActor);
 }

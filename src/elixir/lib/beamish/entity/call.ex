@@ -13,6 +13,8 @@ defmodule Beamish.Entity.Call do
   @pause_ms 50
   @check_ms 1_000
   @lost [:noconnection, :noproc, :shutdown, :killed]
+  @options :"$beamish:options"
+  @too_old "does not know the options :context and :errors. Upgrade it to Beamish 0.3 or later"
   # These three are the same as in `src/process/once.ts`.
   @longest_repeat_ms 86_400_000
   @late_ms 120_000
@@ -26,11 +28,18 @@ defmodule Beamish.Entity.Call do
     end)
   end
 
+  # `src/entity/host/routing/elixir-options.ts` reads this form.
+  def with_options(request, options) do
+    if options[:context] != nil or options[:errors] == :struct,
+      do: {@options, options[:context], options[:errors], request},
+      else: request
+  end
+
   defp serve(address, options) do
     receive do
       {:"$gen_call", from, request} ->
         ms = if options[:timeout] == :infinity, do: @longest_repeat_ms, else: options[:timeout]
-        request = Hosts.with_key(address, once(request, options, ms + @late_ms))
+        request = Hosts.with_key(address, request |> once(options, ms + @late_ms) |> with_options(options))
         repeats? = options[:idempotency_key] != nil or options[:retry] == true
         since = now()
         # The caller must hear that there is no host before its timeout.
@@ -38,9 +47,9 @@ defmodule Beamish.Entity.Call do
         call = %{address: address, from: from, request: request, repeats?: repeats?, since: since, until: until}
 
         case options[:run] do
-          nil -> finish(attempt(call), call)
+          nil -> finish(attempt(call), call, options[:errors])
           :pass -> GenServer.reply(from, attempt(call))
-          run -> finish(run, call)
+          run -> finish(run, call, options[:errors])
         end
 
       {:system, {_pid, _tag}, _request} ->
@@ -56,14 +65,15 @@ defmodule Beamish.Entity.Call do
     end
   end
 
-  defp finish(run, call) when Run.is_run(run),
-    do: Run.await(run, call.address, call.from, fn -> end_if_unwanted(call) end)
+  defp finish(run, call, errors) when Run.is_run(run),
+    do: Run.await(run, call.address, call.from, errors, fn -> end_if_unwanted(call) end)
 
-  defp finish(reply, call), do: GenServer.reply(call.from, reply)
+  defp finish(reply, call, _errors), do: GenServer.reply(call.from, reply)
 
   defp attempt(call) do
     case Hosts.with_host(call.address, &request(&1, call)) do
-      {:ok, {:reply, reply}} -> reply
+      {:ok, {:reply, reply}} -> Beamish.ReplyError.from_reply(reply)
+      {:ok, {:exit, {:undef, @options}, host}} -> exit({:unsupported, "#{host} #{@too_old}"})
       {:ok, {:exit, reason, _host}} when call.repeats? and reason in @lost -> again(call)
       # `GenServer.call` would turn this reason into a `:nodedown` of the caller's own node.
       {:ok, {:exit, :noconnection, host}} -> exit({:nodedown, host})

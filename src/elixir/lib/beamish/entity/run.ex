@@ -9,7 +9,7 @@ defmodule Beamish.Entity.Run do
            when tuple_size(reply) == 5 and elem(reply, 0) == :"$stream" and binary_part(elem(reply, 3), 0, 4) == "run:"
 
   @doc "Replies to `from`, or exits. `check` is called about once a second, and exits if the caller has left."
-  def await(handle, {entity, key} = address, from, check) do
+  def await(handle, {entity, key} = address, from, errors, check) do
     "run:" <> ticket = elem(handle, 3)
 
     ask = fn timeout ->
@@ -23,12 +23,15 @@ defmodule Beamish.Entity.Run do
       Hosts.moved?(address, node)
     end
 
-    %{ask: ask, retries?: false, moved?: moved?}
+    %{ask: ask, retries?: false, moved?: moved?, convert_error: Beamish.ReplyError.converter(errors)}
     |> Beamish.Stream.resume(handle, __MODULE__)
     |> Enum.find(&GenServer.reply(from, &1))
   catch
     :exit, {{{:js_error, _name, message}, {:reply, data}}, __MODULE__} ->
       GenServer.reply(from, {:error, if(data == :undefined, do: message, else: data)})
+
+    :exit, {{:error, error}, __MODULE__} when is_exception(error, Beamish.ReplyError) ->
+      GenServer.reply(from, {:error, error})
 
     :exit, {reason, __MODULE__} ->
       exit(reason)
