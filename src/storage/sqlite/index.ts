@@ -139,6 +139,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   let rows: AppendedRows;
   let termRows: TermRows;
   let tableRows: TableRows;
+  const nextToken = tokenSource();
   const sharing = new Sharing(file);
   const sweep = new SqliteSweep((work) => transactions.run(work, never));
   /** Whether an `open` has committed on this connection. */
@@ -371,12 +372,17 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
 }
 
 const TOKEN_BYTES = 16;
-let unused = Buffer.alloc(0);
 
-/** Many tokens share one call of `randomBytes`, which would be an eighth of the work of a small save. */
-function nextToken(): Buffer {
-  if (unused.length === 0) unused = randomBytes(256 * TOKEN_BYTES);
-  const token = unused.subarray(0, TOKEN_BYTES);
-  unused = unused.subarray(TOKEN_BYTES);
-  return token;
+/**
+ * Many tokens share one call of `randomBytes`, which would be an eighth of the work of a small save. Each
+ * storage has its own bytes, so that those of one simulation do not reach the next.
+ */
+function tokenSource(): () => Buffer {
+  let unused = Buffer.alloc(0);
+  return () => {
+    if (unused.length === 0) unused = randomBytes(256 * TOKEN_BYTES);
+    const token = unused.subarray(0, TOKEN_BYTES);
+    unused = unused.subarray(TOKEN_BYTES);
+    return token;
+  };
 }
