@@ -41,8 +41,7 @@ import {
   type MethodArgs,
   type MethodName,
   type MethodResult,
-  Mfa,
-  nameIn,
+  type Mfa,
   type Reply,
   type SpawnOnOptions,
   type SpawnOptions,
@@ -256,10 +255,12 @@ export class Node {
   /**
    * Starts a process on another node: an actor that the node lists in its option `actors`, or, on an Erlang
    * or Elixir node, the function in `mfa(...)`. The arguments of the actor are an array:
-   * `node.spawnOn('shop@10.0.0.5', Counter, [10])`.
+   * `node.spawnOn('shop@10.0.0.5', Counter, [10])`. The promise does not wait for the actor's setup. If the
+   * setup fails, the first call rejects with its reason.
    *
    * @throws NotSpawnableError if the other node refuses
-   * @throws NameTakenError if a process of that node has the `name`
+   * @throws NameTakenError if another process has the `name`
+   * @throws CallTimeoutError after the `timeout`
    * @throws ExitError with the reason `noconnection` if the node cannot be reached, or the connection breaks
    *   before the node has answered. If the node cannot be reached, the `cause` is the error that `connect()`
    *   gives
@@ -277,10 +278,8 @@ export class Node {
     args: readonly unknown[] = [],
     options: SpawnOnOptions = {},
   ): Promise<AnyPid> {
-    checkSpawnOn(what, args, options, ['name', 'signal']);
+    checkSpawnOn(what, args, options, ['name', 'timeout', 'signal']);
     options.signal?.throwIfAborted();
-    if (node === this.name && !(what instanceof Mfa))
-      return this.#runtime.processes.spawn(what, args, nameIn(options));
     return await this.#runtime.spawner.spawnOn(node, what, args, options);
   }
 

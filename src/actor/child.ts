@@ -1,6 +1,13 @@
 import { checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
 import { LOCAL_ONLY } from '../process/calls.ts';
-import { type AnyActor, type ArgsOf, checkProgram } from '../process/index.ts';
+import {
+  type AnyActor,
+  type ArgsOf,
+  checkGlobalName,
+  checkProgram,
+  Global,
+  type GlobalName,
+} from '../process/index.ts';
 import type { SpawnRest } from '../process/program.ts';
 
 /**
@@ -25,8 +32,13 @@ export interface ChildOptions {
    * `brutal_kill` kills it at once. @default 5000, and Infinity for a supervisor
    */
   readonly shutdown?: number | 'brutal_kill';
-  /** Local name of the process. A restarted child has the same name, so callers need no new pid. */
-  readonly name?: string;
+  /**
+   * A local name, or `global('name')` for a name in the whole cluster. A restarted child has the same name,
+   * so callers need no new pid. While another process has the global name, the child stands by: it does not
+   * run, and starts when the name is free.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
+  readonly name?: string | Global<any>;
 }
 
 /** Description of a child for a supervisor. Made by `child()`. */
@@ -43,6 +55,8 @@ export interface ChildSpec {
   readonly shutdown: number | 'brutal_kill';
   /** The local name of the process. Undefined if it has none. */
   readonly name: string | undefined;
+  /** The global name of the process, if it has one. */
+  readonly globalName?: GlobalName;
   /** Whether the child is a supervisor itself. */
   readonly type: 'worker' | 'supervisor';
 }
@@ -79,13 +93,25 @@ export function child(actor: AnyActor, args: unknown = [], options: ChildOptions
     throw wrongOption('actor', 'an actor; make one from the function with actor()', 'a function');
   checkOptions('', options, ['id', 'restart', 'shutdown', 'name']);
   const type = SUPERVISES in actor ? 'supervisor' : 'worker';
-  const { id = actor.name, restart = 'permanent', name } = options;
+  const { id = actor.name, restart = 'permanent', name: given } = options;
+  const isGlobal = given instanceof Global;
+  if (isGlobal) checkGlobalName(given);
+  const name = isGlobal ? undefined : given;
   const { shutdown = type === 'supervisor' ? Number.POSITIVE_INFINITY : 5_000 } = options;
   checkOneOf('restart', restart, ['permanent', 'transient', 'temporary']);
   if (shutdown !== 'brutal_kill' && !(typeof shutdown === 'number' && shutdown >= 0))
     throw wrongOption('shutdown', '0 or more milliseconds, or brutal_kill', show(shutdown));
   for (const [option, value] of Object.entries({ id, name }))
     if (value !== undefined && typeof value !== 'string') throw wrongOption(option, 'text', show(value));
-  const spec: ChildSpec = { actor, args: args as readonly unknown[], id, restart, shutdown, name, type };
+  const spec: ChildSpec = {
+    actor,
+    args: args as readonly unknown[],
+    id,
+    restart,
+    shutdown,
+    name,
+    type,
+    ...(isGlobal && { globalName: given.name }),
+  };
   return Object.defineProperty(spec, LOCAL_ONLY, { value: true });
 }

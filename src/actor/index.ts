@@ -10,6 +10,7 @@
  * | the object `self` of an actor | `actor-self.ts` |
  * | `self.callSignal`; the callers of methods | `call-signals.ts`, `askers.ts` |
  * | restart children by the rules of OTP | `supervisor.ts` for the messages, `supervision.ts` for the rules |
+ * | the global name of a child; standby | `child-name.ts` |
  * | run XState logic | `statechart.ts`, `statechart-process.ts` |
  * | answer Erlang's module `sys` | `sys.ts`, `sys-debug.ts` |
  */

@@ -4,13 +4,22 @@
  * one of them runs.
  */
 import { backoffMs } from '../platform/wait.ts';
-import { describeReason, type Exit, KILLED, type Process, reasonOf, SHUTDOWN } from '../process/index.ts';
+import {
+  describeReason,
+  type Exit,
+  KILLED,
+  letRun,
+  type Process,
+  reasonOf,
+  SHUTDOWN,
+} from '../process/index.ts';
 import { isCleanExit } from '../process/reasons.ts';
 import { atom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import type { ActorSelf } from './actor-self.ts';
 import type { ChildSpec } from './child.ts';
+import { ChildName } from './child-name.ts';
 
 export type RestartStrategy = 'one_for_one' | 'one_for_all' | 'rest_for_one' | 'simple_one_for_one';
 
@@ -68,8 +77,13 @@ const FIRST_PAUSE_MS = 100;
  */
 const RESTART_DUE = atom('$restart_due');
 
-export function isRestartDue(message: unknown): message is Tuple {
-  return message instanceof Tuple && message.elements[0] === RESTART_DUE;
+/** The message that a process has lost the global name of a child. */
+const NAME_RELEASED = atom('$name_released');
+
+/** Whether a supervisor has sent this message to itself. */
+export function isReminder(message: unknown): message is Tuple {
+  const tag = message instanceof Tuple ? message.elements[0] : undefined;
+  return tag === RESTART_DUE || tag === NAME_RELEASED;
 }
 
 export class Child {
@@ -80,6 +94,8 @@ export class Child {
    */
   readonly id: string | undefined;
   process: Process | undefined = undefined;
+  /** Set at the first start, if the child has a global name. */
+  name: ChildName | undefined = undefined;
   restarts = 0;
   hasRun = false;
   /** When the process became ready. Infinity if the last start has failed. */
@@ -94,6 +110,15 @@ export class Child {
   constructor(spec: ChildSpec, id: string | undefined) {
     this.spec = spec;
     this.id = id;
+  }
+
+  /** The child's process, or the holder of its global name while the child stands by. */
+  get pid(): Pid | undefined {
+    return this.process?.pid ?? this.name?.rival;
+  }
+
+  get standsBy(): boolean {
+    return this.name?.rival !== undefined;
   }
 }
 
@@ -124,6 +149,8 @@ export class Supervision {
   readonly children = new Set<Child>();
   readonly #byId = new Map<string, Child>();
   readonly #byPid = new Map<Pid, Child>();
+  /** The children whose global name a process has lost. Each has one message in the mailbox. */
+  readonly #released = new Set<Child>();
 
   constructor(process: Process, self: ActorSelf, options: SupervisionSettings) {
     this.#process = process;
@@ -132,6 +159,7 @@ export class Supervision {
     this.#intensity = options.intensity;
     this.#periodMs = options.period;
     this.#maxBackoffMs = options.maxBackoff;
+    process.system.whenEnded(process, () => this.#giveUpNames());
   }
 
   /** Whether the supervisor must end, because another process or the node has ended it. */
@@ -158,6 +186,7 @@ export class Supervision {
   }
 
   remove(child: Child): void {
+    child.name?.giveUp();
     this.children.delete(child);
     if (child.id !== undefined) this.#byId.delete(child.id);
   }
@@ -168,19 +197,30 @@ export class Supervision {
     if (process !== undefined) this.#byPid.set(process.pid, child);
   }
 
-  /** Waits until the child's setup is done. Returns undefined if it succeeded. */
+  /** Waits until the child's setup is done. Returns undefined if it succeeded, or if the child stands by. */
   async start(child: Child): Promise<StartFailure | undefined> {
     const { system } = this.#process;
-    const { actor, args, name } = child.spec;
+    const { actor, args, name, globalName } = child.spec;
     // The supervisor was killed while the previous child started, so it could not supervise this child.
     if (!this.#process.alive) return { reason: KILLED };
     if (this.#ending) return { reason: SHUTDOWN };
     child.waitsFor = undefined;
-    let process: Process;
+    let process: Process | undefined;
     try {
-      process = system.start(actor, args, name === undefined ? {} : { name });
+      if (globalName === undefined) process = system.start(actor, args, name === undefined ? {} : { name });
+      else {
+        child.name ??= new ChildName(this.#process, child.spec, () => this.#noteRelease(child));
+        this.#starting = child;
+        if (!(await child.name.reserve())) return undefined;
+        process = child.name.take();
+        if (process === undefined) return await this.start(child);
+        letRun(process);
+      }
     } catch (error) {
-      return { reason: reasonOf(error) };
+      child.name?.giveUp();
+      return { reason: this.#ending ? SHUTDOWN : reasonOf(error) };
+    } finally {
+      this.#starting = undefined;
     }
     process.supervised = true;
     process.extra.restarts = child.restarts;
@@ -193,8 +233,11 @@ export class Supervision {
       process.extra.onReady = () => resolve(undefined);
       system.whenEnded(process, (reason) => resolve({ reason }));
     });
-    this.#starting = undefined;
     if (failure !== undefined) this.#setProcess(child, undefined);
+    const hasLost = child.name !== undefined && failure?.reason === KILLED && (await this.#losesName(child));
+    this.#starting = undefined;
+    if (hasLost) return undefined;
+    if (failure !== undefined) child.name?.giveUp();
     else {
       child.hasRun = true;
       child.readyMs = system.clock.nowMs();
@@ -207,10 +250,47 @@ export class Supervision {
   }
 
   /**
+   * Reserves the global name for the next process of a child. Returns true if another process has the name.
+   * Only this tells a name conflict from any other kill.
+   */
+  async #losesName({ name }: Child): Promise<boolean> {
+    // After an error, the next start tries again and reports it.
+    return !this.isEnding && !(await name!.reserve().catch(() => true));
+  }
+
+  #noteRelease(child: Child): void {
+    if (this.#released.has(child)) return;
+    this.#released.add(child);
+    this.#process.post(tuple(NAME_RELEASED));
+  }
+
+  /** Starts a standby whose name is free, or stops a child that has lost its name. Neither is a restart. */
+  async #followName(): Promise<Child | undefined> {
+    const [child] = this.#released;
+    if (child === undefined) return undefined;
+    this.#released.delete(child);
+    const { process, name } = child;
+    if (process?.alive && name!.holder !== process.pid) await this.stop(child);
+    else if (!child.standsBy || name!.holder !== undefined) return undefined;
+    if (this.isEnding || this.#process.system.draining) return undefined;
+    const failure = await this.start(child);
+    if (failure === undefined) return undefined;
+    if (child.spec.restart !== 'temporary') return await this.recover(child, failure.reason);
+    this.remove(child);
+    return undefined;
+  }
+
+  #giveUpNames(): void {
+    this.#starting?.name?.giveUp();
+    for (const { name } of this.children) name?.giveUp();
+  }
+
+  /**
    * Called as soon as the supervisor receives an order to end. The supervisor cannot handle that message
    * while it waits for the setup of a child, and that setup may hang. So this stops the child at once.
    */
   end(): void {
+    this.#giveUpNames();
     this.#ending ??= this.#starting === undefined ? Promise.resolve() : this.stop(this.#starting);
   }
 
@@ -220,7 +300,9 @@ export class Supervision {
     return this.stop(child);
   }
 
-  async stop(child: Child): Promise<void> {
+  /** @param keepsName - whether the child starts again at once, and so keeps its global name */
+  async stop(child: Child, keepsName = false): Promise<void> {
+    if (!keepsName) child.name?.giveUp();
     this.#endPause(child);
     child.waitsFor = undefined;
     const { process, spec } = child;
@@ -244,6 +326,7 @@ export class Supervision {
   }
 
   async stopAll(): Promise<void> {
+    this.#giveUpNames();
     if (this.#strategy === 'simple_one_for_one') {
       await Promise.all(Array.from(this.children, (child) => this.stop(child)));
       return;
@@ -263,14 +346,18 @@ export class Supervision {
     this.#setProcess(child, undefined);
     const { restart } = child.spec;
     const wanted = restart === 'permanent' || (restart === 'transient' && !isCleanExit(reason));
+    if (child.name !== undefined && (wanted || reason === KILLED) && (await this.#losesName(child)))
+      return undefined;
     if (wanted) return await this.recover(child, reason);
+    child.name?.giveUp();
     // A transient child stays in the list, because `restartChild` can start it again by id.
     if (restart === 'temporary' || child.id === undefined) this.remove(child);
     return undefined;
   }
 
-  /** The pause before a restart is over. Returns the same as `ended`. */
-  async restartDue({ elements }: Tuple): Promise<Child | undefined> {
+  /** The pause before a restart is over, or a global name was released. Returns the same as `ended`. */
+  async reminded({ elements }: Tuple): Promise<Child | undefined> {
+    if (elements[0] === NAME_RELEASED) return await this.#followName();
     const number = elements[1] as number;
     const child = this.#paused.get(number);
     if (child === undefined) return undefined;
@@ -344,7 +431,10 @@ export class Supervision {
   async #restart(child: Child): Promise<FailedStart | undefined> {
     this.#process.system.telemetry.count('supervisor.restarted');
     const group = this.#groupOf(child);
-    for (const other of [...group].reverse()) await this.stop(other);
+    for (const other of [...group].reverse()) {
+      await this.stop(other, true);
+      if (other.name !== undefined) await this.#losesName(other);
+    }
     return await this.#startAgain(group);
   }
 

@@ -5,6 +5,7 @@ import {
   type Actor,
   type AnyActor,
   checkNamed,
+  childFromTerm,
   type Deferred,
   describePid,
   describeReason,
@@ -23,7 +24,7 @@ import { ActorBehaviour } from './behaviour.ts';
 import { type ChildSpec, child as describeChild, SUPERVISES } from './child.ts';
 import {
   Child,
-  isRestartDue,
+  isReminder,
   RESTARTING,
   type StartFailure,
   Supervision,
@@ -52,6 +53,9 @@ export interface SupervisorMethods {
    * Starts another child and returns its pid. With the strategy `simple_one_for_one`, pass an array instead
    * of a spec. The array holds further arguments for the new child. They follow the arguments in the spec
    * that all children share.
+   *
+   * A supervisor on another node finds the actor by its name, in that node's option `actors`. If the child
+   * stands by for a global name, the result is the pid of the process that has the name.
    */
   startChild(spec: ChildSpec | readonly unknown[]): Promise<Deferred<Pid>>;
   /**
@@ -185,7 +189,7 @@ class Supervisor {
     self.trapExit = true;
     self.onStop(() => this.#supervision.stopAll());
     self.onExit((exit) => this.#orGiveUp(() => this.#handle(exit)));
-    self.onMessage(isRestartDue, (due) => this.#orGiveUp(() => this.#handle(due)));
+    self.onMessage(isReminder, (due) => this.#orGiveUp(() => this.#handle(due)));
     const { system, extra, label } = this.#process;
     extra.onTrapped = (from) => {
       if (from === extra.parent || from === system.outside.pid) this.#supervision.end();
@@ -237,7 +241,7 @@ class Supervisor {
 
   async #handle(event: Exit | Tuple): Promise<void> {
     const supervision = this.#supervision;
-    this.#check(await (event instanceof Exit ? supervision.ended(event) : supervision.restartDue(event)));
+    this.#check(await (event instanceof Exit ? supervision.ended(event) : supervision.reminded(event)));
   }
 
   /** @param failed - the child that has failed once too often, if any */
@@ -302,7 +306,7 @@ class Supervisor {
     const failure = await this.#supervision.start(child);
     if (failure !== undefined) return failure;
     this.#supervision.add(child);
-    return child.process!.pid;
+    return child.pid!;
   }
 
   async #terminate(id: unknown): Promise<StartFailure | undefined> {
@@ -322,7 +326,7 @@ class Supervisor {
     if (child.process !== undefined) return { reason: atom('running') };
     if (child.pause !== undefined) return { reason: RESTARTING };
     const failure = await this.#supervision.start(child);
-    return failure ?? child.process!.pid;
+    return failure ?? child.pid!;
   }
 
   /** Stops a running child, and starts it again. This does not count as a failure. */
@@ -330,9 +334,9 @@ class Supervisor {
     const child = pid instanceof Pid ? this.#supervision.byPid(pid) : undefined;
     if (child === undefined) return { reason: atom('not_found') };
     if (child.spec.restart === 'temporary') return { reason: atom('temporary') };
-    await this.#supervision.stop(child);
+    await this.#supervision.stop(child, true);
     const failure = await this.#supervision.start(child);
-    if (failure === undefined) return child.process!.pid;
+    if (failure === undefined) return child.pid!;
     if (this.#settings.maxBackoff > 0)
       await this.#orGiveUp(async () => this.#check(await this.#supervision.recover(child, failure.reason)));
     // A child without an id could never be started again.
@@ -391,10 +395,27 @@ class Supervisor {
         ? this.#startNew(this.#specWith(request), undefined)
         : { reason: atom('invalid_child_spec') };
     }
+    const sent = childFromTerm(request);
+    if (sent !== undefined) {
+      const actor = this.#actorNamed(sent.actor);
+      const advice = `list the actor ${sent.actor} in the option actors of ${this.#self.node}`;
+      if (actor === undefined) return { reason: tuple(atom('not_spawnable'), advice) };
+      try {
+        return this.#startChild(describeChild(actor, sent.args as unknown[], sent.options));
+      } catch (error) {
+        return { reason: tuple(atom('invalid_child_spec'), messageOf(error)) };
+      }
+    }
     const spec = request as ChildSpec | undefined;
     if (this.#simple || typeof spec?.actor?.behave !== 'function')
       return { reason: atom('invalid_child_spec') };
     return this.#startNew(spec, spec.id);
+  }
+
+  /** Returns an actor that other nodes may start here. */
+  #actorNamed(name: string): AnyActor | undefined {
+    for (const { spec } of this.#supervision.children) if (spec.actor.name === name) return spec.actor;
+    return this.#process.system.remoteSpawner?.listed(name);
   }
 
   /** The requests that Erlang's module `supervisor` sends, and one of our own. */
@@ -444,10 +465,7 @@ class Supervisor {
     if (fields === undefined || !(mfa instanceof Tuple) || !Array.isArray(mfa.elements[2])) {
       return { reason: atom('invalid_child_spec') };
     }
-    const module = textOf(mfa.elements[0]);
-    const actor =
-      [...this.#supervision.children].find((child) => child.spec.actor.name === module)?.spec.actor ??
-      this.#process.system.remoteSpawner?.listed(module ?? '');
+    const actor = this.#actorNamed(textOf(mfa.elements[0]) ?? '');
     if (actor === undefined) return { reason: tuple(atom('undef'), mfa.elements[0]) };
     const restart = textOf(fields.restart) ?? fields.restart ?? undefined;
     const shutdown = fields.shutdown instanceof Atom ? fields.shutdown.name : fields.shutdown;
@@ -468,7 +486,7 @@ class Supervisor {
   }
 }
 
-const isEvent = (message: unknown): boolean => message instanceof Exit || isRestartDue(message);
+const isEvent = (message: unknown): boolean => message instanceof Exit || isReminder(message);
 
 function isFailure(outcome: unknown): outcome is StartFailure {
   return typeof outcome === 'object' && outcome !== null && !(outcome instanceof Pid) && 'reason' in outcome;

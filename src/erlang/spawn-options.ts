@@ -4,8 +4,11 @@
  * refuse the same requests as Erlang. Options for the caller's node (`reply`, `reply_tag`, the tag or alias
  * of a monitor) are never sent.
  */
+
+import type { GlobalName } from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { AtomMap } from '../term/atom-map.ts';
+import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 
 export const LINK = atom('link');
@@ -17,12 +20,18 @@ export const MONITOR = atom('monitor');
 export const BEAMISH_ACTOR = atom('beamish_actor');
 /** `{beamish_name, Text}`: the local name for an actor. Erlang's spawn_opt/5 has no such option. */
 export const BEAMISH_NAME = atom('beamish_name');
+/** `{beamish_global, Name}`: the global name for an actor. */
+export const BEAMISH_GLOBAL = atom('beamish_global');
+/** `{beamish_guard, Pid}`: links the actor to this pid instead of the caller. See `spawn-request.ts`. */
+export const BEAMISH_GUARD = atom('beamish_guard');
 
 export interface SpawnOptions {
   readonly linked: boolean;
   readonly monitored: boolean;
   readonly fromBeamish: boolean;
   readonly name: string | undefined;
+  readonly globalName?: GlobalName;
+  readonly guard?: Pid;
 }
 
 /** The highest number of a scheduler, MAX_NO_OF_SCHEDULERS of 64-bit OTP. */
@@ -76,6 +85,7 @@ export function readSpawnOptions(options: unknown): SpawnOptions | undefined {
   let monitored = false;
   let fromBeamish = false;
   let name: string | undefined;
+  const rare: { globalName?: GlobalName; guard?: Pid } = {};
   for (const option of options) {
     if (option === LINK) linked = true;
     else if (option === MONITOR) monitored = true;
@@ -86,8 +96,10 @@ export function readSpawnOptions(options: unknown): SpawnOptions | undefined {
       // With the option `binaries: 'bytes'`, the text arrives as bytes.
       if (key === BEAMISH_NAME && (typeof value === 'string' || value instanceof Uint8Array))
         name = Buffer.from(value as string).toString();
+      else if (key === BEAMISH_GLOBAL) rare.globalName = value as GlobalName;
+      else if (key === BEAMISH_GUARD && value instanceof Pid) rare.guard = value;
       else if (TUNING.get(key)?.(value) !== true) return undefined;
     }
   }
-  return { linked, monitored, fromBeamish, name };
+  return { linked, monitored, fromBeamish, name, ...rare };
 }

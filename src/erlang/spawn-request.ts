@@ -5,12 +5,17 @@
  * name as the module. They can also spawn the functions of the option `exports`, directly or through `erpc`.
  * For any other function they get a process that ends with `undef`, Erlang's reason for a function that does
  * not exist.
+ *
+ * A spawn with a timeout must leave no orphan. If the reply is late, we kill the process. But the reply can
+ * also be lost with the connection. So a process without a link to its caller starts with a link to a
+ * *guard*, a pid of this node that has no process. We remove that link when the reply arrives in time.
  */
 import type { Connection } from '../cluster/connection.ts';
 import type { Connections } from '../cluster/connections.ts';
 import type { SpawnHandler, SpawnRequest } from '../cluster/inbound.ts';
 import type { Outbound } from '../cluster/outbound.ts';
 import {
+  CallTimeoutError,
   ConnectionError,
   ExitError,
   HandshakeError,
@@ -18,11 +23,15 @@ import {
   NotSpawnableError,
   OptionsError,
 } from '../errors.ts';
-import { waitFor } from '../platform/wait.ts';
+import { waitFor, within } from '../platform/wait.ts';
 import {
   type AnyActor,
+  claimName,
   DRAINING,
   deadError,
+  Global,
+  KILL,
+  letRun,
   Mfa,
   NOPROC,
   type Process,
@@ -42,12 +51,21 @@ import { inspectTerm } from '../term/print.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import { erpcFunction, reportFailedCast, spawnedFunction } from './erpc.ts';
 import type { Exports } from './exports.ts';
-import { BEAMISH_ACTOR, BEAMISH_NAME, LINK, MONITOR, readSpawnOptions } from './spawn-options.ts';
+import {
+  BEAMISH_ACTOR,
+  BEAMISH_GLOBAL,
+  BEAMISH_GUARD,
+  BEAMISH_NAME,
+  LINK,
+  MONITOR,
+  readSpawnOptions,
+} from './spawn-options.ts';
 
 const BADARG = atom('badarg');
 const BADOPT = atom('badopt');
 const NOTSUP = atom('notsup');
 const NAME_TAKEN = atom('name_taken');
+const NO_GLOBAL = atom('no_global_names');
 const ABANDONED = atom('abandoned');
 const SYSTEM_LIMIT = atom('system_limit');
 const DBG = atom('dbg');
@@ -95,6 +113,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
   badopt: 'it is not a Beamish node and can only run functions: use mfa(...) instead of an actor',
   undef: 'start it with the option `actors`, which must list this actor',
   system_limit: 'it has reached its limit of processes',
+  no_global_names: 'it is hidden or has the option `registry: false`. Use a local name',
   shutdown: 'it is stopping',
   draining: 'it stops soon. Use another node, or retry later',
 };
@@ -103,7 +122,15 @@ const REFUSALS: Readonly<Record<string, string>> = {
 const REFUSED_NAME =
   'it is not a Beamish node, or too old for the option `name`. Leave the option out, and call self.register() in the actor';
 
+const needsUpdate = (feature: string): string =>
+  `it is not a Beamish node, or too old for ${feature}. Update it to Beamish 0.3.0 or later`;
+
+const globalTaken = ({ name }: Global): NameTakenError =>
+  new NameTakenError(name, `the global name ${inspectTerm(name)} is taken`);
+
 interface Pending {
+  readonly hasTimeout: boolean;
+  readonly guard: Pid | undefined;
   readonly node: string;
   readonly ties: SpawnTies | undefined;
   /** The caller has stopped waiting. The link and the monitor are removed when the reply arrives. */
@@ -155,7 +182,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       reply(0, BADOPT);
       return;
     }
-    const { linked, monitored, fromBeamish, name } = known;
+    const { linked, monitored, fromBeamish, name, globalName, guard } = known;
     const actor = fn === START || fn === START_LINK ? this.listed(module.name) : undefined;
     if (actor === undefined && fromBeamish) {
       reply(0, UNDEF);
@@ -195,12 +222,36 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       reply(0, error.reason instanceof Atom ? error.reason : SYSTEM_LIMIT);
       return;
     }
-    if (linked) process.extra.parent = from;
-    process.extra.groupLeader = groupLeader;
-    // The reply must arrive before any signal from the new process.
-    reply((linked ? LINKED : 0) | (monitored ? MONITORED : 0), process.pid);
-    if (linked) processes.signals.linkFrom(from, process.pid);
-    if (monitored) processes.signals.monitorFrom(from, process.pid, request);
+    const parent = linked ? from : guard;
+    const accept = (): void => {
+      if (fromBeamish) processes.failedSetups.watch(process);
+      process.extra.parent = parent;
+      process.extra.groupLeader = groupLeader;
+      // The reply must arrive before any signal from the new process.
+      reply((linked ? LINKED : 0) | (monitored ? MONITORED : 0), process.pid);
+      if (parent !== undefined) processes.signals.linkFrom(parent, process.pid);
+      if (monitored) processes.signals.monitorFrom(from, process.pid, request);
+    };
+    if (globalName === undefined) {
+      accept();
+      return;
+    }
+    void claimName(process, globalName)
+      .then(
+        (holder) => (holder === process.pid ? undefined : NAME_TAKEN),
+        (error) => {
+          if (error instanceof OptionsError) return NO_GLOBAL;
+          return error instanceof ExitError && error.reason instanceof Atom ? error.reason : BADARG;
+        },
+      )
+      .then((refusal) => {
+        if (this.#connections.up(from.node) !== connection) processes.end(process, ABANDONED, undefined);
+        else if (refusal !== undefined) reply(0, refusal);
+        else {
+          accept();
+          letRun(process);
+        }
+      });
   }
 
   // ---- requests to other nodes ----
@@ -215,21 +266,70 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     args: readonly unknown[],
     options: RemoteSpawnOptions = {},
   ): Promise<Pid> {
+    const { node, clock } = this.#processes;
+    const { timeout: timeoutMs } = options;
+    const failed = (): string =>
+      `cannot spawn ${what instanceof Mfa ? inspectTerm(what.function) : what.name} on ${nodeName}`;
+    const spawn = (signal: AbortSignal | undefined): Promise<Pid> =>
+      nodeName === node && !(what instanceof Mfa)
+        ? this.#spawnHere(what, args, { ...options, signal })
+        : this.#spawnOn(nodeName, what, args, { ...options, signal });
     try {
-      return await this.#spawnOn(nodeName, what, args, options);
+      if (timeoutMs === undefined) return await spawn(options.signal);
+      const who = options.name instanceof Global ? 'all nodes of the cluster answer' : 'the node answers';
+      const late = (): Error =>
+        new CallTimeoutError(`${failed()} within ${timeoutMs} ms. Check that ${who}`, timeoutMs);
+      return await within([options.signal], spawn, { clock, timeoutMs, late });
     } catch (error) {
       if (options.signal?.aborted || !(error instanceof ConnectionError || error instanceof HandshakeError))
         throw error;
-      const name = what instanceof Mfa ? inspectTerm(what.function) : what.name;
-      throw unreachableError(`cannot spawn ${name} on ${nodeName}`, nodeName, error);
+      throw unreachableError(failed(), nodeName, error);
     }
+  }
+
+  async #spawnHere(
+    what: AnyActor,
+    args: readonly unknown[],
+    { signal, ties, name }: RemoteSpawnOptions,
+  ): Promise<Pid> {
+    const processes = this.#processes;
+    // The worker of a pool sends only the name of the actor.
+    const actor = what.behave === undefined ? this.listed(what.name) : what;
+    if (actor === undefined)
+      throw new NotSpawnableError(`${processes.node} refuses to spawn ${what.name}: ${REFUSALS.undef}`);
+    const process = processes.start(actor, args, typeof name === 'string' ? { name } : {});
+    if (name instanceof Global && (await claimName(process, name.name, signal)) !== process.pid)
+      throw globalTaken(name);
+    if (ties !== undefined) {
+      const { parent } = ties;
+      if (!parent.alive) {
+        processes.end(process, ABANDONED, undefined);
+        throw deadError(parent);
+      }
+      processes.inheritGroupLeader(process, parent);
+      if (ties.link) {
+        process.extra.parent = parent.pid;
+        processes.signals.link(parent, process.pid);
+      }
+      const ref = ties.monitor ? processes.signals.monitor(parent, process.pid) : undefined;
+      if (ref !== undefined) ties.monitored?.(ref);
+    }
+    processes.failedSetups.watch(process);
+    letRun(process);
+    return process.pid;
+  }
+
+  #makeGuard(): Pid {
+    const processes = this.#processes;
+    const number = processes.reserveNumbers(1);
+    return new Pid(processes.node, number % 0x8000, Math.floor(number / 0x8000), processes.creation);
   }
 
   async #spawnOn(
     nodeName: string,
     what: AnyActor | Mfa,
     args: readonly unknown[],
-    { signal, ties, name }: RemoteSpawnOptions,
+    { signal, ties, name, timeout }: RemoteSpawnOptions,
   ): Promise<Pid> {
     const isActor = !(what instanceof Mfa);
     const module = isActor ? atom(what.name) : what.module;
@@ -240,17 +340,32 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     if (connection === undefined) throw new ConnectionError(`the connection to ${nodeName} was lost`);
     if (ties !== undefined && !ties.parent.alive) throw deadError(ties.parent);
     const processes = this.#processes;
-    const from = ties?.parent.pid ?? processes.outside.pid;
-    const leader = (ties && processes.groupLeaderOf(ties.parent)) ?? processes.whereis('user') ?? from;
+    const caller = ties?.parent.pid ?? processes.outside.pid;
+    const hasTimeout = Number.isFinite(timeout);
+    // Erlang's protocol has one pid for both the link and the monitor. Only Beamish nodes take a second pid.
+    const guard = hasTimeout && !ties?.link && (isActor || !ties?.monitor) ? this.#makeGuard() : undefined;
+    const from = ties?.monitor ? caller : (guard ?? caller);
+    const sendsGuard = guard !== undefined && from !== guard;
+    const leader = (ties && processes.groupLeaderOf(ties.parent)) ?? processes.whereis('user') ?? caller;
     const request = processes.makeRef();
     const mfa = tuple(module, fn, list.length);
     const spawnOptions: unknown[] = isActor ? [BEAMISH_ACTOR] : [];
-    if (ties?.link === true) spawnOptions.push(LINK);
+    if (ties?.link === true || from === guard) spawnOptions.push(LINK);
+    if (sendsGuard) spawnOptions.push(tuple(BEAMISH_GUARD, guard));
     if (ties?.monitor === true) spawnOptions.push(MONITOR);
-    if (name !== undefined) spawnOptions.push(tuple(BEAMISH_NAME, name));
+    if (name !== undefined)
+      spawnOptions.push(
+        name instanceof Global ? tuple(BEAMISH_GLOBAL, name.name) : tuple(BEAMISH_NAME, name),
+      );
+    const badOption = (): string | undefined => {
+      if (name instanceof Global) return needsUpdate('a global name');
+      if (sendsGuard) return needsUpdate('`timeout` together with a monitor');
+      return name === undefined ? REFUSALS.badopt : REFUSED_NAME;
+    };
     const refused = (reason: Atom): NotSpawnableError | NameTakenError | ExitError => {
+      if (reason === NAME_TAKEN && name instanceof Global) return globalTaken(name);
       if (reason === NAME_TAKEN) return new NameTakenError(name, `the name ${name} is taken on ${nodeName}`);
-      const why = reason === BADOPT && name !== undefined ? REFUSED_NAME : REFUSALS[reason.name];
+      const why = reason === BADOPT ? badOption() : REFUSALS[reason.name];
       const target = `${inspectTerm(module)}:${inspectTerm(fn)}/${list.length}`;
       const text = `${nodeName} refuses to spawn ${target} (${reason.name})${why === undefined ? '' : `: ${why}`}`;
       return reason === DRAINING ? new ExitError(reason, nodeName, text) : new NotSpawnableError(text);
@@ -272,6 +387,8 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       const pending: Pending = {
         node: nodeName,
         ties,
+        hasTimeout,
+        guard,
         abandoned: false,
         resolve,
         reject: (error) => reject(error instanceof Atom ? refused(error) : error),
@@ -292,7 +409,11 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       pending.reject(result);
       return;
     }
-    if (pending.ties !== undefined) this.#tie(pending.ties, pending.abandoned, request, flags, result);
+    const { ties, guard, abandoned } = pending;
+    const { sink, outside } = this.#processes;
+    if (abandoned && pending.hasTimeout) sink.exit2(outside.pid, result, KILL);
+    else if (guard !== undefined) sink.unlink(1n, guard, result);
+    if (ties !== undefined) this.#tie(ties, abandoned, request, ties.link ? flags : flags & ~LINKED, result);
     pending.resolve(result);
   }
 

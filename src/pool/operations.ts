@@ -1,6 +1,8 @@
 import {
   type AnyActor,
   type Caller,
+  Global,
+  type GlobalName,
   mfa,
   type NodeType,
   type Process,
@@ -86,8 +88,9 @@ const OPERATIONS = {
     node: string,
     program: string | readonly [Atom, Atom, readonly unknown[]],
     args: readonly unknown[],
-    name: string | undefined,
+    given: string | readonly [GlobalName] | undefined,
     link: boolean,
+    timeout: number | undefined,
   ) => {
     // The other node finds the actor by its name.
     const what =
@@ -95,7 +98,8 @@ const OPERATIONS = {
         ? ({ name: program } as AnyActor)
         : mfa(program[0].name, program[1].name, program[2]);
     const ties = 'system' in o.caller ? { parent: process(o), link, monitor: false } : undefined;
-    return o.system.remoteSpawner?.spawnOn(node, what, args, { name, ties, signal: o.signal });
+    const name = typeof given === 'object' ? new Global(given[0]) : given;
+    return o.system.remoteSpawner?.spawnOn(node, what, args, { name, timeout, ties, signal: o.signal });
   },
   global: ({ system }: Operation, method: string, args: readonly unknown[]) =>
     (system.registry.global as unknown as Methods)[method]!(...args),

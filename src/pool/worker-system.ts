@@ -66,7 +66,7 @@ export class WorkerSystem extends ProcessSystem {
       write: async (leader, text) => void (await parent.ask(this.outside, undefined, 'write', leader, text)),
     };
     this.remoteSpawner = {
-      spawnOn: async (node, what, args, { signal, name, ties }) => {
+      spawnOn: async (node, what, args, { signal, name, ties, timeout }) => {
         const program = what instanceof Mfa ? [what.module, what.function, what.args] : what.name;
         const caller = ties?.parent ?? this.outside;
         const pid = await parent.ask(
@@ -76,8 +76,9 @@ export class WorkerSystem extends ProcessSystem {
           node,
           program,
           args,
-          name,
+          typeof name === 'object' ? [name.name] : name,
           ties?.link === true,
+          Number.isFinite(timeout) ? timeout : undefined,
         );
         if (ties?.monitor === true) ties.monitored?.(this.signals.monitor(ties.parent, pid as Pid));
         return pid as Pid;

@@ -52,7 +52,17 @@ import {
   requestTerm,
 } from './pending-calls.ts';
 import { BUSY, Process, runningProcess } from './process.ts';
-import { CALLING_SELF, copiedReason, DRAINING, isNotRun, MAILBOX_FULL, NOPROC, SHUTDOWN } from './reasons.ts';
+import {
+  CALLING_SELF,
+  copiedReason,
+  DRAINING,
+  describeReason,
+  exitError,
+  isNotRun,
+  MAILBOX_FULL,
+  NOPROC,
+  SHUTDOWN,
+} from './reasons.ts';
 import type { RefSource } from './refs.ts';
 import { awaitRun, ticketIn } from './runs.ts';
 import { isHandle, readerOf } from './streams/index.ts';
@@ -121,6 +131,7 @@ export class Calls {
     call.context = activeContext();
     call.origin = system.router?.origin();
     call.options = options;
+    if (to instanceof Global) call.global = to;
     this.pending.add(call, options?.timeout ?? DEFAULT_CALL_TIMEOUT_MS, options?.signal);
     if (call.settled) return call.promise;
     call.monitors = options?.monitor !== false;
@@ -140,18 +151,45 @@ export class Calls {
   /** The call goes on in the very turn in which the name arrives, so that no later call overtakes it. */
   #awaitName(call: PendingCall, to: Global): void {
     const { unlisten } = call;
-    const stop = this.#system.globals!.whenKnown(to.name, () => {
-      try {
-        call.target = this.#targetFor(call.caller, to);
-        this.#dispatch(call, call.target);
-      } catch (error) {
-        this.pending.reject(call, ofCall(error, false));
-      }
-    });
+    const handover = this.#system.handovers.of(to.name);
+    if (handover !== undefined) {
+      handover.waiting.push(() => this.#lookUpAgain(call, to));
+      return;
+    }
+    const stop = this.#system.globals!.whenKnown(to.name, () => this.#lookUpAgain(call, to));
     call.unlisten = () => {
       unlisten?.();
       stop();
     };
+  }
+
+  #lookUpAgain(call: PendingCall, to: Global): void {
+    if (call.settled) return;
+    try {
+      call.target = this.#targetFor(call.caller, to);
+      this.#dispatch(call, call.target);
+    } catch (error) {
+      this.pending.reject(call, ofCall(error, false));
+    }
+  }
+
+  /** Sends a call that has reached no process again, if its global name has a new holder by now. */
+  #followsName(call: PendingCall): boolean {
+    const holder = call.global && this.#system.globals?.whereis(call.global.name);
+    if (holder === undefined || holder === call.target) return false;
+    this.withdraw(call);
+    this.#lookUpAgain(call, call.global!);
+    return true;
+  }
+
+  #missingError(to: AnyDestination): ExitError {
+    const { failedSetups, globals } = this.#system;
+    const destination = describeDestination(to);
+    const key = to instanceof At ? to.name.name : to;
+    const reason = key instanceof Pid || typeof key === 'string' ? failedSetups.reasonOf(key) : undefined;
+    return reason === undefined
+      ? new ExitError(NOPROC, destination, noTargetText(to, globals !== undefined))
+      : exitError(reason, destination, `call failed: ${destination} exited (${describeReason(reason)})`);
   }
 
   #onceOf({
@@ -178,8 +216,9 @@ export class Calls {
       throw new ExitError(SHUTDOWN, system.node, `${system.node} is stopping`);
     const target = system.messages.resolve(to);
     if (target === undefined && to instanceof Global && system.globals?.whyStarting !== undefined) return to;
-    if (target === undefined)
-      throw new ExitError(NOPROC, describeDestination(to), noTargetText(to, system.globals !== undefined));
+    // While a name passes to a restarted process, calls wait together, so that they keep their order.
+    if (to instanceof Global && system.handovers.of(to.name) !== undefined) return to;
+    if (target === undefined) throw this.#missingError(to);
     if (target === caller) {
       const destination = describeDestination(to);
       throw new ExitError(CALLING_SELF, destination, `${destination} calls itself`);
@@ -409,6 +448,7 @@ export class Calls {
       if (isNotRun(reason)) {
         call.mayHaveRun = false;
         reason = reason.elements[1];
+        if (reason === NOPROC && this.#followsName(call)) return;
       }
       // The target's node has removed our monitor already, so we send no DEMONITOR_P.
       if (byNode === undefined || byNode === target.node) signals.findPeer(target.node)?.calls.delete(call);

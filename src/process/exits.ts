@@ -89,32 +89,40 @@ export class Exits {
   }
 
   #announce(process: Process): void {
-    const { reason, error } = process.exit!;
+    const { reason } = process.exit!;
     const { extras, mailbox } = process;
     const { calls, clock, signals, startScope } = this.#system;
     this.#system.forgetNames(process);
     if (process.behaviour?.ended !== undefined) startScope.run(() => process.behaviour!.ended!());
-    if (process.current !== undefined) calls.fail(process.current, 'exited', reason, error);
-    if (extras?.unanswered !== undefined)
-      for (const call of extras.unanswered) calls.fail(call, 'exited', reason, error);
-    if (mailbox !== undefined) {
-      for (let i = 0; i < mailbox.length; i += 1) {
-        const message = mailbox.at(i);
-        if (message instanceof PendingCall) calls.fail(message, 'exited', reason, error);
-      }
-      process.mailbox = undefined;
-    }
+    const handover = extras?.handOver?.();
+    const { current } = process;
+    if (handover === undefined) this.#failCalls(process, current, mailbox);
+    else handover.waiting.push(() => this.#failCalls(process, current, mailbox));
+    process.mailbox = undefined;
     if (process.pendingCalls !== undefined) calls.pending.rejectAllOf(process, deadError(process));
     if (process.isReceiving) process.receives.rejectAll(deadError(process));
     if (extras?.timers !== undefined) for (const timer of extras.timers) clock.clearTimeout(timer);
     if (extras?.streams !== undefined) for (const stream of extras.streams) void stream.stop(reason);
-    signals.announceEnd(process, reason);
+    signals.announceEnd(process, reason, handover);
     this.#event.emit(() => ({ pid: process.pid, label: process.label, reason }));
     const controller = extras?.controller;
     if (controller !== undefined) process.ownScope.run(() => controller.abort(deadError(process)));
     if (extras?.onEnd !== undefined) for (const listener of extras.onEnd) startScope.run(listener, reason);
     process.behaviour = undefined;
     process.current = undefined;
+  }
+
+  #failCalls({ exit, extras }: Process, current: Process['current'], mailbox: Process['mailbox']): void {
+    const { reason, error } = exit!;
+    const { calls } = this.#system;
+    if (current !== undefined) calls.fail(current, 'exited', reason, error);
+    if (extras?.unanswered !== undefined)
+      for (const call of extras.unanswered) calls.fail(call, 'exited', reason, error);
+    if (mailbox === undefined) return;
+    for (let i = 0; i < mailbox.length; i += 1) {
+      const message = mailbox.at(i);
+      if (message instanceof PendingCall) calls.fail(message, 'exited', reason, error);
+    }
   }
 }
 

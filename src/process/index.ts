@@ -62,6 +62,7 @@ export {
 } from './call-numbers.ts';
 export type { CallTiming, StorageTime } from './call-timing.ts';
 export { abortError, isAbort, whenCancelled } from './cancel.ts';
+export { childFromTerm } from './child-term.ts';
 export { makeClient } from './client.ts';
 export {
   type AnyDestination,
@@ -88,6 +89,8 @@ export { deadError, stoppedError } from './exits.ts';
 export { workOf } from './late-calls.ts';
 export { Mailbox } from './mailbox.ts';
 export { asStorageWait, type MeasuredMethods } from './method-meter.ts';
+export type { Handover } from './name-handovers.ts';
+export { claimName, letRun } from './named-start.ts';
 export {
   type Durable,
   IDEMPOTENCY_BEGUN,
@@ -103,6 +106,7 @@ export {
   type ClientOptions,
   checkArgs,
   checkEndless,
+  checkGlobalName,
   checkName,
   checkNamed,
   checkProgram,
@@ -111,7 +115,6 @@ export {
   checkWaiting,
   DEFAULT_CALL_TIMEOUT_MS,
   type MailboxOptions,
-  nameIn,
   type PlainCallOptions,
   RELAYS,
   type ReceiveOptions,
@@ -148,6 +151,7 @@ export {
   isRefusal,
   isUnsendable,
   isUnsendableReason,
+  KILL,
   KILLED,
   methodError,
   NOCONNECTION,

@@ -118,7 +118,8 @@ export class LateCalls {
       this.#system.sink.isConnecting?.(target.node) === true;
     const who = describeReceiver(call) + (isConnecting ? ', whose node is not connected yet,' : '');
     const late = `no answer from ${who} within ${call.timeoutMs} ms`;
-    if (target instanceof Global) return `${late}: ${this.#system.globals?.whyStarting}`;
+    if (target instanceof Global)
+      return `${late}: ${this.#system.globals?.whyStarting ?? 'its supervisor is restarting the process'}`;
     if (call.method === undefined) return late;
     if (call.awaitsRun)
       return `call of ${call.method} failed: ${late}; unless it is still queued, its run has begun, and goes on. To wait longer, give the call a longer timeout. In a task, use call()`;

@@ -13,8 +13,9 @@ import {
   wrongOption,
 } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
-import { atom } from '../term/atom.ts';
-import { describeDestination, isRouted, Mfa, refuseDefinition } from './destination.ts';
+import { Atom, atom } from '../term/atom.ts';
+import { Tuple } from '../term/tuple.ts';
+import { describeDestination, Global, isRouted, Mfa, refuseDefinition } from './destination.ts';
 import type { Once } from './once.ts';
 
 export const DEFAULT_CALL_TIMEOUT_MS = 5_000;
@@ -132,13 +133,19 @@ export interface SpawnFromSelfOptions extends SpawnMonitorOptions {
 /** Options of `node.spawnOn()`. */
 export interface SpawnOnOptions {
   /**
-   * Local name on the other node, which is registered before the process runs. A function of an Erlang or
-   * Elixir node (`mfa`) cannot have a name.
+   * A local name on the other node, or `global('name')` for a name in the whole cluster. The name is
+   * registered before the process runs. A function of an Erlang or Elixir node (`mfa`) cannot have a name.
    */
-  readonly name?: string;
+  // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
+  readonly name?: string | Global<any>;
   /**
-   * Ends the wait when it is aborted: the promise rejects with the signal's reason. The process may start
-   * anyway.
+   * How many milliseconds to wait for the connection, the name and the pid. Then the promise rejects with
+   * `CallTimeoutError`, and a process that starts late is ended. The setup may take longer. @default Infinity
+   */
+  readonly timeout?: number;
+  /**
+   * Ends the wait when it is aborted: the promise rejects with the signal's reason. Without a `timeout`, the
+   * process may start anyway.
    */
   readonly signal?: AbortSignal;
 }
@@ -163,7 +170,7 @@ export interface SpawnOnFromSelfOptions extends SpawnMonitorOnOptions {
 
 /** If `spawnOn` is called with the name of its own node, it calls `spawn` with these options. */
 export function nameIn({ name }: SpawnOnOptions): SpawnOptions {
-  return name === undefined ? {} : { name };
+  return typeof name === 'string' ? { name } : {};
 }
 
 export function checkProgram(what: unknown, args: unknown): void {
@@ -176,9 +183,11 @@ export function checkSpawnOn(what: unknown, args: unknown, options: unknown, kno
   if (what instanceof Mfa) checkArgs(what.args);
   else if (!isActor(what)) throw wrongOption('actor', 'an actor or mfa(...) to run on a node', show(what));
   checkArgs(args);
-  const { name } = checkOptions('', options, known) as SpawnOnOptions;
+  const { name, timeout } = checkOptions('', options, known) as SpawnOnOptions;
+  if (timeout !== undefined) checkMs('timeout', timeout, Number.POSITIVE_INFINITY);
   if (name === undefined) return;
-  checkLocalName(name);
+  if (name instanceof Global) checkGlobalName(name);
+  else checkLocalName(name);
   if (what instanceof Mfa)
     throw new OptionsError(
       'name',
@@ -205,6 +214,11 @@ export function checkSpawnOptions(options: SpawnFromSelfOptions, byProcess: bool
   const { max, onFull } = checkOptions('mailbox', mailbox, ['max', 'onFull']);
   checkInteger('mailbox.max', max, 1, Number.MAX_SAFE_INTEGER);
   if (onFull !== undefined) checkOneOf('mailbox.onFull', onFull, ['drop', 'exit']);
+}
+
+export function checkGlobalName({ name }: { readonly name: unknown }): void {
+  if (!(typeof name === 'string' || name instanceof Atom || name instanceof Tuple))
+    throw wrongOption('name', 'text, an atom or a tuple in global()', show(name));
 }
 
 export function checkLocalName(name: string): void {

@@ -14,6 +14,7 @@ import { Atom, atom, fitsAtom } from '../term/atom.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import type { CallTiming } from './call-timing.ts';
+import { childToTerm } from './child-term.ts';
 import { type At, type Global, type RoutedAddress, withKey } from './destination.ts';
 import type { Once } from './once.ts';
 import type { PlainCallOptions } from './options.ts';
@@ -47,6 +48,8 @@ export class PendingCall {
    * the process moves.
    */
   target: Process | Pid | At | RoutedAddress | Global;
+  /** The global name by which the caller has addressed the process. */
+  global: Global | undefined = undefined;
   readonly method: string | undefined;
   readonly args: readonly unknown[];
   /** The request, if `method` is undefined. */
@@ -189,6 +192,7 @@ export function methodOf(request: unknown): string | undefined {
 }
 
 export function requestTerm(method: string, args: readonly unknown[]): Atom | Tuple {
+  if (method === 'startChild' && args.length === 1) return new Tuple([atom(method), childToTerm(args[0])]);
   return args.length === 0 ? atom(method) : new Tuple([atom(method), ...args]);
 }
 

@@ -17,6 +17,7 @@ import type { StorageTime } from './call-timing.ts';
 import type { At } from './destination.ts';
 import type { Backlog } from './long-mailboxes.ts';
 import { Mailbox } from './mailbox.ts';
+import type { Handover } from './name-handovers.ts';
 import type { MailboxOptions, ReceiveOptions } from './options.ts';
 import type { Deadline } from './overload.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
@@ -206,6 +207,10 @@ class Extras {
   onEnd: ((reason: unknown) => void)[] | undefined = undefined;
   /** Called once, when `init` has succeeded. */
   onReady: (() => void) | undefined = undefined;
+  /** Whether the setup must wait for a global name. See `named-start.ts`. */
+  awaitsName = false;
+  /** Called at the end of a supervised process with a global name. See `name-handovers.ts`. */
+  handOver: (() => Handover | undefined) | undefined = undefined;
   /** Called for each exit signal that becomes an `Exit` message, before the process handles that message. */
   onTrapped: ((from: Pid) => void) | undefined = undefined;
 }
@@ -411,7 +416,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
   step(): void {
     switch (this.state) {
       case STARTING:
-        this.#start();
+        if (this.extras?.awaitsName !== true) this.#start();
         return;
       case READY:
         this.#handleBatch();

@@ -292,7 +292,8 @@ export class Self {
   /**
    * Starts an actor on a node that has it in its option `actors`, or a function (`mfa(...)`) on an Erlang or
    * Elixir node.
-   * @throws NotSpawnableError if that node refuses; NameTakenError if a process there has the `name`;
+   * @throws NotSpawnableError if that node refuses; NameTakenError if another process has the `name`;
+   * CallTimeoutError after the `timeout`;
    * ExitError (`noconnection`) if the node cannot be reached, or is lost before it answers
    */
   spawnOn<P extends AnyActor | Mfa>(
@@ -307,11 +308,14 @@ export class Self {
     options: SpawnOnFromSelfOptions = {},
   ): Promise<AnyPid> {
     const { system } = this.#live();
-    checkSpawnOn(what, args, options, ['name', 'signal', 'link', 'monitor']);
+    checkSpawnOn(what, args, options, ['name', 'timeout', 'signal', 'link', 'monitor']);
     const { signal, link = false, monitor = false } = options;
     signal?.throwIfAborted();
-    if (node === system.node && !(what instanceof Mfa))
-      return this.spawn(what, args, { ...nameIn(options), link, monitor });
+    if (node === system.node && !(what instanceof Mfa) && !(options.name instanceof Global)) {
+      const pid = this.spawn(what, args, { ...nameIn(options), link, monitor });
+      system.failedSetups.watch(system.lookup(pid as AnyPid)!);
+      return pid;
+    }
     return await this.#spawnOn(node, what, args, options, { link, monitor });
   }
 
@@ -331,11 +335,14 @@ export class Self {
     options: SpawnMonitorOnOptions = {},
   ): Promise<[AnyPid, Ref]> {
     const { system } = this.#live();
-    checkSpawnOn(what, args, options, ['name', 'signal', 'link']);
+    checkSpawnOn(what, args, options, ['name', 'timeout', 'signal', 'link']);
     const { signal, link = false } = options;
     signal?.throwIfAborted();
-    if (node === system.node && !(what instanceof Mfa))
-      return this.spawnMonitor(what, args, { ...nameIn(options), link });
+    if (node === system.node && !(what instanceof Mfa) && !(options.name instanceof Global)) {
+      const [pid, ref] = this.spawnMonitor(what, args, { ...nameIn(options), link });
+      system.failedSetups.watch(system.lookup(pid as AnyPid)!);
+      return [pid, ref];
+    }
     let ref: Ref | undefined;
     const monitored = (made: Ref): void => {
       ref = made;
@@ -349,13 +356,18 @@ export class Self {
     node: string,
     what: AnyActor | Mfa,
     args: readonly unknown[],
-    { name, signal }: SpawnOnOptions,
+    { name, signal, timeout }: SpawnOnOptions,
     ties: Omit<SpawnTies, 'parent'>,
   ): Promise<Pid> {
     const parent = this.#live();
     const { remoteSpawner, node: ours } = parent.system;
     if (remoteSpawner === undefined) throw new NotSpawnableError(`${ours} cannot reach other nodes`);
-    return await remoteSpawner.spawnOn(node, what, args, { name, signal, ties: { parent, ...ties } });
+    return await remoteSpawner.spawnOn(node, what, args, {
+      name,
+      signal,
+      timeout,
+      ties: { parent, ...ties },
+    });
   }
 
   /**

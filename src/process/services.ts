@@ -8,7 +8,7 @@ import type { Pid, Ref } from '../term/identifiers.ts';
 import type { GlobalName, Mfa, RoutedAddress } from './destination.ts';
 import type { GlobalRegistry } from './global-registry.ts';
 import type { Groups } from './groups.ts';
-import type { CallOptions } from './options.ts';
+import type { CallOptions, SpawnOnOptions } from './options.ts';
 import type { Remaining } from './overload.ts';
 import type { CallFailure, CallOrigin, PendingCall } from './pending-calls.ts';
 import type { Process } from './process.ts';
@@ -194,8 +194,9 @@ export interface SpawnTies {
 export interface RemoteSpawnOptions {
   readonly signal?: AbortSignal | undefined;
   readonly ties?: SpawnTies | undefined;
-  /** The local name on the other node. Only an actor can have a local name. */
-  readonly name?: string | undefined;
+  /** Only an actor can have a name. */
+  readonly name?: SpawnOnOptions['name'] | undefined;
+  readonly timeout?: number | undefined;
 }
 
 export interface RemoteSpawner {

@@ -15,6 +15,7 @@ import type { Atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { cancelFrom } from './cancel.ts';
 import { At } from './destination.ts';
+import type { Handover } from './name-handovers.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
 import { DEAD, Monitor, type Process } from './process.ts';
 import {
@@ -291,7 +292,7 @@ export class Signals {
     const system = this.#system;
     const target = to instanceof Pid ? system.lookup(to) : system.named(to.name);
     if (target === undefined) {
-      this.refuseUnwatched(from, to, ref, NOPROC);
+      this.#refuseMissing(from, to, ref);
       return undefined;
     }
     const { watchers } = this.peer(from.node);
@@ -303,6 +304,16 @@ export class Signals {
     target.addWatcher(monitor);
     watchers.set(key, monitor);
     return monitor;
+  }
+
+  #refuseMissing(from: Pid, to: Pid | Atom, ref: Ref): void {
+    const { failedSetups, handovers } = this.#system;
+    const failure = isOfCall(ref) ? failedSetups.reasonOf(to instanceof Pid ? to : to.name) : undefined;
+    const refuse = (): void =>
+      sendReason(failure ?? NOPROC, (reason) => this.refuseUnwatched(from, to, ref, reason));
+    const handover = to instanceof Pid ? handovers.from(to) : undefined;
+    if (handover === undefined) refuse();
+    else handover.waiting.push(refuse);
   }
 
   /** Answers a monitor, or a call, that has reached no process. */
@@ -381,7 +392,7 @@ export class Signals {
 
   // ---- The end of a process ----
 
-  announceEnd(process: Process, ownReason: unknown): void {
+  announceEnd(process: Process, ownReason: unknown, handover?: Handover): void {
     const system = this.#system;
     const reason = system.encodeLocal === undefined ? ownReason : copiedReason(ownReason, system.encodeLocal);
     const { links, extras, monitors } = process;
@@ -398,13 +409,18 @@ export class Signals {
         if (unlinkId === 0n) sendReason(reason, (sent) => system.sink.exit(process.pid, pid, sent));
       }
     }
-    for (let monitor = process.watchers; monitor !== undefined; monitor = process.watchers) {
-      process.removeWatcher(monitor);
-      this.#tellWatcher(monitor, reason);
-    }
+    if (handover === undefined) this.#tellWatchers(process, reason);
+    else handover.waiting.push(() => this.#tellWatchers(process, reason));
     if (monitors !== undefined) {
       for (const monitor of monitors.values()) this.#unwatch(process, monitor);
       process.monitors = undefined;
+    }
+  }
+
+  #tellWatchers(process: Process, reason: unknown): void {
+    for (let monitor = process.watchers; monitor !== undefined; monitor = process.watchers) {
+      process.removeWatcher(monitor);
+      this.#tellWatcher(monitor, reason);
     }
   }
 

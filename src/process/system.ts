@@ -23,9 +23,11 @@ import { Calls } from './calls.ts';
 import type { AnyDestination } from './destination.ts';
 import { finishWork } from './drain.ts';
 import { Exits, stoppedError } from './exits.ts';
+import { FailedSetups } from './failed-setups.ts';
 import { LongMailboxes } from './long-mailboxes.ts';
 import { Messages } from './messages.ts';
 import { type MeasuredMethods, MethodMeter } from './method-meter.ts';
+import { NameHandovers } from './name-handovers.ts';
 import { Names } from './names.ts';
 import {
   type CallOptions,
@@ -115,6 +117,8 @@ export class ProcessSystem {
   readonly answers: Answers;
   readonly nodeMonitors = new NodeMonitors();
   readonly stopTime: StopTime;
+  readonly failedSetups = new FailedSetups();
+  readonly handovers: NameHandovers;
   /**
    * The caller and sender for code outside of all processes. Its pid receives answers to calls, and nothing
    * else.
@@ -175,6 +179,7 @@ export class ProcessSystem {
     this.aroundCall = options.aroundCall;
     this.whenCollected = options.whenCollected;
     this.scheduler = new Scheduler(options.clock);
+    this.handovers = new NameHandovers(options.clock);
     this.stopTime = new StopTime(options.clock);
     this.refs = options.refs ?? new RefSource(options.node, options.creation);
     this.signals = new Signals(this);
@@ -230,7 +235,7 @@ export class ProcessSystem {
     if (options?.mailbox !== undefined) process.extra.limit = options.mailbox;
     this.#processes.set(process.number, process);
     process.pid.process = process;
-    if (name !== undefined) this.#names.add(name, process);
+    if (name !== undefined) this.#addName(name, process);
     this.scheduler.enqueue(process);
     return process;
   }
@@ -330,13 +335,18 @@ export class ProcessSystem {
     this.#names.check(name);
     const process = this.lookup(pid);
     if (process !== undefined) {
-      this.#names.add(name, process);
+      this.#addName(name, process);
       return;
     }
     if (!this.isLocal(pid)) {
       throw wrongOption('pid', `a process of ${this.node}`, describePid(pid));
     }
     throw new ExitError(NOPROC, describePid(pid), `${describePid(pid)} is not alive, so it cannot be named`);
+  }
+
+  #addName(name: string, process: Process): void {
+    this.#names.add(name, process);
+    this.failedSetups.forget(name);
   }
 
   unregister(name: string): boolean {
