@@ -34,6 +34,8 @@ const CHECKED_ELSEWHERE = [
 /** These programs run many simulations. `system` compiles them, and `deep` runs them. */
 const SLOW = [
   'docs/concepts/tasks.md 3',
+  'docs/testing/membership.md 1',
+  'docs/testing/membership.md 3',
   'src/testing/arbitrary/plans.ts 1',
   'src/testing/check.ts 1',
   'src/testing/entities.ts 2',

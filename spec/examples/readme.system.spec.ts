@@ -8,7 +8,9 @@ import { freePort } from '../support/ports.ts';
 import { ROOT } from '../support/suites.ts';
 
 it('the entity in README.md has ten lines, and keeps its state through kill -9', async () => {
-  const [, code = ''] = /^```ts\n(.*?)\n```$/ms.exec(await readFile(join(ROOT, 'README.md'), 'utf8'))!;
+  const [, code = ''] = /twice:\n\n```ts\n(.*?)\n```$/ms.exec(
+    await readFile(join(ROOT, 'README.md'), 'utf8'),
+  )!;
   expect(code.split('\n')).toHaveLength(10);
 
   const cwd = await mkdtemp(join(tmpdir(), 'beamish-readme-'));
