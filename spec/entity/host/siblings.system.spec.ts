@@ -201,6 +201,7 @@ describe('a host of local() that cannot join', () => {
   it.each([
     ['cookie', {}, OTHER_COOKIE],
     ['same name', twin, twin],
+    ['option listen', { listen: false, hidden: false }, {}],
   ])('names the process and the %s, stays ready, and takes over', async (why, one, other) => {
     const first = await startProcess(one);
     await first.ask('add');

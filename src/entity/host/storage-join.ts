@@ -83,7 +83,7 @@ export class StorageJoin {
       node: system.node,
       creation: system.creation,
       address: options.address,
-      port: options.port()!,
+      port: options.port() ?? 0,
       entities: entities.map(({ name }) => name),
       storages: [...this.#storageIds],
       join: disk.join,
@@ -171,7 +171,7 @@ export class StorageJoin {
       if (this.#isClosed) return;
       // A living pid can mislead: a worker thread ends without its process, and only Linux has start times.
       const isOurPort = port === options.port() && earlier.host.address === options.address;
-      if (sharesLoopback && (isOurPort || (await options.isGone(node, port, address))))
+      if (sharesLoopback && port !== 0 && (isOurPort || (await options.isGone(node, port, address))))
         this.#entry.list.remove(id);
       earlier.phase = 'refused';
       earlier.obstacle = messageOf(error);
@@ -182,6 +182,7 @@ export class StorageJoin {
 
   /** @throws Error with the obstacle */
   #checkJoinable(host: ListedHost): void {
+    if (host.port === 0) throw new Error('it accepts no connections. Remove its option listen: false');
     if (!host.sharesLoopback && isLoopback(addressOf(host)))
       throw new Error(
         'it listens only inside another container or machine. Give each its BEAMISH_HOST, and both one BEAMISH_COOKIE',

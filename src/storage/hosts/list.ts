@@ -17,6 +17,7 @@ export interface ListedNode {
   readonly creation: number;
   /** Undefined if the node listens on all interfaces. */
   readonly address?: string | undefined;
+  /** 0 if the node does not listen. */
   readonly port: number;
   readonly entities: readonly string[];
   /** The `storageIdOf` of all entities of the node, also of those that are stored elsewhere. */
@@ -36,7 +37,7 @@ const faultOfEntry = fields<Entry>({
   node: string,
   creation: number,
   address: optional(string),
-  port: integer(1, 0xffff),
+  port: integer(0, 0xffff),
   entities: listOf(string),
   storages: listOf(positions(string, string)),
   join: boolean,
