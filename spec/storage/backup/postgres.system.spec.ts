@@ -105,6 +105,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     );
     expect(code).toBe(1);
     expect(stderr).not.toContain('secret');
+    expect(stderr.includes('tables of your own')).toBe(action === 'restore');
     expect(stderr).toContain(
       commands.replace(/[\s\\]+/g, ' ').replace('"$ADMIN_URL"', `'${server.url}?sslmode=disable'`),
     );

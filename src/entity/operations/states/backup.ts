@@ -61,7 +61,10 @@ function onDiskOf(storage: Storage, action: 'backup' | 'restore', path: string):
   const { onDisk, inspection: { backupCommands } = {} } = abilitiesOf(storage);
   if (onDisk !== undefined) return onDisk;
   const outcome = action === 'backup' ? 'no backup was made' : 'nothing was restored';
-  const run = action === 'backup' ? 'Run' : 'Stop all nodes, and run';
+  const run =
+    action === 'backup'
+      ? 'Run'
+      : 'They replace the whole schema, including any tables of your own in it. Stop all nodes, and run';
   throw new OptionsError(
     'storage',
     backupCommands === undefined
