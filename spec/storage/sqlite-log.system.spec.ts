@@ -54,6 +54,12 @@ function userConnection(file: string, sql = 'SELECT 1 FROM entities') {
   return database;
 }
 
+function transactionsOn(file: string): Transactions {
+  const connection = new Connection(file, { beforeConnect: undefined, connected: () => {} });
+  onTestFinished(() => connection.close());
+  return new Transactions(file, connection, { began: () => {}, rolledBack: () => {} });
+}
+
 describe('the log of sqlite()', needsSqlite, () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
   afterEach(() => void vi.useRealTimers());
@@ -124,12 +130,31 @@ describe('the log of sqlite()', needsSqlite, () => {
 
   it('is saved before the answer if it is deleted during a transaction', async () => {
     const file = newFile();
-    const connection = new Connection(file, { beforeConnect: undefined, connected: () => {} });
-    await new Transactions(file, connection, { began: () => {}, rolledBack: () => {} }).run((database) => {
+    await transactionsOn(file).run((database) => {
       database.exec("INSERT INTO entities (key, state) VALUES ('n/late', 1)");
       rmSync(`${file}-wal`);
     });
     expect(keysOnDisk(file)).toBe('n/late');
+  });
+
+  it('gets no write if it is deleted just before a transaction has the write lock', async () => {
+    const file = newFile();
+    const needsSync = vi
+      .fn(() => true)
+      .mockImplementationOnce(() => {
+        rmSync(`${file}-wal`);
+        return true;
+      });
+    expect(await transactionsOn(file).run(() => existsSync(`${file}-wal`), needsSync)).toBe(true);
+  });
+
+  it('acknowledges no commit during which its index was deleted', async () => {
+    const file = newFile();
+    const written = transactionsOn(file).run((database) => {
+      database.exec("INSERT INTO entities (key, state) VALUES ('n/late', 1)");
+      rmSync(`${file}-shm`);
+    });
+    await expect(written).rejects.toThrow('-shm was deleted during a write');
   });
 
   it('stays open after its deletion until a reader lets the checkpoint pass', async () => {

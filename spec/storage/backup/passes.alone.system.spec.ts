@@ -1,6 +1,6 @@
 /** A backup of files notices each change, even if the file system reuses inodes and its clock stands still. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
 import { files, states } from '../../../src/index.ts';
@@ -11,7 +11,7 @@ import { runs } from '../../support/seeds.ts';
 import { contentOf } from './cases.ts';
 import { newFolder } from './manual.ts';
 
-const disk = vi.hoisted(() => ({ beforeOpen: undefined as (() => void) | undefined }));
+const disk = vi.hoisted(() => ({ beforeOpen: undefined as ((path?: string) => void) | undefined }));
 
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof import('node:fs')>();
@@ -21,7 +21,7 @@ vi.mock('node:fs', async (original) => {
     statSync: (...args) => coarse(fs.statSync(...args)),
     fstatSync: (...args) => coarse(fs.fstatSync(...args)),
     openSync: (...args) => {
-      disk.beforeOpen?.();
+      disk.beforeOpen?.(args[0]);
       return fs.openSync(...args);
     },
   };
@@ -57,6 +57,15 @@ it('the copy is one of the moments of the storage, wherever saves and new keys f
     }),
     { numRuns: runs(200) },
   );
+});
+
+it('a change is noticed in the first of many files, which a pass checks last', async () => {
+  const [root, copy] = [newFolder(), newFolder()];
+  for (let key = 0; key < 600; key += 1) save(root, `k/${key}`, 0);
+  const opened: string[] = [];
+  disk.beforeOpen = (path) => opened.push(`k/${basename(path!)}`) === 2 && save(root, opened[0]!, 1);
+  await copyFiles(root, join(copy, 'keys'));
+  expect(await states(files(copy)).show(opened[0]!)).toMatchObject({ state: 1 });
 });
 
 it('a file that is deleted after its copy is not in the backup', async () => {
