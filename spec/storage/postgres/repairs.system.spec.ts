@@ -153,7 +153,7 @@ describe('a schema of postgres() that is in use', needs('PostgreSQL', 'PgBouncer
     let [expire, proceed] = [() => {}, () => {}];
     const clock = { setTimeout: (late: () => void) => (expire = late), clearTimeout: () => {} };
     const scan = new Scan({ system: { clock } } as never, undefined as never);
-    const read = scan.whole({ name: 'room', options: { storage } } as never, '1', () => {
+    const read = scan.look({ name: 'room', options: { storage } } as never, '1', 'rows', () => {
       expire();
       return new Promise<void>((resolve) => (proceed = resolve));
     });

@@ -106,6 +106,9 @@ interface Copying {
   persistCopy(): Promise<void>;
 }
 
+/** Returns all permission bits of the group if the group may not read, and likewise those of other users. */
+const bitsOfNonReaders = (mode: number): number => (mode & 0o040 ? 0 : 0o070) | (mode & 0o004 ? 0 : 0o007);
+
 /** A target that exists keeps its permissions. A new one admits nobody who may not read the backup. */
 async function withCopy(
   target: string,
@@ -114,8 +117,7 @@ async function withCopy(
 ): Promise<void> {
   const folder = dirname(target);
   const [hasFolder, hasTarget] = [existsSync(folder), existsSync(target)];
-  const readers = statSync(backup).mode;
-  const denied = hasTarget ? 0 : (readers & 0o040 ? 0 : 0o070) | (readers & 0o004 ? 0 : 0o007);
+  const denied = hasTarget ? 0 : bitsOfNonReaders(statSync(backup).mode);
   await withStaging(folder, async (staging) => {
     const { uid, gid, mode } = statSync(hasTarget ? target : folder);
     const like = { uid, gid, mode: mode & 0o7777 & ~denied };

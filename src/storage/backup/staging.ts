@@ -3,9 +3,10 @@ import type { Stats } from 'node:fs';
 import { chmod, chown, mkdtemp, open, opendir, rm, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { isCode, isDone, LastingFolders, list, sync } from '../files/disk.ts';
+import { isDone, LastingFolders, list, sync } from '../files/disk.ts';
 import { PROGRAM } from '../files/fence.ts';
 import { nameOf } from '../files/names.ts';
+import { isRunning } from '../hosts/life.ts';
 
 const PREFIX = '.beamish-partial-';
 /** What follows the prefix: the pid, the machine, and the suffix of `mkdtemp`. */
@@ -29,12 +30,7 @@ export const isStaging = (name: string): boolean => name.startsWith(PREFIX);
 
 function isAbandoned(name: string): boolean {
   const [, pid, machine] = OWNER.exec(name.slice(PREFIX.length)) ?? [];
-  if (!isStaging(name) || machine !== nameOf(hostname())) return false;
-  try {
-    return !globalThis.process.kill(Number(pid), 0);
-  } catch (error) {
-    return isCode(error, 'ESRCH');
-  }
+  return isStaging(name) && machine === nameOf(hostname()) && !isRunning({ pid: Number(pid) });
 }
 
 /** `rm` alone would begin on all files at once, and exhaust the memory. A leftover does no harm. */

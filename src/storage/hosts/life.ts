@@ -13,7 +13,7 @@ export interface OsProcess {
   readonly pid: number;
   readonly thread: number;
   readonly machine: string;
-  /** Names one boot of one machine, and is the same in all its containers. */
+  /** Names one boot of one machine, and is the same in most of its containers. */
   readonly boot?: string | undefined;
   /** Tells two processes with the same pid apart. */
   readonly startTime?: string | undefined;
@@ -53,7 +53,7 @@ function statusOf(pid: number): { readonly isZombie: boolean; readonly startTime
 }
 
 /** Whether the process still runs, even if it is frozen. Ask only about a process in our pid namespace. */
-export function isRunning({ pid, startTime }: OsProcess): boolean {
+export function isRunning({ pid, startTime }: Pick<OsProcess, 'pid' | 'startTime'>): boolean {
   try {
     process.kill(pid, 0);
   } catch (error) {

@@ -84,11 +84,6 @@ export class Scan {
     return await this.#limited(reader, address, read());
   }
 
-  /** Lets `work` read all that is stored of a key, including its rows. Only tests call this. */
-  whole<T>(definition: Definition, key: string, work: (value: Value | undefined) => Promise<T>): Promise<T> {
-    return this.look(definition, key, 'rows', work);
-  }
-
   /** With `copies()`, the node that lists the keys reads them: this one, or a host in this OS process. */
   #readerOf({ name, options }: Definition): Reader | undefined {
     const { hosted, copies } = this.#host;
