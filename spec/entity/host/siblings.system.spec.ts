@@ -309,6 +309,16 @@ it('a step whose result arrives while its leaving host is busy is not repeated',
   expect(steps).toBe(1);
 });
 
+it('with SQLite, a host in a container with its own boot id counts as living', needsSqlite, async () => {
+  const first = await startProcess();
+  const [{ id }] = await livingHosts(join(data, 'keys'));
+  const file = join(data, '.keys-hosts', id);
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), boot: 'another' }));
+  expect(await livingHosts(join(data, 'keys'))).toMatchObject([{ boot: 'another' }]);
+  await first.kill();
+  expect(await livingHosts(join(data, 'keys'))).toEqual([]);
+});
+
 it('a worker thread that was terminated keeps nobody waiting', async () => {
   const argv = [argumentOf({ backend: 'files' })];
   const worker = new Worker(compiled('spec/entity/host/sibling'), { argv, stdin: true, stdout: true });

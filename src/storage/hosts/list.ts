@@ -137,15 +137,23 @@ export class HostList {
   }
 
   #lifeOf(id: string, entry: Entry): Life {
-    if (!this.#isOnThisMachine(entry) || entry.folder !== this.identity()) {
-      // On a local disk, this entry has come with a copy, or is from before a reboot. But a network volume
-      // has another identity at each mount.
-      return entry.isOnNetwork || this.isOnNetwork ? this.#knock(id) : 'dead';
+    const isOfThisFolder = entry.folder === this.identity();
+    if (!this.#isOnThisMachine(entry) || !isOfThisFolder) {
+      // A network volume has another identity at each mount.
+      if (entry.isOnNetwork || this.isOnNetwork) return this.#knock(id);
+      // On a local disk, this entry has come with a copy, or is from before a reboot. But some containers
+      // have a boot id of their own, and then only the lock shows that their host lives.
+      return isOfThisFolder && this.#holdsLock(id, entry) ? 'alive' : 'dead';
     }
     if (entry.pidNamespace === this.process.pidNamespace) return isRunning(entry) ? 'alive' : 'dead';
-    const isHeld = entry.hasLock ? isLockHeld(join(this.folder, `${id}.lock`)) : undefined;
-    if (isHeld === undefined) return this.#knock(id);
-    return isHeld ? 'alive' : 'dead';
+    const holdsLock = this.#holdsLock(id, entry);
+    if (holdsLock === undefined) return this.#knock(id);
+    return holdsLock ? 'alive' : 'dead';
+  }
+
+  /** Returns undefined if the host takes no lock, or this process cannot find out. */
+  #holdsLock(id: string, { hasLock }: Entry): boolean | undefined {
+    return hasLock ? isLockHeld(join(this.folder, `${id}.lock`)) : undefined;
   }
 
   /** Knocks again after each answer, so that the host's end is noticed too. */
