@@ -62,7 +62,9 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
   beforeEach(async () => {
     setups = [];
     cluster = new SimCluster({ seed });
-    const start = (id: string) => cluster.start(`${id}@${id}.sim`, { actors: [Counter, Hanging] });
+    // Without discovery, the nodes stay apart until a test connects them.
+    const start = (id: string) =>
+      cluster.start(`${id}@${id}.sim`, { actors: [Counter, Hanging], discovery: {} });
     [a, b, c] = [await start('a'), await start('b'), await start('c')];
   });
   afterEach(() => cluster.dispose());
@@ -185,6 +187,33 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
     expect(setups).toEqual([a.name, b.name]);
   });
 
+  it.each(['one_for_all', 'rest_for_one'] as const)(
+    'a standby still takes over after %s has restarted its siblings',
+    async (strategy) => {
+      await connect();
+      await supervise(a, [named]);
+      const children = [child(Sibling, [], { name: 's' }), named, child(Sibling, [], { id: 'last' })];
+      const top = await supervise(b, children, { strategy, intensity: 1 });
+      b.exit(b.whereis('s')!, 'kill');
+      expect(await run(top.countChildren())).toMatchObject({ specs: 3, active: 2 });
+      await run(a.stop());
+      await cluster.advance(5_000);
+      expect(setups).toEqual([a.name, b.name]);
+    },
+  );
+
+  it('a standby on a draining node leaves the name alone', async () => {
+    await connect();
+    const holder = await run(a.spawnOn(a.name, Counter, [1], { name }));
+    await supervise(b, [named]);
+    // This setup keeps the drain going.
+    b.spawn(Hanging);
+    const stopped = b.stop({ drain: 5_000 });
+    a.exit(holder, 'kill');
+    await run(stopped);
+    expect(setups).toEqual([a.name]);
+  });
+
   it.each([
     ['permanent', named],
     ['temporary', child(Counter, [10], { name, restart: 'temporary' })],
@@ -193,6 +222,7 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
     const winner = await run(a.spawnOn(a.name, Counter, [1], { name }));
     const top = b.client(b.spawn(supervisor('top', { intensity: 0 }, () => [spec])));
     await cluster.advance(1_000);
+    expect(b.global.whereis('x')?.node).toBe(b.name);
     await connect();
     expect(b.global.whereis('x')).toBe(winner);
     expect(await run(top.countChildren())).toMatchObject({ specs: 1, active: 0 });
