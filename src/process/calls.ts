@@ -113,8 +113,11 @@ export class Calls {
       const once = options && this.#onceOf(options);
       // Only the router can repeat a call.
       if (once !== undefined) target = to as RoutedAddress;
+      // A call that waits for a global name may be encoded later, when its arguments have changed.
       const copies =
-        once !== undefined || target instanceof Global || (isRouted(to) && system.router!.wantsCopies(to));
+        once !== undefined ||
+        (target instanceof Global && !args.some(isLocalOnly)) ||
+        (isRouted(to) && system.router!.wantsCopies(to));
       call = this.#make(
         caller,
         target,

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { actor, global, gossip, hosts, type Node } from '../../../src/index.ts';
+import { actor, child, global, gossip, hosts, type Node, supervisor } from '../../../src/index.ts';
 import { SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -78,6 +78,14 @@ describe('a starting node', () => {
     cluster.partition([A], [B]);
     const a = await start(A, { discovery: hosts([B]) });
     await expect(cluster.run(a.call(global('other'), 'read'))).rejects.toThrow('noproc');
+  });
+
+  it('passes a child spec to a supervisor whose name it does not know yet', async () => {
+    const Top = supervisor('top', () => []);
+    const b = await start(B, { actors: [List] });
+    await cluster.run(b.global.register('top', b.spawn(Top)));
+    const top = (await start(A)).client(Top, global('top'));
+    expect(await cluster.run(top.startChild(child(List)))).toMatchObject({ node: B });
   });
 
   it('waits for nothing without discovery', async () => {
