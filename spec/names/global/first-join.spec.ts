@@ -80,6 +80,14 @@ describe('a starting node', () => {
     await expect(cluster.run(a.call(global('other'), 'read'))).rejects.toThrow('noproc');
   });
 
+  it('lets a call wait for a name that this node itself is about to register', async () => {
+    const a = await start(A);
+    a.spawn(supervisor('top', () => [child(List, [], { name: global('list') })]));
+    const other = a.call(global('other'), 'read').catch((error: unknown) => error);
+    expect(await cluster.run(a.client(List, global('list')).add('item'))).toBe(1);
+    expect(await cluster.run(other)).toMatchObject({ code: 'ExitError' });
+  });
+
   it('passes a child spec to a supervisor whose name it does not know yet', async () => {
     const Top = supervisor('top', () => []);
     const b = await start(B, { actors: [List] });

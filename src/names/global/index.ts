@@ -98,8 +98,12 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
   /** Rejects the waits for a name and for the first join when the node stops. */
   readonly #waiting = new Set<(error: unknown) => void>();
   readonly #deadlines: Deadlines;
-  /** Called when the first join ends, or the node stops. */
+  /** Changes and locks that wait for the first join. */
   readonly #afterFirstJoin = new Set<() => void>();
+  /** Calls that wait until `whyStarting` is undefined. */
+  readonly #afterStart = new Set<() => void>();
+  /** How many of the changes that began during the first join have not ended. */
+  #earlyChanges = 0;
   /** Undefined unless this node is starting. */
   #firstJoin: FirstJoin | undefined;
   #machine: MachineView | undefined;
@@ -111,7 +115,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     this.#o = options;
     this.#resolvers = new Resolvers(options.processes, options.logger);
     const { processes, net, answerLimitMs } = options;
-    this.#deadlines = new Deadlines(processes, net, () => this.whyStarting ?? this.#whyIncomplete());
+    this.#deadlines = new Deadlines(processes, net, () => this.#whyJoining() ?? this.#whyIncomplete());
     this.#locks = new UserLocks({
       processes,
       deadlines: this.#deadlines,
@@ -279,10 +283,15 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     });
   }
 
-  /** @internal */
+  /** A call also waits for this node's own first registrations, which may bring its name. @internal */
   get whyStarting(): string | undefined {
-    if (this.#firstJoin === undefined || this.#isStopped) return undefined;
-    return `this node is still starting, and ${this.#firstJoin.why}`;
+    if (this.#isStopped) return undefined;
+    const whyChanging = 'this node is still starting, and has not registered its own names yet';
+    return this.#whyJoining() ?? (this.#earlyChanges > 0 ? whyChanging : undefined);
+  }
+
+  #whyJoining(): string | undefined {
+    return this.#firstJoin && `this node is still starting, and ${this.#firstJoin.why}`;
   }
 
   /** @internal */
@@ -296,9 +305,9 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     });
     const stop = (): void => {
       unlisten();
-      this.#afterFirstJoin.delete(known);
+      this.#afterStart.delete(known);
     };
-    this.#afterFirstJoin.add(known);
+    this.#afterStart.add(known);
     return stop;
   }
 
@@ -319,6 +328,11 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     this.#firstJoin = undefined;
     for (const node of this.unsynced) this.#notJoining.add(node);
     for (const listener of this.#afterFirstJoin) listener();
+    this.#releaseCalls();
+  }
+
+  #releaseCalls(): void {
+    if (this.whyStarting === undefined) for (const listener of this.#afterStart) listener();
   }
 
   // ---- for the runtime
@@ -361,7 +375,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     this.#isStopped = true;
     this.#firstJoin?.stop();
     for (const reject of [...this.#waiting]) reject(stoppedError(this.#o.processes.node));
-    for (const listener of this.#afterFirstJoin) listener();
+    this.#releaseCalls();
   }
 
   /** Functions that Erlang and Elixir nodes call on this node. @internal */
@@ -421,10 +435,17 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
       'the lock that protects the global names was not free. Retry later, or give a longer timeout',
     ];
     return this.#deadlines.run(withTimeout(options), describe, async (signal) => {
-      await this.#started(signal);
-      // The wait for silent nodes outlasts a short timeout, so that the next change need not wait for them.
-      await within([signal], () => this.#joined());
-      return await this.#request('beamish_change', [atom(kind), name, pid, resolver], { signal });
+      const isEarly = this.#firstJoin !== undefined;
+      if (isEarly) this.#earlyChanges += 1;
+      try {
+        await this.#started(signal);
+        // The wait for silent nodes outlasts a short timeout, so that the next change need not wait for them.
+        await within([signal], () => this.#joined());
+        return await this.#request('beamish_change', [atom(kind), name, pid, resolver], { signal });
+      } finally {
+        if (isEarly) this.#earlyChanges -= 1;
+        this.#releaseCalls();
+      }
     });
   }
 
