@@ -234,9 +234,9 @@ export class Supervision {
       system.whenEnded(process, (reason) => resolve({ reason }));
     });
     if (failure !== undefined) this.#setProcess(child, undefined);
-    const hasLost = child.name !== undefined && failure?.reason === KILLED && (await this.#losesName(child));
+    if (child.name !== undefined && failure?.reason === KILLED) await this.#reserveName(child.name);
     this.#starting = undefined;
-    if (hasLost) return undefined;
+    if (child.standsBy) return undefined;
     if (failure !== undefined) child.name?.giveUp();
     else {
       child.hasRun = true;
@@ -250,12 +250,12 @@ export class Supervision {
   }
 
   /**
-   * Reserves the global name for the next process of a child. Returns true if another process has the name.
-   * Only this tells a name conflict from any other kill.
+   * Reserves the global name for the next process of a child. If another process has the name, the child
+   * stands by. A name conflict kills with the same reason as any other kill, so only this tells them apart.
    */
-  async #losesName({ name }: Child): Promise<boolean> {
+  async #reserveName(name: ChildName): Promise<void> {
     // After an error, the next start tries again and reports it.
-    return !this.isEnding && !(await name!.reserve().catch(() => true));
+    if (!this.isEnding) await name.reserve().catch(() => {});
   }
 
   #noteRelease(child: Child): void {
@@ -346,8 +346,8 @@ export class Supervision {
     this.#setProcess(child, undefined);
     const { restart } = child.spec;
     const wanted = restart === 'permanent' || (restart === 'transient' && !isCleanExit(reason));
-    if (child.name !== undefined && (wanted || reason === KILLED) && (await this.#losesName(child)))
-      return undefined;
+    if (child.name !== undefined && (wanted || reason === KILLED)) await this.#reserveName(child.name);
+    if (child.standsBy) return undefined;
     if (wanted) return await this.recover(child, reason);
     child.name?.giveUp();
     // A transient child stays in the list, because `restartChild` can start it again by id.
@@ -433,7 +433,8 @@ export class Supervision {
     const group = this.#groupOf(child);
     for (const other of [...group].reverse()) {
       await this.stop(other, true);
-      if (other.name !== undefined) await this.#losesName(other);
+      // The other children may take longer to stop and start than a handover keeps the name.
+      if (other.name !== undefined) await this.#reserveName(other.name);
     }
     return await this.#startAgain(group);
   }

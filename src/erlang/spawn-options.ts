@@ -4,7 +4,6 @@
  * refuse the same requests as Erlang. Options for the caller's node (`reply`, `reply_tag`, the tag or alias
  * of a monitor) are never sent.
  */
-
 import type { GlobalName } from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { AtomMap } from '../term/atom-map.ts';
@@ -30,8 +29,8 @@ export interface SpawnOptions {
   readonly monitored: boolean;
   readonly fromBeamish: boolean;
   readonly name: string | undefined;
-  readonly globalName?: GlobalName;
-  readonly guard?: Pid;
+  readonly globalName: GlobalName | undefined;
+  readonly guard: Pid | undefined;
 }
 
 /** The highest number of a scheduler, MAX_NO_OF_SCHEDULERS of 64-bit OTP. */
@@ -85,7 +84,8 @@ export function readSpawnOptions(options: unknown): SpawnOptions | undefined {
   let monitored = false;
   let fromBeamish = false;
   let name: string | undefined;
-  const rare: { globalName?: GlobalName; guard?: Pid } = {};
+  let globalName: GlobalName | undefined;
+  let guard: Pid | undefined;
   for (const option of options) {
     if (option === LINK) linked = true;
     else if (option === MONITOR) monitored = true;
@@ -96,10 +96,10 @@ export function readSpawnOptions(options: unknown): SpawnOptions | undefined {
       // With the option `binaries: 'bytes'`, the text arrives as bytes.
       if (key === BEAMISH_NAME && (typeof value === 'string' || value instanceof Uint8Array))
         name = Buffer.from(value as string).toString();
-      else if (key === BEAMISH_GLOBAL) rare.globalName = value as GlobalName;
-      else if (key === BEAMISH_GUARD && value instanceof Pid) rare.guard = value;
+      else if (key === BEAMISH_GLOBAL) globalName = value as GlobalName;
+      else if (key === BEAMISH_GUARD && value instanceof Pid) guard = value;
       else if (TUNING.get(key)?.(value) !== true) return undefined;
     }
   }
-  return { linked, monitored, fromBeamish, name, ...rare };
+  return { linked, monitored, fromBeamish, name, globalName, guard };
 }

@@ -16,13 +16,14 @@ export class FailedSetups {
   /** Call this before the process runs. */
   watch(process: Process): void {
     const keys = [process.pid, ...(process.extra.names ?? [])].map(keyOf);
-    process.extra.onReady = process.system.whenEnded(process, (reason) => {
+    const stopWatching = process.system.whenEnded(process, (reason) => {
       for (const key of keys) this.#reasons.set(key, reason);
       for (const oldest of this.#reasons.keys()) {
         if (this.#reasons.size <= MAX_REMEMBERED) break;
         this.#reasons.delete(oldest);
       }
     });
+    process.extra.onReady = stopWatching;
   }
 
   /** @param to - a pid or a local name of this node */
