@@ -38,7 +38,11 @@ const FIXED = [
   ['Arguments of a call', 'process/pending-calls.ts', 'MAX_ARGUMENTS'],
   ['Arguments of a call from a browser', 'web/messages.ts', 'MAX_ARGUMENTS'],
   ['Characters of a key from a browser', 'web/messages.ts', 'MAX_KEY'],
-  ["Characters of a browser's credentials, encoded as base64url", 'web/credentials.ts', 'MAX_CHARACTERS'],
+  [
+    "Characters of a browser's credentials in base64url, which takes 4 for 3 bytes of JSON",
+    'web/credentials.ts',
+    'MAX_CHARACTERS',
+  ],
   ['Shards of an entity', 'storage/shards.ts', 'SHARDS'],
   ['Indexed fields of an entity', 'entity/key/index-checks.ts', 'MAX_FIELDS'],
   ['Workers of a pool', 'pool/options.ts', 'MAX_WORKERS'],

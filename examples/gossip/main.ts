@@ -6,7 +6,8 @@ const Visitors = actor('visitors', (self) => {
   return { visit: () => `visitor ${++count}, counted on ${self.pid.node}` };
 });
 
-const options = () => ({ discovery: gossip({ secret: process.env.GOSSIP_SECRET }), actors: [Visitors] });
+const secret = process.env.GOSSIP_SECRET ?? 'example';
+const options = () => ({ discovery: gossip({ secret }), actors: [Visitors] });
 
 /** Spawns the counter on another node, unless the cluster has it already, and calls it by name. */
 async function visit(node: Node): Promise<string> {

@@ -17,7 +17,7 @@ describeNetns('examples/gossip on three machines', () => {
     const visit = async (number: number): Promise<string> => {
       const { namespace } = lab.host(`visitor-${number}`, { bridge, address: `10.77.0.${number}` });
       const [program, ...args] = within(namespace, [process.execPath, ...EXAMPLE]);
-      const env = { ...process.env, GOSSIP_SECRET: 'example', BEAMISH_COOKIE: 'visitors' };
+      const env = { ...process.env, BEAMISH_COOKIE: 'visitors' };
       const child = spawn(program, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'ignore'] });
       const closed = once(child, 'close');
       onTestFinished(async () => {

@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { statesIn } from '../../../src/entity/operations/states/index.ts';
 import { GRACE_MS } from '../../../src/entity/state/tasks/attempt.ts';
 import { actor, entity, files, local, memory, type Node, singleton, sqlite } from '../../../src/index.ts';
 import { livingHosts } from '../../../src/storage/hosts/index.ts';
@@ -317,6 +318,28 @@ it('with SQLite, a host in a container with its own boot id counts as living', n
   expect(await livingHosts(join(data, 'keys'))).toMatchObject([{ boot: 'another' }]);
   await first.kill();
   expect(await livingHosts(join(data, 'keys'))).toEqual([]);
+});
+
+it('with files, a host in a container with its own boot id and name counts as living', async () => {
+  await startProcess({ backend: 'files' });
+  const [{ id }] = await livingHosts(join(data, 'keys'));
+  const file = join(data, '.keys-hosts', id);
+  const container = { boot: 'another', machine: 'container' };
+  writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...container }));
+  expect(await livingHosts(join(data, 'keys'))).toMatchObject([container]);
+});
+
+it('changes of stored states are refused beside a listed host, and a rename warns of that host', async () => {
+  const host = await startProcess();
+  await host.ask('add');
+  const warnings: string[] = [];
+  const saved = statesIn(local(data), { onWarning: (text) => warnings.push(text) });
+  await expect(saved.remove('till/a')).rejects.toThrow(/process \d+ on .* hosts till/);
+  await expect(saved.put('till/a', { sum: 7 })).rejects.toThrow('hosts till');
+  await saved.copy(local(data), { entities: ['till'], as: 'register' });
+  expect(warnings).toEqual([expect.stringContaining('hosts till, so register will lack its later changes')]);
+  await host.kill();
+  expect(await saved.remove('till/a')).toBe(1);
 });
 
 it('a worker thread that was terminated keeps nobody waiting', async () => {

@@ -69,7 +69,7 @@ export function backupCases(kind: Kind, rounds: number): void {
     for (const name of names) expect(await follow('Back up a folder', name)).toMatch(/20 keys of .*data/);
     await expect(states(local(join(cwd, 'new'))).restore(join(cwd, 'data'))).rejects.toThrow('live data of');
     await expect(follow('Restore a folder')).rejects.toThrow(/process \d+ on .* hosts account/);
-    expect(await follow('A restore drill')).toMatch(/account +20/);
+    expect(await follow('A restore drill')).toMatch(/into the new storage .*drill.*account +20/s);
     await kill();
     const swapped = states(local(join(cwd, 'backups/day-0'))).restore(join(cwd, 'data'));
     await expect(swapped).rejects.toThrow('is itself a backup');

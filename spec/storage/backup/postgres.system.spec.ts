@@ -105,10 +105,21 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     );
     expect(code).toBe(1);
     expect(stderr).not.toContain('secret');
-    expect(stderr.includes('tables of your own')).toBe(action === 'restore');
     expect(stderr).toContain(
       commands.replace(/[\s\\]+/g, ' ').replace('"$ADMIN_URL"', `'${server.url}?sslmode=disable'`),
     );
+  });
+
+  it("the printed restore refuses a schema that has the app's own tables", async () => {
+    const { url, run } = await shellFor('shared');
+    const saved = states(postgres(url, { schema: 'public' }));
+    await saved.put('cart/ada', 1);
+    await saved.backup('dump').catch((error) => run(commandIn(error)));
+    await server.query('CREATE TABLE invoices AS SELECT 1 AS id', [], url);
+    await expect(saved.restore('dump').catch((error) => run(commandIn(error)))).rejects.toMatchObject({
+      stderr: expect.stringContaining('the schema has tables of your own'),
+    });
+    expect(await server.query('TABLE invoices', [], url)).toEqual([{ id: 1 }]);
   });
 
   it('the printed commands work for an unusual schema and path', async () => {

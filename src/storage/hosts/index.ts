@@ -30,6 +30,9 @@ export type { ListedHost };
 
 const POLL_MS = 100;
 
+export const nameOfHost = ({ node, pid, machine }: ListedHost): string =>
+  `${node} (process ${pid} on ${machine})`;
+
 /** Returns the listed hosts that live. A dead host in another container can take 2.5 s to rule out. */
 export async function livingHosts(data: string): Promise<ListedHost[]> {
   const list = new HostList(data);

@@ -141,19 +141,22 @@ export class HostList {
     if (!this.#isOnThisMachine(entry) || !isOfThisFolder) {
       // A network volume has another identity at each mount.
       if (entry.isOnNetwork || this.isOnNetwork) return this.#knock(id);
-      // On a local disk, this entry has come with a copy, or is from before a reboot. But some containers
-      // have a boot id of their own, and then only the lock shows that their host lives.
-      return isOfThisFolder && this.#holdsLock(id, entry) ? 'alive' : 'dead';
+      // On a local disk, this entry has come with a copy.
+      if (!isOfThisFolder) return 'dead';
+      // The entry is from before a reboot, or from a container with a boot id of its own. A reboot keeps the
+      // name of the machine, and must cost no wait for a knock.
+      return (
+        this.#lifeByLock(id, entry) ?? (entry.machine === this.process.machine ? 'dead' : this.#knock(id))
+      );
     }
     if (entry.pidNamespace === this.process.pidNamespace) return isRunning(entry) ? 'alive' : 'dead';
-    const holdsLock = this.#holdsLock(id, entry);
-    if (holdsLock === undefined) return this.#knock(id);
-    return holdsLock ? 'alive' : 'dead';
+    return this.#lifeByLock(id, entry) ?? this.#knock(id);
   }
 
   /** Returns undefined if the host takes no lock, or this process cannot find out. */
-  #holdsLock(id: string, { hasLock }: Entry): boolean | undefined {
-    return hasLock ? isLockHeld(join(this.folder, `${id}.lock`)) : undefined;
+  #lifeByLock(id: string, { hasLock }: Entry): Life | undefined {
+    const isHeld = hasLock ? isLockHeld(join(this.folder, `${id}.lock`)) : undefined;
+    return isHeld === undefined ? undefined : isHeld ? 'alive' : 'dead';
   }
 
   /** Knocks again after each answer, so that the host's end is noticed too. */

@@ -1,11 +1,14 @@
 /** The shell commands that back up and restore one schema. docs/operations/backups.md has the same ones. */
 import type pg from 'pg';
 import type { BackupCommands } from '../reader.ts';
-import { quoted } from './schema.ts';
+import { literal, quoted } from './schema.ts';
 import { configOf, serverOf } from './source.ts';
 
 /** The parameters of a URL that PostgreSQL's own programs know too, and that are not secret. */
 const PARAMETERS = /(?<=[?&])ssl(?:mode|rootcert|cert|key)=[^&#]*/g;
+
+const TABLES =
+  '{beamish_version,hosts,shards,states,absent,events,receipts,index_terms,index_places,entity_tables,entity_rows}';
 
 const word = (text: string): string =>
   /^[\w./:@%-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
@@ -19,6 +22,11 @@ export function backupCommands(source: unknown, schemaName: string, path: string
   // Without quotes, pg_dump would take the name for a pattern.
   const pattern = /^[a-z\d_]+$/.test(schemaName) ? schemaName : schema;
   const tag = schemaName.includes('$') ? '$check$' : '$$';
+  const check = (condition: string): string =>
+    `-c ${word(`DO ${tag} BEGIN ASSERT ${condition}; END ${tag}`)}`;
+  // The app may have its own tables in a schema such as `public`. The restore would turn those back too.
+  const foreign = `SELECT FROM pg_tables WHERE schemaname = ${literal(schemaName)} AND tablename <> ALL ('${TABLES}')`;
+  const refusal = 'the schema has tables of your own, which this would replace. Restore the whole database';
   return {
     backup: `pg_dump --format=custom --schema=${word(pattern)} --file=${partial} ${url} && mv ${partial} ${dump}`,
     // `pg_restore --clean` fails on the tables of a later migration.
@@ -26,8 +34,9 @@ export function backupCommands(source: unknown, schemaName: string, path: string
     restore: [
       `pg_restore --file=${script} ${dump} &&`,
       'psql -X --quiet --single-transaction -v ON_ERROR_STOP=1',
+      ...(schemaName === 'beamish' ? [] : [check(`NOT EXISTS (${foreign}), '${refusal}'`)]),
       `-c ${word(`DROP SCHEMA IF EXISTS ${schema} CASCADE`)} -f ${script}`,
-      `-c ${word(`DO ${tag} BEGIN ASSERT EXISTS (TABLE ${schema}.beamish_version); END ${tag}`)} ${url} &&`,
+      `${check(`EXISTS (TABLE ${schema}.beamish_version)`)} ${url} &&`,
       `rm ${script}`,
     ].join(' '),
   };

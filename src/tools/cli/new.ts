@@ -21,7 +21,7 @@ const COPIED = [
   'src/customer.ts',
   'src/customer.test.ts',
 ];
-const IGNORED = ['node_modules', '/data', '.env', '.env.*', '!.env.example'];
+const IGNORED = ['node_modules', '/data', '/backups', '.env', '.env.*', '!.env.example'];
 
 interface Manifest {
   readonly version?: string;

@@ -1,5 +1,5 @@
 /** `beamish states`: the methods of `states()` as commands. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer as readAll } from 'node:stream/consumers';
@@ -8,6 +8,7 @@ import { type CopyReport, files, type States, type Storage, sqlite } from '../..
 import { plainText } from '../../plain-text.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import {
+  abilitiesOf,
   documentAt,
   documentOf,
   entityOf,
@@ -154,7 +155,7 @@ export const states: Command = {
     'A copy to files: is the slowest, because it waits for the disk for each key.',
     'For PostgreSQL, backup and restore only print the commands to run, and fail.',
     'The key of a singleton is its name.',
-    'Changes are refused while a node hosts the entity. PostgreSQL knows its nodes. For other backends, the command asks the nodes of this machine, those of --node, and their clusters.',
+    'Changes are refused while a node hosts the entity. PostgreSQL, folders and SQLite files list their nodes. Except with PostgreSQL, the command also asks the nodes of this machine, those of --node, and their clusters.',
     'A node that cannot be asked, for example because of its cookie, counts as a host until you add --ignore NODE.',
     'With a custom backend, show and copy follow the rules for changes, and you must name the entities.',
     '',
@@ -340,10 +341,13 @@ async function backup({ input, io, storage, saved, args: [path = ''] }: Context)
 }
 
 async function restore({ input, io, storage, saved, args: [path = ''] }: Context): Promise<void> {
+  const { onDisk } = abilitiesOf(storage);
+  // A mistyped folder must not look like a restore of the real one.
+  const target = onDisk === undefined || existsSync(onDisk.path) ? '' : 'the new storage ';
   await saved.restore(path);
   const keys = await countKeys(storage);
   print(input, io, { path, storage: storage.place, keys }, () => [
-    `restored the backup ${printable(path)} with ${keysText(keys)} into ${printable(storage.place!)}`,
+    `restored the backup ${printable(path)} with ${keysText(keys)} into ${target}${printable(storage.place!)}`,
   ]);
 }
 

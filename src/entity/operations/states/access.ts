@@ -9,6 +9,7 @@ import { checkNoRestore } from '../../../storage/backup/paths.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import { isStaged } from '../../../storage/envelope.ts';
 import { turns } from '../../../storage/files/turns.ts';
+import { livingHosts, nameOfHost } from '../../../storage/hosts/index.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { limited } from '../../../storage/limited.ts';
 import {
@@ -161,10 +162,20 @@ export class Access {
     this.#entities = entities;
     await this.reserved();
     const arbiter = abilitiesOf(this.#given).arbiter;
-    if (arbiter === undefined) return await this.#hooks.checkNodes?.(this.#given, entities);
-    this.#claim = new Claim(arbiter, clock, randomUUID(), this.#hooks.onWait);
-    const obstacle = await this.#claim.take(entities);
+    if (arbiter === undefined) await this.#hooks.checkNodes?.(this.#given, entities);
+    else this.#claim = new Claim(arbiter, clock, randomUUID(), this.#hooks.onWait);
+    const obstacle = await (this.#claim?.take(entities) ?? this.listedHostOf(entities));
     if (obstacle !== undefined) throw this.#refusal(obstacle);
+  }
+
+  /** Says which living host of a folder or an SQLite database has one of the entities. */
+  async listedHostOf(entities: readonly string[]): Promise<string | undefined> {
+    const { onDisk } = abilitiesOf(this.#given);
+    for (const host of onDisk ? await livingHosts(onDisk.path) : []) {
+      const entity = host.entities.find((name) => entities.includes(name));
+      if (entity !== undefined) return `${nameOfHost(host)} hosts ${entity}`;
+    }
+    return undefined;
   }
 
   /** Called before each key. Throws if a host may run it by now. */

@@ -6,7 +6,7 @@ import { abilitiesOf } from '../../../storage/abilities.ts';
 import { restoreBackup, writeBackup } from '../../../storage/backup/index.ts';
 import { isCode } from '../../../storage/files/disk.ts';
 import { DamagedFileError } from '../../../storage/files/state-file.ts';
-import { livingHosts } from '../../../storage/hosts/index.ts';
+import { livingHosts, nameOfHost } from '../../../storage/hosts/index.ts';
 import type { Storage } from '../../../storage/index.ts';
 import type { OnDisk } from '../../../storage/on-disk.ts';
 import type { Hooks } from './access.ts';
@@ -32,10 +32,7 @@ export async function restore(storage: Storage, path: string, hooks: Hooks): Pro
     ask: async (entities) => await hooks.checkNodes?.(storage, [...new Set(entities)]),
     look: async () => {
       const [host] = await livingHosts(onDisk.path);
-      if (host !== undefined)
-        throw refusal(
-          `${host.node} (process ${host.pid} on ${host.machine}) hosts ${host.entities.join(', ')}`,
-        );
+      if (host !== undefined) throw refusal(`${nameOfHost(host)} hosts ${host.entities.join(', ')}`);
       const [user] = usersOf(storage);
       if (user !== undefined) throw refusal(`${user.node} hosts ${user.entity}`);
       // A connection of this program would keep the old log open.
@@ -61,10 +58,7 @@ function onDiskOf(storage: Storage, action: 'backup' | 'restore', path: string):
   const { onDisk, inspection: { backupCommands } = {} } = abilitiesOf(storage);
   if (onDisk !== undefined) return onDisk;
   const outcome = action === 'backup' ? 'no backup was made' : 'nothing was restored';
-  const run =
-    action === 'backup'
-      ? 'Run'
-      : 'They replace the whole schema, including any tables of your own in it. Stop all nodes, and run';
+  const run = action === 'backup' ? 'Run' : 'Stop all nodes, and run';
   throw new OptionsError(
     'storage',
     backupCommands === undefined

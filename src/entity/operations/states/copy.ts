@@ -81,6 +81,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
       );
   }
   await target.reserve([...names].sort());
+  const host = as !== undefined && source.place === target.place && (await target.listedHostOf(entities!));
+  if (host) target.warn(`${host}, so ${as} will lack its later changes. Stop the nodes before a real rename`);
 
   /** Called before each key and each page. */
   const proceed = async (): Promise<void> => {
