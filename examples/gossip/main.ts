@@ -6,7 +6,8 @@ const Visitors = actor('visitors', (self) => {
   return { visit: () => `visitor ${++count}, counted on ${self.pid.node}` };
 });
 
-const secret = process.env.GOSSIP_SECRET ?? 'example';
+// Each node with this secret must run this program, because any of them may get the counter.
+const secret = 'the example of visitors';
 const options = () => ({ discovery: gossip({ secret }), actors: [Visitors] });
 
 /** Spawns the counter on another node, unless the cluster has it already, and calls it by name. */

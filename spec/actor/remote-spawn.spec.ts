@@ -202,6 +202,38 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
     },
   );
 
+  it.each([
+    ['free', ['b@b.sim']],
+    ['taken', ['a@a.sim']],
+  ])('beside a frozen node, a child whose name is %s delays no sibling for long', async (state, expected) => {
+    await connect();
+    if (state === 'taken') await supervise(a, [named]);
+    cluster.pause(c.name);
+    await supervise(b, [named, child(Sibling, [], { name: 's' })]);
+    expect(b.whereis('s')).toBeDefined();
+    cluster.resume(c.name);
+    await cluster.advance(10_000);
+    expect(await run(add(c))).toBe(11);
+    expect(setups).toEqual(expected);
+  });
+
+  it('a child that is terminated during a late registration leaves no process and no name', async () => {
+    await connect();
+    cluster.pause(a.name);
+    const top = await supervise(b, [named]);
+    await run(top.terminateChild('counter'));
+    cluster.resume(a.name);
+    await cluster.advance(10_000);
+    expect([counters(b), setups, c.global.whereis('x')]).toEqual([[], [], undefined]);
+    expect(await run(top.restartChild('counter'))).toBe(b.global.whereis('x'));
+  });
+
+  it('a missing node, and global() in place of a name, get errors that say so', async () => {
+    await expect(a.spawnOn(a.nodes()[0], Counter, [1])).rejects.toThrow('node: expected the name of a node');
+    await expect(a.global.register(name, a.spawn(Sibling))).rejects.toThrow('without global()');
+    expect(() => a.global.whereis(name)).toThrow('without global()');
+  });
+
   it('a standby on a draining node leaves the name alone', async () => {
     await connect();
     const holder = await run(a.spawnOn(a.name, Counter, [1], { name }));

@@ -2,7 +2,11 @@
  * The global name of a supervised child. The supervisor first reserves the name for a process that does not
  * run yet. If another process has the name, the child stands by, and tries again when the name is free.
  * `process/name-handovers.ts` keeps the name between two processes of one child.
+ *
+ * A registration needs an answer from each node, so a frozen or dead node can hold it up for a minute. The
+ * supervisor does not wait that long: the child stands by until the registration has ended.
  */
+import { atMost } from '../platform/wait.ts';
 import {
   claimName,
   type GlobalName,
@@ -13,43 +17,87 @@ import {
   type ProcessSystem,
 } from '../process/index.ts';
 import type { Pid } from '../term/identifiers.ts';
+import { inspectTerm } from '../term/print.ts';
 import { TermMap } from '../term/term-map.ts';
 import type { ChildSpec } from './child.ts';
 
+/** Longer than the first lookup of a lone node, so that children start in order in a healthy cluster. */
+const PATIENCE_MS = 3_000;
+
 export class ChildName {
+  /** Whether the supervisor has stopped waiting for a registration, and has not seen its outcome yet. */
+  isLate = false;
   /** While the child stands by: the process that had the name at the last attempt. */
   rival: Pid | undefined = undefined;
   readonly #supervisor: Process;
   readonly #spec: ChildSpec;
   readonly #name: GlobalName;
-  readonly #onReleased: () => void;
+  readonly #onChange: () => void;
   /** The next process of the child, which does not run yet. */
   #reserved: Process | undefined;
+  /** The registration that is under way. */
+  #claim: Promise<boolean> | undefined;
   #handover: Handover | undefined;
   /** Undefined while the child does not want the name. */
   #unwatch: (() => void) | undefined;
 
-  /** @param onReleased - called when any process loses the name */
-  constructor(supervisor: Process, spec: ChildSpec, onReleased: () => void) {
+  /** @param onChange - called when any process loses the name, and when a late registration ends */
+  constructor(supervisor: Process, spec: ChildSpec, onChange: () => void) {
     this.#supervisor = supervisor;
     this.#spec = spec;
     this.#name = spec.globalName!;
-    this.#onReleased = onReleased;
+    this.#onChange = onChange;
   }
 
   get holder(): Pid | undefined {
     return this.#supervisor.system.registry.global.whereis(this.#name);
   }
 
-  /** Returns false if the child stands by. */
-  async reserve(): Promise<boolean> {
+  /** Whether the child stands by, and a start may succeed now. */
+  get isWorthTrying(): boolean {
+    return this.isLate ? this.#claim === undefined : this.rival !== undefined && this.holder === undefined;
+  }
+
+  /**
+   * Returns false if the child stands by.
+   * @param mustDecide - whether to wait until the name has a holder, however long that takes
+   */
+  async reserve(mustDecide = false): Promise<boolean> {
+    if (this.isLate && this.#claim !== undefined && !mustDecide) return false;
+    const claim = this.#claim ?? this.#beginClaim();
+    const { clock, logger } = this.#supervisor.system;
+    this.isLate = false;
+    if (!mustDecide) await atMost(clock, PATIENCE_MS, claim);
+    if (mustDecide || this.#claim !== claim) return await claim;
+    this.isLate = true;
+    logger.warn(
+      'process',
+      `${this.#supervisor.describe()} starts ${this.#spec.id} later, because the cluster has not decided on the global name ${inspectTerm(this.#name)} within ${PATIENCE_MS} ms. Check whether a node is frozen or unreachable`,
+    );
+    return false;
+  }
+
+  #beginClaim(): Promise<boolean> {
+    const claim = this.#register();
+    const ended = (): void => {
+      if (this.#claim !== claim) return;
+      this.#claim = undefined;
+      // After an error, the next start tries again and reports it.
+      if (this.isLate) this.#onChange();
+    };
+    claim.then(ended, ended);
+    this.#claim = claim;
+    return claim;
+  }
+
+  async #register(): Promise<boolean> {
     const { system } = this.#supervisor;
     if (this.#reserved !== undefined && this.#reserved.pid === this.holder) return true;
     this.#endReserved();
     this.rival = undefined;
     let process: Process | undefined;
     try {
-      this.#unwatch ??= watchName(system, this.#name, this.#onReleased);
+      this.#unwatch ??= watchName(system, this.#name, this.#onChange);
       process = system.start(this.#spec.actor, this.#spec.args);
       process.supervised = true;
       process.extra.parent = this.#supervisor.pid;
@@ -59,7 +107,7 @@ export class ChildName {
       return holder === process.pid;
     } catch (error) {
       // A name conflict can kill the process before all nodes have confirmed the registration.
-      if (process?.exit?.reason === KILLED && this.#unwatch !== undefined) return await this.reserve();
+      if (process?.exit?.reason === KILLED && this.#unwatch !== undefined) return await this.#register();
       throw error;
     } finally {
       this.#handover?.finish();
@@ -82,6 +130,8 @@ export class ChildName {
   giveUp(): void {
     this.#unwatch?.();
     this.#unwatch = undefined;
+    this.#claim = undefined;
+    this.isLate = false;
     this.rival = undefined;
     this.#endReserved();
     this.#handover?.finish();

@@ -77,7 +77,7 @@ const FIRST_PAUSE_MS = 100;
  */
 const RESTART_DUE = atom('$restart_due');
 
-/** The message that a process has lost the global name of a child. */
+/** The message that a process has lost the global name of a child, or that a late registration has ended. */
 const NAME_RELEASED = atom('$name_released');
 
 /** Whether a supervisor has sent this message to itself. */
@@ -118,7 +118,7 @@ export class Child {
   }
 
   get standsBy(): boolean {
-    return this.name?.rival !== undefined;
+    return this.name !== undefined && (this.name.isLate || this.name.rival !== undefined);
   }
 }
 
@@ -197,8 +197,11 @@ export class Supervision {
     if (process !== undefined) this.#byPid.set(process.pid, child);
   }
 
-  /** Waits until the child's setup is done. Returns undefined if it succeeded, or if the child stands by. */
-  async start(child: Child): Promise<StartFailure | undefined> {
+  /**
+   * Waits until the child's setup is done. Returns undefined if it succeeded, or if the child stands by.
+   * @param needsPid - whether a caller waits for `child.pid`, and so for the holder of a global name
+   */
+  async start(child: Child, needsPid = false): Promise<StartFailure | undefined> {
     const { system } = this.#process;
     const { actor, args, name, globalName } = child.spec;
     // The supervisor was killed while the previous child started, so it could not supervise this child.
@@ -211,9 +214,9 @@ export class Supervision {
       else {
         child.name ??= new ChildName(this.#process, child.spec, () => this.#noteRelease(child));
         this.#starting = child;
-        if (!(await child.name.reserve())) return undefined;
+        if (!(await child.name.reserve(needsPid))) return undefined;
         process = child.name.take();
-        if (process === undefined) return await this.start(child);
+        if (process === undefined) return await this.start(child, needsPid);
         letRun(process);
       }
     } catch (error) {
@@ -234,7 +237,7 @@ export class Supervision {
       system.whenEnded(process, (reason) => resolve({ reason }));
     });
     if (failure !== undefined) this.#setProcess(child, undefined);
-    if (child.name !== undefined && failure?.reason === KILLED) await this.#reserveName(child.name);
+    if (child.name !== undefined && failure?.reason === KILLED) await this.#reserveName(child.name, needsPid);
     this.#starting = undefined;
     if (child.standsBy) return undefined;
     if (failure !== undefined) child.name?.giveUp();
@@ -253,9 +256,9 @@ export class Supervision {
    * Reserves the global name for the next process of a child. If another process has the name, the child
    * stands by. A name conflict kills with the same reason as any other kill, so only this tells them apart.
    */
-  async #reserveName(name: ChildName): Promise<void> {
+  async #reserveName(name: ChildName, mustDecide = false): Promise<void> {
     // After an error, the next start tries again and reports it.
-    if (!this.isEnding) await name.reserve().catch(() => {});
+    if (!this.isEnding) await name.reserve(mustDecide).catch(() => {});
   }
 
   #noteRelease(child: Child): void {
@@ -271,8 +274,8 @@ export class Supervision {
     this.#released.delete(child);
     const { process, name } = child;
     if (process?.alive && name!.holder !== process.pid) await this.stop(child);
-    else if (!child.standsBy || name!.holder !== undefined) return undefined;
-    if (this.isEnding || this.#process.system.draining) return undefined;
+    else if (!name!.isWorthTrying) return undefined;
+    if (this.isEnding || this.#process.system.draining) return void name!.giveUp();
     const failure = await this.start(child);
     if (failure === undefined) return undefined;
     if (child.spec.restart !== 'temporary') return await this.recover(child, failure.reason);

@@ -303,7 +303,7 @@ class Supervisor {
       return { reason };
     }
     const child = new Child(spec, id);
-    const failure = await this.#supervision.start(child);
+    const failure = await this.#supervision.start(child, true);
     if (failure !== undefined) return failure;
     this.#supervision.add(child);
     return child.pid!;
@@ -325,7 +325,7 @@ class Supervisor {
     if (child === undefined) return { reason: atom('not_found') };
     if (child.process !== undefined) return { reason: atom('running') };
     if (child.pause !== undefined) return { reason: RESTARTING };
-    const failure = await this.#supervision.start(child);
+    const failure = await this.#supervision.start(child, true);
     return failure ?? child.pid!;
   }
 
@@ -335,7 +335,7 @@ class Supervisor {
     if (child === undefined) return { reason: atom('not_found') };
     if (child.spec.restart === 'temporary') return { reason: atom('temporary') };
     await this.#supervision.stop(child, true);
-    const failure = await this.#supervision.start(child);
+    const failure = await this.#supervision.start(child, true);
     if (failure === undefined) return child.pid!;
     if (this.#settings.maxBackoff > 0)
       await this.#orGiveUp(async () => this.#check(await this.#supervision.recover(child, failure.reason)));

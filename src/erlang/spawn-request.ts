@@ -10,6 +10,7 @@
  * also be lost with the connection. So a process without a link to its caller starts with a link to a
  * *guard*, a pid of this node that has no process. We remove that link when the reply arrives in time.
  */
+import { checkText } from '../checks.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { Connections } from '../cluster/connections.ts';
 import type { SpawnHandler, SpawnRequest } from '../cluster/inbound.ts';
@@ -266,6 +267,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     args: readonly unknown[],
     options: RemoteSpawnOptions = {},
   ): Promise<Pid> {
+    checkText('node', nodeName, 'the name of a node, such as worker@10.0.0.5');
     const { node, clock } = this.#processes;
     const { timeout: timeoutMs } = options;
     const failed = (): string =>

@@ -18,7 +18,7 @@
  * `runtime.ts` creates the one `GlobalRegistry` of a node.
  */
 
-import { checkMs, checkOneOf, checkOptions } from '../../checks.ts';
+import { checkMs, checkOneOf, checkOptions, wrongOption } from '../../checks.ts';
 import { CallTimeoutError, ExitError, NameTakenError, OptionsError } from '../../errors.ts';
 import { tellEach } from '../../platform/listeners.ts';
 import type { Logger } from '../../platform/logger.ts';
@@ -37,6 +37,7 @@ import {
   type AnyPid,
   At,
   describePid,
+  Global,
   type GlobalName,
   type GlobalNames,
   type GlobalResolver,
@@ -136,7 +137,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     checkOptions('', options, ['resolve', 'ifTaken', ...CHANGE_OPTIONS]);
     const { resolve = 'random_exit', ifTaken = 'throw' } = options;
     checkOneOf('ifTaken', ifTaken, ['throw', 'false']);
-    const { done, holder } = await this.#register('register', name, pid, resolve, options);
+    const { done, holder } = await this.#register('register', plainName(name), pid, resolve, options);
     if (done || ifTaken === 'false') return done;
     const by = holder === undefined ? '' : ` by ${describePid(holder)}`;
     throw new NameTakenError(name, `the global name ${inspectTerm(name)} is taken${by}`);
@@ -148,7 +149,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     options: Omit<RegisterOptions, 'ifTaken'> = {},
   ): Promise<true> {
     checkOptions('', options, ['resolve', ...CHANGE_OPTIONS]);
-    await this.#register('re_register', name, pid, options.resolve ?? 'random_exit', options);
+    await this.#register('re_register', plainName(name), pid, options.resolve ?? 'random_exit', options);
     return true;
   }
 
@@ -164,7 +165,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
   whereis<N extends keyof GlobalNames>(name: N): Pid<GlobalNames[N]> | undefined;
   whereis<T = unknown>(name: GlobalName | unknown): Pid<T> | undefined;
   whereis(name: unknown): Pid | undefined {
-    const pid = this.#table.get(name)?.pid;
+    const pid = this.#table.get(plainName(name))?.pid;
     const { processes } = this.#o;
     return pid?.node === processes.node && !processes.isAlive(pid) ? undefined : pid;
   }
@@ -498,4 +499,10 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     const who = `a listener for ${event} global names`;
     processes.startScope.run(() => tellEach(logger, 'registry', who, listeners, ...args));
   }
+}
+
+/** `global('x')` is an address for calls, and easy to mistake for the name itself. */
+function plainName(name: unknown): unknown {
+  if (name instanceof Global) throw wrongOption('name', 'the name itself, without global()', 'global(…)');
+  return name;
 }
