@@ -57,7 +57,7 @@ export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/oper
 export type { EntityMove } from './entity/operations/host.ts';
 export type { CopyOptions, CopyReport } from './entity/operations/states/copy.ts';
 export { type States, type StoredState, states } from './entity/operations/states/index.ts';
-export type { StateSelf } from './entity/state/state-self.ts';
+export type { StateSelf } from './entity/durable/state-self.ts';
 export type { ListOptions, Table } from './entity/state/table.ts';
 export type {
   AddedOptions,
@@ -67,7 +67,7 @@ export type {
   Task,
   TaskContext,
   TaskOptions,
-} from './entity/state/tasks/interface.ts';
+} from './entity/tasks/interface.ts';
 export {
   type ExportedModules,
   type ExportOptions,
@@ -189,7 +189,7 @@ export type { Io } from './process/io.ts';
 export { type SubscribeOptions, type Subscription, type Topic, topic } from './process/topics.ts';
 export type { WatchOptions } from './process/watch.ts';
 export { DEFAULT_OPTIONS } from './resolve-options.ts';
-export { copies } from './storage/copies.ts';
+export { copies } from './storage/copies/index.ts';
 export { files } from './storage/files/index.ts';
 export type { Opened, SaveDetails, Storage } from './storage/index.ts';
 export type { TableKey } from './storage/key-order.ts';

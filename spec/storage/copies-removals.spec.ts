@@ -1,8 +1,8 @@
 /** With `copies()`, a removal reaches every old copy of its key. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { copies, entity } from '../../src/index.ts';
-import type { Copy } from '../../src/storage/copy.ts';
-import { holderOf } from '../../src/storage/copy-keeper.ts';
+import type { Copy } from '../../src/storage/copies/copy.ts';
+import { holderOf } from '../../src/storage/copies/keeper.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { copyKeepers } from './storage-backends.ts';
 

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { copies, memory, type Storage } from '../../src/index.ts';
 import type { AppendingStorage } from '../../src/storage/appended.ts';
-import type { Copy } from '../../src/storage/copy.ts';
+import type { Copy } from '../../src/storage/copies/copy.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { APPEND, appendingCases, entityCases, Room, written } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers, jsonStorage } from './storage-backends.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, it, vi } from 'vitest';
 import { files, memory } from '../../src/index.ts';
-import type { Copy } from '../../src/storage/copy.ts';
+import type { Copy } from '../../src/storage/copies/copy.ts';
 import { Journal } from '../../src/storage/journal.ts';
 import { isDeep } from '../support/seeds.ts';
 import { appendingCases, entityCases, expectCostIgnoresKeep } from './storage-appends.ts';

@@ -2,7 +2,7 @@
 
 import { FencedError, type SaveDetails, type Storage } from '../../src/index.ts';
 import { withAbilities } from '../../src/storage/abilities.ts';
-import { CopyKeeper, holderOf } from '../../src/storage/copy-keeper.ts';
+import { CopyKeeper, holderOf } from '../../src/storage/copies/keeper.ts';
 import { StateCodec } from '../../src/storage/state-codec.ts';
 
 /** A user's backend, which has only the five required functions, and stores JSON. */

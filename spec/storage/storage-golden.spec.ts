@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import * as beamish from '../../src/index.ts';
 import { files, local } from '../../src/index.ts';
-import { CopyKeeper } from '../../src/storage/copy-keeper.ts';
+import { CopyKeeper } from '../../src/storage/copies/keeper.ts';
 import { StateCodec } from '../../src/storage/state-codec.ts';
 import { contextJob } from '../entity/state/tasks/context-job.ts';
 import { goldenJob } from '../entity/state/tasks/golden-job.ts';

@@ -39,7 +39,7 @@ import { checkIndex } from './key/index-checks.ts';
 import type { EntitySelf } from './key/self.ts';
 import { anyGetterIn } from './state/audit.ts';
 import { capture } from './state/shadow.ts';
-import type { StateSelf } from './state/state-self.ts';
+import type { StateSelf } from './durable/state-self.ts';
 
 type HandlersOf<Made> = Awaited<Made> extends object ? Awaited<Made> : object;
 

@@ -2,8 +2,8 @@
 import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
 import { entity } from './entity.ts';
 import type { AnyEntity, EntityOptions } from './key/definition.ts';
-import type { LimiterKey } from './state/tasks/interface.ts';
-import { AS_LIMITER, LIMITER_STATE } from './state/tasks/limiter.ts';
+import type { LimiterKey } from './tasks/interface.ts';
+import { AS_LIMITER, LIMITER_STATE } from './limiters/limiter.ts';
 
 /** The limits of each key of a `limiter()`. It needs at least one of the two. */
 export interface LimiterOptions {

@@ -7,7 +7,7 @@
  * of `remote()`, and the first bytes that a socket gets after a write.
  */
 import { currentOrigin } from '../entity/key/origins.ts';
-import { type Watched as AskingStep, AttemptScope } from '../entity/state/tasks/attempt-scope.ts';
+import { type Watched as AskingStep, AttemptScope } from '../entity/tasks/attempt-scope.ts';
 import { CallTimeoutError, isError, messageOf, nameOf, ofCall } from '../errors.ts';
 import {
   At,

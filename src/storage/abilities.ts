@@ -15,7 +15,7 @@
  * a node does not call the methods of a wrapper that is made from `copies()`.
  */
 import type { Arbiter } from './arbiter.ts';
-import type { CopyKeeper, Merge } from './copy-keeper.ts';
+import type { CopyKeeper, Merge } from './copies/keeper.ts';
 import type { Storage } from './index.ts';
 import type { OnDisk } from './on-disk.ts';
 import type { Inspection, Reader } from './reader.ts';

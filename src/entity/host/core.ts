@@ -6,7 +6,7 @@ import { type Clock, upkeepOf } from '../../platform/clock.ts';
 import type { Endings, Host as Machine } from '../../platform/index.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { OwnCookies } from '../../storage/arbiter.ts';
-import { CopyKeeper } from '../../storage/copy-keeper.ts';
+import { CopyKeeper } from '../../storage/copies/keeper.ts';
 import type { Storage } from '../../storage/index.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
 import type { Definition } from '../key/definition.ts';

@@ -10,7 +10,7 @@ import { addressOf, EntityAddress, type Process } from '../../process/index.ts';
 import { messageToJson } from '../../process/json-messages.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import { APPENDED_FORMAT, type AppendingStorage, NEWEST_FORMAT } from '../../storage/appended.ts';
-import type { Merge } from '../../storage/copy-keeper.ts';
+import type { Merge } from '../../storage/copies/keeper.ts';
 import { type Envelope, ONLY_IF_STORED, open, pack } from '../../storage/envelope.ts';
 import { fullKey, shardsOf } from '../../storage/shards.ts';
 import { AlarmStarts } from '../key/alarm-starts.ts';

@@ -12,7 +12,7 @@ import { messageOf } from '../../errors.ts';
 import type { TimerHandle, UpkeepWorker } from '../../platform/clock.ts';
 import { type AnyActor, asService, entranceName } from '../../process/index.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
-import { holderOf } from '../../storage/copy-keeper.ts';
+import { holderOf } from '../../storage/copies/keeper.ts';
 import { type Envelope, ONLY_IF_STORED } from '../../storage/envelope.ts';
 import { DeathWatch } from '../key/deaths/watch.ts';
 import type { Definition } from '../key/definition.ts';

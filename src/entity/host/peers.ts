@@ -1,7 +1,7 @@
 /** The other Beamish nodes, as one host sees them: which of them answer, and requests to their service. */
 import { type Clock, upkeepOf } from '../../platform/clock.ts';
 import { At, type ProcessSystem } from '../../process/index.ts';
-import { holderOf } from '../../storage/copy-keeper.ts';
+import { holderOf } from '../../storage/copies/keeper.ts';
 import { atom } from '../../term/atom.ts';
 import type { EntitiesSnapshot } from '../operations/entity-view.ts';
 import type { FailureDetector } from '../placement/failure-detector.ts';

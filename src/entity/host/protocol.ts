@@ -5,7 +5,7 @@
  * Two successive releases work in one cluster, so a new field or argument must be `optional` here.
  */
 
-import type { Copy } from '../../storage/copy.ts';
+import type { Copy } from '../../storage/copies/copy.ts';
 import { shardsOf } from '../../storage/shards.ts';
 import { Pid } from '../../term/identifiers.ts';
 import {
@@ -225,7 +225,7 @@ const METHODS = {
   ),
 };
 
-/** The request `copies` contains one of these requests, for `src/storage/copy-keeper.ts`. */
+/** The request `copies` contains one of these requests, for `src/storage/copies/keeper.ts`. */
 const COPIES: Readonly<Record<string, Method>> = {
   open: method([string, opening], fields({ opening, copies: listOf(copy) })),
   put: method([string, copy], stored),

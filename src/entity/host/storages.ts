@@ -6,7 +6,7 @@ import { abilitiesOf } from '../../storage/abilities.ts';
 import type { AppendingStorage } from '../../storage/appended.ts';
 import type { Arbiter } from '../../storage/arbiter.ts';
 import { checkNoRestore } from '../../storage/backup/paths.ts';
-import type { CopyKeeper, Merge } from '../../storage/copy-keeper.ts';
+import type { CopyKeeper, Merge } from '../../storage/copies/keeper.ts';
 import type { Storage } from '../../storage/index.ts';
 import { limited } from '../../storage/limited.ts';
 import type { Traits } from '../key/key-machine.ts';

@@ -1,7 +1,7 @@
 /** What queries and the views for the tools need from the host on their node. `../host/` provides it. */
 
 import type { ProcessSystem } from '../../process/index.ts';
-import type { CopyKeeper } from '../../storage/copy-keeper.ts';
+import type { CopyKeeper } from '../../storage/copies/keeper.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { AlarmStarts } from '../key/alarm-starts.ts';
 import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';

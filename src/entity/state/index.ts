@@ -27,4 +27,4 @@
  * To store something new with the state, write a `Part` of the transaction, add it in `committed-state.ts`,
  * which builds all this and says what a write has, and let `self` reach it through `Access.change`.
  */
-export { CommittedState } from './committed-state.ts';
+export { CommittedState } from '../durable/committed-state.ts';

@@ -24,7 +24,7 @@ import { copyOf } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
 import type { Gate } from './gate.ts';
 import { capture, copyFrom, isSame, type Shadow, storable } from './shadow.ts';
-import type { Task } from './tasks/interface.ts';
+import type { Task } from '../tasks/interface.ts';
 
 /** With more views, a pause follows each change that they get, so that they leave time for the handlers. */
 const MAX_UNPACED_VIEWS = 50;

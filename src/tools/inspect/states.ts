@@ -3,7 +3,7 @@ import { ENTITIES } from '../../entity/host/protocol.ts';
 import type { Node } from '../../node.ts';
 import { at } from '../../process/index.ts';
 import { onlyReadable } from '../../storage/abilities.ts';
-import { COPIES_ARE_READ_ONLY, copiesReader } from '../../storage/copies-reader.ts';
+import { COPIES_ARE_READ_ONLY, copiesReader } from '../../storage/copies/reader.ts';
 import type { Storage } from '../../storage/index.ts';
 import { askStored, snapshotsAt } from './hosts.ts';
 import { Inspector } from './index.ts';

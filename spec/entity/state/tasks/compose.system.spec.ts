@@ -1,6 +1,6 @@
 /** Runs with results, queues, children, the outbox and history, each in its ordinary use. */
 import { describe, expect, it, vi } from 'vitest';
-import { Run } from '../../../../src/entity/state/tasks/run.ts';
+import { Run } from '../../../../src/entity/tasks/run.ts';
 import {
   entity,
   hosts,

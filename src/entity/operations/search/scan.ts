@@ -4,7 +4,7 @@ import { CallTimeoutError, messageOf } from '../../../errors.ts';
 import { waitFor } from '../../../platform/wait.ts';
 import { EntityAddress } from '../../../process/index.ts';
 import { inspectionOf, isCopies } from '../../../storage/abilities.ts';
-import { copiesReader } from '../../../storage/copies-reader.ts';
+import { copiesReader } from '../../../storage/copies/reader.ts';
 import { type Envelope, open } from '../../../storage/envelope.ts';
 import { STORAGE_MS } from '../../../storage/limited.ts';
 import { headIn, type KeyHead, MissingStorageError, type Reader } from '../../../storage/reader.ts';

@@ -1,0 +1,638 @@
+/**
+ * One key with `state` in one process. It builds the parts from the stored value, gives the `Writer` the
+ * value of the last commit point, and ends them with the process. `index.ts` has the story.
+ */
+
+import { isPlain, show } from '../../checks.ts';
+import { type BeamishError, FencedError, messageOf, OptionsError } from '../../errors.ts';
+import {
+  asStorageWait,
+  deadError,
+  describeReason,
+  exitError,
+  NORMAL,
+  storageFailedReason,
+} from '../../process/index.ts';
+import {
+  COMPOSED_FORMAT,
+  type FeedHead,
+  type Receipt,
+  ROWS_FORMAT,
+  type StoredEvent,
+} from '../../storage/appended.ts';
+import { dueMsOf, type Envelope, isStaged, ONLY_IF_STORED } from '../../storage/envelope.ts';
+import { DamagedError } from '../../storage/reader.ts';
+import type { RowPage, RowRange } from '../../storage/rows.ts';
+import { firstAlarm } from '../../storage/stored-alarms.ts';
+import { OUTBOX } from '../../storage/stored-sends.ts';
+import { earliest } from '../../storage/stored-tasks.ts';
+import { copyOf } from '../../term/copy.ts';
+import type { AlarmTime } from '../key/alarms.ts';
+import type { Feed, FeedOptions } from '../key/feed.ts';
+import { feedOwnerOf } from '../key/feed.ts';
+import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
+import type { Leave } from '../key/key-machine.ts';
+import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { type Life, mayHaveRival, type StateOwner } from '../key/life.ts';
+import type { Origin } from '../key/origins.ts';
+import { asHandlerWait } from '../key/origins.ts';
+import { Due, isOwn, WAKE } from '../key/own-messages.ts';
+import { deletedFrom, upgraded, withDefaults } from '../key/upgrade.ts';
+import { type Site, warn } from '../key/warnings.ts';
+import { BEAT_MS } from '../placement/failure-detector.ts';
+import { Access } from '../state/access/index.ts';
+import { AlarmChanges } from '../state/alarm-changes.ts';
+import { audit, warnIfLarge, warnOfGetter } from '../state/audit.ts';
+import { Feeds, takeFeed } from '../state/feeds.ts';
+import { Gate } from '../state/gate.ts';
+import { Handlers } from '../state/handlers.ts';
+import { KeptLists } from '../state/kept-lists.ts';
+import { Views } from '../state/latest.ts';
+import { isOwnCall } from './own-methods.ts';
+import { pauseBeforeRepeats } from '../state/pause.ts';
+import { Receipts } from '../state/receipts.ts';
+import { Rows, type RowsOwner } from '../state/rows.ts';
+import type { Shadow } from '../state/shadow.ts';
+import { type ActorParts, StateActor } from './state-actor.ts';
+import { tableIn } from '../state/table.ts';
+import { Callers } from '../tasks/callers.ts';
+import { commandTask } from './command.ts';
+import { Tasks } from '../tasks/index.ts';
+import { Outbox } from '../outbox/outbox.ts';
+import { Transaction, type TransactionOwner } from '../state/transaction.ts';
+import { Upgrading } from '../state/upgrading.ts';
+import { ALARMS_BYTES, KEY_BYTES, OUTBOX_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from '../state/weight.ts';
+import { Writer, type Written } from '../state/writer.ts';
+
+/** A key can have 1,000 tables, and a log line names so many. */
+const MAX_NAMED = 5;
+
+/** No repetition of a call helps. */
+class InterruptedCopyError extends Error {}
+
+export class CommittedState
+  implements KeyState, ActorParts, TransactionOwner, AlarmRunner, Written, RowsOwner
+{
+  readonly life: Life;
+  readonly owner: StateOwner;
+  readonly alarms: KeyAlarms;
+  readonly gate: Gate;
+  readonly transaction: Transaction;
+  readonly alarmChanges: AlarmChanges;
+  readonly handlers: Handlers;
+  readonly access: Access;
+  actor: StateActor | undefined;
+  /** Undefined unless the code or the storage has one. */
+  tasks: Tasks | undefined;
+  views: Views | undefined;
+  staysWhile: (() => boolean) | undefined;
+  repeatsCalls = false;
+  readonly #writer: Writer;
+  #feeds: Feeds | undefined;
+  #receipts: Receipts | undefined;
+  #rows: Rows | undefined;
+  #kept: KeptLists | undefined;
+  #callers: Callers | undefined;
+  /** Undefined unless the code or the storage has one. */
+  usedOutbox: Outbox | undefined;
+  /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
+  #hasSetup = true;
+  /** From `load` until `begin`. */
+  #loaded: Envelope | undefined;
+  /** The earliest alarm that the storage may have. */
+  #wakeMs: number | undefined;
+  /** A storage that needs whole values leaves all receipts in memory. */
+  #receiptsWeight = 0;
+
+  constructor(life: Life, owner: StateOwner) {
+    this.life = life;
+    this.owner = owner;
+    this.alarms = new KeyAlarms(life, owner, this);
+    this.gate = new Gate(owner.leases);
+    this.transaction = new Transaction(this.gate, this);
+    this.alarmChanges = this.transaction.add(new AlarmChanges(this.alarms));
+    this.handlers = new Handlers(life.process, this.transaction, this.gate);
+    this.access = new Access(this);
+    this.#writer = new Writer(life, owner, this.gate, this);
+  }
+
+  get key(): string {
+    return this.life.key;
+  }
+
+  get fullKey(): string {
+    return this.life.fullKey;
+  }
+
+  get nowMs(): number {
+    return this.life.process.system.clock.wallMs();
+  }
+
+  get receipts(): Receipts {
+    this.#receipts ??= new Receipts([], 0, this.#writer.findReceipt);
+    return this.#receipts;
+  }
+
+  get feeds(): Feeds {
+    return this.#makeFeeds();
+  }
+
+  #makeFeeds(heads?: readonly FeedHead[], events?: readonly StoredEvent[]): Feeds {
+    this.#feeds ??= this.transaction.add(
+      new Feeds(feedOwnerOf(this.life, this.owner), this.access, (what) => this.rowsFor(what), heads, events),
+    );
+    return this.#feeds;
+  }
+
+  get kept(): KeptLists {
+    this.#kept ??= this.transaction.add(new KeptLists(() => this.#makeRows()));
+    return this.#kept;
+  }
+
+  get callers(): Callers {
+    this.#callers ??= new Callers(this);
+    return this.#callers;
+  }
+
+  get outbox(): Outbox {
+    if (this.usedOutbox === undefined) this.owner.usesFormat(COMPOSED_FORMAT);
+    this.usedOutbox ??= this.transaction.add(new Outbox(this, this.kept.named(OUTBOX)));
+    return this.usedOutbox;
+  }
+
+  refuseMerge(what: string): void {
+    const { name, options } = this.life.definition;
+    if (options.merge !== undefined)
+      throw new OptionsError(
+        'merge',
+        `${name} has the option merge, which unites only states, so it cannot have ${what}. Keep the data in self.state, or remove merge and use postgres() or a quorum, with which no key runs twice`,
+      );
+  }
+
+  rowsFor(what: string): Rows {
+    this.refuseMerge(what);
+    return this.#makeRows();
+  }
+
+  #makeRows(lists?: Envelope['lists']): Rows {
+    if (this.#rows === undefined) this.owner.usesFormat(ROWS_FORMAT);
+    this.#rows ??= this.transaction.add(new Rows(this, lists));
+    return this.#rows;
+  }
+
+  #makeTasks(lists?: Envelope['lists']): Tasks {
+    // Tasks use feeds at a commit point, so those must be the earlier part.
+    this.#makeFeeds();
+    this.tasks ??= this.transaction.add(new Tasks(this, lists));
+    return this.tasks;
+  }
+
+  // ---- The start ----
+
+  async load(states: readonly Envelope[]): Promise<boolean> {
+    try {
+      return await this.#load(states);
+    } catch (error) {
+      if (error instanceof InterruptedCopyError) throw error;
+      this.repeatsCalls = true;
+      await pauseBeforeRepeats(this.life);
+      throw error;
+    }
+  }
+
+  async #load(states: readonly Envelope[]): Promise<boolean> {
+    const stored = await this.#writer.load(states, {
+      key: this.fullKey,
+      options: this.life.definition.options,
+      report: this.owner.logError,
+    });
+    if (isStaged(stored))
+      throw new InterruptedCopyError(
+        `the copy of ${this.fullKey} to this storage was interrupted, and other keys may be missing too. Stop the nodes, and copy again into an empty storage: they may have changed this one`,
+      );
+    const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
+    if (receipts.length > 0 || receiptsUntilMs > 0)
+      this.#receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
+    const tables = stored?.lists?.tables?.filter(({ name }) => !isAbsent || name === OUTBOX);
+    if (tables?.length) this.#makeRows({ ...stored!.lists!, tables });
+    if (stored?.lists && KeptLists.existIn(stored.lists)) await this.kept.load(stored.lists);
+    if (this.#kept?.has(OUTBOX)) this.outbox.wake();
+    if (feeds?.length) this.#makeFeeds(feeds, events);
+    this.#wakeMs = stored && dueMsOf(stored);
+    this.alarms.loaded(stored && firstAlarm(stored));
+    this.#noteStuckSends(stored);
+    this.#weighReceipts(stored);
+    this.#loaded = isAbsent ? undefined : stored;
+    if (this.#loaded !== undefined) this.transaction.existence = 'exists';
+    if (this.#loaded !== undefined) return true;
+    const [{ mailbox }, isWoken] = [this.life.process, states.includes(ONLY_IF_STORED)];
+    const messages = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));
+    const isAsked = messages.some(isOwnCall) && messages.every((one) => isOwn(one) || isOwnCall(one));
+    if (!isWoken && !isAsked) return true;
+    this.#hasSetup = false;
+    if (isAsked || this.usedOutbox !== undefined) return true;
+    this.alarms.forgetFailures();
+    if (isAbsent && receiptsUntilMs <= this.nowMs) await this.#writer.remove();
+    return false;
+  }
+
+  /** What the setup changes is a change. What comes from the option `state` is none. */
+  begin(): unknown {
+    const { options, getter } = this.life.definition;
+    const loaded = this.#loaded;
+    this.#loaded = undefined;
+    const isOld = loaded !== undefined && loaded.version !== (options.version ?? 1);
+    const upgrading = isOld && isPlain(loaded.state) ? new Upgrading(loaded.state as object) : undefined;
+    const given = upgrading ? { ...loaded!, state: upgrading.argument } : loaded;
+    const { state: saved, deleted } = upgraded(given, options, this.fullKey) ?? {};
+    if (saved !== undefined && !isPlain(saved))
+      throw new Error(
+        `the saved state of ${this.fullKey} is ${show(saved)}, and the option state needs an object. Raise the option version, and let upgrade return an object`,
+      );
+    // `upgrade` and `merge` may have used one object twice, or one of the program.
+    const state = withDefaults(copyOf(saved), options, deleted);
+    upgrading?.warnOfLosses(this.life, saved as Record<string, unknown>);
+    this.transaction.open(state, isOld);
+    warnIfLarge(this, this.transaction.shadow);
+    if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
+    if (loaded !== undefined) this.alarms.load(loaded);
+    if (loaded?.lists?.tasks?.some(({ isOutbox }) => !isOutbox)) this.#makeTasks(loaded.lists);
+    this.alarms.forgetFailures();
+    const actor = new StateActor(this, this.#hasSetup);
+    this.actor = actor;
+    this.weigh();
+    return this.handlers.run(() => actor.init(), this.handlers.plain('setup'));
+  }
+
+  // ---- Messages ----
+
+  takeTurns(): Promise<void> | undefined {
+    if (this.#rows?.isBacklogged)
+      return asStorageWait(this.life.process, this.gate.emptied()).then(() => this.tasks?.takeTurns());
+    return this.tasks?.takeTurns();
+  }
+
+  leavesFor(message: unknown): boolean {
+    if (this.#hasSetup || isOwnCall(message)) return false;
+    const { mailbox, extras } = this.life.process;
+    return message === WAKE ? !(this.isWorking || mailbox?.length || extras?.streams?.size) : !isOwn(message);
+  }
+
+  handle(message: unknown): unknown {
+    // Without its setup, the process leaves when it has nothing to do.
+    if (!this.#hasSetup) this.life.process.post(WAKE);
+    if (message instanceof Due) return message.run();
+    // The idempotency key of a call is not usable in its tuple.
+    const { process } = this.life;
+    return this.actor!.handle(process.system.answers.toCall(process, message));
+  }
+
+  get handler(): Origin | undefined {
+    return this.handlers.origin;
+  }
+
+  commandTask(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded | undefined> {
+    return commandTask(this, task, command, run);
+  }
+
+  ring(name: string): unknown {
+    const { alarms, alarmChanges, transaction, gate } = this;
+    if (!alarms.begin(name)) return undefined;
+    return this.handlers.run(() => alarms.callHandler(name), {
+      returned: () => {
+        alarmChanges.done(name);
+        transaction.commit();
+        alarms.attemptEnded();
+      },
+      thrown: (error) => {
+        if (gate.phase !== 'failed') alarms.repeat(name, error);
+      },
+    });
+  }
+
+  // ---- For `self` ----
+
+  save(): Promise<void> {
+    return this.access.save();
+  }
+
+  alarm(name: string, at: AlarmTime | undefined): Promise<void> {
+    return this.access.alarm(name, at);
+  }
+
+  remove(): Promise<void> {
+    return this.access.remove();
+  }
+
+  feed<T>(name: string, options: FeedOptions | undefined): Feed<T> {
+    const takeOver = () =>
+      takeFeed(this.transaction.value as Record<string, unknown>, name, this.life.definition.options.state!);
+    return this.feeds.named(name, options, this.handlers.running?.kind === 'setup' ? takeOver : undefined);
+  }
+
+  table(name: string): unknown {
+    return tableIn(this.rowsFor('tables'), this.access, name);
+  }
+
+  task(...definition: Parameters<Tasks['define']>): ReturnType<Tasks['define']> {
+    return this.#makeTasks().define(...definition);
+  }
+
+  latest(select: (state: never) => unknown): AsyncIterableIterator<unknown> {
+    this.views ??= new Views(this.life, this.gate, () =>
+      this.isRemoved ? undefined : { shadow: this.transaction.shadow, tasks: this.tasks?.statuses() },
+    );
+    return this.views.make(select);
+  }
+
+  // ---- Commit points ----
+
+  write(receipt?: Receipt): void {
+    if (receipt !== undefined) this.receipts.add(receipt);
+    this.gate.addCommit();
+    this.#writer.request();
+    this.views?.changed();
+  }
+
+  stateCommitted(shadow: Shadow, before: Shadow): void {
+    audit(this.life, shadow, before);
+    warnIfLarge(this, this.transaction.shadow);
+    this.views?.changed();
+  }
+
+  /** The process leaves at its next message. */
+  removed(): void {
+    this.#rows?.removed();
+    this.life.process.post(WAKE);
+  }
+
+  keptAnyway(site: Site, kept: readonly string[]): void {
+    const some = kept.slice(0, MAX_NAMED).join(', ') + (kept.length > MAX_NAMED ? ' and more' : '');
+    const what = `is not removed and keeps ${some}, because after self.remove() its handler has saved, set an alarm or started a task`;
+    const cure =
+      'Let self.remove() be the last of these: the end of the handler stores it. To begin anew, use the next call';
+    warn(this.life, { what, site, cure });
+  }
+
+  addReceipt(receipt: Receipt): void {
+    if (!this.isRemoved || this.receipts.untilMs > this.nowMs) this.write(receipt);
+  }
+
+  async receiptOf(id: string): Promise<Receipt | undefined> {
+    try {
+      const receipt = await this.receipts.byId(id, this.nowMs);
+      return receipt && receipt.untilMs > this.nowMs ? receipt : undefined;
+    } catch (error) {
+      if (this.gate.phase !== 'failed') this.#restart(error);
+      throw this.lostError();
+    }
+  }
+
+  storeDeaths(): Promise<unknown> {
+    if (this.#exists) this.write();
+    return this.gate.emptied();
+  }
+
+  async storeAlarms(): Promise<void> {
+    this.write();
+    if (!(await this.gate.emptied())) throw this.lostError();
+  }
+
+  get #exists(): boolean {
+    return this.transaction.existence === 'exists';
+  }
+
+  #weighReceipts(stored: Envelope | undefined): void {
+    if (this.#writer.findReceipt === undefined) this.#receiptsWeight = weightOf(stored?.lists?.receipts);
+  }
+
+  weigh(): void {
+    const tasks = this.tasks === undefined ? 0 : TASKS_BYTES + (this.tasks.hasHadTurn ? RUN_BYTES : 0);
+    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks + (this.usedOutbox ? OUTBOX_BYTES : 0);
+    const lists =
+      (this.#feeds?.weight ?? 0) +
+      (this.#rows?.weight ?? 0) +
+      (this.#kept?.weight ?? 0) +
+      this.#receiptsWeight;
+    this.life.weighs(KEY_BYTES + parts + this.transaction.shadow.weight + lists);
+  }
+
+  // ---- For `Rows` ----
+
+  get keepsApart(): boolean {
+    return this.#writer.keepsApart;
+  }
+
+  async readRows(range: RowRange): Promise<RowPage> {
+    try {
+      if (this.gate.phase !== 'failed')
+        return await asHandlerWait(this.life.process, this.handlers.origin, this.#writer.readRows(range));
+    } catch (error) {
+      if (error instanceof DamagedError) throw error;
+      if (this.gate.phase !== 'failed') this.#restart(error);
+    }
+    throw this.lostError();
+  }
+
+  // ---- For the `Writer` ----
+
+  take(isWhole: boolean): Envelope | undefined {
+    const savedMs = this.nowMs;
+    const { version = 1 } = this.life.definition.options;
+    const { untilMs = 0 } = this.#receipts ?? {};
+    const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
+    const lists = { receipts: this.#receipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
+    const rows = this.#rows?.take(isWhole);
+    const all = [...(this.tasks?.stored() ?? []), ...(this.usedOutbox?.stored() ?? [])];
+    const tasks = all.length === 0 ? undefined : all;
+    const ofTasks = { ...(tasks && { tasks }), ...this.#kept?.stored(), ...rows };
+    this.#wakeMs = earliest(this.#wakeMs, this.tasks?.wakeMs, this.usedOutbox?.wakeMs);
+    if (!this.#exists) {
+      const absent = { ...lists, feeds: [], events: [], isAbsent: true, ...ofTasks };
+      // A removal makes the token invalid, which a process that goes on still needs.
+      const isGone = receiptsUntilMs === 0 && tasks === undefined && this.isRemoved;
+      return isGone ? undefined : { state: undefined, version, alarms: {}, lists: absent };
+    }
+    const state = this.transaction.committedState();
+    const envelope = {
+      state,
+      version,
+      ...deletedFrom(state, this.life.definition.options),
+      ...(this.alarms.saved() ?? { alarms: {} }),
+      ...this.alarms.savedDeaths(),
+    };
+    this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope));
+    if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined && rows?.tables === undefined)
+      return envelope;
+    const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };
+    return { ...envelope, lists: { ...lists, ...feeds, ...ofTasks } };
+  }
+
+  earlierReads(): Promise<unknown> | undefined {
+    return this.#rows?.earlierReads();
+  }
+
+  written(envelope: Envelope | undefined): void {
+    this.#rows?.written();
+    this.#receipts?.written(envelope?.lists?.receipts ?? []);
+    this.#wakeMs = envelope && dueMsOf(envelope);
+    this.owner.alarms.set(this.life.key, this.#wakeMs);
+    this.#noteStuckSends(envelope);
+    this.#weighReceipts(envelope);
+    this.weigh();
+  }
+
+  #noteStuckSends(stored: Envelope | undefined): void {
+    const { stuckSends } = this.owner.alarms;
+    const stuck = stored?.lists?.isAbsent
+      ? stored.lists.tasks?.filter(({ status }) => status === 'stuck')
+      : undefined;
+    if (stuck?.length) stuckSends.set(this.key, stuck);
+    else if (stuckSends.size > 0) stuckSends.delete(this.key);
+  }
+
+  rest(): void {
+    if (!this.#hasSetup) this.life.process.post(WAKE);
+    this.life.process.shrink();
+  }
+
+  failed(error: unknown): void {
+    if (!(error instanceof FencedError)) this.tasks?.notStored(error);
+    this.#restart(error);
+  }
+
+  /** The process starts anew from the storage, which may or may not have its last write. */
+  #restart(error: unknown): void {
+    const { logger } = this.life.process.system;
+    const { name } = this.life.definition;
+    if (!(error instanceof FencedError))
+      logger.oncePerMinute(
+        'process',
+        `writes of ${name}`,
+        `the storage of ${this.fullKey} has failed, so its process restarts from the stored state: ${messageOf(error)}`,
+      );
+    else if (error.file !== undefined)
+      logger.oncePerHour('process', `files of ${name}`, error.message, 'warn');
+    this.gate.fail(storageFailedReason(error));
+    if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
+  }
+
+  overtaken(error: FencedError): void {
+    this.gate.fail(storageFailedReason(error));
+  }
+
+  lostError(): BeamishError {
+    if (!this.life.process.alive) return deadError(this.life.process);
+    const { reason = NORMAL } = this.gate;
+    const text = `the process of ${this.fullKey} ends, so this change may not be stored (${describeReason(reason)})`;
+    return exitError(reason, this.fullKey, text);
+  }
+
+  // ---- The end ----
+
+  get keepsState(): boolean {
+    return true;
+  }
+
+  get isWorking(): boolean {
+    const hasWork =
+      !this.gate.isOpen ||
+      this.tasks?.isWorking === true ||
+      this.usedOutbox?.isWorking === true ||
+      this.staysWhile?.() === true ||
+      this.alarms.deaths?.isWaiting === true;
+    return hasWork && this.gate.phase !== 'failed';
+  }
+
+  get nextAlarmMs(): number | undefined {
+    return earliest(this.alarms.nextMs, this.tasks?.wakeMs, this.usedOutbox?.wakeMs);
+  }
+
+  get hasAlarms(): boolean {
+    return this.alarms.exist;
+  }
+
+  get holdsAnswers(): boolean {
+    return !this.gate.isOpen;
+  }
+
+  flush(): Promise<unknown> {
+    return this.gate.emptied();
+  }
+
+  stopTimers(): void {
+    this.alarms.stopTimers();
+  }
+
+  restartTimers(): void {
+    this.alarms.restartTimers();
+    this.tasks?.restartTimer();
+    this.usedOutbox?.wake();
+  }
+
+  /** A task goes on in a new process, unless the setup is what has failed. */
+  crashed(reason: unknown): boolean {
+    const wasRinging = this.alarms.crashed(reason);
+    if ((this.tasks?.hasHadTurn || this.usedOutbox?.hasCommitted) && !wasRinging)
+      this.owner.alarms.set(this.life.key, this.#wakeMs);
+    return wasRinging;
+  }
+
+  get isRemoved(): boolean {
+    return this.transaction.isRemoved;
+  }
+
+  async check(): Promise<void> {
+    if (this.life.order !== undefined || this.isRemoved) return;
+    // Only a write shows whether the token is valid, and a key that was only read must not get one.
+    if (!this.#exists) this.life.leave('merge');
+    else this.write();
+    await this.gate.emptied();
+  }
+
+  async finalState(): Promise<{ readonly envelope: undefined }> {
+    await this.gate.emptied();
+    return { envelope: undefined };
+  }
+
+  /** The storage has all that anybody has seen, so the next process usually needs nothing else. */
+  async stop(
+    _: Envelope | undefined,
+    onStop: () => Promise<void>,
+    why: Leave,
+  ): Promise<Envelope | undefined> {
+    this.alarms.leaves(why);
+    if (this.gate.phase !== 'failed') await this.tasks?.leave();
+    else this.tasks?.close();
+    await onStop();
+    if (this.gate.phase !== 'failed') await this.usedOutbox?.leave();
+    const isWritten = await this.gate.emptied();
+    this.handlers.close();
+    this.tasks?.close();
+    this.usedOutbox?.close();
+    // A key that has only receipts is removed by a start after they have expired. Starts come a tick early.
+    const lateMs = this.#exists ? 0 : BEAT_MS;
+    const wakeMs = this.#writer.isStored && this.#wakeMs !== undefined ? this.#wakeMs + lateMs : undefined;
+    const isStuck = isWritten && (this.tasks?.isStuck || this.usedOutbox?.isStuck);
+    this.owner.alarms.set(this.life.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs, isStuck);
+    if (!isWritten) await pauseBeforeRepeats(this.life);
+    if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
+      return await this.#writer.open(true).catch((error: unknown) => {
+        const text = `${this.life.fullKey} moves to a host with another storage without its state, which cannot be read`;
+        return void this.owner.logError(`${text}: ${messageOf(error)}`);
+      });
+    if (!isWritten || !this.life.hasBegun) return undefined;
+    if (this.isRemoved || !this.#hasSetup) return ONLY_IF_STORED;
+    const isMerge = mayHaveRival(why, this.owner) && this.#exists;
+    return isMerge ? { ...this.take(true)!, isStored: true } : undefined;
+  }
+
+  /** Called when the process has ended. */
+  ended(): void {
+    this.gate.fail(this.life.process.exit!.reason);
+    this.views?.close();
+    this.handlers.close();
+    this.tasks?.close();
+    this.usedOutbox?.close();
+  }
+}

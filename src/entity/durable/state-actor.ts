@@ -1,0 +1,301 @@
+/**
+ * The actor of an entity with `state`. Its base class finds the method for a message, and calls `invoke`.
+ * That looks up the receipt of a call with an idempotency key, and runs the method as a handler (`call.ts`).
+ */
+
+import type { ActorSelf } from '../../actor/actor-self.ts';
+import { ActorBehaviour, type Method, type Setup } from '../../actor/behaviour.ts';
+import { ExitError, ReplyError } from '../../errors.ts';
+import type { CallContext } from '../../platform/call-context.ts';
+import { isPromise } from '../../platform/listeners.ts';
+import {
+  asStorageWait,
+  type Deferred,
+  describeThrown,
+  exitReasonOf,
+  FORGOTTEN,
+  IDEMPOTENCY_BEGUN,
+  IDEMPOTENCY_CONFLICT,
+  IDEMPOTENCY_FORGOTTEN,
+  OWN_METHOD,
+  PendingCall,
+  type Process,
+  type ProducerOptions,
+  type ReplyParts,
+  reasonOf,
+  replyFrom,
+  replyReason,
+  SHUTDOWN,
+  STUCK,
+} from '../../process/index.ts';
+import type { Receipt } from '../../storage/appended.ts';
+import { copyArgs, copyOf } from '../../term/copy.ts';
+import { Tuple, tuple } from '../../term/tuple.ts';
+import { warn } from '../key/warnings.ts';
+import { Call, type CallOwner, type CallParts, copyOfError } from './call.ts';
+import { GatedSelf } from './gated-self.ts';
+import { type OwnParts, ownMethodOf } from './own-methods.ts';
+import { DAY_MS, hashOfCall, Keyed, type Receipts, Unanswered } from '../state/receipts.ts';
+import { StepScope } from '../state/scopes.ts';
+import type { SelfParts } from './state-self.ts';
+import { HAS_RUN, StartedRun } from '../tasks/callers.ts';
+
+export interface ActorParts extends CallParts, SelfParts {
+  readonly receipts: Receipts;
+  readonly tasks: OwnParts['tasks'];
+  /** The storage has failed, so the process restarts. */
+  failed(error: unknown): void;
+}
+
+export class StateActor extends ActorBehaviour implements CallOwner {
+  readonly parts: ActorParts;
+  #self: GatedSelf | undefined;
+  #unanswered: Unanswered | undefined;
+
+  /** @param hasSetup - false for a key that does not exist, and only does work of Beamish */
+  constructor(parts: ActorParts, hasSetup: boolean) {
+    const { process, definition, key } = parts.life;
+    super(
+      process,
+      hasSetup ? (definition.program as unknown as Setup) : () => {},
+      definition.isSingleton ? [] : [key],
+      'exit',
+    );
+    this.parts = parts;
+  }
+
+  get #process(): Process {
+    return this.parts.life.process;
+  }
+
+  protected override makeSelf(process: Process): ActorSelf {
+    this.#self = new GatedSelf(process, this, this.parts);
+    return this.#self;
+  }
+
+  protected override ownState(): unknown {
+    return this.parts.transaction.committedState();
+  }
+
+  protected override replaceOwnState(state: unknown): void {
+    this.parts.handlers.run(() => {
+      this.#self!.state = state as object;
+    });
+  }
+
+  get unanswered(): Unanswered {
+    this.#unanswered ??= new Unanswered(this.#process);
+    return this.#unanswered;
+  }
+
+  // ---- Calls, casts and messages ----
+
+  protected override builtIn(name: string): Method | undefined {
+    return ownMethodOf(this.parts, name);
+  }
+
+  protected override invoke(
+    method: Method,
+    name: string,
+    args: readonly unknown[],
+    context?: CallContext,
+  ): unknown {
+    const { caller } = this;
+    if (name.startsWith(OWN_METHOD))
+      return this.parts.handlers.run(() => method(...copyArgs(args)), new Call(this, caller));
+    const run = (call: Call, inner: Method): unknown => {
+      call.method = name;
+      return this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
+    };
+    if (!(caller instanceof PendingCall) || caller.once === undefined) {
+      const call = new Call(this, caller);
+      return run(call, this.#process.system.aroundCall === undefined ? method : this.#observed(method, call));
+    }
+    return this.#withReceipt(caller, (receipt) => run(...this.#once(caller, receipt, method, name, args)));
+  }
+
+  protected override run<M>(handler: (message: M) => unknown, message: M): unknown {
+    return this.parts.handlers.run(() => handler(copyOf(message)), new Call(this));
+  }
+
+  takeCaller(): Deferred {
+    return super.deferReply();
+  }
+
+  override deferReply(): Deferred {
+    if (this.caller === undefined) return super.deferReply();
+    this.parts.life.defers(this.caller);
+    return this.#call.defer();
+  }
+
+  get #call(): Call {
+    const { running } = this.parts.handlers;
+    // The end of the process may have interrupted the handler.
+    return running instanceof Call ? running : new Call(this, this.caller);
+  }
+
+  // ---- Idempotency keys ----
+
+  /** A call that does not run now stays unanswered. If the process ends, it goes to the next one. */
+  #withReceipt(caller: PendingCall, run: (receipt: Receipt | undefined) => unknown): unknown {
+    const failed = (error: unknown): void => {
+      this.takeCaller();
+      this.parts.failed(error);
+    };
+    const found = (receipt: Receipt | undefined): unknown => {
+      if (this.#process.exit !== undefined) return void this.takeCaller();
+      return caller.isCancelled ? this.takeCaller().fail(SHUTDOWN) : run(receipt);
+    };
+    if (this.#unanswered?.holds(caller)) {
+      this.parts.life.defers(caller);
+      return void this.takeCaller();
+    }
+    const open = this.parts.tasks && this.parts.callers.find(caller.once!.id);
+    if (open !== undefined)
+      return run({
+        id: caller.once!.id,
+        untilMs: Infinity,
+        call: open.call,
+        outcome: 'begun',
+        value: HAS_RUN,
+      });
+    let receipt: ReturnType<Receipts['find']>;
+    try {
+      receipt = this.parts.receipts.find(caller.once!, this.parts.nowMs, this.#process);
+    } catch (error) {
+      return failed(error);
+    }
+    return receipt instanceof Promise
+      ? asStorageWait(this.#process, receipt).then(found, failed)
+      : run(receipt);
+  }
+
+  /**
+   * Returns what takes the place of the method. It runs inside of `aroundCall`, which so checks each
+   * repetition.
+   */
+  #once(
+    caller: PendingCall,
+    receipt: Receipt | undefined,
+    method: Method,
+    name: string,
+    args: readonly unknown[],
+  ): [Call, Method] {
+    const [once, { life, nowMs }] = [caller.once!, this.parts];
+    try {
+      const hash = once.isExplicit ? hashOfCall(name, args) : '';
+      if (receipt !== undefined && receipt.untilMs > nowMs)
+        return [new Call(this, caller, true), () => this.#repeat(caller, receipt, hash)];
+      const keyed = new Keyed(once, hash, life.process.system.clock, life.definition.options.idempotencyTtl);
+      if (keyed.mayBeForgotten)
+        return [new Call(this, caller, true), () => this.#refuse(IDEMPOTENCY_FORGOTTEN)];
+      // No record says which `idempotencyTtl` held at an earlier attempt. It may have been the default.
+      if (keyed.isOlderThan(DAY_MS))
+        warn(life, {
+          what: `runs ${name}() for a send or call that was first tried over a day ago`,
+          cure: 'If you have raised idempotencyTtl since then, check whether it commits twice',
+        });
+      const call = new Call(this, caller, true, keyed);
+      return [call, this.#observed(method, call, keyed)];
+    } catch (error) {
+      const fail = (): never => {
+        throw error;
+      };
+      return [new Call(this, caller, true), fail];
+    }
+  }
+
+  #refuse(reason: unknown): void {
+    this.#call.deferAnyway().fail(reason);
+  }
+
+  #repeat(caller: PendingCall, { id, call, outcome, value }: Receipt, hash: string): unknown {
+    // The id of a step is its own, and a deploy may have changed its arguments.
+    if (call !== hash && caller.once!.durable === undefined) {
+      caller.mayHaveRun = false;
+      return this.#refuse(IDEMPOTENCY_CONFLICT);
+    }
+    if (outcome === 'begun') return value === HAS_RUN ? new StartedRun(id) : this.#refuse(IDEMPOTENCY_BEGUN);
+    if (outcome === 'answer') return copyOf(value);
+    throw replyFrom(value as ReplyParts);
+  }
+
+  /** Notes the outcome of the method itself, and undoes its failure even if `aroundCall` catches it. */
+  #observed(method: Method, call: Call, keyed?: Keyed): Method {
+    const { handlers } = this.parts;
+    const returned = (value: unknown): unknown => {
+      if (keyed !== undefined) keyed.outcome = { value };
+      if (value instanceof StartedRun) value.onAwait = undefined;
+      return value;
+    };
+    const thrown = (error: unknown): never => {
+      // Middleware may have answered without waiting for the method.
+      if (handlers.running === call) handlers.undo();
+      // After the undo, because the error's `data` may be a part of the state.
+      if (keyed !== undefined)
+        keyed.outcome = { error: error instanceof ReplyError ? copyOfError(error) : error };
+      throw error;
+    };
+    return function (this: unknown, ...args) {
+      const apply = (): unknown => Reflect.apply(method, this, args);
+      const isRunning = handlers.running === call;
+      // Middleware may try again, and may call the method from a queue, which loses the handler's origin.
+      if (isRunning) handlers.origin!.hasFailed = false;
+      try {
+        const result = isRunning ? handlers.inside(apply) : apply();
+        return isPromise(result) ? result.then(returned, thrown) : returned(result);
+      } catch (error) {
+        return thrown(error);
+      }
+    };
+  }
+
+  // ---- Streams ----
+
+  protected override producerOptions(options: ProducerOptions): ProducerOptions {
+    const { within, controller, owner } = options;
+    const { gate } = this.parts;
+    const scope = new StepScope(owner.pid);
+    return {
+      ...options,
+      within: (run) => within(() => scope.during(run)),
+      thrown: (error) => {
+        if (error instanceof ReplyError)
+          return controller.signal.aborted ? undefined : replyReason(copyOfError(error));
+        const [kind] =
+          error instanceof ExitError && error.reason instanceof Tuple ? error.reason.elements : [];
+        if (kind === STUCK || kind === FORGOTTEN) return reasonOf(error);
+        // The reader learns of the failed write when the process ends.
+        if (gate.phase === 'failed') return undefined;
+        if (controller.signal.aborted) return options.thrown(error);
+        owner.system.logger.error(
+          'process',
+          `a stream of ${owner.label} has failed: ${describeThrown(error)}`,
+          error,
+        );
+        return exitReasonOf(owner, error);
+      },
+      gate: { copy: copyOf, pass: (send, drop) => gate.pass({ send, drop }) },
+    };
+  }
+
+  // ---- The end ----
+
+  /** An exit signal must wait at the gate, too. */
+  override get hasTerminate(): boolean {
+    return true;
+  }
+
+  override async terminate(reason: unknown): Promise<void> {
+    const { handlers, gate } = this.parts;
+    const onStop = (): Promise<void> => super.terminate(reason);
+    try {
+      handlers.interrupt();
+      await (handlers.phase === 'closed' ? onStop() : handlers.run(onStop, handlers.plain('onStop')));
+    } finally {
+      // The given reason may show a change that is lost.
+      if (!(await gate.emptied()) && this.#process.exit !== undefined)
+        this.#process.system.end(this.#process, tuple(SHUTDOWN, 'fenced'), undefined);
+    }
+  }
+}

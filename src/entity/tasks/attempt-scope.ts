@@ -1,0 +1,62 @@
+/** Watches the calls of one attempt of a step, and logs two mistakes that would give a wrong result. */
+import type { TracedStep } from '../../platform/tracing.ts';
+import { describeDestination, isRefusal, isStream, type PendingCall } from '../../process/index.ts';
+import { StepScope } from '../state/scopes.ts';
+import type { RetryOptions } from './interface.ts';
+
+export type Retry = { readonly [Name in keyof RetryOptions]-?: NonNullable<RetryOptions[Name]> };
+
+export interface Watched extends TracedStep {
+  readonly fullKey: string;
+  readonly retry: Retry;
+  readonly idempotencyKey: string;
+  /** Why the run has no context, and the cure. Undefined if it has one. */
+  readonly noContext: string | undefined;
+  /** @param text - continues the name of the step */
+  warn(topic: string, text: string): void;
+}
+
+export class AttemptScope extends StepScope {
+  /** Only while the attempt lasts, because a pooled connection may keep its origin for ever. */
+  #watch: { readonly step: Watched; readonly answered: Set<string>; isRefused: boolean } | undefined;
+
+  watch(step: Watched | undefined): void {
+    this.#watch = step && { step, answered: new Set(), isRefused: false };
+  }
+
+  /** Undefined unless the attempt lasts. */
+  get step(): Watched | undefined {
+    return this.#watch?.step;
+  }
+
+  /** A second answer for one key is the first one again. After a failure, a second call is a retry. */
+  override callEnded({ method, options, routed }: PendingCall, hasFailed: boolean, outcome: unknown): void {
+    if (this.#watch === undefined || method === undefined) return;
+    if (hasFailed) {
+      this.failed(outcome, `the call of ${method}`);
+      return;
+    }
+    const { step, answered } = this.#watch;
+    const key = options?.idempotencyKey;
+    // A stream that resumes repeats its call.
+    if (routed === undefined || !key?.includes(step.idempotencyKey) || isStream(outcome)) return;
+    const receiver = describeDestination(routed);
+    const id = JSON.stringify([receiver, key]);
+    if (answered.has(id))
+      step.warn(
+        'equal calls',
+        `has called ${method} of ${receiver} twice with one idempotencyKey, so the method ran only once, and both calls got its first reply. Make each call a step of its own, or add a suffix to the key, such as the number of the call`,
+      );
+    answered.add(id);
+  }
+
+  failed(error: unknown, what: string): void {
+    const watch = this.#watch;
+    if (watch?.step.noContext === undefined || watch.isRefused || !isRefusal(error)) return;
+    watch.isRefused = true;
+    watch.step.warn(
+      'refusals',
+      `has no context, and aroundCall has refused ${what} (${error.message}). ${watch.step.noContext}`,
+    );
+  }
+}

@@ -1,0 +1,42 @@
+/** The last ended runs of a task, as events of a feed of its own. They have no arguments and no results. */
+import { type EndedRun, historyOf, labelOf, type PastStep } from '../../storage/stored-tasks.ts';
+import type { Feeds } from '../state/feeds.ts';
+import type { PastRun } from './interface.ts';
+import type { Run } from './run.ts';
+
+const KEPT_STEPS = 50;
+
+/** For a commit point. */
+export function remember(
+  feeds: Feeds,
+  { head, steps }: Run,
+  end: Pick<EndedRun, 'stoppedMs' | 'error' | 'step'>,
+  keep: number,
+): void {
+  const { name, run, startedMs } = head;
+  const past = steps.slice(-KEPT_STEPS).map((step): PastStep => {
+    const { kind, beganMs, failures = 0, end: stepEnd } = step;
+    const hasLast = stepEnd?.outcome === 'value' || stepEnd?.outcome === 'error';
+    const attempts = kind === 'step' || kind === 'call' ? failures + Number(hasLast) : 0;
+    const outcome = kind === 'until' && stepEnd?.value === false ? 'timeout' : (stepEnd?.outcome ?? 'open');
+    const times = [beganMs, stepEnd?.atMs ?? end.stoppedMs] as const;
+    const record = [labelOf(step), kind, ...times, attempts, outcome] as const;
+    return step.to === undefined ? record : [...record, step.to];
+  });
+  const parent = head.caller?.parent && { parent: head.caller.parent.address };
+  const ended: EndedRun = { run, startedMs, ...end, stepCount: steps.length, past, ...parent };
+  if (keep === 0) feeds.clear(historyOf(name));
+  else feeds.append(historyOf(name), ended, keep);
+}
+
+export function pastRuns(feeds: Feeds, task: string, keep: number): PastRun[] {
+  const runs = keep === 0 ? [] : (feeds.eventsOf(historyOf(task)).slice(-keep) as EndedRun[]);
+  return runs.map(({ run, startedMs, stoppedMs, error, past }) => ({
+    id: run,
+    status: error === undefined ? 'done' : 'failed',
+    startedAt: startedMs,
+    endedAt: stoppedMs,
+    error,
+    steps: past.map(([name, , startedAt, endedAt, attempts]) => ({ name, startedAt, endedAt, attempts })),
+  }));
+}

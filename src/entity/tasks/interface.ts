@@ -1,0 +1,305 @@
+/** What users see of tasks. `index.ts` tells how they run. */
+import type { EntityAddress, MethodArgs, MethodName, MethodResult, TaskRun } from '../../process/index.ts';
+
+/**
+ * Makes the compiler refuse a function whose result `T` is always a promise. It accepts all others, also
+ * those that return a type parameter, `any`, `unknown` or a union.
+ */
+export type Synchronous<T, Hint = 'Await first, and then pass a function that returns no promise'> = {
+  readonly [Key in KeysIfPromise<T>]: Hint;
+};
+
+/**
+ * All keys for a promise, which no function has, and none for other types. As the type of a parameter, a
+ * condition would refuse each generic caller. As keys, it stands for its branches other than `any`.
+ */
+type KeysIfPromise<T> = [T] extends [null | undefined]
+  ? never
+  : [T] extends [PromiseLike<unknown>]
+    ? // biome-ignore lint/suspicious/noExplicitAny: with `string`, generic callers would not compile
+      any
+    : never;
+
+/** The retry policy and the timeout of a step. */
+export interface RetryOptions {
+  /** How often a failed attempt is repeated. @default 10 */
+  readonly retries?: number | undefined;
+  /** The milliseconds before the first retry. They double with each further one. @default 1_000 */
+  readonly backoff?: number | undefined;
+  /** The most milliseconds between two attempts. @default 60_000, or `backoff` if that is longer */
+  readonly maxBackoff?: number | undefined;
+  /** After this many milliseconds, an attempt has failed, and its `signal` is aborted. @default Infinity */
+  readonly timeout?: number | undefined;
+  /**
+   * What follows the last failed attempt: the task is `'stuck'`, or the step `'throw'`s a `StepFailedError`,
+   * which the body may catch. A result that cannot be stored and a crash loop always make the task stuck.
+   * @default 'stuck'
+   */
+  readonly onExhausted?: 'stuck' | 'throw' | undefined;
+}
+
+/** The options of `self.task()`. Those of retries are the defaults of its steps. */
+export interface TaskOptions extends RetryOptions {
+  /**
+   * What `start()` and `run()` do while a run has not ended:
+   *
+   * - `'skip'`: `start()` returns false, and `run()` throws a `ReplyError` with the code `TaskBusy`.
+   * - `'queue'`: the runs begin in order. A process holds the waiting ones in memory. With 10,000 of them,
+   *   the next start throws a `LimitError`.
+   * - `'replace'`: the run is cancelled, and the new one begins when it has ended. A run that still waits for
+   *   that counts as cancelled too.
+   *
+   * @default 'skip'
+   */
+  readonly overlap?: 'skip' | 'queue' | 'replace' | undefined;
+  /** How many ended runs stay for `runs()` and the tools, from 0 to 1,000. @default 10 */
+  readonly keep?: number | undefined;
+  /**
+   * Whether a run keeps the context in which `start()` was called. Its steps, updates and calls
+   * then have it on every node. Otherwise they have none, and the log says so if middleware refuses their
+   * calls. A deploy that changes this affects only new runs.
+   *
+   * The context is stored unencrypted until the run ends, and the tools do not show it. Meanwhile, Beamish
+   * 0.1.0 refuses the key. @default false
+   */
+  readonly context?: boolean | undefined;
+}
+
+declare const LIMITS: unique symbol;
+
+/** One key of a `limiter()`, such as `Model('acme')`. */
+export interface LimiterKey {
+  /** Never set. The compiler tells limiters from other entities by it. */
+  readonly [LIMITS]: true;
+}
+
+/** The options of a step. */
+export interface StepOptions extends RetryOptions {
+  /**
+   * Each attempt first waits for a permit of this key of a `limiter()`, and holds it until its function ends.
+   * The wait uses no attempt, no `timeout` and no process.
+   */
+  readonly limiter?: LimiterKey | undefined;
+}
+
+/** For a step that a deploy has added. */
+export interface AddedOptions {
+  /**
+   * What a run does that has already passed this place: `'skip'` the step, whose result is then undefined, or
+   * `'run'` it now. Without it, such a run is stuck. A skipped `until` returns false.
+   *
+   * While an old run waits at an added step, its parallel branches pause too, so add steps outside of them
+   * where you can. A cancellation skips added steps that have not begun. After a rollback that removes the
+   * step, runs that skipped it continue, and runs that ran it become stuck.
+   */
+  readonly oldRuns?: 'skip' | 'run' | undefined;
+}
+
+/** What the function of a step gets. */
+export interface StepContext {
+  /** Counts from 1. An attempt that a crash or a deploy has interrupted is repeated with the same number. */
+  readonly attempt: number;
+  /**
+   * Is aborted by `cancel()`, at the `timeout`, and when the process or the run ends. At a move or a graceful
+   * shutdown, running steps get one second first. After `cancel()`, it may be aborted from the start.
+   */
+  readonly signal: AbortSignal;
+  /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */
+  readonly idempotencyKey: string;
+}
+
+/**
+ * What the body of a task gets. Each call is recorded under its name, and a repeated name is numbered. A new
+ * process runs the body again, and gets the recorded results.
+ */
+export interface TaskContext<State> {
+  /**
+   * Runs a function with side effects at least once, when all earlier changes are durable. It runs
+   * concurrently with the handlers, and may read `self.state`. To report progress, it calls
+   * `await self.commit(() => …)`; such changes stay if the attempt fails.
+   *
+   * Its result must be plain data. If the storage backend refuses a result twice in a row, for example for
+   * its size, the attempt has failed.
+   *
+   * @throws ReplyError if the function throws one, with its `name`, `code` and `data`, but never its
+   *   subclass. Other errors are retried, and reach the body only through `onExhausted`
+   * @throws TaskCancelledError after `cancel()`
+   */
+  step<T>(
+    name: string,
+    run: (context: StepContext) => T | PromiseLike<T>,
+    options?: StepOptions & { readonly oldRuns?: 'run' | undefined },
+  ): Promise<T>;
+  /** The result is undefined in a run that skips the step. */
+  step<T>(
+    name: string,
+    run: (context: StepContext) => T | PromiseLike<T>,
+    options: StepOptions & AddedOptions,
+  ): Promise<T | undefined>;
+  /**
+   * Returns the methods of an entity with `state`. The call of one is a step, which commits once there. If
+   * the method returns `task.run()`, that run is a *child*: the step ends with its outcome, and needs no
+   * process meanwhile.
+   *
+   * ```js
+   * const notes = await Promise.all(topics.map((topic) => call('research', Researcher(topic)).research()));
+   * ```
+   *
+   * `cancel()` cancels the children, and waits for their ends. `self.remove()` cancels them too, and the end
+   * of the body those that have lost a race. A child that is stuck keeps its parent waiting. A call is stuck
+   * if its run would be queued behind one that waits for it, or if the receiver may have committed it longer
+   * ago than its `idempotencyTtl`.
+   *
+   * When the body ends, the run waits for the children that it has never awaited, and is stuck if one of them
+   * fails and the body catches nothing. A child that has given up throws the code `StepFailedError`.
+   *
+   * If the children are keys of the task's own entity, give the body a return type, as in
+   * `async ({ call }): Promise<number> => …`.
+   *
+   * A deploy can turn a step into a call of the same name, or the reverse. A run in which it has begun but
+   * not ended becomes stuck.
+   *
+   * `beamish tasks` and the dashboard show which child a parent waits for.
+   *
+   * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child
+   * @throws ReplyError if the method or the child throws one. For a child that was cancelled or removed, its
+   *   code is `TaskCancelledError`. Other failures are retried, also refusals by `aroundCall`
+   * @throws TaskCancelledError after `cancel()`
+   */
+  call<T>(
+    name: string,
+    to: EntityAddress<T>,
+    options?: RetryOptions & { readonly oldRuns?: 'run' | undefined },
+  ): Calls<T>;
+  /** The result is undefined in a run that skips the call. */
+  call<T>(name: string, to: EntityAddress<T>, options: RetryOptions & AddedOptions): Calls<T, undefined>;
+  /**
+   * Runs a synchronous function once, as a handler, and returns a copy of its result. The body reads and
+   * changes the entity only here. Use it for the time and for random numbers, too. The function may also push
+   * to feeds, cast, set alarms, start other tasks, or call `self.remove()`.
+   *
+   * If the function puts objects of the body into the state, the state gets copies.
+   *
+   * @throws ReplyError if the function throws one. Its changes are undone
+   */
+  update<T>(
+    name: string,
+    change: ((state: State) => T) & Synchronous<T>,
+    options?: { readonly oldRuns?: 'run' | undefined },
+  ): T;
+  /** The result is undefined in a run that skips the update. */
+  update<T>(
+    name: string,
+    change: ((state: State) => T) & Synchronous<T>,
+    options: AddedOptions,
+  ): T | undefined;
+  /**
+   * Waits for this many milliseconds. It needs no process meanwhile. A negative time counts as 0. To wait
+   * until a fixed time, store what is left:
+   * `await sleep('end', update('left', (state) => state.endsAt - Date.now()))`.
+   *
+   * @throws TaskCancelledError after `cancel()`
+   */
+  sleep(name: string, ms: number, options?: AddedOptions): Promise<void>;
+  /**
+   * Waits until a condition on the state holds, and needs no process meanwhile. The condition is checked at
+   * once and at each commit point. Resolves with false after `timeout` milliseconds, and in a run that skips
+   * it.
+   *
+   * @throws TaskCancelledError after `cancel()`
+   */
+  until<T>(
+    name: string,
+    condition: ((state: State) => T) & Synchronous<T>,
+    options?: AddedOptions & { readonly timeout?: number | undefined },
+  ): Promise<boolean>;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods
+type AnyMethods = { readonly [method: string]: any };
+
+/** The methods of an entity, from `call()`. */
+export type Calls<T, Skipped = never> = unknown extends T
+  ? AnyMethods
+  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Promise<MethodResult<T, M> | Skipped> };
+
+/** The methods of an entity, from `self.outbox()`. */
+export type Sends<T> = unknown extends T
+  ? AnyMethods
+  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => void };
+
+/** A run that has ended. Times are milliseconds since 1970. */
+export interface PastRun {
+  /** The idempotency keys of its steps begin with it. */
+  readonly id: string;
+  /** An uncaught cancellation is a failure. */
+  readonly status: 'done' | 'failed';
+  /** When it began, which may be after a time in the queue. */
+  readonly startedAt: number;
+  /** When its body returned or threw. */
+  readonly endedAt: number;
+  /** Why it has failed. */
+  readonly error: string | undefined;
+  /** The last 50, in the order in which they began. Updates and waits have no attempts. */
+  readonly steps: readonly {
+    readonly name: string;
+    readonly startedAt: number;
+    readonly endedAt: number;
+    readonly attempts: number;
+  }[];
+}
+
+/** A task of one key, from `self.task()`. Its changes belong to the commit point of the running handler. */
+export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
+  /**
+   * Begins or queues a run, as the option `overlap` says. It returns false if it skips the run. That is
+   * logged if the run is stuck or cancelled, or if its step has failed more than ten times. Without a
+   * caller, as in an alarm or a cast, it is also logged if the arguments differ, or if the run itself calls
+   * it.
+   * @throws EncodeError if an argument is not plain data
+   */
+  start(...args: Args): boolean;
+  /**
+   * As `start()`, for a method whose caller wants the result. The method must return this value, which is no
+   * promise. The key answers other calls meanwhile.
+   *
+   * ```js
+   * return { write: (topics) => write.run(topics) };
+   * ```
+   *
+   * The caller gets the result of the body, or its `ReplyError`. A cancellation is a `ReplyError` with the
+   * code `TaskCancelledError`. If the task becomes stuck, the call fails with an `ExitError`, and the run
+   * stays.
+   *
+   * The wait outlasts moves and crashes, and a caller that leaves cancels nothing. A repetition with the same
+   * `idempotencyKey` waits for the same run, and the key ages from its end. Without a key, the result stays
+   * for ten minutes.
+   *
+   * @throws TypeError outside of a method
+   */
+  run(...args: Args): TaskRun<Result>;
+  /**
+   * Resolves with the last ended runs, the oldest first: see the option `keep`. They have no arguments or
+   * results.
+   */
+  runs(): Promise<PastRun[]>;
+  /**
+   * Aborts the `signal` of the running steps, and lets them end. Then the waits of the body throw a
+   * `TaskCancelledError`, once: later steps run, so that it can compensate. Returns false if there is no run,
+   * or it was cancelled before. Queued runs go on, but one that waits to replace it does not.
+   *
+   * `Promise.any` wraps the error in an `AggregateError`.
+   */
+  cancel(): boolean;
+  /**
+   * - `idle`: it was never started.
+   * - `running`: a step runs, or is about to.
+   * - `waiting`: for a time, a condition or a retry.
+   * - `stuck`: it resumes after `beamish tasks retry`, or with new code.
+   * - `done`: the body has returned.
+   * - `failed`: the body has thrown a `ReplyError`, a `TaskCancelledError` or a `StepFailedError`.
+   */
+  readonly status: 'idle' | 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
+  /** Why it is stuck, or has failed. */
+  readonly error: string | undefined;
+}

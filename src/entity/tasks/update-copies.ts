@@ -1,0 +1,101 @@
+/**
+ * An update stores copies. A replay does not run the update again, so there the body's variables are no
+ * objects of the state. With copies, they are none in the first run either.
+ *
+ * A later update may change such a variable, and mean the state. That works only until a restart. So the
+ * change reaches the copy, and is logged.
+ */
+import type { Life } from '../key/life.ts';
+import { warn } from '../key/warnings.ts';
+import { getterIn, warnOfGetter } from '../state/audit.ts';
+import { capture, copyFrom, isSame, restore, type Shadow } from '../state/shadow.ts';
+import { isUnchanged, type Originals, objectsIn, type Pair } from './originals.ts';
+
+const CURE = 'Change the state through the argument of the update, as in update(name, (state) => …)';
+
+export class UpdateCopies {
+  readonly #life: Life;
+  readonly #originals: Originals;
+  /** By the original. */
+  readonly #pairs = new Map<object, Pair>();
+  #changedByBody = new Set<Pair>();
+
+  constructor(life: Life, originals: Originals) {
+    this.#life = life;
+    this.#originals = originals;
+  }
+
+  /** Called when the body is over. */
+  close(): void {
+    for (const pair of this.#pairs.values()) this.#originals.watch(pair);
+    this.#pairs.clear();
+  }
+
+  /** Called before an update. The body may have changed originals, to store them again. */
+  beforeUpdate(): void {
+    this.#changedByBody = new Set(this.#changed());
+  }
+
+  /** Called when the body waits. Whether it has changed an original whose old copy is still in the state. */
+  hasChangedOriginal(state: Shadow): boolean {
+    const changed = this.#changed();
+    const stored = changed.length > 0 ? objectsIn(state) : undefined;
+    for (const { original } of changed) this.#pairs.delete(original.object);
+    return changed.some(({ copy }) => stored!.has(copy.object));
+  }
+
+  #changed(): Pair[] {
+    return [...this.#pairs.values()].filter((pair) => !isUnchanged(pair));
+  }
+
+  /**
+   * Called after an update. Returns the state, in which copies have replaced the new objects.
+   * @throws Error if the update has changed an original whose copy differs from it
+   */
+  detach(state: object, before: Shadow, label: string): object {
+    const now = capture(state, before, 'self.state');
+    const changed = this.#changed().filter((pair) => !this.#changedByBody.has(pair));
+    if (now === before && changed.length === 0) return state;
+    const known = objectsIn(before);
+    for (const [object, { copy }] of this.#pairs) if (!known.has(copy.object)) this.#pairs.delete(object);
+    const detached = this.#own(now, known, before);
+    const stored = changed.length > 0 ? objectsIn(capture(detached, before, 'self.state')) : known;
+    for (const pair of changed) if (stored.has(pair.copy.object)) this.#writeThrough(pair, known, label);
+    return detached;
+  }
+
+  /** Returns the object for the state: the same one if the state had it, else a copy. */
+  #own(shadow: Shadow, known: ReadonlySet<object>, before?: Shadow): object {
+    const { object, inner } = shadow;
+    if (shadow === before) return object;
+    const values = shadow.values.map((value, at) =>
+      inner?.[at] === undefined ? value : this.#own(inner[at], known, before?.inner?.[at]),
+    );
+    const flat = { ...shadow, values, inner: undefined };
+    if (known.has(object)) return restore(flat) as object;
+    const getter = getterIn(shadow);
+    if (getter !== undefined) warnOfGetter(this.#life, getter, 'the state');
+    const copy = { ...flat, object: copyFrom(flat) as object };
+    if (copy.object !== object) this.#pairs.set(object, { original: { ...shadow, inner: undefined }, copy });
+    return copy.object;
+  }
+
+  #writeThrough({ original, copy }: Pair, known: ReadonlySet<object>, label: string): void {
+    const what = 'an object that an earlier update has stored, through a variable of the body';
+    if (!isSame(copy)) throw new Error(`it changes ${what}, and the state has changed since. ${CURE}`);
+    const now = capture(original.object, undefined, 'the object');
+    const values = now.values.map((value, at) => {
+      const inner = now.inner?.[at];
+      return inner === undefined
+        ? value
+        : (this.#pairs.get(inner.object)?.copy.object ?? this.#own(inner, known));
+    });
+    const next = { ...now, object: copy.object, values, inner: undefined };
+    restore(next);
+    this.#pairs.set(original.object, { original: { ...now, inner: undefined }, copy: next });
+    warn(this.#life, {
+      what: `has an update "${label}" that changes ${what}. After a restart, it would change nothing`,
+      cure: CURE,
+    });
+  }
+}

@@ -1,0 +1,629 @@
+/**
+ * The part of the storage `copies()` on one node: it keeps copies of states in memory, for all entities.
+ *
+ * When a process of an entity starts, it calls `open`, which asks all connected nodes. Each node returns its
+ * copies, and promises to refuse saves of earlier processes. So the process finds every state whose `save`
+ * has resolved.
+ */
+import { ExitError, FencedError } from '../../errors.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { isUnsendable, NOCONNECTION, stoppedError } from '../../process/index.ts';
+import { AlarmIndex } from '../alarm-index.ts';
+import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToAppend } from '../appended.ts';
+import type { AskHosts } from './reader.ts';
+import {
+  type Copy,
+  compareOpenings,
+  isIncluded,
+  type Opening,
+  olderThan,
+  sendable,
+  unionOf,
+  withCopy,
+} from './copy.ts';
+import { exists, Removals } from './removals.ts';
+import type { SaveDetails } from '../index.ts';
+import { compacted, entriesOf, expiryIn, extended, isJournal, Journal } from '../journal.ts';
+import { shardsOf } from '../shards.ts';
+import type { StateCodec } from '../state-codec.ts';
+import { type Sweeper, sweepInMemory } from '../sweeper.ts';
+
+export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
+
+export interface CopyLinks {
+  readonly codec: StateCodec;
+  readonly clock: Clock;
+  readonly node: string;
+  readonly creation: number;
+  /** A node that hosts no entities keeps no copies. */
+  readonly isHost: boolean;
+  connected(): readonly string[];
+  /** The connected nodes that host entities and answer. The function `holderOf` makes these names. */
+  hosts(): readonly string[];
+  /**
+   * The hosts from which this or another node has had heartbeats in the last seconds. If this node is not
+   * connected to such a host, it probably will be soon.
+   */
+  heardLately(): readonly string[];
+  /** Whether a connected node may be a host, but has not answered since it connected or since a pause. */
+  isAnyUnknown(): boolean;
+  /**
+   * False after a pause of this program. Until then, this node does not know which other hosts run, and what
+   * they have saved.
+   */
+  hasLease(): boolean;
+  /** False while a host that has started, or has paused and was not alone, may not know all hosts yet. */
+  hasJoined(): boolean;
+  call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
+}
+
+/**
+ * Returns the name of one run of a node. After a restart the copies of the node are gone, so it needs another
+ * name.
+ */
+export function holderOf(node: string, creation: number): string {
+  return `${node} ${creation}`;
+}
+
+function nodeOf(holder: string): string {
+  return holder.slice(0, holder.lastIndexOf(' '));
+}
+
+interface Known {
+  /** The last call of `open` for this key. Only the process that made it can save. */
+  opening: Opening;
+  /** There is more than one copy if separated parts of the cluster have both saved the key. */
+  copies: readonly Copy[];
+  indexed: SaveDetails | undefined;
+  usedMs: number;
+  /** When the copies have receipts to delete. Undefined until a sweep has looked at them. */
+  expiryMs: number | undefined;
+}
+
+interface Token {
+  readonly opening: Opening;
+  count: number;
+  includes: Readonly<Record<string, number>>;
+  holders: readonly string[];
+  /** Nodes that may have older states. */
+  outdated: readonly string[];
+  /** Whether a node may have a copy in which the key exists. */
+  mayExist: boolean;
+  isRemoved: boolean;
+  /** Undefined unless the state has format 3. */
+  journal: Journal | undefined;
+}
+
+type Stored = 'stored' | 'fenced' | 'leaving';
+type Entry = readonly [key: string, copy: Copy];
+
+interface Answers {
+  open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
+  put(key: string, copy: Copy): Stored;
+  /** Like `put`, but the bytes follow those of the previous save. `missing`: this node lacks that save. */
+  append(key: string, copy: Copy): Stored | 'missing';
+  /** Stores copies of states that were saved before, because too few nodes have them. */
+  keep(entries: readonly Entry[]): Stored;
+  /** Deletes copies from which a newer state was made. */
+  drop(key: string, includes: Copy['includes']): void;
+  /** With `ofAll`, it returns the shards that have such keys. Earlier releases ignore this argument. */
+  due(
+    shard: number,
+    until: number,
+    ofAll?: boolean,
+  ): readonly string[] | { readonly shards: readonly number[] };
+  keys(prefix: string): readonly string[];
+}
+
+const RETRY_MS = 50;
+/** How long `open` waits for a host that was heard lately, and is not connected to this node. */
+const ABSENT_MS = 3_000;
+/** How long a removed state is remembered, so that a node that was away does not bring it back. */
+const REMEMBERED_MS = 3_600_000;
+const SWEEP_MS = 600_000;
+const PART_BYTES = 1024 * 1024;
+const COPY_BYTES = 200;
+
+const journalOf = ({ bytes }: Copy): Buffer | undefined =>
+  bytes && isJournal(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) : undefined;
+
+function expiryOf([, known]: readonly [string, Known]): number {
+  known.expiryMs ??= Math.min(...known.copies.flatMap((copy) => journalOf(copy) ?? []).map(expiryIn));
+  return known.expiryMs;
+}
+
+const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
+  copy.count === count && compareOpenings(copy.opening, opening) === 0;
+
+export class CopyKeeper {
+  readonly #links: CopyLinks;
+  readonly #self: string;
+  readonly #known = new Map<string, Known>();
+  readonly #alarms = new AlarmIndex();
+  readonly #leaving = new Set<string>();
+  /**
+   * Hosts that are connected with other nodes but not with this node, each with the time when we noticed it.
+   */
+  readonly #absent = new Map<string, number>();
+  /** Hosts whose release does not know `append`. */
+  readonly #oldHosts = new Set<string>();
+  #isLeaving = false;
+  #isStopped = false;
+  /**
+   * Of all saves of this node. A key counts on from here, because in a partition `open` may find none of the
+   * earlier saves, and the copies that include those would seem to include the new one.
+   */
+  #highestCount = 0;
+  #isRestoring = false;
+  #restoredFor: string | undefined;
+  readonly #removals: Removals;
+  #sweptMs: number;
+
+  constructor(links: CopyLinks) {
+    this.#links = links;
+    this.#self = holderOf(links.node, links.creation);
+    this.#sweptMs = links.clock.nowMs();
+    this.#removals = new Removals(this.#self, this.#known, (host, key, includes) =>
+      links.call(nodeOf(host), 'drop', [key, includes]),
+    );
+  }
+
+  get node(): string {
+    return this.#links.node;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  answer(method: keyof Answers, args: readonly unknown[]): unknown {
+    return (this.#answers[method] as (...all: readonly unknown[]) => unknown)(...args);
+  }
+
+  readonly askHosts: AskHosts = async (method, args) => [...(await this.#askAll(method, args)).values()];
+
+  /** Each node sweeps its own copies. What a process appends fits a journal that was compacted. */
+  readonly sweeper: Sweeper = {
+    sweep: (host) =>
+      sweepInMemory(host, this.#known, expiryOf, ([key, known], untilMs) => {
+        if (expiryOf([key, known]) > untilMs) return;
+        const swept = (copy: Copy, journal = journalOf(copy)): Copy =>
+          journal ? { ...copy, bytes: compacted(this.#links.codec, journal, untilMs) } : copy;
+        this.#set(
+          key,
+          known,
+          known.copies.map((copy) => swept(copy)),
+        );
+      }),
+  };
+
+  readonly #answers: Answers = {
+    open: (key, opening) => {
+      if (!this.#links.isHost) return { opening, copies: [] };
+      const known = this.#of(key);
+      if (compareOpenings(known.opening, opening) < 0) known.opening = opening;
+      return { opening: known.opening, copies: known.copies };
+    },
+    put: (key, copy) => {
+      if (this.#isLeaving) return 'leaving';
+      const known = this.#of(key);
+      if (compareOpenings(known.opening, copy.opening) > 0) return 'fenced';
+      known.opening = copy.opening;
+      this.#set(key, known, withCopy(known.copies, sendable(copy)));
+      return 'stored';
+    },
+    append: (key, copy) => {
+      const before = this.#known
+        .get(key)
+        ?.copies.find((one) => isSave(one, copy.opening, copy.count - 1))?.bytes;
+      if (before === undefined || copy.bytes === undefined) return 'missing';
+      return this.#answers.put(key, { ...copy, bytes: extended(before, copy.bytes) });
+    },
+    keep: (entries) => {
+      if (this.#isLeaving) return 'leaving';
+      for (const [key, copy] of entries) {
+        const known = this.#of(key);
+        if (compareOpenings(known.opening, copy.opening) < 0) known.opening = copy.opening;
+        this.#set(key, known, withCopy(known.copies, sendable(copy)));
+      }
+      return 'stored';
+    },
+    drop: (key, includes) => {
+      const known = this.#known.get(key);
+      if (known === undefined) return;
+      const holders = known.copies.flatMap((copy) => (isIncluded(copy, includes) ? copy.holders : []));
+      const copies = known.copies.filter((copy) => !isIncluded(copy, includes));
+      this.#set(key, known, copies);
+      // `#restore` may have given the copy to a host that has already had this request.
+      for (const host of this.#links.hosts())
+        if (holders.includes(host)) void this.#removals.drop(host, key, includes);
+    },
+    due: (shard, until, ofAll) =>
+      ofAll === true ? { shards: this.#alarms.dueShards(until) } : this.#alarms.due(shard, until),
+    keys: (prefix) =>
+      [...this.#known]
+        .filter(([key, { copies }]) => exists(copies[0]?.bytes) && key.startsWith(prefix))
+        .map(([key]) => key.slice(prefix.length)),
+  };
+
+  #of(key: string): Known {
+    let known = this.#known.get(key);
+    if (known === undefined) {
+      known = { opening: [0, ''], copies: [], indexed: undefined, usedMs: 0, expiryMs: undefined };
+      this.#known.set(key, known);
+    }
+    known.usedMs = this.#links.clock.nowMs();
+    return known;
+  }
+
+  #set(key: string, known: Known, copies: readonly Copy[]): void {
+    known.copies = copies;
+    known.expiryMs = undefined;
+    this.#alarms.replace(key, known.indexed, copies[0]);
+    known.indexed = copies[0];
+  }
+
+  storage(count: number, merge: Merge | undefined): AppendingStorage {
+    const union = async (method: 'due' | 'keys', args: readonly unknown[]): Promise<string[]> => {
+      const answers = await this.#askAll<readonly string[]>(method, args);
+      return [...new Set([...answers.values()].flat())];
+    };
+    return {
+      open: (key, toAppend = false) => this.#open(key, merge, toAppend),
+      save: (key, state, token, details) => {
+        const { bytes, added } = this.#encode(state, token as Token, details);
+        return this.#save(key, bytes, token as Token, details, count, added);
+      },
+      remove: async (key, token) => {
+        // Every node must know that the state is removed. Otherwise an old copy could come back.
+        const all = Number.POSITIVE_INFINITY;
+        await this.#save(key, undefined, token as Token, { shard: 0, alarm: undefined }, all);
+        (token as Token).isRemoved = true;
+      },
+      due: (shard, until) => union('due', [shard, until]),
+      dueShards: async (until) => {
+        const answers = await this.#askAll<ReturnType<Answers['due']>>('due', [0, until, true]);
+        const all = Array.from({ length: shardsOf(false) }, (_, shard) => shard);
+        return [
+          ...new Set([...answers.values()].flatMap((answer) => ('shards' in answer ? answer.shards : all))),
+        ];
+      },
+      keys: (name) => union('keys', [`${name}/`]),
+    };
+  }
+
+  async #open(key: string, merge: Merge | undefined, toAppend: boolean): Promise<OpenedToAppend> {
+    let [number] = this.#known.get(key)?.opening ?? [0];
+    for (let isRepeated = false; ; isRepeated = true) {
+      const opening: Opening = [number + 1, this.#self];
+      const answers = await this.#askAll<ReturnType<Answers['open']>>('open', [key, opening]);
+      const latest = [...answers.values()]
+        .map((answer) => answer.opening)
+        .sort(compareOpenings)
+        .at(-1)!;
+      // If a node knows a later `open`, we try again with a higher number. If this fails too, another process
+      // opens the key at the same moment, and this token is invalid from the start.
+      if (compareOpenings(latest, opening) > 0 && !isRepeated) {
+        number = latest[0];
+        continue;
+      }
+      let found: readonly Copy[] = [];
+      for (const { copies } of answers.values()) for (const copy of copies) found = withCopy(found, copy);
+      const token: Token = {
+        opening,
+        count: Math.max(this.#highestCount, ...found.map((copy) => copy.count)),
+        includes: unionOf(found),
+        holders: found[0]?.holders ?? [],
+        outdated: [...answers].flatMap(([node, { copies }]) => (copies.length > 0 ? [node] : [])),
+        mayExist: [...answers.values()].some(({ copies }) => copies.some(({ bytes }) => exists(bytes))),
+        isRemoved: false,
+        journal: undefined,
+      };
+      return this.#opened(key, token, merge === undefined ? found.slice(0, 1) : found, merge, toAppend);
+    }
+  }
+
+  #opened(
+    key: string,
+    token: Token,
+    copies: readonly Copy[],
+    merge: Merge | undefined,
+    toAppend: boolean,
+  ): OpenedToAppend {
+    const { codec } = this.#links;
+    const all = copies.flatMap(({ bytes }) => (bytes === undefined ? [] : [bytes]));
+    // No journal has the merged state, so its process writes whole values.
+    const appends = toAppend && all.length <= 1;
+    const states = all.map((bytes) => {
+      if (!isJournal(bytes)) return codec.decode(bytes);
+      token.journal = new Journal(codec, bytes, false);
+      return token.journal.value(!appends);
+    });
+    const state =
+      states.length === 0 ? undefined : states.reduce((mine, theirs) => merge!(mine, theirs, key));
+    return { state, token, ...(appends && { findReceipt: (id) => token.journal?.findReceipt(id) }) };
+  }
+
+  /** `added` is the end of `bytes`, if the rest is that of the last save. */
+  #encode(state: unknown, token: Token, details: AppendDetails): { bytes: Buffer; added?: Buffer } {
+    const { codec } = this.#links;
+    if (!isAppended(state)) {
+      token.journal = undefined;
+      return { bytes: codec.encode(state) };
+    }
+    const entries = entriesOf(codec, state, details);
+    const journal = details.appends ? token.journal : undefined;
+    const isAdded = journal?.append(entries) === true;
+    token.journal = journal ?? new Journal(codec, entries, true);
+    const { bytes } = token.journal;
+    codec.checkLength(bytes.length);
+    return isAdded ? { bytes, added: entries } : { bytes };
+  }
+
+  async #save(
+    key: string,
+    bytes: Uint8Array | undefined,
+    token: Token,
+    { shard, alarm }: SaveDetails,
+    wanted: number,
+    added?: Uint8Array,
+  ): Promise<void> {
+    const { opening } = token;
+    if (token.isRemoved || compareOpenings(this.#of(key).opening, opening) > 0) throw new FencedError(key);
+    token.mayExist ||= exists(bytes);
+    token.count += 1;
+    const { count } = token;
+    this.#highestCount = Math.max(this.#highestCount, count);
+    const includes = { ...token.includes, [this.#self]: count };
+    token.includes = includes;
+    let copy = sendable({ opening, count, includes, bytes, shard, alarm, wanted, holders: [] });
+    const late = new Set<string>();
+    for (let holders: readonly string[] = []; ; ) {
+      if (!this.#links.hasLease()) await this.#checkOpening(key, opening);
+      const all = this.#takers();
+      const missing = Math.min(wanted, all.length) - holders.filter((host) => all.includes(host)).length;
+      if (missing <= 0) {
+        if (all.length >= wanted || !this.#links.isAnyUnknown()) break;
+        await this.#pause();
+        continue;
+      }
+      const rest = this.#inTurn(all, shard, holders);
+      // The order is: this node, hosts that have the last state, other hosts, and at last hosts that did not
+      // answer.
+      const rank = (host: string): number =>
+        late.has(host) ? 3 : host === this.#self ? 0 : token.holders.includes(host) ? 1 : 2;
+      const chosen = rest.sort((one, other) => rank(one) - rank(other)).slice(0, missing);
+      const sent = { ...copy, holders: [...holders, ...chosen] };
+      const answers = await Promise.all(
+        chosen.map((host) => this.#put(host, key, sent, token.holders.includes(host) ? added : undefined)),
+      );
+      if (answers.includes('fenced')) throw new FencedError(key);
+      holders = [...holders, ...chosen.filter((_, i) => answers[i] === 'stored')];
+      copy = { ...copy, holders };
+      for (const [i, host] of chosen.entries()) if (answers[i] === undefined) late.add(host);
+      if (answers.includes(undefined)) await this.#pause();
+    }
+    this.#replace(key, copy);
+    const older = olderThan(copy);
+    const nodes = copy.holders.map(nodeOf);
+    const outdated = [...new Set([...token.outdated, ...token.holders.map(nodeOf)])].filter(
+      (node) => !nodes.includes(node),
+    );
+    // If the only holder is lost, an older state is better than none.
+    const isSafe = nodes.length >= Math.min(wanted, 2);
+    if (isSafe) for (const node of outdated) this.#askNode(node, 'drop', [key, older]).catch(() => {});
+    token.outdated = isSafe ? [] : outdated;
+    token.holders = copy.holders;
+    if (!token.mayExist || exists(bytes)) return;
+    token.mayExist = false;
+    await this.#removals.announce(this.#links.hosts(), key, copy);
+  }
+
+  /** @param added - the end of the bytes, if the host should have the rest */
+  async #put(host: string, key: string, copy: Copy, added: Uint8Array | undefined): Promise<unknown> {
+    if (added !== undefined && host !== this.#self && !this.#oldHosts.has(host)) {
+      const answer = await this.#links
+        .call(nodeOf(host), 'append', [key, { ...copy, bytes: added }])
+        .catch((error) => {
+          if (!(error instanceof ExitError) || error.reason === NOCONNECTION) return undefined;
+          this.#oldHosts.add(host);
+          return 'missing';
+        });
+      if (answer !== 'missing' && answer !== 'leaving') return answer;
+    }
+    return await this.#ask(host, 'put', [key, copy]);
+  }
+
+  /** @throws FencedError if another process has opened the key while this program was paused */
+  async #checkOpening(key: string, opening: Opening): Promise<void> {
+    const answers = await this.#askAll<ReturnType<Answers['open']>>('open', [key, opening]);
+    for (const answer of answers.values())
+      if (compareOpenings(answer.opening, opening) > 0) throw new FencedError(key);
+  }
+
+  /** The order of the hosts differs by shard, so that all hosts get copies. */
+  #inTurn(hosts: readonly string[], shard: number, without: readonly string[]): string[] {
+    const first = hosts.length === 0 ? 0 : shard % hosts.length;
+    return [...hosts.slice(first), ...hosts.slice(0, first)].filter((host) => !without.includes(host));
+  }
+
+  /** Records which nodes have a copy now, if this node has that copy too. */
+  #replace(key: string, copy: Copy): void {
+    const known = this.#known.get(key);
+    if (known !== undefined)
+      this.#set(
+        key,
+        known,
+        known.copies.map((one) => (isSave(one, copy.opening, copy.count) ? copy : one)),
+      );
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => void this.#links.clock.setTimeout(resolve, RETRY_MS));
+  }
+
+  #takers(): string[] {
+    const hosts = this.#links.hosts().filter((host) => !this.#leaving.has(host));
+    return (this.#isLeaving ? hosts : [this.#self, ...hosts]).sort();
+  }
+
+  async #ask(host: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
+    const answer = await this.#askNode(nodeOf(host), method, args);
+    if (answer === 'leaving') this.#leaving.add(host);
+    return answer;
+  }
+
+  /**
+   * Returns undefined if the node does not answer.
+   * @throws EncodeError if the request cannot be sent, so that a retry would fail too
+   */
+  async #askNode(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
+    if (node === this.#links.node) return this.answer(method, args);
+    return await this.#links.call(node, method, args).catch((error) => {
+      if (isUnsendable(error)) throw error;
+    });
+  }
+
+  /**
+   * Asks this node and all connected nodes, until each has answered or is lost. After a pause of this
+   * program, it also waits until another host is connected again, or this node has its lease because it is
+   * alone.
+   * @throws ExitError if this node has stopped, because its own copies may be stale
+   */
+  async #askAll<Answer>(method: keyof Answers, args: readonly unknown[]): Promise<Map<string, Answer>> {
+    const { node: self, isHost, connected, hosts, heardLately, hasLease, hasJoined, call } = this.#links;
+    const answers = new Map<string, Answer>();
+    const skipped = new Set<string>();
+    for (;;) {
+      if (this.#isStopped) throw stoppedError(self);
+      // A list would silently lack the keys of hosts that are still connecting.
+      if (method === 'keys' && isHost && !hasJoined()) {
+        answers.clear();
+        skipped.clear();
+        await this.#pause();
+        continue;
+      }
+      if (!answers.has(self)) answers.set(self, this.answer(method, args) as Answer);
+      const missing = connected().filter((node) => !answers.has(node) && !skipped.has(node));
+      const isAlone = isHost && hosts().length === 0;
+      if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || hasLease())) return answers;
+      let mustWait = missing.length === 0;
+      await Promise.all(
+        missing.map(async (node) => {
+          try {
+            answers.set(node, (await call(node, method, args)) as Answer);
+          } catch {
+            // Only hosts have copies, so the answers of other nodes are not needed.
+            if (heardLately().includes(node)) mustWait = true;
+            else skipped.add(node);
+          }
+        }),
+      );
+      if (mustWait) await this.#pause();
+    }
+  }
+
+  /**
+   * Whether a host is missing that may connect in a moment. After `ABSENT_MS`, we no longer
+   * wait for such a host.
+   */
+  #isAnyAbsent(): boolean {
+    const nowMs = this.#links.clock.nowMs();
+    const connected = new Set(this.#links.connected());
+    const heard = this.#links.heardLately().filter((node) => !connected.has(node));
+    for (const node of this.#absent.keys()) if (!heard.includes(node)) this.#absent.delete(node);
+    for (const node of heard) if (!this.#absent.has(node)) this.#absent.set(node, nowMs);
+    return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < ABSENT_MS);
+  }
+
+  // ---- The number of copies ----
+
+  tick(): void {
+    const { clock } = this.#links;
+    const connected = this.#links.hosts();
+    for (const host of this.#leaving) if (!connected.includes(host)) this.#leaving.delete(host);
+    for (const host of this.#oldHosts) if (!connected.includes(host)) this.#oldHosts.delete(host);
+    if (this.#absent.size > 0) this.#isAnyAbsent();
+    if (this.#known.size === 0) return;
+    if (clock.nowMs() - this.#sweptMs > SWEEP_MS) this.#sweep();
+    void this.#removals.repeat(connected);
+    const hosts = this.#takers().join();
+    if (hosts === this.#restoredFor || this.#isRestoring || this.#isLeaving) return;
+    this.#restoredFor = hosts;
+    void this.#restore().then((isDone) => {
+      if (!isDone) this.#restoredFor = undefined;
+    });
+  }
+
+  async leave(): Promise<void> {
+    this.#isLeaving = true;
+    while (this.#isRestoring || this.#isAnyAbsent() || !(await this.#restore())) await this.#pause();
+  }
+
+  /**
+   * Copies states to other hosts if too few hosts have them. For each state, the first connected node in
+   * `holders` does this, and also a node that leaves. Returns false if a host did not take its copies.
+   */
+  async #restore(): Promise<boolean> {
+    this.#isRestoring = true;
+    const hosts = this.#takers();
+    const orders = new Map<string, Entry[]>();
+    for (const [key, { copies }] of this.#known)
+      for (const copy of copies) {
+        const live = copy.holders.filter((holder) => hosts.includes(holder));
+        const missing = Math.min(copy.wanted, hosts.length) - live.length;
+        if (missing <= 0 || copy.bytes === undefined) continue;
+        if (!this.#isLeaving && live.length > 0 && live[0] !== this.#self) continue;
+        const chosen = this.#inTurn(hosts, copy.shard, live).slice(0, missing);
+        const kept = { ...copy, holders: [...live, ...chosen] };
+        this.#replace(key, kept);
+        for (const host of chosen) {
+          const entries = orders.get(host);
+          if (entries === undefined) orders.set(host, [[key, kept]]);
+          else entries.push([key, kept]);
+        }
+      }
+    const given = await Promise.all([...orders].map(([host, entries]) => this.#give(host, entries)));
+    this.#isRestoring = false;
+    return !given.includes(false);
+  }
+
+  async #give(host: string, entries: readonly Entry[]): Promise<boolean> {
+    const partBytes = Math.min(PART_BYTES, this.#links.codec.maxBytes / 2);
+    let missed: readonly Entry[] = [];
+    const bytesOf = ([key, { bytes }]: Entry): number =>
+      COPY_BYTES + Buffer.byteLength(key) + Buffer.byteLength(bytes!);
+    for (let start = 0; start < entries.length; ) {
+      let end = start;
+      for (let bytes = 0; end < entries.length; end += 1) {
+        bytes += bytesOf(entries[end]!);
+        if (bytes > partBytes && end > start) break;
+      }
+      // A `drop` may have arrived while the earlier parts were sent.
+      const part = entries.slice(start, end).filter((entry) => this.#has(entry));
+      // A copy that is too long for a message is alone in its part, and must not hold up the others.
+      const answer = await this.#ask(host, 'keep', [part]).catch(() => 'unsendable');
+      if (answer === 'unsendable') missed = missed.concat(part);
+      else if (answer !== 'stored') {
+        missed = missed.concat(entries.slice(start));
+        break;
+      }
+      start = end;
+    }
+    for (const [key, copy] of missed)
+      this.#replace(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
+    return missed.length === 0;
+  }
+
+  #has([key, { opening, count }]: Entry): boolean {
+    return this.#known.get(key)?.copies.some((copy) => isSave(copy, opening, count)) === true;
+  }
+
+  #sweep(): void {
+    const nowMs = this.#links.clock.nowMs();
+    this.#sweptMs = nowMs;
+    for (const [key, { copies, usedMs }] of this.#known)
+      if (nowMs - usedMs > REMEMBERED_MS && copies.every(({ bytes }) => bytes === undefined))
+        this.#known.delete(key);
+  }
+}
