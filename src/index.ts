@@ -38,6 +38,7 @@ export type {
 } from './discovery/index.ts';
 export { dns, epmd, gossip, hosts, kubernetes } from './discovery/index.ts';
 export type { JoinedOptions } from './discovery/joined.ts';
+export type { StateSelf } from './entity/durable/state-self.ts';
 export { entity, entityAt, singleton } from './entity/entity.ts';
 export type {
   AnyEntity,
@@ -49,7 +50,7 @@ export type {
   StateQuery,
   StateRow,
 } from './entity/key/definition.ts';
-export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/key/feed.ts';
+export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/key/feed-interface.ts';
 export type { Presence } from './entity/key/presence.ts';
 export type { EntitySelf } from './entity/key/self.ts';
 export { type Limiter, type LimiterOptions, limiter } from './entity/limiter.ts';
@@ -57,7 +58,6 @@ export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/oper
 export type { EntityMove } from './entity/operations/host.ts';
 export type { CopyOptions, CopyReport } from './entity/operations/states/copy.ts';
 export { type States, type StoredState, states } from './entity/operations/states/index.ts';
-export type { StateSelf } from './entity/durable/state-self.ts';
 export type { ListOptions, Table } from './entity/state/table.ts';
 export type {
   AddedOptions,

@@ -24,6 +24,7 @@ import {
 import { abilitiesOf } from '../storage/abilities.ts';
 import { checkStorage, type Storage } from '../storage/index.ts';
 import { copyOf } from '../term/copy.ts';
+import type { StateSelf } from './durable/state-self.ts';
 import {
   type AnyEntity,
   DEFINITION,
@@ -39,7 +40,6 @@ import { checkIndex } from './key/index-checks.ts';
 import type { EntitySelf } from './key/self.ts';
 import { anyGetterIn } from './state/audit.ts';
 import { capture } from './state/shadow.ts';
-import type { StateSelf } from './durable/state-self.ts';
 
 type HandlersOf<Made> = Awaited<Made> extends object ? Awaited<Made> : object;
 

@@ -114,7 +114,11 @@
  *   `arbitration.ts` with an arbiter.
  * - `key/`: the definition of an entity, and what each key has: its machine, alarms, feeds and `self`.
  *   `key-state.ts` is the interface of the two kinds of state.
- * - `state/`: the option `state`: handlers, commit points, the output gate, and tasks.
+ * - `state/`: the core of the option `state`: handlers, commit points, the output gate, feeds and rows.
+ * - `outbox/`: messages that are stored with a commit point, and their retry policy.
+ * - `limiters/`: the entity of `limiter()`, and the permits that it grants.
+ * - `tasks/`: durable workflows: runs, steps, children and their callers.
+ * - `durable/`: puts these four together for one key, and has its actor and its `self`.
  * - `on-save/`: the other kind of state, which `self.onSave()` or a statechart provides.
  * - `operations/`: stored states, queries, and answers for the tools. They see a host through the interface
  *   in `host.ts`.

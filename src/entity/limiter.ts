@@ -1,9 +1,9 @@
-/** `limiter()`. `state/tasks/limiter.ts` tells how it works. */
+/** `limiter()`. `limiters/index.ts` tells how it works. */
 import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
 import { entity } from './entity.ts';
 import type { AnyEntity, EntityOptions } from './key/definition.ts';
-import type { LimiterKey } from './tasks/interface.ts';
 import { AS_LIMITER, LIMITER_STATE } from './limiters/limiter.ts';
+import type { LimiterKey } from './tasks/interface.ts';
 
 /** The limits of each key of a `limiter()`. It needs at least one of the two. */
 export interface LimiterOptions {

@@ -143,6 +143,10 @@ export const hasEnded = ({ status }: Pick<StoredTask, 'status'>): boolean =>
 export const labelOf = ({ name, count }: Pick<StepRecord, 'name' | 'count'>): string =>
   count === 1 ? name : `${name}#${count}`;
 
+/** Returns the tasks of a key, without the summary of its outbox, which is stored in the same list. */
+export const tasksIn = (lists: { readonly tasks?: readonly StoredTask[] } | undefined): StoredTask[] =>
+  lists?.tasks?.filter(({ isOutbox }) => !isOutbox) ?? [];
+
 interface StoredFeeds {
   readonly feeds: readonly { readonly name: string; readonly first: number }[];
   readonly events: readonly (readonly [feed: number, number: number, event: unknown, writer?: string])[];

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { statesIn } from '../../../src/entity/operations/states/index.ts';
-import { GRACE_MS } from '../../../src/entity/tasks/attempt.ts';
+import { GRACE_MS } from '../../../src/entity/state/index.ts';
 import { actor, entity, files, local, memory, type Node, singleton, sqlite } from '../../../src/index.ts';
 import { livingHosts } from '../../../src/storage/hosts/index.ts';
 import { compiled } from '../../support/compiled.ts';

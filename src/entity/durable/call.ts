@@ -1,4 +1,13 @@
-/** One call, cast or message of an entity with `state`, from its handler until its answer. */
+/**
+ * One call, cast or message of an entity with `state`, from its handler until its answer.
+ *
+ * When the method returns, `returned` makes the commit point, with a receipt if the call has an idempotency
+ * key. When the method throws, its changes are undone, and `thrown` stores a `ReplyError` as a receipt too.
+ * Either answer then waits at the output gate until all earlier commit points are durable.
+ *
+ * Three kinds of method do not answer with their result: one that calls `self.deferReply()`, one that returns
+ * `task.run()`, whose caller follows that run, and one that a send of an outbox has called.
+ */
 import type { Asker } from '../../actor/askers.ts';
 import { ExitError, ReplyError } from '../../errors.ts';
 import {
@@ -17,15 +26,14 @@ import { copyOf } from '../../term/copy.ts';
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
-import type { KeyParts } from '../tasks/owner.ts';
 import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/receipts.ts';
-import { StartedRun } from '../tasks/callers.ts';
+import { type MethodCall, StartedRun } from '../tasks/callers.ts';
 import { STARTED } from '../tasks/children.ts';
+import type { OwnParts } from './own-methods.ts';
 
-export interface CallParts extends KeyParts {
+export interface CallParts extends OwnParts {
   /** Stores a receipt as a commit point of its own. */
   addReceipt(receipt: Receipt): void;
-  readonly tasks: { readonly changes: { warnOfStart(): boolean } } | undefined;
 }
 
 export interface CallOwner {
@@ -35,7 +43,7 @@ export interface CallOwner {
   takeCaller(): Deferred;
 }
 
-/** The `data` may be a part of the state. */
+/** Gives the error a copy of its `data`, which may be a part of the state, and change before it is sent. */
 export function copyOfError(error: ReplyError): ReplyError {
   try {
     return Object.assign(error, { data: copyOf(error.data) });
@@ -47,15 +55,15 @@ export function copyOfError(error: ReplyError): ReplyError {
 const isOfAncestor = (error: unknown): boolean =>
   error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR;
 
-export class Call implements Handler {
-  /** The name of its method, for warnings. */
+export class Call implements MethodCall {
+  readonly kind = 'call';
+  /** The name of the method, for warnings. */
   method = '';
-  /** What `task.run()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
   readonly #keyed: Keyed | undefined;
-  /** A call with a key that gets no answer from this process goes to the next one. */
+  /** Whether the call has an idempotency key. Without an answer from this process, it goes to the next one. */
   readonly #isRepeatable: boolean;
   /** Set when the answer is not the result of the handler. */
   #deferred: Deferred | undefined;
@@ -81,18 +89,16 @@ export class Call implements Handler {
     };
   }
 
-  /** False for a cast, a message, or a send of an outbox. */
   get isAwaited(): boolean {
     return this.#caller !== undefined && this.#sender !== 'outbox';
   }
 
-  /** Whether it is a send of an outbox, whose answer nobody wants, or a `call()` of a task. */
+  /** `outbox` for a send, whose answer nobody wants, and `parent` for a `call()` of a task. */
   get #sender(): 'outbox' | 'parent' | undefined {
     const durable = this.#caller instanceof PendingCall ? this.#caller.once?.durable : undefined;
     return durable && (durable.parent === undefined ? 'outbox' : 'parent');
   }
 
-  /** For `task.run()`. Returns who waits for the run with this id, and what the method must return. */
   startsRun(task: string, id: string): readonly [StoredCaller | undefined, StartedRun] {
     if (this.#run?.isUndone === false)
       throw new TypeError(
@@ -132,7 +138,7 @@ export class Call implements Handler {
   /** For a method whose stream resumes by another call of it. */
   #warnOfChanges(): void {
     const { life, transaction, tasks } = this.#owner.parts;
-    if (tasks?.changes.warnOfStart() || !(this.#hasCommitted || transaction.hasChanges())) return;
+    if (tasks?.warnOfResumingStart() || !(this.#hasCommitted || transaction.hasChanges())) return;
     warn(life, {
       what: `has changed or sent something in ${this.method}(), whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change`,
       cure: `Let ${this.method}() only return the stream, and make the change in another method`,
@@ -157,18 +163,19 @@ export class Call implements Handler {
       );
   }
 
-  /** The record of the run stands for the receipt. Returns the answer. */
-  #commitRun({ ticket }: StartedRun): unknown {
+  /** Commits without a receipt, because the record of the run recognizes a repetition. Returns the answer. */
+  #commitRun({ callId }: StartedRun): unknown {
     const { transaction, callers } = this.#owner.parts;
     transaction.commit();
     if (this.#sender === 'parent') return STARTED;
-    return ticket && callers.follow(ticket);
+    return callId && callers.follow(callId);
   }
 
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
-    // A client is told to try again. But a late copy of a `call()` must start no child.
+    // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is never
+    // tried again after a refusal, and a late duplicate of it must start no run.
     const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);
     if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
@@ -184,11 +191,11 @@ export class Call implements Handler {
     return undefined;
   }
 
-  /** `self.save()` may have committed a child, for which its parent will not wait. */
+  /** Cancels a child that `self.save()` has committed before the method threw. No parent will wait for it. */
   #cancelCommittedRun(): void {
-    const [ticket, { parts }] = [this.#run?.ticket, this.#owner];
-    if (ticket === undefined || this.#run!.isUndone || parts.gate.phase === 'failed') return;
-    parts.callers.find(ticket)?.owner.cancelRunOf(ticket, true);
+    const [callId, { parts }] = [this.#run?.callId, this.#owner];
+    if (callId === undefined || this.#run!.isUndone || parts.gate.phase === 'failed') return;
+    parts.callers.find(callId)?.owner.cancelRunOf(callId, true);
     parts.transaction.commit();
   }
 
@@ -201,7 +208,7 @@ export class Call implements Handler {
     life.process.system.logger[level]('process', line, error);
   }
 
-  /** Without a receipt for its outcome, the repetition of a call runs again, or fails as "may have run". */
+  /** Stores a receipt. If that cannot be encoded, a repetition runs again, or fails as "may have run". */
   #record(outcome: Outcome, hasChanged: boolean): void {
     try {
       const receipt = this.#keyed?.receipt(hasChanged, outcome);
@@ -211,6 +218,7 @@ export class Call implements Handler {
     }
   }
 
+  /** Returns the answer for the gate. If the write fails, the gate drops the answer. */
   #output(outcome: Outcome): Output {
     this.#deferred ??= this.#owner.takeCaller();
     const { reply, fail } = this.#deferred;
@@ -228,7 +236,10 @@ export class Call implements Handler {
     return { send: () => fail(reason), drop };
   }
 
-  /** The answer belongs to the handler that gives it. If that is undone, the call goes on waiting. */
+  /**
+   * For `self.deferReply()`. The answer is an output of whichever handler gives it. If that handler is undone,
+   * the call goes on waiting.
+   */
   defer(): Deferred {
     // A send is delivered when its handler has committed.
     return this.#sender === 'outbox'
@@ -236,6 +247,7 @@ export class Call implements Handler {
       : this.deferAnyway();
   }
 
+  /** Like `defer`, but even a send of an outbox waits for the answer. Beamish's own refusals use this. */
   deferAnyway(): Deferred {
     this.#deferred ??= this.#owner.takeCaller();
     const [deferred, keyed, { parts, unanswered }] = [this.#deferred, this.#keyed, this.#owner];

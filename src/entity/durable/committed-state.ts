@@ -1,6 +1,12 @@
 /**
- * One key with `state` in one process. It builds the parts from the stored value, gives the `Writer` the
- * value of the last commit point, and ends them with the process. `index.ts` has the story.
+ * One key with `state` in one process: the `KeyState` that the key's process drives.
+ *
+ * `load` reads the storage, and `begin` runs the setup. Most keys have only a state, so each other part is
+ * made when the stored value or the code first needs it. At each write, `take` collects the value of the last
+ * commit point from all parts. `stop` lets the parts finish, and `ended` closes them.
+ *
+ * A process can also run *without its setup*, for a key that does not exist. Such a process only delivers the
+ * outbox of a removed key, or answers Beamish's own messages, and then leaves.
  */
 
 import { isPlain, show } from '../../checks.ts';
@@ -25,11 +31,12 @@ import { DamagedError } from '../../storage/reader.ts';
 import type { RowPage, RowRange } from '../../storage/rows.ts';
 import { firstAlarm } from '../../storage/stored-alarms.ts';
 import { OUTBOX } from '../../storage/stored-sends.ts';
-import { earliest } from '../../storage/stored-tasks.ts';
+import { earliest, tasksIn } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { AlarmTime } from '../key/alarms.ts';
-import type { Feed, FeedOptions } from '../key/feed.ts';
+import { type DeathStore, KeyDeaths } from '../key/deaths/key-deaths.ts';
 import { feedOwnerOf } from '../key/feed.ts';
+import type { Feed, FeedOptions } from '../key/feed-interface.ts';
 import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
 import type { Leave } from '../key/key-machine.ts';
 import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
@@ -39,6 +46,7 @@ import { asHandlerWait } from '../key/origins.ts';
 import { Due, isOwn, WAKE } from '../key/own-messages.ts';
 import { deletedFrom, upgraded, withDefaults } from '../key/upgrade.ts';
 import { type Site, warn } from '../key/warnings.ts';
+import { Outbox } from '../outbox/index.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { Access } from '../state/access/index.ts';
 import { AlarmChanges } from '../state/alarm-changes.ts';
@@ -46,43 +54,46 @@ import { audit, warnIfLarge, warnOfGetter } from '../state/audit.ts';
 import { Feeds, takeFeed } from '../state/feeds.ts';
 import { Gate } from '../state/gate.ts';
 import { Handlers } from '../state/handlers.ts';
+import type { WorkingPart } from '../state/index.ts';
 import { KeptLists } from '../state/kept-lists.ts';
 import { Views } from '../state/latest.ts';
-import { isOwnCall } from './own-methods.ts';
 import { pauseBeforeRepeats } from '../state/pause.ts';
 import { Receipts } from '../state/receipts.ts';
 import { Rows, type RowsOwner } from '../state/rows.ts';
 import type { Shadow } from '../state/shadow.ts';
-import { type ActorParts, StateActor } from './state-actor.ts';
 import { tableIn } from '../state/table.ts';
-import { Callers } from '../tasks/callers.ts';
-import { commandTask } from './command.ts';
-import { Tasks } from '../tasks/index.ts';
-import { Outbox } from '../outbox/outbox.ts';
 import { Transaction, type TransactionOwner } from '../state/transaction.ts';
 import { Upgrading } from '../state/upgrading.ts';
-import { ALARMS_BYTES, KEY_BYTES, OUTBOX_BYTES, RUN_BYTES, TASKS_BYTES, weightOf } from '../state/weight.ts';
+import { ALARMS_BYTES, KEY_BYTES, weightOf } from '../state/weight.ts';
 import { Writer, type Written } from '../state/writer.ts';
+import { Callers } from '../tasks/callers.ts';
+import { Tasks } from '../tasks/index.ts';
+import { commandTask } from './commands.ts';
+import { isOwnCall, SYSTEM_MESSAGES } from './own-methods.ts';
+import { type ActorParts, StateActor } from './state-actor.ts';
 
-/** A key can have 1,000 tables, and a log line names so many. */
+/** A key can have 1,000 tables, but a log line names only this many. */
 const MAX_NAMED = 5;
 
-/** No repetition of a call helps. */
+const NO_PARTS: readonly never[] = [];
+
+/** A failure of `load` that no repetition of a call cures. */
 class InterruptedCopyError extends Error {}
 
 export class CommittedState
-  implements KeyState, ActorParts, TransactionOwner, AlarmRunner, Written, RowsOwner
+  implements KeyState, ActorParts, TransactionOwner, AlarmRunner, DeathStore, Written, RowsOwner
 {
   readonly life: Life;
   readonly owner: StateOwner;
   readonly alarms: KeyAlarms;
+  readonly deaths: KeyDeaths;
   readonly gate: Gate;
   readonly transaction: Transaction;
   readonly alarmChanges: AlarmChanges;
   readonly handlers: Handlers;
   readonly access: Access;
   actor: StateActor | undefined;
-  /** Undefined unless the code or the storage has one. */
+  /** Undefined unless the code or the storage has a task. */
   tasks: Tasks | undefined;
   views: Views | undefined;
   staysWhile: (() => boolean) | undefined;
@@ -93,13 +104,15 @@ export class CommittedState
   #rows: Rows | undefined;
   #kept: KeptLists | undefined;
   #callers: Callers | undefined;
-  /** Undefined unless the code or the storage has one. */
+  /** Unlike `outbox`, a read of this field makes no outbox. */
   usedOutbox: Outbox | undefined;
+  /** The tasks and the outbox, as far as they exist, in that order. */
+  #working: readonly WorkingPart[] = NO_PARTS;
   /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
   #hasSetup = true;
   /** From `load` until `begin`. */
   #loaded: Envelope | undefined;
-  /** The earliest alarm that the storage may have. */
+  /** The earliest time at which the storage may wake the key, even if the last write has failed. */
   #wakeMs: number | undefined;
   /** A storage that needs whole values leaves all receipts in memory. */
   #receiptsWeight = 0;
@@ -107,7 +120,8 @@ export class CommittedState
   constructor(life: Life, owner: StateOwner) {
     this.life = life;
     this.owner = owner;
-    this.alarms = new KeyAlarms(life, owner, this);
+    this.deaths = new KeyDeaths(life, owner, this);
+    this.alarms = new KeyAlarms(life, owner, this, this.deaths);
     this.gate = new Gate(owner.leases);
     this.transaction = new Transaction(this.gate, this);
     this.alarmChanges = this.transaction.add(new AlarmChanges(this.alarms));
@@ -155,8 +169,11 @@ export class CommittedState
   }
 
   get outbox(): Outbox {
-    if (this.usedOutbox === undefined) this.owner.usesFormat(COMPOSED_FORMAT);
-    this.usedOutbox ??= this.transaction.add(new Outbox(this, this.kept.named(OUTBOX)));
+    if (this.usedOutbox === undefined) {
+      this.owner.usesFormat(COMPOSED_FORMAT);
+      this.usedOutbox = this.transaction.add(new Outbox(this, this.kept.named(OUTBOX), SYSTEM_MESSAGES));
+      this.#working = [...this.#working, this.usedOutbox];
+    }
     return this.usedOutbox;
   }
 
@@ -181,9 +198,12 @@ export class CommittedState
   }
 
   #makeTasks(lists?: Envelope['lists']): Tasks {
-    // Tasks use feeds at a commit point, so those must be the earlier part.
-    this.#makeFeeds();
-    this.tasks ??= this.transaction.add(new Tasks(this, lists));
+    if (this.tasks === undefined) {
+      // Tasks add to feeds while they commit. Of two parts, the one that was added later commits first.
+      this.#makeFeeds();
+      this.tasks = this.transaction.add(new Tasks(this, lists));
+      this.#working = [this.tasks, ...this.#working];
+    }
     return this.tasks;
   }
 
@@ -213,6 +233,7 @@ export class CommittedState
     const { feeds, events, receipts = [], receiptsUntilMs = 0, isAbsent } = stored?.lists ?? {};
     if (receipts.length > 0 || receiptsUntilMs > 0)
       this.#receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
+    // Of a removed key's tables, only the outbox counts.
     const tables = stored?.lists?.tables?.filter(({ name }) => !isAbsent || name === OUTBOX);
     if (tables?.length) this.#makeRows({ ...stored!.lists!, tables });
     if (stored?.lists && KeptLists.existIn(stored.lists)) await this.kept.load(stored.lists);
@@ -223,11 +244,12 @@ export class CommittedState
     this.#noteStuckSends(stored);
     this.#weighReceipts(stored);
     this.#loaded = isAbsent ? undefined : stored;
-    if (this.#loaded !== undefined) this.transaction.existence = 'exists';
-    if (this.#loaded !== undefined) return true;
-    const [{ mailbox }, isWoken] = [this.life.process, states.includes(ONLY_IF_STORED)];
-    const messages = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));
-    const isAsked = messages.some(isOwnCall) && messages.every((one) => isOwn(one) || isOwnCall(one));
+    if (this.#loaded !== undefined) {
+      this.transaction.existence = 'exists';
+      return true;
+    }
+    // The key does not exist. Only a message of the user may create it, by running its setup.
+    const [isAsked, isWoken] = [this.#hasOnlyOwnCalls(), states.includes(ONLY_IF_STORED)];
     if (!isWoken && !isAsked) return true;
     this.#hasSetup = false;
     if (isAsked || this.usedOutbox !== undefined) return true;
@@ -236,7 +258,14 @@ export class CommittedState
     return false;
   }
 
-  /** What the setup changes is a change. What comes from the option `state` is none. */
+  /** Whether the process was started for calls of Beamish itself, and has no message of the user. */
+  #hasOnlyOwnCalls(): boolean {
+    const { mailbox } = this.life.process;
+    const messages = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));
+    return messages.some(isOwnCall) && messages.every((one) => isOwn(one) || isOwnCall(one));
+  }
+
+  /** Runs the setup. Its changes are stored, but the defaults from the option `state` alone cause no write. */
   begin(): unknown {
     const { options, getter } = this.life.definition;
     const loaded = this.#loaded;
@@ -256,7 +285,7 @@ export class CommittedState
     warnIfLarge(this, this.transaction.shadow);
     if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
     if (loaded !== undefined) this.alarms.load(loaded);
-    if (loaded?.lists?.tasks?.some(({ isOutbox }) => !isOutbox)) this.#makeTasks(loaded.lists);
+    if (tasksIn(loaded?.lists).length > 0) this.#makeTasks(loaded!.lists);
     this.alarms.forgetFailures();
     const actor = new StateActor(this, this.#hasSetup);
     this.actor = actor;
@@ -282,7 +311,7 @@ export class CommittedState
     // Without its setup, the process leaves when it has nothing to do.
     if (!this.#hasSetup) this.life.process.post(WAKE);
     if (message instanceof Due) return message.run();
-    // The idempotency key of a call is not usable in its tuple.
+    // A call from another node arrives as a tuple, from which `toCall` takes its idempotency key.
     const { process } = this.life;
     return this.actor!.handle(process.system.answers.toCall(process, message));
   }
@@ -407,8 +436,8 @@ export class CommittedState
   }
 
   weigh(): void {
-    const tasks = this.tasks === undefined ? 0 : TASKS_BYTES + (this.tasks.hasHadTurn ? RUN_BYTES : 0);
-    const parts = (this.alarms.exist ? ALARMS_BYTES : 0) + tasks + (this.usedOutbox ? OUTBOX_BYTES : 0);
+    let parts = this.alarms.exist ? ALARMS_BYTES : 0;
+    for (const { weight } of this.#working) parts += weight;
     const lists =
       (this.#feeds?.weight ?? 0) +
       (this.#rows?.weight ?? 0) +
@@ -436,6 +465,10 @@ export class CommittedState
 
   // ---- For the `Writer` ----
 
+  /**
+   * Returns the value to write, or undefined to remove the key.
+   * @param isWhole - false if the storage appends, and so needs only the new events and rows
+   */
   take(isWhole: boolean): Envelope | undefined {
     const savedMs = this.nowMs;
     const { version = 1 } = this.life.definition.options;
@@ -443,12 +476,13 @@ export class CommittedState
     const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
     const lists = { receipts: this.#receipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
     const rows = this.#rows?.take(isWhole);
-    const all = [...(this.tasks?.stored() ?? []), ...(this.usedOutbox?.stored() ?? [])];
+    const all = this.#working.flatMap((part) => part.stored());
     const tasks = all.length === 0 ? undefined : all;
-    const ofTasks = { ...(tasks && { tasks }), ...this.#kept?.stored(), ...rows };
-    this.#wakeMs = earliest(this.#wakeMs, this.tasks?.wakeMs, this.usedOutbox?.wakeMs);
+    const others = { ...(tasks && { tasks }), ...this.#kept?.stored(), ...rows };
+    this.#wakeMs = this.#withWakesOfParts(this.#wakeMs);
+    // A key that does not exist can still have receipts and an outbox.
     if (!this.#exists) {
-      const absent = { ...lists, feeds: [], events: [], isAbsent: true, ...ofTasks };
+      const absent = { ...lists, feeds: [], events: [], isAbsent: true, ...others };
       // A removal makes the token invalid, which a process that goes on still needs.
       const isGone = receiptsUntilMs === 0 && tasks === undefined && this.isRemoved;
       return isGone ? undefined : { state: undefined, version, alarms: {}, lists: absent };
@@ -459,13 +493,19 @@ export class CommittedState
       version,
       ...deletedFrom(state, this.life.definition.options),
       ...(this.alarms.saved() ?? { alarms: {} }),
-      ...this.alarms.savedDeaths(),
+      ...this.deaths.saved(),
     };
     this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope));
+    // A key without lists keeps the plain format, which all releases read.
     if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined && rows?.tables === undefined)
       return envelope;
     const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };
-    return { ...envelope, lists: { ...lists, ...feeds, ...ofTasks } };
+    return { ...envelope, lists: { ...lists, ...feeds, ...others } };
+  }
+
+  /** Returns the earliest of this time and those at which the working parts need a process. */
+  #withWakesOfParts(atMs: number | undefined): number | undefined {
+    return this.#working.reduce((first, { wakeMs }) => earliest(first, wakeMs), atMs);
   }
 
   earlierReads(): Promise<unknown> | undefined {
@@ -482,6 +522,7 @@ export class CommittedState
     this.weigh();
   }
 
+  /** Tells the host of a removed key's stuck sends, because no index of the storage has such a key. */
   #noteStuckSends(stored: Envelope | undefined): void {
     const { stuckSends } = this.owner.alarms;
     const stuck = stored?.lists?.isAbsent
@@ -497,7 +538,7 @@ export class CommittedState
   }
 
   failed(error: unknown): void {
-    if (!(error instanceof FencedError)) this.tasks?.notStored(error);
+    if (!(error instanceof FencedError)) this.tasks?.writeFailed(error);
     this.#restart(error);
   }
 
@@ -537,15 +578,14 @@ export class CommittedState
   get isWorking(): boolean {
     const hasWork =
       !this.gate.isOpen ||
-      this.tasks?.isWorking === true ||
-      this.usedOutbox?.isWorking === true ||
+      this.#working.some(({ isWorking }) => isWorking) ||
       this.staysWhile?.() === true ||
-      this.alarms.deaths?.isWaiting === true;
+      this.deaths.counts?.isWaiting === true;
     return hasWork && this.gate.phase !== 'failed';
   }
 
   get nextAlarmMs(): number | undefined {
-    return earliest(this.alarms.nextMs, this.tasks?.wakeMs, this.usedOutbox?.wakeMs);
+    return this.#withWakesOfParts(this.alarms.nextMs);
   }
 
   get hasAlarms(): boolean {
@@ -566,14 +606,13 @@ export class CommittedState
 
   restartTimers(): void {
     this.alarms.restartTimers();
-    this.tasks?.restartTimer();
-    this.usedOutbox?.wake();
+    for (const part of this.#working) part.restartTimer();
   }
 
-  /** A task goes on in a new process, unless the setup is what has failed. */
+  /** Tasks and sends go on in a new process, unless the setup is what has failed. */
   crashed(reason: unknown): boolean {
     const wasRinging = this.alarms.crashed(reason);
-    if ((this.tasks?.hasHadTurn || this.usedOutbox?.hasCommitted) && !wasRinging)
+    if (this.#working.some(({ hasRun }) => hasRun) && !wasRinging)
       this.owner.alarms.set(this.life.key, this.#wakeMs);
     return wasRinging;
   }
@@ -601,19 +640,20 @@ export class CommittedState
     onStop: () => Promise<void>,
     why: Leave,
   ): Promise<Envelope | undefined> {
-    this.alarms.leaves(why);
+    this.deaths.leaves(why);
+    // `onStop` sees the results of the last steps, and may still send through the outbox.
     if (this.gate.phase !== 'failed') await this.tasks?.leave();
     else this.tasks?.close();
     await onStop();
     if (this.gate.phase !== 'failed') await this.usedOutbox?.leave();
     const isWritten = await this.gate.emptied();
     this.handlers.close();
-    this.tasks?.close();
-    this.usedOutbox?.close();
-    // A key that has only receipts is removed by a start after they have expired. Starts come a tick early.
+    for (const part of this.#working) part.close();
+    // A key that has only receipts is removed by a start after they have expired. The host starts keys up to
+    // one heartbeat early, which would be too early for that.
     const lateMs = this.#exists ? 0 : BEAT_MS;
     const wakeMs = this.#writer.isStored && this.#wakeMs !== undefined ? this.#wakeMs + lateMs : undefined;
-    const isStuck = isWritten && (this.tasks?.isStuck || this.usedOutbox?.isStuck);
+    const isStuck = isWritten && this.#working.some((part) => part.isStuck);
     this.owner.alarms.set(this.life.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs, isStuck);
     if (!isWritten) await pauseBeforeRepeats(this.life);
     if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
@@ -632,7 +672,6 @@ export class CommittedState
     this.gate.fail(this.life.process.exit!.reason);
     this.views?.close();
     this.handlers.close();
-    this.tasks?.close();
-    this.usedOutbox?.close();
+    for (const part of this.#working) part.close();
   }
 }

@@ -1,4 +1,10 @@
-/** The `self` that an entity with `state` really gets: all that it sends passes the output gate. */
+/**
+ * The `self` that an entity with `state` really gets: all that it sends passes the output gate.
+ *
+ * Each member checks and copies its arguments at once, because the state may change before the message leaves.
+ * A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call (`#call`)
+ * waits only for earlier commit points. `spec/entity/state/members.spec.ts` lists the members that bypass this.
+ */
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { messageOf } from '../../errors.ts';
 import { iterable } from '../../inbox.ts';
@@ -63,6 +69,7 @@ export class GatedSelf extends StateSelf {
   /** An outgoing call does not wait for the commit point of its own handler, which may need its answer. */
   #call(to: unknown, begin: () => Promise<unknown>): Promise<never> {
     const { gate, access } = this.#entity;
+    // The body of a task may not call. Its run is stuck now, and this call never ends.
     if (!access.calls(to)) return iterable(new Promise(() => {})) as Promise<never>;
     const scope = currentScope();
     const answer = new Promise<unknown>((resolve, reject) => {
@@ -99,7 +106,7 @@ export class GatedSelf extends StateSelf {
     const registry = super.global;
     const send: typeof registry.send = (name, message) => {
       const pid = registry.whereis(name);
-      // It throws.
+      // For an unknown name, the registry throws its usual error.
       if (pid === undefined) return registry.send(name, message);
       this.send(pid, message);
       return pid;
@@ -132,7 +139,7 @@ export class GatedSelf extends StateSelf {
     return void this.#message(pid, () => super.exit(pid, reason)) as never;
   }
 
-  /** It throws at once, because a handler need not await it. */
+  /** Throws at once instead of rejecting, because a handler need not await an alarm. */
   override alarm(at: Parameters<StateSelf['alarm']>[0], name = 'alarm'): Promise<void> {
     return this.#entity.alarm(String(name), this.timeOf(at));
   }

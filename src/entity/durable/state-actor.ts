@@ -1,6 +1,10 @@
 /**
- * The actor of an entity with `state`. Its base class finds the method for a message, and calls `invoke`.
- * That looks up the receipt of a call with an idempotency key, and runs the method as a handler (`call.ts`).
+ * The actor of an entity with `state`. The base class finds the method for a message, and calls `invoke`,
+ * which runs the method as a handler (`call.ts`).
+ *
+ * A call with an idempotency key first looks for its *receipt*: the stored outcome of an earlier call with that
+ * key. If there is one, a function that repeats the outcome takes the place of the method. Either function
+ * runs inside of `aroundCall`, so middleware checks each repetition too.
  */
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
@@ -32,17 +36,16 @@ import type { Receipt } from '../../storage/appended.ts';
 import { copyArgs, copyOf } from '../../term/copy.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import { warn } from '../key/warnings.ts';
-import { Call, type CallOwner, type CallParts, copyOfError } from './call.ts';
-import { GatedSelf } from './gated-self.ts';
-import { type OwnParts, ownMethodOf } from './own-methods.ts';
 import { DAY_MS, hashOfCall, Keyed, type Receipts, Unanswered } from '../state/receipts.ts';
 import { StepScope } from '../state/scopes.ts';
-import type { SelfParts } from './state-self.ts';
 import { HAS_RUN, StartedRun } from '../tasks/callers.ts';
+import { Call, type CallOwner, type CallParts, copyOfError } from './call.ts';
+import { GatedSelf } from './gated-self.ts';
+import { ownMethodOf } from './own-methods.ts';
+import type { SelfParts } from './state-self.ts';
 
 export interface ActorParts extends CallParts, SelfParts {
   readonly receipts: Receipts;
-  readonly tasks: OwnParts['tasks'];
   /** The storage has failed, so the process restarts. */
   failed(error: unknown): void;
 }
@@ -136,7 +139,10 @@ export class StateActor extends ActorBehaviour implements CallOwner {
 
   // ---- Idempotency keys ----
 
-  /** A call that does not run now stays unanswered. If the process ends, it goes to the next one. */
+  /**
+   * Finds the receipt of a call, and passes it to `run`. If the storage fails, or an earlier call with the same
+   * key still waits for its deferred reply, the call stays unanswered here, and is repeated later.
+   */
   #withReceipt(caller: PendingCall, run: (receipt: Receipt | undefined) => unknown): unknown {
     const failed = (error: unknown): void => {
       this.takeCaller();
@@ -150,6 +156,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       this.parts.life.defers(caller);
       return void this.takeCaller();
     }
+    // A run that is still open has no receipt yet.
     const open = this.parts.tasks && this.parts.callers.find(caller.once!.id);
     if (open !== undefined)
       return run({
@@ -170,10 +177,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       : run(receipt);
   }
 
-  /**
-   * Returns what takes the place of the method. It runs inside of `aroundCall`, which so checks each
-   * repetition.
-   */
+  /** Returns the handler for a call with an idempotency key, and the function to run in place of its method. */
   #once(
     caller: PendingCall,
     receipt: Receipt | undefined,
@@ -210,7 +214,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   }
 
   #repeat(caller: PendingCall, { id, call, outcome, value }: Receipt, hash: string): unknown {
-    // The id of a step is its own, and a deploy may have changed its arguments.
+    // A key that is used for other arguments is refused. But no other call can have the key of a send or a
+    // `call()`, whose arguments a deploy may have changed.
     if (call !== hash && caller.once!.durable === undefined) {
       caller.mayHaveRun = false;
       return this.#refuse(IDEMPOTENCY_CONFLICT);
@@ -220,7 +225,10 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     throw replyFrom(value as ReplyParts);
   }
 
-  /** Notes the outcome of the method itself, and undoes its failure even if `aroundCall` catches it. */
+  /**
+   * Wraps a method. The receipt gets the method's own outcome, whatever `aroundCall` makes of it. A method that
+   * throws is undone, even if `aroundCall` catches the error.
+   */
   #observed(method: Method, call: Call, keyed?: Keyed): Method {
     const { handlers } = this.parts;
     const returned = (value: unknown): unknown => {
@@ -252,6 +260,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
 
   // ---- Streams ----
 
+  /** A stream's items wait at the gate like answers. An error of the stream does not end the process. */
   protected override producerOptions(options: ProducerOptions): ProducerOptions {
     const { within, controller, owner } = options;
     const { gate } = this.parts;

@@ -1,3 +1,4 @@
+/** The public members that `self` has in an entity with `state`. Each checks its arguments, and passes on. */
 import { types } from 'node:util';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkFunction, isPlain, show, wrongOption } from '../../checks.ts';
@@ -5,9 +6,6 @@ import { OptionsError } from '../../errors.ts';
 import type { EntityAddress, Process } from '../../process/index.ts';
 import type { TableKey } from '../../storage/key-order.ts';
 import { EntitySelf, type SelfOwner } from '../key/self.ts';
-import type { KeyParts } from '../tasks/owner.ts';
-import type { Table } from '../state/table.ts';
-import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from '../tasks/interface.ts';
 import {
   AS_LIMITER,
   type LimiterParts,
@@ -15,9 +13,11 @@ import {
   type Limits,
   startLimiter,
 } from '../limiters/limiter.ts';
+import type { Table } from '../state/table.ts';
+import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from '../tasks/interface.ts';
 
 export interface SelfParts extends LimiterParts, SelfOwner {
-  readonly views: KeyParts['views'];
+  readonly views: LimiterParts['views'];
   latest(select: (state: never) => unknown): AsyncIterableIterator<unknown>;
   table(name: string): unknown;
   task(name: string, body: never, options: TaskOptions | undefined): unknown;

@@ -22,6 +22,7 @@ import {
 } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
+import { CommittedState } from '../durable/index.ts';
 import type { Definition } from '../key/definition.ts';
 import { type KeyEvent, type KeyMachine, LEAVES, type Leave } from '../key/key-machine.ts';
 import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
@@ -33,7 +34,6 @@ import { OwnWaits, PATIENCE_MS, type WaitingKey } from '../key/own-waits.ts';
 import type { Lane } from '../key/pacer.ts';
 import { NewerStateError } from '../key/upgrade.ts';
 import { SavedState } from '../on-save/index.ts';
-import { CommittedState } from '../state/index.ts';
 import type { KeyBudget, Resident } from './key-budget.ts';
 import type { LongHandlers } from './long-handlers.ts';
 import { type PauseSources, whyPaused } from './pauses.ts';
@@ -486,7 +486,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
 
   wake(): void {
     // The running handler may outlast the node. After other orders it keeps its marks, and may still kill.
-    if (this.order === 'shutdown') this.state.alarms.leaves(this.order);
+    if (this.order === 'shutdown') this.state.deaths.leaves(this.order);
     this.resume();
     this.process.post(WAKE);
   }
@@ -541,7 +541,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       const stopped = Promise.all(streams.map((stream) => stream.stop(tuple(SHUTDOWN, why))));
       await atMost(process.system.clock, FINALLY_MS, stopped);
     }
-    if (why !== 'idle') this.state.alarms.leaves(why);
+    if (why !== 'idle') this.state.deaths.leaves(why);
     const left = await this.state.finalState(why);
     if (why === 'idle' && (left === undefined || this.#isNeeded)) {
       this.#ending = this.#cause = undefined;
@@ -592,7 +592,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   ended(): void {
     const { state, process } = this;
     state.stopTimers();
-    state.alarms.deaths?.ended();
+    state.deaths.counts?.ended();
     state.ended?.();
     const { error } = process.exit!;
     if (error instanceof NewerStateError) this.#owner.newerKeys.add(this.key, error.message);

@@ -1,20 +1,16 @@
 /**
- * The alarms of one key in one process, for both kinds of state: their handler, their failures, and the
- * deaths of OS processes (`deaths/`), whose counts the key's tasks share. `alarms.ts` has their times and
- * timer.
+ * The alarms of one key in one process, for both kinds of state: their handler and their failures.
+ * `alarms.ts` has their times and their timer, and `deaths/key-deaths.ts` holds back those in a crash loop.
  *
- * When an alarm is due, it becomes a message to the process. At its turn, the kind of state runs
- * `callHandler` between `begin` and `done`, in its own way of handlers, and stores the result.
+ * When an alarm is due, it becomes a message to the process. At that message, the kind of state runs
+ * `callHandler` between `begin` and `done`, as one of its handlers, and stores the result.
  */
 import { describeReason, describeThrown, type ProcessSystem, reasonOf } from '../../process/index.ts';
-import { deathsIn, type Envelope, type StoredDeaths } from '../../storage/envelope.ts';
+import type { Envelope } from '../../storage/envelope.ts';
 import { entriesOf, type SavedAlarms } from '../../storage/stored-alarms.ts';
 import { Alarms, type AlarmTime } from './alarms.ts';
-import { DeathCounts } from './deaths/counts.ts';
-import type { Blame } from './deaths/watch.ts';
-import { alarmIn, describeWork, whyStuck } from './deaths/work.ts';
-import type { Leave } from './key-machine.ts';
-import { type Life, mayHaveRival, type StateOwner } from './life.ts';
+import type { KeyDeaths } from './deaths/key-deaths.ts';
+import type { Life, StateOwner } from './life.ts';
 import { Due } from './own-messages.ts';
 import { warn } from './warnings.ts';
 
@@ -27,29 +23,25 @@ export type AlarmHandler = (name: string, details: { readonly attempt: number })
 export interface AlarmRunner {
   /** Runs the handler of an alarm that is due. */
   ring(name: string): unknown;
-  /** Stores the deaths without the changes of a running handler. Never rejects. */
-  storeDeaths(): Promise<unknown>;
   /** Stores a change of the alarms that no handler has made. */
   storeAlarms(): Promise<void>;
 }
 
 export class KeyAlarms {
-  /** Undefined unless the key has tasks, or alarms that may have ended an OS process. */
-  deaths: DeathCounts | undefined;
   readonly #life: Life;
   readonly #owner: StateOwner;
   readonly #kind: AlarmRunner;
+  readonly #deaths: KeyDeaths;
   #alarms: Alarms | undefined;
   #onAlarm: AlarmHandler | undefined;
-  /** Of the last handler. */
-  #origin: Blame | undefined;
   /** Whether the process has started without a message, and no alarm has rung since. */
   #isStartedForAlarm = false;
 
-  constructor(life: Life, owner: StateOwner, kind: AlarmRunner) {
+  constructor(life: Life, owner: StateOwner, kind: AlarmRunner, deaths: KeyDeaths) {
     this.#life = life;
     this.#owner = owner;
     this.#kind = kind;
+    this.#deaths = deaths;
   }
 
   get #system(): ProcessSystem {
@@ -59,10 +51,6 @@ export class KeyAlarms {
   /** Undefined if no alarm was ever set in this process. */
   saved(): SavedAlarms | undefined {
     return this.#alarms?.saved();
-  }
-
-  savedDeaths(): Pick<Envelope, 'deaths'> {
-    return deathsIn({ deaths: this.deaths?.stored() });
   }
 
   /** Whether the alarm has this schedule already. */
@@ -138,58 +126,16 @@ export class KeyAlarms {
     return true;
   }
 
-  /**
-   * Called as soon as it is certain that the process leaves. What it interrupts has caused no death. Only the
-   * first call counts, and the moment depends on the order:
-   *
-   * - `shutdown`: when the order arrives, because the running handler may outlast the node.
-   * - `idle`: after the final state, because the process may still stay.
-   * - others: after the running handler, which may still end the OS process.
-   */
-  leaves(why: Leave): void {
-    const hasMarks = this.deaths?.close(why === 'moved' && !this.#owner.deathWatch.isLeaving());
-    // The write of a rival would fail. Its node stays, so its marks do not count.
-    if (hasMarks && !mayHaveRival(why, this.#owner)) void this.#kind.storeDeaths();
-  }
-
-  makeDeaths(stored?: StoredDeaths): DeathCounts {
-    this.deaths ??= new DeathCounts(
-      this.#owner.deathWatch,
-      this.#life.fullKey,
-      () => this.#kind.storeDeaths(),
-      stored,
-    );
-    return this.deaths;
-  }
-
-  /** Takes the alarms and the deaths of the stored state. */
+  /** Takes the alarms of the stored state, and the crash counts. */
   load(loaded: Envelope): void {
-    const { storage, alarms, deathWatch } = this.#owner;
-    if (loaded.deaths !== undefined) this.makeDeaths(loaded.deaths);
-    const entries = entriesOf(loaded);
-    for (const [alarm, atMs] of entries) {
-      const isInherited = atMs <= alarms.claimedMs && alarms.failing.attempts(this.#life.key, alarm) === 0;
-      if (isInherited && storage !== undefined) this.makeDeaths().inherit({ alarm });
-    }
-    if (entries.length > 0) this.#makeAlarms().load(loaded);
-    for (const alarm of this.#stuckAlarms()) {
-      const [work, { fullKey }] = [{ alarm }, this.#life];
-      deathWatch.logStuck(
-        work,
-        fullKey,
-        `${describeWork(work, fullKey)} is stuck: ${whyStuck(work, fullKey)}`,
-      );
-    }
+    this.#deaths.load(loaded);
+    if (entriesOf(loaded).length > 0) this.#makeAlarms().load(loaded);
+    this.#deaths.logStuckAlarms();
   }
 
-  #stuckAlarms(): string[] {
-    return this.deaths?.stuck().flatMap((id) => alarmIn(id) ?? []) ?? [];
-  }
-
-  /** Lets a stuck alarm ring again, or skips this time of it. Returns false if it is not stuck. */
+  /** Lets a stuck alarm ring again, or skips this time of it. Returns false if the alarm is not stuck. */
   async release(name: string, rings: boolean): Promise<boolean> {
-    if (!this.#stuckAlarms().includes(name)) return false;
-    this.deaths!.clear({ alarm: name });
+    if (!this.#deaths.release(name)) return false;
     if (rings) this.#alarms!.restart();
     else this.#alarms!.skip(name);
     await this.#kind.storeAlarms();
@@ -198,11 +144,8 @@ export class KeyAlarms {
   }
 
   #ringOrWait(name: string): unknown {
-    const [alarms, work] = [this.#alarms!, { alarm: name }];
-    const restart = (): void => alarms.restart();
-    const needsTrial = this.deaths?.has(work) || this.#owner.deathWatch.turns.holdsOthers;
-    const mustWait =
-      needsTrial && this.#isDue(name) && this.makeDeaths().ask(work, restart, false) !== 'runs';
+    const restart = (): void => this.#alarms!.restart();
+    const mustWait = this.#deaths.mustAsk(name) && this.#isDue(name) && !this.#deaths.admit(name, restart);
     return mustWait ? restart() : this.#kind.ring(name);
   }
 
@@ -213,8 +156,7 @@ export class KeyAlarms {
   /** For a handler that has succeeded. */
   done(name: string): void {
     this.#alarms!.done(name);
-    this.deaths?.clear({ alarm: name });
-    if (this.#origin !== undefined) this.#origin.countsUntilMs = Number.NEGATIVE_INFINITY;
+    this.#deaths.succeeded(name);
   }
 
   #makeAlarms(): Alarms {
@@ -223,7 +165,7 @@ export class KeyAlarms {
       ring: (name) => this.#life.process.post(new Due(() => this.#ringOrWait(name))),
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       pauseMs: (name) =>
-        this.deaths?.holds({ alarm: name })
+        this.#deaths.holds(name)
           ? Number.POSITIVE_INFINITY
           : this.#owner.alarms.failing.pauseMs(this.#life.key, name),
     });
@@ -247,25 +189,24 @@ export class KeyAlarms {
         cure: 'Keep the times in a table, and set one alarm for the earliest',
       });
     alarms.set(name, at, isSetup);
-    // A postponed alarm must not keep its turn or its mark.
-    if (this.deaths?.has({ alarm: name }) && !this.#isDue(name)) {
-      this.deaths.withdraw({ alarm: name });
+    // A postponed alarm must not hold back other suspects of a crash loop, or count as begun.
+    const { counts } = this.#deaths;
+    if (counts?.has({ alarm: name }) && !this.#isDue(name)) {
+      counts.withdraw({ alarm: name });
       alarms.restart();
     }
-    this.#forgetDeaths();
+    this.#deaths.alarmsChanged(this.#alarms);
   }
 
   callHandler(name: string): unknown {
-    const { alarms, logError, deathWatch } = this.#owner;
+    const { alarms, logError } = this.#owner;
     this.#isStartedForAlarm = false;
     alarms.startSucceeded(this.#life.key);
     if (this.#onAlarm === undefined)
       logError(`${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
     const call = (): unknown =>
       this.#onAlarm?.(name, { attempt: alarms.failing.attempts(this.#life.key, name) + 1 });
-    const work = { alarm: name };
-    this.#origin = this.deaths?.begin(work) ?? deathWatch.origin(this.#life.fullKey, work);
-    return deathWatch.run(this.#origin, call);
+    return this.#deaths.watch(name, call);
   }
 
   /** For a handler that has failed, if the process goes on. */
@@ -293,18 +234,6 @@ export class KeyAlarms {
   /** Forgets the failures of the alarms that are no longer due. */
   forgetFailures(): void {
     this.#owner.alarms.failing.forget(this.#life.key, (name) => this.#alarms?.isDue(name) !== true);
-    this.#forgetDeaths();
-  }
-
-  /** An alarm keeps its deaths when it gets a new time, because a setup may set it at each start. */
-  #forgetDeaths(): void {
-    const { stuckAlarms } = this.#owner.alarms;
-    this.deaths?.forget((id) => {
-      const name = alarmIn(id);
-      return name !== undefined && !this.has(name);
-    });
-    const stuck = this.#stuckAlarms().map((name) => ({ name, dueMs: this.#alarms!.timeOf(name)! }));
-    if (stuck.length > 0) stuckAlarms.set(this.#life.key, stuck);
-    else stuckAlarms.delete(this.#life.key);
+    this.#deaths.alarmsChanged(this.#alarms);
   }
 }

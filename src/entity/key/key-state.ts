@@ -1,5 +1,5 @@
 /**
- * The state of one key, as its process sees it. There are two kinds: `../state/` for the option `state`, and
+ * The state of one key, as its process sees it. There are two kinds: `../durable/` for the option `state`, and
  * `../on-save/` for `self.onSave()` and statecharts. The process (`../host/key-process.ts`) calls the members
  * in about the order in which they stand here. A kind leaves out the optional ones that it does not need.
  */
@@ -8,6 +8,7 @@ import type { Behaviour } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
 import type { StateCodec } from '../../storage/state-codec.ts';
 import type { RunStatus } from '../../storage/stored-tasks.ts';
+import type { KeyDeaths } from './deaths/key-deaths.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Leave } from './key-machine.ts';
 import type { Origin } from './origins.ts';
@@ -30,6 +31,7 @@ export interface TaskCommanded {
 
 export interface KeyState {
   readonly alarms: KeyAlarms;
+  readonly deaths: KeyDeaths;
 
   // ---- The start ----
 

@@ -5,7 +5,7 @@ import type { Process } from '../../process/index.ts';
 import type { AlarmTime } from './alarms.ts';
 import { checkSchedule, type Schedule } from './cron.ts';
 import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './definition.ts';
-import type { Feed, FeedOptions, FeedState } from './feed.ts';
+import type { Feed, FeedOptions, FeedState } from './feed-interface.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Life, StateOwner } from './life.ts';
 import { type Presence, type Viewing, Visitors } from './presence.ts';

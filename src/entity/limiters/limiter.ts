@@ -1,34 +1,25 @@
 /**
- * The entity that `limiter()` defines. It has tables, an alarm and an outbox, and knows nothing of shards
- * or storages. `waiters.ts` and `permit.ts` are the side of a step.
+ * The entity that `limiter()` defines: one key's queue of waiting steps, and its permits. `index.ts` has the
+ * story.
  *
- * A step that is due *asks* through its outbox, and needs no process while it waits. The limiter *grants* in
- * order, through its own outbox. The step stores that it has used the grant, so no second attempt runs with
- * it, and then begins. Its node *renews* the permit while the function runs, and *releases* it at the end.
- *
- * Renewals are not stored. A new process of the limiter gives each permit its full time again, so it is not
- * idle while one is held. A holder whose renewals go unanswered gives up 10 s before its permit returns.
- *
- * Asks and grants may come twice or late. A step releases a grant that it does not want, unless another
- * attempt may run with it.
- *
- * To count grants would not keep a rate, because after a pause many old ones begin together. So a permit
- * counts until `per` after the limiter has heard that its attempt has begun, or has taken it back.
+ * Three tables are stored: `queue` has the waiters in order, `places` finds a waiter by its permit id, and
+ * `permits` has each permit that is held or still counts against the rate. The maps in memory are rebuilt
+ * from `permits` at each start. Each method is a handler, and most end with `advance`, which grants what the
+ * limits allow and sets the alarm.
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Logger } from '../../platform/logger.ts';
 import type { ProcessSystem } from '../../process/index.ts';
-import type { KeyParts } from '../tasks/owner.ts';
+import type { Outbox, SendingParts } from '../outbox/index.ts';
 import type { Table } from '../state/table.ts';
-import type { Outbox } from '../outbox/outbox.ts';
-import { ASK, GRANTED, type Holder, RELEASE, RENEW, RETURNS_MS, ticketOf } from './permit.ts';
+import { ASK, GRANTED, type Holder, permitIdOf, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
 
 export interface Limits {
   readonly concurrency: number;
   readonly rate: { readonly count: number; readonly per: number } | undefined;
 }
 
-/** `next` numbers the waiters. `movedMs`: the last grant, or when the first one began to wait. */
+/** `next` numbers the waiters. `movedMs` is the time of the last grant, or when the queue began to fill. */
 export const LIMITER_STATE = { next: 0, waiting: 0, movedMs: 0 };
 
 /** The method of `self` that makes a key a limiter. `limiter()` may be of another copy of this package. */
@@ -43,8 +34,8 @@ export interface LimiterSelf {
   onAlarm(handler: () => unknown): void;
 }
 
-export interface LimiterParts extends KeyParts {
-  /** While it returns true, the process is neither idle nor evicted. */
+export interface LimiterParts extends SendingParts {
+  /** While this function returns true, the process is neither idle nor evicted. */
   staysWhile: (() => boolean) | undefined;
 }
 
@@ -64,7 +55,7 @@ interface Waiter {
 /** A permit that is held, or else the time since which one counts against the rate. */
 type StoredPermit = Holder | number;
 
-/** So many of the first waiters are in memory. */
+/** At most this many waiters, from the front of the queue, are in memory. */
 const FRONT = 256;
 const GRANTS_PER_COMMIT = 1_000;
 const STANDSTILL_MS = 600_000;
@@ -87,21 +78,22 @@ class Limiter {
   readonly #clock: Clock;
   readonly #nowMs: () => number;
   readonly #queue: Table<Waiter, number>;
-  /** By ticket, as are the next three: the place in the queue. */
+  /** The key of each waiter in `#queue`. This table and the next three collections are by permit id. */
   readonly #places: Table<number>;
   readonly #permits: Table<StoredPermit>;
-  /** The one that was renewed longest ago, by the clock of this node, comes first. */
+  /** The permits that are out, the least recently renewed first. `heardMs` is on the clock of this node. */
   readonly #held = new Map<string, { readonly holder: Holder; heardMs: number; hasBegun: boolean }>();
-  /** Since when the permits count whose attempts have begun, in order. */
+  /** The permits that count against the rate, with the start of their attempts, the oldest first. */
   readonly #counting = new Map<string, number>();
-  /** How many of the held permits are not known to have begun. They count too. */
+  /** How many held permits are not known to have begun. These count against the rate too. */
   #unbegun = 0;
   #front: { readonly key: number; readonly value: Waiter }[] = [];
-  /** As `self.state.waiting`, for code outside of handlers. */
+  /** A copy of `self.state.waiting`, for the metrics, which run outside of handlers. */
   #waiting = 0;
+  /** The time of the alarm that this process has set. */
   #alarmMs = Number.POSITIVE_INFINITY;
 
-  constructor(self: LimiterSelf, parts: KeyParts, limits: Limits) {
+  constructor(self: LimiterSelf, parts: SendingParts, limits: Limits) {
     this.#self = self;
     this.#limits = limits;
     this.#name = parts.life.definition.name;
@@ -134,12 +126,14 @@ class Limiter {
   // ---- The methods ----
 
   /**
-   * @param isRepeat - whether the step has waited for long. With `isCopy`, this very ask may have come before
+   * Grants a permit, or queues the step.
+   * @param isRepeat - whether the step has waited for long, and asks again
+   * @param mayBeDuplicate - whether the outbox may have delivered this very request before
    */
-  async ask(holder: Holder, isRepeat: boolean, isCopy: boolean): Promise<void> {
-    const [{ state }, ticket] = [this.#self, ticketOf(holder)];
-    if (this.#held.has(ticket)) return;
-    if ((isRepeat || isCopy) && (await this.#places.get(ticket)) !== undefined) return;
+  async ask(holder: Holder, isRepeat: boolean, mayBeDuplicate: boolean): Promise<void> {
+    const [{ state }, permitId] = [this.#self, permitIdOf(holder)];
+    if (this.#held.has(permitId)) return;
+    if ((isRepeat || mayBeDuplicate) && (await this.#places.get(permitId)) !== undefined) return;
     if (isRepeat) this.#logUnknown(holder);
     this.#expire();
     if (state.waiting === 0) state.movedMs = this.#nowMs();
@@ -151,28 +145,28 @@ class Limiter {
     if (this.#front.length === state.waiting && state.waiting < FRONT) this.#front.push(row);
     state.waiting += 1;
     this.#queue.set(row.key, row.value);
-    this.#places.set(ticket, row.key);
+    this.#places.set(permitId, row.key);
     await this.advance();
   }
 
-  /** Returns whether the permit is still held. Only a start may change the alarm. */
-  renew(ticket: string, hasBegun: boolean): boolean {
-    const held = this.#held.get(ticket);
+  /** Returns whether the permit is still held. A renewal writes nothing, unless it reports the start. */
+  renew(permitId: string, hasBegun: boolean): boolean {
+    const held = this.#held.get(permitId);
     if (held === undefined) return false;
-    this.#held.delete(ticket);
-    this.#held.set(ticket, Object.assign(held, { heardMs: this.#clock.nowMs() }));
+    this.#held.delete(permitId);
+    this.#held.set(permitId, Object.assign(held, { heardMs: this.#clock.nowMs() }));
     if (!hasBegun || held.hasBegun) return true;
-    this.#begun(ticket);
+    this.#begun(permitId);
     this.#setAlarm();
     return true;
   }
 
-  /** Also for a step that leaves the queue. */
-  async release(ticket: string, mayHaveBegun: boolean): Promise<void> {
-    if (this.#held.has(ticket)) this.#takeBack(ticket, mayHaveBegun);
+  /** Takes a permit back, or takes its step out of the queue. */
+  async release(permitId: string, mayHaveBegun: boolean): Promise<void> {
+    if (this.#held.has(permitId)) this.#takeBack(permitId, mayHaveBegun);
     else if (this.#self.state.waiting > 0) {
-      const place = await this.#places.get(ticket);
-      if (place !== undefined) this.#unqueue(place, ticket);
+      const place = await this.#places.get(permitId);
+      if (place !== undefined) this.#unqueue(place, permitId);
     }
     await this.advance();
   }
@@ -188,7 +182,7 @@ class Limiter {
     return this.#held.size < this.#limits.concurrency && !this.#isAtRate;
   }
 
-  /** The clock leaves out fractions of a millisecond. */
+  /** How long a start counts against the rate. The clock drops fractions, so this adds a millisecond. */
   get #countsForMs(): number {
     return (this.#limits.rate?.per ?? 0) + 1;
   }
@@ -197,58 +191,59 @@ class Limiter {
     return this.#unbegun + this.#counting.size >= (this.#limits.rate?.count ?? Infinity);
   }
 
-  #hold(ticket: string, holder: Holder): void {
-    this.#held.set(ticket, { holder, heardMs: this.#clock.nowMs(), hasBegun: false });
+  #hold(permitId: string, holder: Holder): void {
+    this.#held.set(permitId, { holder, heardMs: this.#clock.nowMs(), hasBegun: false });
     this.#unbegun += 1;
   }
 
   #grant(holder: Holder): void {
-    const [ticket, atMs] = [ticketOf(holder), this.#nowMs()];
-    // An ask that has come twice.
-    if (this.#held.has(ticket) || this.#counting.has(ticket)) return;
-    this.#hold(ticket, holder);
-    this.#permits.set(ticket, holder);
+    const [permitId, atMs] = [permitIdOf(holder), this.#nowMs()];
+    // A duplicate request.
+    if (this.#held.has(permitId) || this.#counting.has(permitId)) return;
+    this.#hold(permitId, holder);
+    this.#permits.set(permitId, holder);
     this.#self.state.movedMs = atMs;
     const grant = { limiter: this.#address, atMs, hasRate: this.#limits.rate !== undefined };
-    this.#outbox.signalWithCommit(holder.address, GRANTED, [holder, grant]);
+    this.#outbox.addUndoableSystemMessage(holder.address, GRANTED, [holder, grant]);
   }
 
-  #begun(ticket: string): void {
-    this.#held.get(ticket)!.hasBegun = true;
+  #begun(permitId: string): void {
+    this.#held.get(permitId)!.hasBegun = true;
     this.#unbegun -= 1;
-    if (this.#limits.rate !== undefined) this.#counting.set(ticket, this.#nowMs());
+    if (this.#limits.rate !== undefined) this.#counting.set(permitId, this.#nowMs());
   }
 
-  #takeBack(ticket: string, mayHaveBegun: boolean): void {
-    const held = this.#held.get(ticket)!;
-    if (!held.hasBegun && mayHaveBegun) this.#begun(ticket);
+  #takeBack(permitId: string, mayHaveBegun: boolean): void {
+    const held = this.#held.get(permitId)!;
+    if (!held.hasBegun && mayHaveBegun) this.#begun(permitId);
     if (!held.hasBegun) this.#unbegun -= 1;
-    this.#held.delete(ticket);
-    const sinceMs = this.#counting.get(ticket);
-    if (sinceMs === undefined) this.#permits.delete(ticket);
-    else this.#permits.set(ticket, sinceMs);
+    this.#held.delete(permitId);
+    const sinceMs = this.#counting.get(permitId);
+    if (sinceMs === undefined) this.#permits.delete(permitId);
+    else this.#permits.set(permitId, sinceMs);
   }
 
+  /** Takes back the permits of silent holders, and forgets the starts that have left the rate's period. */
   #expire(): void {
     const nowMs = this.#nowMs();
-    for (const [ticket, { heardMs }] of this.#held) {
+    for (const [permitId, { heardMs }] of this.#held) {
       if (heardMs + RETURNS_MS > this.#clock.nowMs()) break;
-      this.#takeBack(ticket, true);
+      this.#takeBack(permitId, true);
     }
-    for (const [ticket, sinceMs] of this.#counting) {
+    for (const [permitId, sinceMs] of this.#counting) {
       if (sinceMs + this.#countsForMs > nowMs) break;
-      this.#counting.delete(ticket);
-      if (!this.#held.has(ticket)) this.#permits.delete(ticket);
+      this.#counting.delete(permitId);
+      if (!this.#held.has(permitId)) this.#permits.delete(permitId);
     }
   }
 
   // ---- The queue ----
 
-  #unqueue(place: number, ticket: string): void {
+  #unqueue(place: number, permitId: string): void {
     const at = this.#front.findIndex(({ key }) => key === place);
     if (at >= 0) this.#front.splice(at, 1);
     this.#queue.delete(place);
-    this.#places.delete(ticket);
+    this.#places.delete(permitId);
     this.#self.state.waiting -= 1;
   }
 
@@ -260,7 +255,7 @@ class Limiter {
       if (this.#front.length === 0) this.#front = await this.#queue.list({ limit: FRONT });
       if (!this.#hasRoom || grants === GRANTS_PER_COMMIT) break;
       const { key, value } = this.#front[0]!;
-      this.#unqueue(key, ticketOf(value.holder));
+      this.#unqueue(key, permitIdOf(value.holder));
       this.#grant(value.holder);
     }
     this.#waiting = state.waiting;
@@ -268,7 +263,10 @@ class Limiter {
     if (state.waiting > 0 && this.#nowMs() - state.movedMs >= STANDSTILL_MS) this.#logStandstill();
   }
 
-  /** Only waiters need to know that a permit counts no more. */
+  /**
+   * Sets the alarm for the next time at which something can change: a permit expires, the rate has room for
+   * a waiter, or `advance` has more to grant. An earlier alarm stays.
+   */
   #setAlarm(): void {
     const hasWaiters = this.#self.state.waiting > 0;
     if (!hasWaiters && this.#held.size === 0) return;
@@ -288,7 +286,7 @@ class Limiter {
     this.#logger.oncePerHour('process', `unknown waiters of ${this.#name}`, line, 'warn');
   }
 
-  /** To wait long for a rate is ordinary. */
+  /** Logs only if the concurrency limit is the cause, because a long wait for a rate is ordinary. */
   #logStandstill(): void {
     if (this.#held.size < this.#limits.concurrency) return;
     const holders = [...this.#held.values()].map(({ holder }) => holder);
@@ -299,7 +297,7 @@ class Limiter {
   }
 }
 
-/** The keys that run, by node. */
+/** The limiters that have a process, by node. */
 const running = new WeakMap<ProcessSystem, Set<Limiter>>();
 
 export const limiterLoads = (system: ProcessSystem): LimiterLoad[] =>
@@ -308,7 +306,7 @@ export const limiterLoads = (system: ProcessSystem): LimiterLoad[] =>
 /** The setup of a limiter. Returns its methods. */
 export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limits: Limits): Promise<object> {
   const limiter = new Limiter(self, parts, limits);
-  // Each new process would give the permit of a dead holder its full time again.
+  // The process must stay, because each new one would give the permit of a dead holder its full time again.
   parts.staysWhile = () => limiter.load.permits > 0;
   const { system } = parts.life.process;
   const all = running.get(system) ?? new Set();
@@ -317,8 +315,9 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
   self.onAlarm(() => limiter.rang());
   await limiter.start();
   return {
-    [ASK]: (holder: Holder, isRepeat: boolean, isCopy: boolean) => limiter.ask(holder, isRepeat, isCopy),
-    [RENEW]: (ticket: string, hasBegun: boolean) => limiter.renew(ticket, hasBegun),
-    [RELEASE]: (ticket: string, mayHaveBegun: boolean) => limiter.release(ticket, mayHaveBegun),
+    [ASK]: (holder: Holder, isRepeat: boolean, mayBeDuplicate: boolean) =>
+      limiter.ask(holder, isRepeat, mayBeDuplicate),
+    [RENEW]: (permitId: string, hasBegun: boolean) => limiter.renew(permitId, hasBegun),
+    [RELEASE]: (permitId: string, mayHaveBegun: boolean) => limiter.release(permitId, mayHaveBegun),
   };
 }

@@ -20,7 +20,9 @@ import { type StateCodec, whyUnsendable } from '../../storage/state-codec.ts';
 import { firstAlarm } from '../../storage/stored-alarms.ts';
 import { copyOf } from '../../term/copy.ts';
 import { type AlarmTime, Delays } from '../key/alarms.ts';
-import { EventFeed, type Feed, type FeedOptions, type FeedState, feedOwnerOf } from '../key/feed.ts';
+import { type DeathStore, KeyDeaths } from '../key/deaths/key-deaths.ts';
+import { EventFeed, feedOwnerOf } from '../key/feed.ts';
+import type { Feed, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
 import type { Leave } from '../key/key-machine.ts';
 import type { KeyState } from '../key/key-state.ts';
@@ -48,10 +50,11 @@ function exactCopy({ deaths: _, ...envelope }: Envelope): Envelope | undefined {
   }
 }
 
-export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwner {
+export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore, RemovalOwner {
   readonly life: Life;
   readonly owner: StateOwner;
   readonly alarms: KeyAlarms;
+  readonly deaths: KeyDeaths;
   actor: Behaviour | undefined;
   /**
    * The state that the last process has left. Until the program calls `onSave`, it is also the state of this
@@ -80,7 +83,8 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
   constructor(life: Life, owner: StateOwner) {
     this.life = life;
     this.owner = owner;
-    this.alarms = new KeyAlarms(life, owner, this);
+    this.deaths = new KeyDeaths(life, owner, this);
+    this.alarms = new KeyAlarms(life, owner, this, this.deaths);
   }
 
   // ---- The start ----
@@ -136,7 +140,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
     const loaded = this.#saved;
     // A statechart makes its timers from its state.
     if (typeof program === 'function' && loaded !== undefined) this.alarms.load(loaded);
-    this.#copy = this.alarms.deaths?.stored() && { envelope: exactCopy(loaded!) };
+    this.#copy = this.deaths.counts?.stored() && { envelope: exactCopy(loaded!) };
     this.#saved = upgraded(loaded, options, this.life.fullKey);
     this.alarms.forgetFailures();
     const result = this.runHandler(() => {
@@ -239,7 +243,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
 
   /** Whether a statechart has work that the end of the process would cancel, or an alarm has a mark. */
   get isWorking(): boolean {
-    return this.#kept?.isBusy() === true || this.alarms.deaths?.hasTrials === true;
+    return this.#kept?.isBusy() === true || this.deaths.counts?.hasTrials === true;
   }
 
   async check(): Promise<void> {
@@ -419,7 +423,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
     const wakeMs = this.#kept?.wakeMs();
     const alarms = this.alarms.saved() ?? { alarms: wakeMs === undefined ? {} : { [KEPT]: wakeMs } };
     const state = this.#read === undefined ? this.#saved?.state : this.#read();
-    return { state, version, ...alarms, ...this.alarms.savedDeaths() };
+    return { state, version, ...alarms, ...this.deaths.saved() };
   }
 
   async storeDeaths(): Promise<void> {
@@ -427,8 +431,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, RemovalOwne
     await stored?.settled();
     const envelope = this.life.process.alive ? this.#copy?.envelope : undefined;
     // The next save reports a failure. Without a copy, a newer save may be on its way.
-    if (envelope !== undefined)
-      await stored!.save({ ...envelope, ...this.alarms.savedDeaths() }).catch(() => {});
+    if (envelope !== undefined) await stored!.save({ ...envelope, ...this.deaths.saved() }).catch(() => {});
     else await stored?.settled();
   }
 

@@ -22,6 +22,7 @@ import { cut } from '../../term/print.ts';
 import { valueText } from '../../term/value-text.ts';
 import { taskIn, taskOfAlarm, whyStuck } from '../key/deaths/work.ts';
 import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { hasAttempts, phaseOf } from '../tasks/step-machine.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { Host } from './host.ts';
 import type { Search } from './search/index.ts';
@@ -180,7 +181,7 @@ export class TaskView {
   /** Returns the tasks of these keys that have a step which waits for its turn on this node. */
   queued(entity: string, keys: readonly string[]): [key: string, task: string][] {
     return keys.flatMap((key) => {
-      const ids = this.#hosted.get(entity)?.keyProcessOf(unescaped(key))?.state.alarms.deaths?.queued() ?? [];
+      const ids = this.#hosted.get(entity)?.keyProcessOf(unescaped(key))?.state.deaths.counts?.queued() ?? [];
       return ids.flatMap((id) => taskIn(id) ?? []).map((task): [string, string] => [key, task]);
     });
   }
@@ -307,19 +308,17 @@ const receiverOf = ({ to, awaits }: { readonly to?: string | undefined; readonly
 const limiterOf = (step: StepRecord | undefined): Pick<TaskRow, 'limiter'> =>
   step?.asksMs !== undefined ? { limiter: escaped(step.limiter!) } : {};
 
-const isAttempted = (kind: StepKind): boolean => kind === 'step' || kind === 'call';
-
 /** A step says more than the sleep that it races with. */
 function currentStep({ steps }: StoredTask): StepRecord | undefined {
   const rank = ({ kind, awaits, asksMs, failures = 0 }: StepRecord): number =>
-    awaits || asksMs ? 2 : isAttempted(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
+    awaits || asksMs ? 2 : hasAttempts(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
   return steps.filter(({ end }) => end === undefined).sort((one, other) => rank(other) - rank(one))[0];
 }
 
 function stepRowOf(task: StoredTask, step: StepRecord, characters: number): StepRow {
   const { index, kind, beganMs, dueMs, failures = 0, end } = step;
   const status = end === undefined ? openStatus(task, step) : endStatus(kind, end);
-  const hasResult = status === 'done' && (isAttempted(kind) || kind === 'update') && end!.value !== undefined;
+  const hasResult = status === 'done' && (hasAttempts(kind) || kind === 'update') && end!.value !== undefined;
   const error = end?.outcome === 'error' ? (end!.value as { readonly message: string }).message : step.error;
   return {
     number: index + 1,
@@ -373,9 +372,7 @@ function runRowOf(
 
 function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {
   if (task.status === 'stuck') return labelOf(step) === task.step ? 'stuck' : 'stopped';
-  return isAttempted(step.kind) && step.dueMs === undefined && !step.awaits && !step.asksMs
-    ? 'running'
-    : 'waiting';
+  return phaseOf(step) === 'running' ? 'running' : 'waiting';
 }
 
 function endStatus(kind: StepKind, { outcome, value }: StepEnd): StepRow['status'] {

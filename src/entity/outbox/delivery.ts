@@ -4,7 +4,6 @@
  */
 
 import { show, wrongOption } from '../../checks.ts';
-import { BeamishError, EncodeError, ExitError, OptionsError } from '../../errors.ts';
 import {
   addressOf,
   type Caller,
@@ -12,26 +11,14 @@ import {
   type Durable,
   describeDestination,
   EntityAddress,
-  IDEMPOTENCY_BEGUN,
-  IDEMPOTENCY_FORGOTTEN,
   Once,
   OWN_METHOD,
   type ProcessSystem,
-  QUEUES_BEHIND_ANCESTOR,
 } from '../../process/index.ts';
 import { storable } from '../state/shadow.ts';
 
-/** Longer than a failover. */
+/** The timeout of one attempt, which is longer than a failover. */
 export const DELIVERY_MS = 20_000;
-
-/** The signals between a parent and its child. `../durable/own-methods.ts` takes them. */
-export const CHILD_ENDED = `${OWN_METHOD}ended`;
-export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
-export const ASK_CHILD = `${OWN_METHOD}child`;
-export const CHILD_LOST = `${OWN_METHOD}lost`;
-
-/** Why a parent gets no outcome. With an `error`, the child has one, and goes on trying to deliver it. */
-export type Loss = { readonly child: 'unknown' | 'ended' } | { readonly error: string };
 
 export interface Message {
   readonly to: string;
@@ -46,12 +33,16 @@ export interface Delivery extends Durable {
   readonly signal?: AbortSignal;
 }
 
-/** Not a process, so a key may send to itself, and not `system.outside`, for which a drain would wait. */
+/**
+ * Returns a caller for deliveries. The key's own process would deadlock when the key sends to itself, and a
+ * drain would wait for the calls of `system.outside`.
+ */
 export const callerOn = (system: ProcessSystem): Caller => ({
   pid: system.outside.pid,
   pendingCalls: undefined,
 });
 
+/** Makes one attempt, and resolves with the receiver's answer. */
 export function deliver(
   system: ProcessSystem,
   caller: Caller,
@@ -63,23 +54,17 @@ export function deliver(
   return system.ask(caller, addressOf(to), method, args, { once, timeout, ...(signal && { signal }) });
 }
 
-/** Whether another attempt with the same idempotency key would fail in the same way. */
-export function isFinal(error: unknown): boolean {
-  if (error instanceof OptionsError || error instanceof EncodeError) return true;
-  const reasons: unknown[] = [IDEMPOTENCY_BEGUN, IDEMPOTENCY_FORGOTTEN, QUEUES_BEHIND_ANCESTOR];
-  return error instanceof ExitError && reasons.includes(error.reason);
+/** Returns the active span for storage. The later lines are left out, because they may have baggage. */
+export function traceOf({ tracing }: ProcessSystem): string | undefined {
+  const span = tracing?.active();
+  return span && tracing!.toText(span).split('\n', 1)[0];
 }
 
 /**
- * Returns the `sinceMs` for the next attempt. A receiver that has refused a call as too old must do so again,
- * also after a deploy that raises its `idempotencyTtl`.
+ * Returns the stored form of an entity's address, such as `order/42`.
+ * @param what - the kind of address that the error asks for
+ * @throws OptionsError
  */
-export const sinceAfter = (error: unknown, sinceMs: number): number =>
-  error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN ? Number.MIN_SAFE_INTEGER : sinceMs;
-
-export const hasNotRun = (error: unknown): boolean => error instanceof BeamishError && !error.mayHaveRun;
-
-/** Returns its text. @param what - ends the error @throws OptionsError */
 export function addressIn(option: string, address: unknown, what: string): string {
   if (address instanceof EntityAddress) return storable(describeDestination(address), 'the key');
   const got =
@@ -87,7 +72,7 @@ export function addressIn(option: string, address: unknown, what: string): strin
   throw wrongOption(option, `the address of ${what}`, got);
 }
 
-/** Libraries call these on any object, as in `JSON.stringify`. */
+/** Libraries such as `JSON.stringify` probe any object for these names, which must send no message. */
 const isNoMethod = (name: string): boolean =>
   name in Object.prototype || ['toJSON', 'asymmetricMatch'].includes(name) || name.startsWith(OWN_METHOD);
 

@@ -8,7 +8,7 @@ import { isError } from '../../errors.ts';
 import { isOfSubclass } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
-import type { KeyParts } from '../tasks/owner.ts';
+import type { KeyParts } from './parts.ts';
 import type { Shadow } from './shadow.ts';
 
 const LARGE_BYTES = 1_000_000;

@@ -14,23 +14,17 @@
  * ```
  */
 import { checkText, isPlain, show, wrongOption } from '../../checks.ts';
+import type { FeedPosition } from '../../inbox.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
 import { decodeKey, encodePart } from '../../storage/key-order.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import { isTaskFeed } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
-import {
-  EventFeed,
-  type Feed,
-  type FeedEntry,
-  type FeedOptions,
-  type FeedOwner,
-  type FeedState,
-  KEEP_ALL,
-  keepIn,
-} from '../key/feed.ts';
+import { EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
+import type { FeedEntry, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { Due } from '../key/own-messages.ts';
 import type { AccessOwner } from './access/rules.ts';
+import { type PagedFeed, PagingReader, readPaged } from './feed-pages.ts';
 import type { Gate } from './gate.ts';
 import { RESERVED, type Rows } from './rows.ts';
 import { storable } from './shadow.ts';
@@ -66,7 +60,7 @@ interface Pages {
   last: number;
 }
 
-class AppendedFeed<T> extends EventFeed<T> {
+class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   readonly name: string;
   /** The number of the last event at the last commit point. */
   committed: number;
@@ -150,10 +144,14 @@ class AppendedFeed<T> extends EventFeed<T> {
     });
   }
 
-  override read(options: Parameters<Feed<T>['read']>[0] = {}): Promise<FeedEntry<T>[]> {
+  override read(options: ReadOptions = {}): Promise<FeedEntry<T>[]> {
     return this.#access.read(`the feed "${this.name}"`, (isLive) =>
-      this.readUpTo(isLive ? this.last : this.committed, options),
+      readPaged(this, isLive ? this.last : this.committed, options),
     );
+  }
+
+  override makeReader(after: FeedPosition, isFromNow: boolean): PagingReader<T> {
+    return new PagingReader(this, after, isFromNow);
   }
 
   /** Applies the options of a call of `self.feed()`. `rows` makes the feed paged. */
@@ -218,7 +216,7 @@ class AppendedFeed<T> extends EventFeed<T> {
     for (; pages.first < end; pages.first += 1) rows.delete(this.#table, encodePart(pages.first)!);
   }
 
-  override async load(from: number, to: number): Promise<FeedEntry<T>[]> {
+  async load(from: number, to: number): Promise<FeedEntry<T>[]> {
     if (to < from) return [];
     const listing = {
       from: encodePart(from)!,

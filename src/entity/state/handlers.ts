@@ -22,8 +22,11 @@ export type HandlersPhase = 'idle' | 'running' | 'awaiting' | 'closed';
 
 /** What happens at the end of one run of a handler. */
 export interface Handler {
-  /** `turn`: of a task. It awaits no code of the user, and has only one commit point. */
-  readonly kind?: 'setup' | 'turn' | 'onStop' | undefined;
+  /**
+   * - `call`: a call, a cast or a message.
+   * - `turn`: a task goes on. A turn awaits no code of the user, and has only one commit point.
+   */
+  readonly kind?: 'setup' | 'call' | 'turn' | 'onStop' | undefined;
   /** Must make the commit point. If it throws, the handler counts as failed. */
   returned(value: unknown): unknown;
   /** Called after the undo. */

@@ -2,10 +2,10 @@
  * Entities with the option `state`: their changes are stored without a call of `self.save()`, and nothing
  * that shows a change leaves the process before the change is durable.
  *
- * **A call.** `state-actor.ts` runs the method as a *handler* (`handlers.ts`), one at a time. Its end is a
+ * **A call.** The key's actor runs the method as a *handler* (`handlers.ts`), one at a time. Its end is a
  * *commit point* (`transaction.ts`): the state is compared with its shadow (`shadow.ts`), and the changes of
- * the other *parts* are taken with it: feeds, rows, alarms and tasks. If anything has changed, the commit
- * point gets the next number. The answer (`call.ts`), and the messages of the handler (`gated-self.ts`), wait
+ * the other *parts* are taken with it: feeds, rows, alarms and others. If anything has changed, the commit
+ * point gets the next number. The answer, and the messages of the handler, wait
  * at the *output gate* (`gate.ts`) until the storage has that number. The next handler starts at once.
  *
  * **A write.** `writer.ts` writes the last commit point, at the end of the turn or when the previous write
@@ -24,7 +24,10 @@
  * **A move.** The gate is emptied first. Then the storage has all that anybody has seen, so the next host
  * needs no state from this one.
  *
- * To store something new with the state, write a `Part` of the transaction, add it in `committed-state.ts`,
- * which builds all this and says what a write has, and let `self` reach it through `Access.change`.
+ * This folder knows nothing of the outbox or of tasks. They take part in commit points through `Part`
+ * (`transaction.ts`) and `WorkingPart` (`working-part.ts`), and use the key through `KeyParts`.
+ * `../durable/` puts all of them together.
  */
-export { CommittedState } from '../durable/committed-state.ts';
+export type { KeyParts } from './parts.ts';
+export type { Part } from './transaction.ts';
+export { GRACE_MS, type WorkingPart } from './working-part.ts';

@@ -22,9 +22,9 @@ import { describeThrown, Follower, type Process, RESUMES, type Resumable } from 
 import { StateCodec } from '../../storage/state-codec.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
+import type { Task } from '../tasks/interface.ts';
 import type { Gate } from './gate.ts';
 import { capture, copyFrom, isSame, type Shadow, storable } from './shadow.ts';
-import type { Task } from '../tasks/interface.ts';
 
 /** With more views, a pause follows each change that they get, so that they leave time for the handlers. */
 const MAX_UNPACED_VIEWS = 50;

@@ -1,15 +1,15 @@
-/** The parts of one key with `state` on which its outbox and the callers of its runs are built. */
+/** What one key with `state` offers to the layers above: the outbox, limiters and tasks. */
 import type { Receipt } from '../../storage/appended.ts';
-import type { KeyAlarms } from '../key/key-alarms.ts';
+import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
 import type { StateOwner } from '../key/life.ts';
 import type { Access } from './access/index.ts';
 import type { AccessOwner } from './access/rules.ts';
 import type { Feeds } from './feeds.ts';
 import type { KeptLists } from './kept-lists.ts';
 
-export interface BaseParts extends AccessOwner {
+export interface KeyParts extends AccessOwner {
   readonly owner: StateOwner;
-  readonly alarms: KeyAlarms;
+  readonly deaths: KeyDeaths;
   readonly access: Access;
   /** These two are made at their first use. */
   readonly feeds: Feeds;
@@ -18,9 +18,9 @@ export interface BaseParts extends AccessOwner {
   readonly fullKey: string;
   /** In milliseconds since 1970. */
   readonly nowMs: number;
-  /** Asks for a write of the last commit point, and of this receipt. It does not make the key exist. */
+  /** Asks for a write of the last commit point, and of this receipt. That does not make the key exist. */
   write(receipt?: Receipt): void;
-  /** Returns none that has expired. If the storage fails, it rejects, and the process restarts. */
+  /** Returns undefined for an expired receipt. If the storage fails, this rejects and the process restarts. */
   receiptOf(id: string): Promise<Receipt | undefined>;
   /** @param what - for the error @throws OptionsError if the entity has the option `merge` */
   refuseMerge(what: string): void;

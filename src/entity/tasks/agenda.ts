@@ -1,15 +1,21 @@
-/** Knows which open steps of a run a commit point must look at, so that its work does not grow with them. */
+/**
+ * Knows which open steps of a run a commit point must look at, so that a commit point costs no more in a run
+ * with thousands of open steps. `take` hands steps out, and the caller gives back with `keep` those that go on
+ * waiting. Any change of a record puts its step into `run.touched`, and so hands it out again.
+ */
 import { encodePart } from '../../storage/key-order.ts';
 import { entriesIn, type SortedMap, without, withValue } from '../../storage/sorted-map.ts';
 import type { StepRecord } from '../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
 
+/** When a step next needs a look: to ask its limiter again, to retry, or to end its wait. */
 const timeOf = ({ asksMs, dueMs }: StepRecord): number | undefined => asksMs ?? dueMs;
 
 export class Agenda {
   readonly #run: Run;
+  /** The indexes of the `until` steps, whose conditions each commit point checks. */
   readonly #conditions = new Set<number>();
-  /** By time. A step whose record has changed since no longer counts. */
+  /** By time and index. An entry is stale if its step has another record by now. */
   #timers: SortedMap<StepRecord>;
 
   constructor(run: Run) {
@@ -29,7 +35,7 @@ export class Agenda {
     return [...indexes].filter((index) => this.#run.open.has(index)).sort((one, other) => one - other);
   }
 
-  /** For a step that goes on waiting. */
+  /** Takes back a step that goes on waiting. */
   keep(step: StepRecord): void {
     const [{ kind, index }, dueMs] = [step, timeOf(step)];
     if (kind === 'until') this.#conditions.add(index);
@@ -37,6 +43,7 @@ export class Agenda {
       this.#timers = withValue(this.#timers, encodePart(dueMs)! + encodePart(index), step);
   }
 
+  /** The earliest time of a waiting step. Reading it drops the stale entries before that. */
   get dueMs(): number | undefined {
     for (const { key, value } of entriesIn(this.#timers)) {
       if (this.#run.steps[value.index] === value) return timeOf(value);

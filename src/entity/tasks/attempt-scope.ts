@@ -1,10 +1,11 @@
-/** Watches the calls of one attempt of a step, and logs two mistakes that would give a wrong result. */
+/**
+ * The async context of one attempt of a step. It watches the calls that the function makes, and logs two
+ * mistakes: two calls that share one idempotency key, and a call that middleware refuses for lack of a context.
+ */
 import type { TracedStep } from '../../platform/tracing.ts';
 import { describeDestination, isRefusal, isStream, type PendingCall } from '../../process/index.ts';
 import { StepScope } from '../state/scopes.ts';
-import type { RetryOptions } from './interface.ts';
-
-export type Retry = { readonly [Name in keyof RetryOptions]-?: NonNullable<RetryOptions[Name]> };
+import type { Retry } from './definition.ts';
 
 export interface Watched extends TracedStep {
   readonly fullKey: string;
@@ -17,7 +18,7 @@ export interface Watched extends TracedStep {
 }
 
 export class AttemptScope extends StepScope {
-  /** Only while the attempt lasts, because a pooled connection may keep its origin for ever. */
+  /** Cleared when the attempt ends, because a pooled connection may keep this scope in memory for ever. */
   #watch: { readonly step: Watched; readonly answered: Set<string>; isRefused: boolean } | undefined;
 
   watch(step: Watched | undefined): void {
@@ -29,7 +30,7 @@ export class AttemptScope extends StepScope {
     return this.#watch?.step;
   }
 
-  /** A second answer for one key is the first one again. After a failure, a second call is a retry. */
+  /** Warns if one receiver answers twice for one idempotency key. A second call after a failure is a retry. */
   override callEnded({ method, options, routed }: PendingCall, hasFailed: boolean, outcome: unknown): void {
     if (this.#watch === undefined || method === undefined) return;
     if (hasFailed) {
@@ -50,6 +51,7 @@ export class AttemptScope extends StepScope {
     answered.add(id);
   }
 
+  /** Warns, once per attempt, if middleware has refused a call of a run that has no context. */
   failed(error: unknown, what: string): void {
     const watch = this.#watch;
     if (watch?.step.noContext === undefined || watch.isRefused || !isRefusal(error)) return;

@@ -1,8 +1,13 @@
 /**
- * The function of a task in one process. It matches the calls of `step`, `update`, `sleep` and `until` with
- * the record of the run, gives them their results, and notices where the code breaks a rule.
+ * The user's function of a task, in one process, and the five functions that it gets. `turn.ts` drives it:
+ * `goOn` starts the body or gives it one result, and `rest` ends the turn.
  *
- * The body never sees such a fault as an error that it could catch: its waits just do not end.
+ * `step`, `call`, `sleep` and `until` only note a *wait*, and return its promise. `open-steps.ts` ends the
+ * steps behind those waits. `update` runs at once, as a part of the turn, after a savepoint that can undo it.
+ * `replay.ts` finds the record for each of these calls, and `result-order.ts` chooses the next result.
+ *
+ * If the code breaks a rule, the body gets a `problem`, and the run becomes stuck. The code never sees that as
+ * an error that it could catch: its waits just do not end.
  */
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
@@ -11,72 +16,39 @@ import { ReplyError, StepFailedError, stackOf } from '../../errors.ts';
 import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
 import { isPromise } from '../../platform/listeners.ts';
-import { type ProcessSystem, type ReplyParts, replyFrom } from '../../process/index.ts';
+import { type ReplyParts, replyFrom } from '../../process/index.ts';
 import { labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
-import type { KeyParts } from './owner.ts';
+import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
 import { storable } from '../state/shadow.ts';
 import type { Savepoint } from '../state/transaction.ts';
-import { RETRY_OPTIONS, type Result, refused, retryOf, returned } from './attempt.ts';
-import type { Retry } from './attempt-scope.ts';
 import { Cancelled, cancellation } from './cancellation.ts';
-import { addressIn, DELIVERY_MS, type Message, methodsAt } from '../outbox/delivery.ts';
-import type {
-  AddedOptions,
-  RetryOptions,
-  StepContext,
-  StepOptions,
-  TaskContext,
-  TaskOptions,
-} from './interface.ts';
-import type { Originals } from './originals.ts';
-import { outcomeOf, Unasked, Waiting } from './outcomes.ts';
+import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
+import type { AddedOptions, RetryOptions, StepOptions, TaskContext } from './interface.ts';
+import type { TaskOwner } from './owner.ts';
+import { Replay } from './replay.ts';
+import { ResultOrder } from './result-order.ts';
+import { exhaustionOf, type Problem, type Result, refused, returned } from './results.ts';
 import type { Run } from './run.ts';
+import { awaitsChild, hasAttempts } from './step-machine.ts';
+import { endingErrorOf, UnawaitedSteps, WaitPromise } from './unawaited.ts';
 import { UpdateCopies } from './update-copies.ts';
-
-export interface TaskCode {
-  readonly body: (context: TaskContext<object>, ...args: unknown[]) => unknown;
-  readonly retry: Retry;
-  /** The option `context`. */
-  readonly keepsContext: boolean;
-  readonly overlap: NonNullable<TaskOptions['overlap']>;
-  readonly keep: number;
-}
-
-export interface BodyOwner {
-  readonly state: KeyParts;
-  readonly system: ProcessSystem;
-  readonly originals: Originals;
-  /** Asks for a turn. */
-  readonly wake: () => void;
-}
-
-/** Why a task is stuck. `cause` is for the log. */
-export interface Problem {
-  readonly text: string;
-  readonly step?: string | undefined;
-  readonly cause?: unknown;
-  /** Set if the cause is the error of the step's last attempt. */
-  readonly isExhausted?: true;
-}
-
-/** What the code says about an open step. */
-export type Plan =
-  | (Message & { readonly kind: 'call'; readonly retry: Retry })
-  | {
-      readonly kind: 'step';
-      readonly run: (context: StepContext) => unknown;
-      readonly retry: Retry;
-      readonly limiter: string | undefined;
-    }
-  | { readonly kind: 'until'; readonly condition: (state: object) => unknown }
-  | { readonly kind: 'sleep' };
 
 interface Wait {
   readonly plan: Plan;
-  readonly promise: Waiting;
-  readonly give: (result: () => unknown) => void;
+  readonly promise: WaitPromise;
+  /** Settles the promise with what `result` returns or throws. */
+  readonly settle: (result: () => unknown) => void;
+}
+
+/** How the function has ended. */
+interface End {
+  /** An uncaught `ReplyError`, cancellation or `StepFailedError`. Any other error is a problem. */
+  readonly error?: Error;
+  readonly value?: unknown;
+  /** `ResultOrder.given` at that moment. */
+  readonly given: number;
 }
 
 const ignore = (): void => {};
@@ -88,206 +60,104 @@ const FOREIGN_AWAIT =
 const CHANGED_ORIGINAL =
   'the body changes an object through a reference that it has kept, but the state has a copy of it. Write update(name, (state) => …), or store the object again before the next await';
 
+const CHANGED_STATE =
+  'the body changes the state through a reference that it has kept, and would do so again after a restart. Write update(name, (state) => …)';
+
 export class Body extends TaskBodyScope implements RejectionOwner {
   /** The waits that have not got their result, by the index of their step. */
   readonly waits = new Map<number, Wait>();
-  /** The new steps of this turn. Updates and skipped steps have their result at once. */
-  readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
+  /** The first broken rule. From then on, the body gets no results. */
   problem: Problem | undefined;
-  /** `error`: an uncaught `ReplyError`, cancellation or `StepFailedError`. */
-  end: { readonly error?: Error; readonly value?: unknown; readonly given: number } | undefined;
-  /** The label of the last step that has thrown. */
+  end: End | undefined;
+  /** The label of the last step that has thrown an error into the body. */
   thrownBy: string | undefined;
   readonly cancelled = new Cancelled();
   readonly #run: Run;
   readonly #code: TaskCode;
-  readonly #state: KeyParts;
-  readonly #system: ProcessSystem;
-  readonly #wake: () => void;
+  readonly #owner: TaskOwner;
+  readonly #order: ResultOrder;
+  readonly #replay: Replay;
   readonly #copies: UpdateCopies;
-  readonly #counts = new Map<string, number>();
-  readonly #visited = new Set<number>();
-  /** The waits whose steps have ended. */
-  readonly #ready: number[] = [];
-  #isSorted = true;
-  /** The waits that a deploy has inserted. Those that follow one of them in its branch take its place. */
-  readonly #inserted: number[] = [];
-  /** The part of `#inserted` that was called since the last result. */
-  #fresh = { at: 0, count: 0 };
-  /** All recorded steps before this index are visited. */
-  #caughtUp = 0;
-  /** The highest `order` of the results that it has got, plus one. */
-  #given = 0;
-  readonly #unasked = new Unasked();
-  #hasStarted = false;
-  #isDone = false;
-  /** After the last update. Undefined between turns. */
+  readonly #unawaited = new UnawaitedSteps();
+  /** `done`: the function has returned, and its run ends with that value. */
+  #phase: 'new' | 'started' | 'done' = 'new';
+  /** The key after the last update. Undefined between turns, when no code of the body may run. */
   #savepoint: Savepoint | undefined;
+  /** The label of the update whose function is on the stack. */
   #updating: string | undefined;
 
-  constructor(run: Run, code: TaskCode, { state, system, originals, wake }: BodyOwner) {
-    super(state.life.process.pid);
-    this.#copies = new UpdateCopies(state.life, originals);
+  constructor(run: Run, code: TaskCode, owner: TaskOwner) {
+    super(owner.parts.life.process.pid);
     this.#run = run;
     this.#code = code;
-    this.#state = state;
-    this.#system = system;
-    this.#wake = wake;
+    this.#owner = owner;
+    this.#order = new ResultOrder(run);
+    this.#replay = new Replay(run, owner.parts, this.#order, (text, step) => this.#fail(text, step));
+    this.#copies = new UpdateCopies(owner.parts.life, owner.originals);
   }
 
-  // ---- For `Task` ----
+  // ---- Where the body stands ----
+
+  get begun(): Replay['begun'] {
+    return this.#replay.begun;
+  }
+
+  get unvisited(): StepRecord | undefined {
+    return this.#replay.unvisited;
+  }
+
+  /** The first `sleep` or `until` whose promise the body has not used. */
+  get unawaited(): StepRecord | undefined {
+    return this.#unawaited.firstWait;
+  }
 
   get isUpdating(): boolean {
     return this.#updating !== undefined;
   }
 
   get canGoOn(): boolean {
-    return !this.#hasStarted || this.#nextReady() >= 0;
+    return this.#phase === 'new' || this.#order.hasNext(this.unvisited);
   }
 
-  /**
-   * Whether the body has ended, and the open steps may be aborted, as the losers of a race are. Those that it
-   * has never awaited, or has begun just before its end, are no losers. Nor is a compensation in another
-   * branch, or a child of a cancelled run, unless the key is being removed.
-   */
+  /** Whether the function has ended, and the run may end too, which aborts its open steps. */
   get isOver(): boolean {
-    const { end } = this;
+    const [{ end }, { steps }] = [this, this.#run];
     if (end === undefined) return false;
-    const steps = [...this.waits].filter(([, { plan }]) => 'retry' in plan);
-    // A removal ends these waits anyway. The run ends as an uncancelled one, so its caller gets the outcome.
-    const cancel = this.#state.transaction.endsTasks ? undefined : this.#run.head.cancel;
-    if (cancel && steps.some(([index]) => this.#run.steps[index]?.awaits)) return false;
-    if (cancel?.isThrown) return steps.length === 0 && !this.canGoOn;
-    const isLoser = ([index, { promise }]: (typeof steps)[number]): boolean =>
-      promise.isAwaited && (this.#run.steps[index]?.given ?? end.given) < end.given;
-    return end.error !== undefined || steps.every(isLoser);
+    const open = [...this.waits].filter(([, { plan }]) => hasAttempts(plan.kind));
+    // A removal ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the outcome.
+    const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
+    // A cancelled run waits for its children, and for the steps that compensate in other branches.
+    if (cancelPhase !== 'none' && open.some(([index]) => steps[index] && awaitsChild(steps[index])))
+      return false;
+    if (cancelPhase === 'thrown') return open.length === 0 && !this.canGoOn;
+    // A step has lost a race if the body awaited it, and then went on with another result. A step that the
+    // body never awaited, or began after its last result, must finish first.
+    const hasLostRace = ([index, { promise }]: (typeof open)[number]): boolean =>
+      promise.isAwaited && (steps[index]?.given ?? end.given) < end.given;
+    return end.error !== undefined || open.every(hasLostRace);
   }
 
-  /**
-   * The first recorded step that the body has not asked for. After a rollback, skipped ones are not missed.
-   */
-  get unvisited(): StepRecord | undefined {
-    const { steps } = this.#run;
-    while (this.#visited.has(this.#caughtUp) || steps[this.#caughtUp]?.end?.outcome === 'skipped')
-      this.#caughtUp += 1;
-    return steps[this.#caughtUp];
+  // ---- A turn ----
+
+  /** Called when a step has ended. If the body has not reached that step yet, `#wait` notices the end. */
+  stepEnded(index: number): void {
+    if (this.waits.has(index)) this.#order.addReady(index);
   }
 
-  /** The first `sleep` or `until` whose promise the body has not used. */
-  get unawaited(): StepRecord | undefined {
-    return this.#unasked.wait;
-  }
-
-  /** Called when the step of a wait has ended. */
-  ready(index: number): void {
-    const orderOf = (one: number): number => this.#run.steps[one]!.end!.order;
-    if (this.#ready.length > 0 && orderOf(this.#ready.at(-1)!) > orderOf(index)) this.#isSorted = false;
-    this.#ready.push(index);
-  }
-
-  /** Starts the body, or gives it the next result. Its code runs in the microtasks that follow. */
+  /** Starts the body, or gives it the next result. The body's code runs in the microtasks that follow. */
   goOn(): void {
-    assert(this.#state.handlers.running?.kind === 'turn', 'a body runs only in a turn');
+    const { parts, system } = this.#owner;
+    assert(parts.handlers.running?.kind === 'turn', 'a body runs only in a turn');
     assert(this.canGoOn && this.problem === undefined, 'a body goes on only with a result');
-    this.#savepoint ??= this.#state.transaction.savepoint();
-    const goOn = (): void => (this.#hasStarted ? this.#giveNext() : this.#start());
-    const rejections = this.#system.watchRejections();
+    this.#savepoint ??= parts.transaction.savepoint();
+    const goOn = (): void => (this.#phase === 'new' ? this.#start() : this.#giveNext());
+    const rejections = system.watchRejections();
     if (rejections === undefined) goOn();
     else rejections.run(this, goOn, undefined);
   }
 
-  /**
-   * A helper of the body has failed, and the body may await it later. That must not end the program, because
-   * each new process would do it again.
-   */
-  unhandledRejection(error: unknown): void {
-    const text = 'a function that the body has not awaited has thrown';
-    const { name } = this.#run.head;
-    if (outcomeOf(error) !== undefined) {
-      this.#unasked.ofHelper(error);
-      // Node.js reports the rejections of the last turn only after its commit point.
-      if (this.#isDone) this.#unasked.check(this.#state, name);
-    } else if (this.problem === undefined) this.#fail(text, undefined, error);
-    else if (this.end !== undefined)
-      this.#system.logger.oncePerMinute(
-        'process',
-        `rejection ${name}`,
-        `the task "${name}" of ${this.#state.fullKey} has ended, and ${text}: ${stackOf(error)}`,
-        error,
-      );
-  }
-
-  /**
-   * Returns the place in `#ready` of the result that comes next, or -1. It is the recorded order, unless an
-   * inserted wait holds up a branch that had gone further by then. Otherwise another branch would overtake
-   * it, win its race, or take its numbered names. For the same reason, inserted waits of a kind keep their
-   * order.
-   */
-  #nextReady(): number {
-    const { steps } = this.#run;
-    const orderOf = (index: number): number => steps[index]!.end!.order;
-    if (this.#ready.length === 0) return -1;
-    if (!this.#isSorted) this.#ready.sort((one, other) => orderOf(one) - orderOf(other));
-    this.#isSorted = true;
-    if (this.#inserted.length === 0 || (this.unvisited?.given ?? Infinity) > orderOf(this.#ready[0]!))
-      return 0;
-    const firsts = new Map<StepKind, number>();
-    for (const index of this.#inserted.toReversed()) firsts.set(this.waits.get(index)!.plan.kind, index);
-    return this.#ready.findIndex((index) => [...firsts.values()].includes(index));
-  }
-
-  #giveNext(): void {
-    const step = this.#run.steps[this.#ready.splice(this.#nextReady(), 1)[0]!]!;
-    this.#given = Math.max(this.#given, step.end!.order + 1);
-    const at = step.isInserted ? this.#inserted.indexOf(step.index) : this.#inserted.length;
-    this.#inserted.splice(at, 1);
-    this.#fresh = { at, count: 0 };
-    this.waits.get(step.index)!.give(() => this.#resultOf(step, step.end!));
-    this.waits.delete(step.index);
-  }
-
-  /** Ends a turn, and checks the place at which the body has come to rest. */
-  rest(): void {
-    if (this.#savepoint !== undefined) this.#checkUntouched();
-    if (this.#savepoint !== undefined && this.#copies.hasChangedOriginal(this.#savepoint.shadow))
-      this.#fail(CHANGED_ORIGINAL);
-    this.#savepoint = undefined;
-    if (this.end === undefined && this.waits.size === 0) this.#fail(FOREIGN_AWAIT);
-    if (!this.isOver) return;
-    const { unvisited } = this;
-    if (unvisited !== undefined) this.#strayed('ends', unvisited, '');
-    if (this.problem !== undefined || this.end!.error !== undefined) return;
-    const lost = this.#unasked.check(this.#state, this.#run.head.name);
-    this.#isDone = lost === undefined;
-    if (lost === undefined) return;
-    // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
-    if (this.#run.head.cancel?.isThrown === false) this.end = { error: cancellation(this.#run), given: 0 };
-    else this.#fail(lost.text, lost.step, lost.cause);
-  }
-
-  /** The run has ended, is stuck or has lost its process. */
-  close(): void {
-    this.problem ??= { text: 'the run is over' };
-    this.#copies.close();
-    this.#savepoint = undefined;
-  }
-
-  override get lasts(): boolean {
-    return this.end === undefined;
-  }
-
-  override refuse(what: string, cure: string): void {
-    this.#fail(`the body ${what}, which would differ or be repeated after a restart. ${cure}`);
-  }
-
-  #fail(text: string, step?: string, cause?: unknown): void {
-    if (this.problem !== undefined) return;
-    this.problem = { text, step, cause };
-    this.#wake();
-  }
-
   #start(): void {
-    this.#hasStarted = true;
+    this.#phase = 'started';
     const context = {
       step: this.#step,
       update: this.#update,
@@ -296,48 +166,124 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       call: this.#call,
     };
     const args = copyOf(this.#run.head.args);
-    const end = (how: { readonly error?: Error; readonly value?: unknown }): void => {
+    const end = (how: Omit<End, 'given'>): void => {
+      // Outside of a turn, only a foreign promise can have let the function go on.
       if (this.#savepoint === undefined) this.#fail(FOREIGN_AWAIT);
-      this.end = { ...how, given: this.#given };
+      this.end = { ...how, given: this.#order.given };
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
-    // The sends of its updates continue the trace.
-    const { tracing } = this.#system;
+    // The sends of the body's updates continue the trace of its start.
+    const { tracing } = this.#owner.system;
     const span = this.#run.head.trace && tracing?.fromText(this.#run.head.trace);
     inContext(this.#run.context, () => this.run(span ? () => tracing!.within(span, body) : body)).then(
       (value) => end({ value }),
-      (error) => {
-        const outcome = outcomeOf(error);
-        if (outcome !== undefined) end({ error: outcome });
-        else this.#fail('the body has thrown', undefined, error);
+      (thrown) => {
+        const error = endingErrorOf(thrown);
+        if (error !== undefined) end({ error });
+        else this.#fail('the body has thrown', undefined, thrown);
       },
     );
   }
 
+  #giveNext(): void {
+    const step = this.#order.takeNext(this.unvisited);
+    this.waits.get(step.index)!.settle(() => this.#resultOf(step, step.end!));
+    this.waits.delete(step.index);
+  }
+
+  /** Returns or throws what the body gets for a step. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
     if (outcome === 'value') return copyOf(value);
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
-    this.#unasked.excuseWaits();
+    this.#unawaited.excuseWaits();
     if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
     if (outcome === 'exhausted')
       throw new StepFailedError(`${exhaustionOf(step)}: ${step.error}`, labelOf(step), step.failures!);
     throw replyFrom(copyOf(value as ReplyParts));
   }
 
-  // ---- For the user's code ----
+  /** Ends a turn, and checks the place at which the body has come to rest. */
+  rest(): void {
+    if (this.#savepoint !== undefined) {
+      this.#checkStateUntouched();
+      if (this.#copies.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
+    }
+    this.#savepoint = undefined;
+    if (this.end === undefined && this.waits.size === 0) this.#fail(FOREIGN_AWAIT);
+    if (!this.isOver) return;
+    this.#replay.checkEnd();
+    if (this.problem !== undefined || this.end!.error !== undefined) return;
+    const lost = this.#unawaited.check(this.#owner, this.#run);
+    if (lost === undefined) this.#phase = 'done';
+    // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
+    else if (this.#run.cancelPhase === 'requested') this.end = { error: cancellation(this.#run), given: 0 };
+    else this.#fail(lost.text, lost.step, lost.cause);
+  }
+
+  /** Called when the run has ended, is stuck or has lost its process. */
+  close(): void {
+    this.problem ??= { text: 'the run is over' };
+    this.#copies.close();
+    this.#savepoint = undefined;
+  }
+
+  // ---- Broken rules ----
+
+  #fail(text: string, step?: string, cause?: unknown): void {
+    if (this.problem !== undefined) return;
+    this.problem = { text, step, cause };
+    this.#owner.wake();
+  }
+
+  override get lasts(): boolean {
+    return this.end === undefined;
+  }
+
+  /** Called when the body uses `self` outside of an update. */
+  override refuse(what: string, cure: string): void {
+    this.#fail(`the body ${what}, which would differ or be repeated after a restart. ${cure}`);
+  }
+
+  /**
+   * Called when an async helper of the body has failed, and nothing awaits it yet. That must not end the
+   * program, because each new process would replay the body and end again.
+   */
+  unhandledRejection(error: unknown): void {
+    const text = 'a function that the body has not awaited has thrown';
+    const [{ name }, { parts, system }] = [this.#run.head, this.#owner];
+    if (endingErrorOf(error) !== undefined) {
+      this.#unawaited.helperFailed(error);
+      // Node.js reports the rejections of the last turn only after that turn's commit point.
+      if (this.#phase === 'done') this.#unawaited.check(this.#owner, this.#run);
+    } else if (this.problem === undefined) this.#fail(text, undefined, error);
+    else if (this.end !== undefined)
+      system.logger.oncePerMinute(
+        'process',
+        `rejection ${name}`,
+        `the task "${name}" of ${parts.fullKey} has ended, and ${text}: ${stackOf(error)}`,
+        error,
+      );
+  }
+
+  #checkStateUntouched(): void {
+    if (this.problem === undefined && this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow))
+      this.#fail(CHANGED_STATE);
+  }
+
+  // ---- The functions that the user's code gets ----
 
   readonly #step = (name: string, run: never, options: StepOptions & AddedOptions = {}): Promise<unknown> => {
     const { limiter: given } = checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns', 'limiter']);
     const limiter =
       given === undefined ? undefined : addressIn('limiter', given, "a limiter, as in Model('acme')");
-    if (limiter !== undefined) this.#state.refuseMerge('a step with a limiter');
+    if (limiter !== undefined) this.#owner.parts.refuseMerge('a step with a limiter');
     const retry = retryOf(options, this.#code.retry);
     return this.#wait(name, { kind: 'step', run: checkFunction('run', run), retry, limiter }, options);
   };
 
   readonly #call = (name: string, to: unknown, options: RetryOptions & AddedOptions = {}): object => {
-    this.#state.refuseMerge('a task with call()');
+    this.#owner.parts.refuseMerge('a task with call()');
     checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
     const retry = retryOf(options, { ...this.#code.retry, timeout: DELIVERY_MS });
     const awaited = (): void =>
@@ -362,26 +308,27 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#wait(name, plan, options, checkDuration('timeout', timeout));
   };
 
-  #wait(name: string, plan: Plan, options: AddedOptions, ms = Number.POSITIVE_INFINITY): Promise<unknown> {
+  #wait(name: string, plan: Plan, options: AddedOptions, ms?: number): Promise<unknown> {
     const step = this.#visit(plan.kind, name, options, ms);
     if (step === undefined) return never();
-    let give!: Wait['give'];
-    const promise = new Waiting((resolve, reject) => {
-      give = (result) => {
+    let settle!: Wait['settle'];
+    const promise = new WaitPromise((resolve, reject) => {
+      settle = (result) => {
         try {
           resolve(result());
         } catch (error) {
-          // A step may fail while the body still awaits another one.
+          // A step may fail while the body still awaits another one, which must be no unhandled rejection.
+          // The method of the base class does not count as an `await`.
           Promise.prototype.then.call(promise, undefined, ignore);
-          this.#unasked.ofStep(step, promise, error);
+          this.#unawaited.stepFailed(step, promise, error);
           reject(error);
         }
       };
     });
-    this.waits.set(step.index, { plan, promise, give });
-    if (!('retry' in plan)) this.#unasked.ofWait(step, promise);
-    if (step.isInserted) this.#inserted.splice(this.#fresh.at + this.#fresh.count++, 0, step.index);
-    if (step.end !== undefined) this.ready(step.index);
+    this.waits.set(step.index, { plan, promise, settle });
+    if (!hasAttempts(plan.kind)) this.#unawaited.addWait(step, promise);
+    if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
+    if (step.end !== undefined) this.#order.addReady(step.index);
     else this.#run.touched.add(step.index);
     return promise;
   }
@@ -389,49 +336,55 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #update = (name: string, change: (state: object) => unknown, options: AddedOptions = {}) => {
     checkFunction('change', change);
     const step = this.#visit('update', name, checkOptions('', options, ['oldRuns']));
+    // An update without a recorded end is the step that `#visit` has just begun.
     const begun = this.begun.at(-1);
-    if (step !== undefined && step.end === undefined) begun!.result ??= this.#change(labelOf(step), change);
+    if (step !== undefined && step.end === undefined)
+      begun!.result ??= this.#runUpdate(labelOf(step), change);
     if (this.problem === undefined) return this.#resultOf(step!, step!.end ?? begun!.result!);
-    // Between turns, this may be a timer, whose error would end the program.
+    // In a turn, an error stops the body. Between turns the caller may be a timer, whose error would end the
+    // program.
     if (this.#savepoint !== undefined) throw new Error(this.problem.text);
     return undefined;
   };
 
-  #change(label: string, change: (state: object) => unknown): Result {
-    const { transaction, handlers } = this.#state;
-    let result: Result = { outcome: 'skipped' };
-    this.#checkUntouched();
+  #runUpdate(label: string, change: (state: object) => unknown): Result {
+    this.#checkStateUntouched();
     this.#copies.beforeUpdate();
     this.#updating = label;
     try {
-      try {
-        if (types.isAsyncFunction(change)) throw asynchronous();
-        const value = handlers.inside(() => change(transaction.value));
-        if (isPromise(value)) value.then(undefined, ignore);
-        if (isPromise(value)) throw asynchronous();
-        result = returned(value);
-        transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow, label);
-      } catch (error) {
-        if (!(error instanceof ReplyError)) throw error;
-        result = refused(error);
-        this.#savepoint!.undo();
-      }
-      this.#savepoint = transaction.savepoint(this.#savepoint);
+      const result = this.#changeState(label, change);
+      this.#savepoint = this.#owner.parts.transaction.savepoint(this.#savepoint);
+      return result;
     } catch (error) {
       this.#fail(`the update "${label}" has thrown`, label, error);
+      return { outcome: 'skipped' };
+    } finally {
+      this.#updating = undefined;
     }
-    this.#updating = undefined;
-    return result;
   }
 
-  #checkUntouched(): void {
-    if (this.problem === undefined && this.#state.transaction.isDirty(this.#savepoint!.shadow))
-      this.#fail(
-        'the body changes the state through a reference that it has kept, and would do so again after a restart. Write update(name, (state) => …)',
-      );
+  /** A `ReplyError` undoes the update, and is its result. Other errors pass. */
+  #changeState(label: string, change: (state: object) => unknown): Result {
+    const { transaction, handlers } = this.#owner.parts;
+    try {
+      if (types.isAsyncFunction(change)) throw asynchronous();
+      const value = handlers.inside(() => change(transaction.value));
+      if (isPromise(value)) {
+        value.then(undefined, ignore);
+        throw asynchronous();
+      }
+      const result = returned(value);
+      transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow, label);
+      return result;
+    } catch (error) {
+      if (!(error instanceof ReplyError)) throw error;
+      const result = refused(error);
+      this.#savepoint!.undo();
+      return result;
+    }
   }
 
-  /** Returns the record of this call. Undefined if the task is stuck. */
+  /** Returns the record for a call of the body, or undefined if the body has a problem. */
   #visit(kind: StepKind, name: string, { oldRuns }: AddedOptions, ms = Infinity): StepRecord | undefined {
     storable(checkText('name', name, `a name, as in ${kind}('charge', …)`), 'name');
     if (oldRuns !== undefined) checkOneOf('oldRuns', oldRuns, ['skip', 'run']);
@@ -441,71 +394,14 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
     else if (this.#savepoint === undefined) this.#fail(FOREIGN_AWAIT, name);
     if (this.problem !== undefined) return undefined;
-    const count = (this.#counts.get(name) ?? 0) + 1;
-    this.#counts.set(name, count);
-    const step = this.#run.find(name, count) ?? this.#begin({ kind, name, count }, oldRuns, ms);
-    // The result of a step is as good as that of a call.
-    const isAlike =
-      step.end !== undefined && [kind, step.kind].every((one) => one === 'step' || one === 'call');
-    if (step.kind !== kind && !isAlike)
-      this.#fail(
-        `"${labelOf(step)}" was recorded by ${step.kind}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
-        labelOf(step),
-      );
-    const twin = this.#fresh.count > 0 && !step.isInserted ? this.#run.find(name, count + 1) : undefined;
-    if (twin?.given === step.given)
-      this.#fail(
-        `an added step holds up one of the parallel branches that call "${name}", so they could swap their results. Add it before or after these branches, or to all of them`,
-        labelOf(step),
-      );
-    this.#visited.add(step.index);
+    const step = this.#replay.visit({ kind, name, oldRuns, ms });
     return this.problem === undefined ? step : undefined;
-  }
-
-  #begin(
-    call: Pick<StepRecord, 'kind' | 'name' | 'count'>,
-    oldRuns: string | undefined,
-    ms: number,
-  ): StepRecord {
-    const { unvisited } = this;
-    const beganMs = this.#state.nowMs;
-    const step: StepRecord = {
-      index: this.#run.steps.length + this.begun.length,
-      ...call,
-      beganMs,
-      given: this.#given,
-      ...(Number.isFinite(ms) && { dueMs: beganMs + ms }),
-      ...(unvisited && { isInserted: true }),
-    };
-    this.begun.push(unvisited && oldRuns === 'skip' ? { step, result: { outcome: 'skipped' } } : { step });
-    if (unvisited && oldRuns === undefined) {
-      const label = labelOf(step);
-      const options = "{ oldRuns: 'skip' } or { oldRuns: 'run' }";
-      // The stored results go to the first calls with this name, whichever of them is new.
-      const added =
-        step.count === 1
-          ? `If a deploy has added "${label}", give it ${options}. `
-          : `If a deploy has added a step "${step.name}", give it a name of its own, or an earlier one runs again, and ${options}. `;
-      this.#strayed(`begins the new step "${label}"`, unvisited, added);
-    }
-    return step;
-  }
-
-  #strayed(does: string, unvisited: StepRecord, advice: string): void {
-    const label = labelOf(unvisited);
-    this.#fail(
-      `the body ${does}, but has not reached the recorded step "${label}". ${advice}If a deploy or a rollback has renamed or removed "${label}", keep that name until the old runs have ended. Otherwise the body depends on something that no step or update has recorded`,
-      label,
-    );
   }
 }
 
-/** A time that has passed is no mistake: it is often the difference of two dates. */
+/** A negative duration counts as 0, because it is often the difference of two dates. */
 const checkDuration = (option: string, ms: number): number =>
   typeof ms === 'number' && ms < 0 ? 0 : checkMs(option, ms, Number.POSITIVE_INFINITY);
 
 const asynchronous = (): Error =>
   new TypeError('its function must be synchronous. Await a step first, and then update with its result');
-
-export const exhaustionOf = (step: StepRecord): string =>
-  `the step "${labelOf(step)}" has failed in attempt ${step.failures}`;

@@ -1,10 +1,10 @@
 /**
  * Gives the outcomes of runs to those who wait for them. `../../process/runs.ts` is the side of a client.
  *
- * Each caller of `run()` has a *ticket*: its idempotency key, or else a random id. While the run is open or
- * queued, its record has the ticket, and a repetition of the call finds it here. The commit point that ends
- * the run stores the outcome as the receipt of the ticket. A parent gets it as a signal of the outbox
- * instead.
+ * Each caller of `run()` has a *call id*: its idempotency key, or else a random id. While the run is open or
+ * queued, its record has that id, in the field `ticket`. The caller then reads a stream whose only item is the
+ * outcome, and opens that stream again after a move. The commit point that ends the run stores the outcome as
+ * a receipt under the call id. A parent gets the outcome through the outbox instead.
  */
 import { ExitError, ReplyError } from '../../errors.ts';
 import {
@@ -22,11 +22,13 @@ import type { Receipt } from '../../storage/appended.ts';
 import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
 import { copyOf } from '../../term/copy.ts';
 import { tuple } from '../../term/tuple.ts';
-import type { BaseParts } from '../state/parts.ts';
-import { CHILD_ENDED } from '../outbox/delivery.ts';
-import type { Outbox } from '../outbox/outbox.ts';
+import type { SendingParts } from '../outbox/index.ts';
+import type { Handler } from '../state/handlers.ts';
 
-/** The value of the receipt of a parent whose run has ended. Its outcome is in the outbox, or has arrived. */
+/** The system message to a parent's key: `(task, runId, index, outcome)`. */
+export const CHILD_ENDED = `${OWN_METHOD}ended`;
+
+/** The value in the receipt of a child that has ended. The outcome itself is in the outbox, or has arrived. */
 export const HAS_RUN = 'run';
 
 /** How long the receipt of `confirmUnknown` stays. */
@@ -49,21 +51,21 @@ export const outcomeIn = ({ outcome, value }: Receipt): RunOutcome | undefined =
 /**
  * What `task.run()` returns. A method that returns it gives its caller the outcome of that run.
  *
- * It has no `then`, so it passes `await` and `return` unchanged. To the engine it is a promise, because
- * `await` reads the `constructor` of a promise, and the `return` of an async function does not.
+ * The object has no `then`, so it passes `await` and `return` unchanged. It extends `Promise` only so that
+ * `onAwait` can warn of a mistaken `await`: that reads the `constructor` of a promise, and `return` does not.
  */
 export class StartedRun extends (Promise as new (executor: () => void) => object) {
   /** Undefined if nobody waits, as in a cast. */
-  readonly ticket: string | undefined;
+  readonly callId: string | undefined;
   /** The task. Undefined for a run that an earlier call has started. */
   readonly task: string | undefined;
   isUndone = false;
-  /** Until its method has returned. Middleware may await it. */
+  /** Set only until the method has returned, because middleware may rightly await the result. */
   onAwait: (() => void) | undefined;
 
-  constructor(ticket: string | undefined, task?: string) {
+  constructor(callId: string | undefined, task?: string) {
     super(() => {});
-    this.ticket = ticket;
+    this.callId = callId;
     this.task = task;
   }
 }
@@ -75,17 +77,30 @@ Object.defineProperty(Object.setPrototypeOf(StartedRun.prototype, Object.prototy
   },
 });
 
-/** The task that has the run of a ticket. */
-export interface RunOwner {
-  /** Undefined unless the task is stuck. */
-  whyStuck(ticket: string): string | undefined;
-  cancelRunOf(ticket: string, isAwaited: boolean): void;
+/** The handler of a call, a cast or a message. `../durable/call.ts` implements this. */
+export interface MethodCall extends Handler {
+  readonly kind: 'call';
+  /** Whether anybody gets the answer. False for a cast, a message, or a send of an outbox. */
+  readonly isAwaited: boolean;
+  /** What `task.run()` has thrown because its task was busy. */
+  busyError: ReplyError | undefined;
+  /** For `task.run()`. Returns who waits for the run with this id, and what the method must return. */
+  startsRun(task: string, id: string): readonly [StoredCaller | undefined, StartedRun];
 }
 
-type Parts = BaseParts & { readonly outbox: Outbox };
+export const isCall = (handler: Handler | undefined): handler is MethodCall => handler?.kind === 'call';
+
+/** The task that has the run of a call. */
+export interface RunOwner {
+  /** Undefined unless the task is stuck. */
+  whyStuck(callId: string): string | undefined;
+  /** @param isAwaited - false if the parent no longer wants the outcome */
+  cancelRunOf(callId: string, isAwaited: boolean): void;
+}
 
 type Ending = { readonly value: unknown } | { readonly error: unknown };
 
+/** The stream that one caller reads. */
 class Waiter extends Follower<unknown> implements Resumable {
   readonly [RESUMES]: string;
   readonly outlivesRemoval = true;
@@ -93,10 +108,10 @@ class Waiter extends Follower<unknown> implements Resumable {
   readonly #closed: () => void;
   #ending: Ending | undefined;
 
-  constructor(address: string, ticket: string, closed: () => void) {
+  constructor(address: string, callId: string, closed: () => void) {
     super();
     this[RESUMES] = address;
-    this.position = RUN_POSITION + ticket;
+    this.position = RUN_POSITION + callId;
     this.#closed = closed;
   }
 
@@ -122,41 +137,41 @@ const endingOf = ({ outcome, value }: RunOutcome): Ending =>
   outcome === 'value' ? { value: copyOf(value) } : { error: replyFrom(copyOf(value as ReplyParts)) };
 
 export class Callers {
-  readonly #state: Parts;
-  /** By ticket: the runs that are open or queued, as of the last commit point. */
+  readonly #parts: SendingParts;
+  /** By callId: the runs that are open or queued, as of the last commit point. */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
   readonly #waiters = new Map<string, Set<Waiter>>();
 
-  constructor(state: Parts) {
-    this.#state = state;
+  constructor(parts: SendingParts) {
+    this.#parts = parts;
   }
 
-  add({ ticket, call }: StoredCaller, owner: RunOwner): void {
-    this.#open.set(ticket, { call, owner });
+  add({ ticket: callId, call }: StoredCaller, owner: RunOwner): void {
+    this.#open.set(callId, { call, owner });
   }
 
-  find(ticket: string): { readonly call: string; readonly owner: RunOwner } | undefined {
-    return this.#open.get(ticket);
+  find(callId: string): { readonly call: string; readonly owner: RunOwner } | undefined {
+    return this.#open.get(callId);
   }
 
-  /** For a commit point. The value must never change. */
-  ended({ ticket, call, keepMs, parent }: StoredCaller, outcome: RunOutcome): void {
-    const state = this.#state;
-    const receipt = { id: ticket, call, untilMs: state.nowMs + keepMs };
-    this.#open.delete(ticket);
+  /** Stores and sends a run's outcome. Call this only during a commit, and do not change the value later. */
+  ended({ ticket: callId, call, keepMs, parent }: StoredCaller, outcome: RunOutcome): void {
+    const parts = this.#parts;
+    const receipt = { id: callId, call, untilMs: parts.nowMs + keepMs };
+    this.#open.delete(callId);
     if (parent) this.tell(parent, outcome);
-    if (parent !== undefined) state.write({ ...receipt, outcome: 'begun', value: HAS_RUN });
+    if (parent !== undefined) parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN });
     else
-      state.write({
+      parts.write({
         ...receipt,
         outcome: outcome.outcome === 'value' ? 'answer' : 'error',
         value: outcome.value,
       });
-    this.#give(ticket, () => endingOf(outcome));
+    this.#give(callId, () => endingOf(outcome));
   }
 
   tell({ address, task, run, index }: Parent, outcome: RunOutcome): void {
-    this.#state.outbox.signal(address, CHILD_ENDED, [task, run, index, outcome]);
+    this.#parts.outbox.addSystemMessage(address, CHILD_ENDED, [task, run, index, outcome]);
   }
 
   /**
@@ -164,54 +179,54 @@ export class Callers {
    * replaced it and started that run, and only a write shows this. A receipt does not make the key exist.
    */
   confirmUnknown(): void {
-    const state = this.#state;
-    if (state.owner.leases === undefined)
-      state.write({ id: OWN_METHOD, call: '', untilMs: state.nowMs + CONFIRMATION_MS, outcome: 'begun' });
+    const parts = this.#parts;
+    if (parts.owner.leases === undefined)
+      parts.write({ id: OWN_METHOD, call: '', untilMs: parts.nowMs + CONFIRMATION_MS, outcome: 'begun' });
   }
 
   /** Called at the commit point at which a task has become stuck. */
   checkStuck(): void {
-    for (const ticket of this.#waiters.keys()) this.#failIfStuck(ticket);
+    for (const callId of this.#waiters.keys()) this.#failIfStuck(callId);
   }
 
-  #failIfStuck(ticket: string): void {
-    const why = this.#open.get(ticket)?.owner.whyStuck(ticket);
-    if (why !== undefined) this.#give(ticket, () => this.#failure(STUCK, why));
+  #failIfStuck(callId: string): void {
+    const why = this.#open.get(callId)?.owner.whyStuck(callId);
+    if (why !== undefined) this.#give(callId, () => this.#failure(STUCK, why));
   }
 
   #failure(kind: unknown, why: string): Ending {
-    return { error: new ExitError(tuple(kind, why), this.#state.fullKey, why) };
+    return { error: new ExitError(tuple(kind, why), this.#parts.fullKey, why) };
   }
 
-  /** The waiters learn of it when it is durable. */
-  #give(ticket: string, ending: () => Ending): void {
-    const waiters = [...(this.#waiters.get(ticket) ?? [])];
+  /** Ends the streams of a call when the last commit point is durable. */
+  #give(callId: string, ending: () => Ending): void {
+    const waiters = [...(this.#waiters.get(callId) ?? [])];
     const send = (): void => {
       for (const waiter of waiters) waiter.give(ending());
     };
-    if (waiters.length > 0) this.#state.gate.pass({ send });
+    if (waiters.length > 0) this.#parts.gate.pass({ send });
   }
 
   /** Returns the stream whose only item is the result of a run. */
-  follow(ticket: string): Waiter {
-    const waiters = this.#waiters.get(ticket) ?? new Set();
-    const waiter: Waiter = new Waiter(this.#state.fullKey, ticket, () => {
-      if (waiters.delete(waiter) && waiters.size === 0) this.#waiters.delete(ticket);
+  follow(callId: string): Waiter {
+    const waiters = this.#waiters.get(callId) ?? new Set();
+    const waiter: Waiter = new Waiter(this.#parts.fullKey, callId, () => {
+      if (waiters.delete(waiter) && waiters.size === 0) this.#waiters.delete(callId);
     });
-    this.#waiters.set(ticket, waiters.add(waiter));
-    if (this.#open.has(ticket)) this.#failIfStuck(ticket);
-    else void this.#lookUp(ticket);
+    this.#waiters.set(callId, waiters.add(waiter));
+    if (this.#open.has(callId)) this.#failIfStuck(callId);
+    else void this.#lookUp(callId);
     return waiter;
   }
 
-  async #lookUp(ticket: string): Promise<void> {
+  async #lookUp(callId: string): Promise<void> {
     // If the storage fails, the process ends, and the caller asks the next one.
-    const receipt = await this.#state.receiptOf(ticket).catch(() => null);
+    const receipt = await this.#parts.receiptOf(callId).catch(() => null);
     if (receipt === null) return;
     if (receipt === undefined) this.confirmUnknown();
     const outcome = receipt && outcomeIn(receipt);
-    const why = `its run in ${this.#state.fullKey} has ended, and the result is no longer kept. Without an idempotencyKey, it stays for ten minutes`;
-    this.#give(ticket, () => (outcome === undefined ? this.#failure(FORGOTTEN, why) : endingOf(outcome)));
+    const why = `its run in ${this.#parts.fullKey} has ended, and the result is no longer kept. Without an idempotencyKey, it stays for ten minutes`;
+    this.#give(callId, () => (outcome === undefined ? this.#failure(FORGOTTEN, why) : endingOf(outcome)));
   }
 }
 

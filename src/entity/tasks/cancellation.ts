@@ -1,13 +1,15 @@
 /**
- * The errors of a cancellation. A body may catch one and return. But `Promise.allSettled` and a `catch` for
- * all errors swallow it by accident, so we track whether the body has recognized it by `instanceof`. A
- * read of its `code` says nothing, because the body may look for another one.
+ * Makes the `TaskCancelledError` that a body gets, and tracks whether the body has recognized it.
+ *
+ * A body may catch its cancellation and return. But `Promise.allSettled` and a `catch` for all errors swallow
+ * the cancellation by accident, which deserves a warning. So `instanceof TaskCancelledError` marks the error as
+ * recognized. A read of its `code` does not, because the body may be looking for another code.
  */
 import { TaskCancelledError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
 
-/** The body may use the class of another copy of the package. */
+/** A global symbol, because the body may use the class of another copy of the package. */
 const RECOGNIZE = Symbol.for('beamish.recognizeCancellation');
 const hasInstance = TaskCancelledError[Symbol.hasInstance];
 
@@ -19,7 +21,7 @@ Object.defineProperty(TaskCancelledError, Symbol.hasInstance, {
   },
 });
 
-/** Unlike `instanceof`, it does not count for the body. */
+/** Like `instanceof`, but does not mark the error as recognized. */
 export const isCancellation = (error: unknown): error is TaskCancelledError =>
   hasInstance.call(TaskCancelledError, error);
 
@@ -31,7 +33,7 @@ export class Cancelled {
   #first: StepRecord | undefined;
   #isRecognized = false;
 
-  /** The first wait that has thrown it, unless the body has recognized it. */
+  /** The first step that has thrown the cancellation, unless the body has recognized the error. */
   get hiddenAt(): StepRecord | undefined {
     return this.#isRecognized ? undefined : this.#first;
   }

@@ -1,120 +1,121 @@
 /**
- * The steps that `call()` makes. An attempt delivers the call (`delivery.ts`). If the method returns a run,
- * the step then *awaits* it, without an attempt or a process, until the child's signal ends it.
+ * The parent's side of `call()`: what a run sends to the receivers of its calls. `child-messages.ts` has what
+ * arrives. Except for an attempt, all of it goes through the outbox, so call it only during a commit.
  *
- * From `sinceMs` on, a child may exist, whatever the attempts have said. So a step that has this time and is
- * given up sends a cancellation, which also refuses the call if that comes later.
+ * An attempt delivers the call. If the receiver's method returns a run, that run is a *child*, and the step
+ * then waits for the child's outcome, without an attempt or a process.
  *
- * A tool or a restored backup can take the child or its signal away. So a run that waits asks its children
- * now and then. Only one that cannot give an outcome answers, and the run is then stuck. It is no error for
- * the body, because the child may have done its work.
+ * From the first attempt on, a child may exist, whatever the attempts have said. So a run that gives a call
+ * up sends a cancellation, which also makes the receiver refuse the call if that arrives later.
+ *
+ * A tool or a restored backup can take the child or its outcome away. So a run that waits asks its children
+ * now and then. Only a receiver that cannot give an outcome answers, and the run is then stuck. The body gets
+ * no error, because the child may have done its work.
  */
-import { isHookError, isRefusal, Once, type ProcessSystem } from '../../process/index.ts';
+import { ReplyError } from '../../errors.ts';
+import { Once, OWN_METHOD } from '../../process/index.ts';
 import type { Parent } from '../../storage/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { atom } from '../../term/atom.ts';
-import type { KeyParts } from './owner.ts';
-import { Undelivered } from './attempt.ts';
-import type { Problem } from './body.ts';
-import { ASK_CHILD, CANCEL_CHILD, callerOn, deliver, isFinal, type Loss, type Message } from '../outbox/delivery.ts';
-import type { Head, Run } from './run.ts';
+import { callerOn, deliver } from '../outbox/delivery.ts';
+import type { SendingParts } from '../outbox/index.ts';
+import { kindOfFailure } from '../outbox/retry.ts';
+import type { KeyParts } from '../state/index.ts';
+import type { CallPlan } from './definition.ts';
+import type { StepContext } from './interface.ts';
+import { Undelivered } from './results.ts';
+import type { Run } from './run.ts';
+import type { Head } from './run-machine.ts';
+import { phaseOf } from './step-machine.ts';
 
 /** The answer to a `call()` whose method has returned a run. */
 export const STARTED = atom('$beamish:started');
 
-/** A longer circle of calls is not found. */
+/** System messages to a child's key, both with the arguments `(callId, parent)`. */
+export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
+export const ASK_CHILD = `${OWN_METHOD}child`;
+
+/** A call names its ancestors, so that the receiver can refuse a deadlock. A longer circle is not found. */
 const MAX_ANCESTORS = 1_000;
 /** A run asks its children whenever its wait has doubled, within these bounds. */
 const SHORTEST_PAUSE_MS = 3_600_000;
 const LONGEST_PAUSE_MS = 86_400_000;
 
-export const markOf = (run: string): string => run.slice(0, 12);
+/** Names a run among the ancestors of a call. */
+export const shortRunId = (run: string): string => run.slice(0, 12);
 
-const idOf = ({ run }: Head, { index, refusals }: StepRecord): string =>
+const idempotencyKeyOf = ({ run }: Head, { index, refusals }: StepRecord): string =>
   `${run}-${index}${refusals === undefined ? '' : `-${refusals}`}`;
 
-/** Under this, the receiver knows the call. */
-export const ticketOfCall = (head: Head, step: StepRecord): string => Once.idOf('durable', idOf(head, step));
+/** Returns the id under which the receiver knows the call. */
+export const callIdOf = (head: Head, step: StepRecord): string =>
+  Once.idOf('durable', idempotencyKeyOf(head, step));
 
 function parentOf(address: string, { name, run }: Head, { index }: StepRecord): Parent {
   return { address, task: name, run, index, ancestors: [] };
 }
 
-/** Returns the function of an attempt. Only the `ReplyError` of the method is an answer. */
-export function attemptOf(
+/** Returns the function for one attempt of a call. Only a `ReplyError` of the method counts as a result. */
+export function attemptOfCall(
   { life, fullKey }: KeyParts,
   head: Head,
   step: StepRecord,
-  { timeout, ...message }: Message & { readonly timeout: number },
-): (context: { readonly signal: AbortSignal }) => Promise<unknown> {
-  const system: ProcessSystem = life.process.system;
-  const ancestors = [...(head.caller?.parent?.ancestors ?? []), markOf(head.run)].slice(-MAX_ANCESTORS);
+  plan: CallPlan,
+): (context: StepContext) => Promise<unknown> {
+  const { system } = life.process;
+  const ancestors = [...(head.caller?.parent?.ancestors ?? []), shortRunId(head.run)].slice(-MAX_ANCESTORS);
   const delivery = {
-    id: idOf(head, step),
+    id: idempotencyKeyOf(head, step),
     sinceMs: step.sinceMs!,
     parent: { ...parentOf(fullKey, head, step), ancestors },
-    timeout,
+    timeout: plan.retry.timeout,
   };
   return ({ signal }) =>
-    deliver(system, callerOn(system), message, { ...delivery, signal }).catch((error: unknown) => {
-      if (isFinal(error)) throw new Undelivered(error, true);
-      throw isRefusal(error) || isHookError(error) ? new Undelivered(error, false) : error;
+    deliver(system, callerOn(system), plan, { ...delivery, signal }).catch((error: unknown) => {
+      const kind = kindOfFailure(error);
+      if (kind === 'final') throw new Undelivered(error, 'final');
+      throw error instanceof ReplyError && kind !== 'answered' ? new Undelivered(error, 'retryable') : error;
     });
 }
 
-/** For a commit point. @param awaits - whether the child's outcome is still wanted */
-export function cancelChild(
-  { outbox, fullKey }: KeyParts,
-  head: Head,
-  step: StepRecord,
-  awaits: boolean,
-): void {
-  const parent = awaits ? parentOf(fullKey, head, step) : null;
-  outbox.signal(step.to!, CANCEL_CHILD, [ticketOfCall(head, step), parent]);
+/** @param awaits - whether the step goes on waiting, for the child's outcome or a confirmation */
+export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, awaits: boolean): void {
+  const parent = awaits ? parentOf(parts.fullKey, head, step) : null;
+  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent]);
 }
 
-/** For a commit point. Asks the children if that is due, and returns when it is due next. */
-export function askChildren(parts: KeyParts, run: Run): number | undefined {
-  const [{ head, children }, { nowMs, fullKey }] = [run, parts];
-  let asksMs = children.size === 0 ? undefined : (head.asksMs ?? nowMs + SHORTEST_PAUSE_MS);
-  if (asksMs !== undefined && asksMs <= nowMs) {
-    // A cancellation may wait for a call that has not arrived yet, and asks as well.
-    const method = head.cancel?.isThrown === false ? CANCEL_CHILD : ASK_CHILD;
+/** Asks whether the run's children still exist, if that is due. Returns when it is due next. */
+export function askChildren(parts: SendingParts, run: Run): number | undefined {
+  const { nowMs } = parts;
+  let atMs = run.children.size === 0 ? undefined : (run.head.asksMs ?? nowMs + SHORTEST_PAUSE_MS);
+  if (atMs !== undefined && atMs <= nowMs) {
     let pauseMs = SHORTEST_PAUSE_MS;
-    for (const index of children) {
-      const { lostChild, ...step } = run.steps[index]!;
-      if (lostChild !== undefined) run.record(step);
-      parts.outbox.signal(step.to!, method, [ticketOfCall(head, step), parentOf(fullKey, head, step)], true);
-      pauseMs = Math.max(pauseMs, nowMs - step.sinceMs!);
-    }
-    asksMs = nowMs + Math.min(pauseMs, LONGEST_PAUSE_MS);
+    for (const index of run.children)
+      pauseMs = Math.max(pauseMs, nowMs - askChild(parts, run, index).sinceMs!);
+    atMs = nowMs + Math.min(pauseMs, LONGEST_PAUSE_MS);
   }
-  if (asksMs !== head.asksMs) run.change({ asksMs });
-  return asksMs;
+  run.changeHead({ type: 'plan question', atMs });
+  return atMs;
 }
 
-const LOSSES = {
-  unknown:
-    'knows nothing of it: that key was removed by a tool, was not copied, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again, like that of each other lost child',
-  ended:
-    'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again, like that of each other lost child',
-};
-
-export function problemOf(step: StepRecord, loss: Loss): Problem {
-  const why =
-    'child' in loss
-      ? LOSSES[loss.child]
-      : `cannot deliver its outcome. If that is too large, raise limits.frameBytes or the limit of this storage, or cancel the run: ${loss.error}`;
-  return { text: `"${labelOf(step)}" waits for a child, but ${step.to} ${why}`, step: labelOf(step) };
+/** Returns the step. */
+function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): StepRecord {
+  const step = run.steps[index]!;
+  if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
+  // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
+  const method = run.cancelPhase === 'requested' ? CANCEL_CHILD : ASK_CHILD;
+  const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step)];
+  outbox.addSystemMessage(step.to!, method, args, true);
+  return step;
 }
 
-/** For `beamish tasks retry`. With the same idempotency key, a call finds a child that was restored since. */
-export function callLostAgain(run: Run, nowMs: number): void {
-  const lost = [...run.children].map((index) => run.steps[index]!).filter(({ lostChild }) => lostChild);
-  // If the run is stuck for another reason, nobody has been told of them. It asks again, and is stuck again.
+/** For `beamish tasks retry`: calls the receivers of all lost children again. */
+export function retryLostChildren(run: Run, nowMs: number): void {
+  const lost = Array.from(run.children, (index) => run.steps[index]!).filter(
+    (step) => phaseOf(step) === 'child lost',
+  );
+  // If the run is stuck for another reason, the operator has not been told of the lost children. So they are
+  // not repeated now. The run asks them again, and becomes stuck with that reason.
   if (!lost.some((step) => labelOf(step) === run.head.step)) return;
-  for (const { lostChild, awaits: _, sinceMs: __, ...step } of lost) {
-    const refusals = lostChild === 'ended' && { refusals: (step.refusals ?? 0) + 1 };
-    run.record({ ...step, ...refusals, dueMs: nowMs });
-  }
+  for (const { index } of lost) run.changeStep(index, { type: 'retry child', nowMs });
 }

@@ -3,21 +3,25 @@ import { type EndedRun, historyOf, labelOf, type PastStep } from '../../storage/
 import type { Feeds } from '../state/feeds.ts';
 import type { PastRun } from './interface.ts';
 import type { Run } from './run.ts';
+import type { Head } from './run-machine.ts';
+import { hasAttempts } from './step-machine.ts';
 
+/** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
 
-/** For a commit point. */
-export function remember(
-  feeds: Feeds,
-  { head, steps }: Run,
-  end: Pick<EndedRun, 'stoppedMs' | 'error' | 'step'>,
-  keep: number,
-): void {
-  const { name, run, startedMs } = head;
+/** Adds a run to the history. Call this only during a commit. @param finished - the head after the end */
+export function remember(feeds: Feeds, { head, steps }: Run, finished: Head, keep: number): void {
+  const { name, run, startedMs, error, step: thrownBy } = finished;
+  const end = {
+    stoppedMs: finished.stoppedMs!,
+    ...(error !== undefined && { error }),
+    ...(thrownBy && { step: thrownBy }),
+  };
   const past = steps.slice(-KEPT_STEPS).map((step): PastStep => {
     const { kind, beganMs, failures = 0, end: stepEnd } = step;
+    // `failures` lacks the attempt that has ended the step.
     const hasLast = stepEnd?.outcome === 'value' || stepEnd?.outcome === 'error';
-    const attempts = kind === 'step' || kind === 'call' ? failures + Number(hasLast) : 0;
+    const attempts = hasAttempts(kind) ? failures + Number(hasLast) : 0;
     const outcome = kind === 'until' && stepEnd?.value === false ? 'timeout' : (stepEnd?.outcome ?? 'open');
     const times = [beganMs, stepEnd?.atMs ?? end.stoppedMs] as const;
     const record = [labelOf(step), kind, ...times, attempts, outcome] as const;
@@ -29,6 +33,7 @@ export function remember(
   else feeds.append(historyOf(name), ended, keep);
 }
 
+/** For `task.runs()`. */
 export function pastRuns(feeds: Feeds, task: string, keep: number): PastRun[] {
   const runs = keep === 0 ? [] : (feeds.eventsOf(historyOf(task)).slice(-keep) as EndedRun[]);
   return runs.map(({ run, startedMs, stoppedMs, error, past }) => ({

@@ -1,37 +1,37 @@
 /**
  * Tasks: work of an entity with `state` that lasts for days. They are built on its commit points
- * (`../`), and know nothing of shards.
+ * (`../state/`), its outbox and limiters. They know nothing of shards or storages.
  *
- * **A run** (`run.ts`) is the record of the steps of one start. **A body** (`body.ts`) is the user's function
- * in one process. It gets the results of its steps one at a time, in the recorded order. So a new process
- * reaches the same place with the same variables, and a replay needs no code of its own.
+ * **A run** (`run.ts`) is the record of one start: a head and steps, which only `run-machine.ts` and
+ * `step-machine.ts` change. **A body** (`body.ts`) is the user's function in one process. It gets the results
+ * of its steps one at a time, in the recorded order. So a new process reaches the same place with the same
+ * variables.
  *
- * **A turn** (`task.ts`) is a handler that gives the body a result, and lasts until the body waits again. The
- * result, the updates and the new steps are one commit point. Turns go before the messages in the mailbox
- * (`tasks.ts`), so the body sees the state that has fulfilled its condition.
+ * **A start.** `start()` (`task-api.ts`) adds to the changes of its handler (`changes.ts`). The commit point
+ * applies those, and the task (`task.ts`) begins or queues the run.
  *
- * **Each commit point** applies the starts and cancellations of its handler (`changes.ts`), checks the
- * conditions and times of the open steps, and passes the attempts that are due to the output gate
- * (`open-steps.ts`). So a function runs only when all before it is durable.
+ * **A turn** (`turn.ts`) is a handler that gives the body a result, and lasts until the body waits again. The
+ * result, the updates and the new steps are one commit point. `tasks.ts` schedules the turns.
  *
- * **A crash or a move.** The stored key has an alarm for the time when a task needs a process, which is in
- * the past while a step runs. The next process repeats the attempts that have no recorded end.
+ * **Each commit point** checks the conditions and times of the open steps (`open-steps.ts`), and passes the
+ * attempts that are due to the output gate (`attempts.ts`). So a function runs only when all before it is
+ * durable.
  *
- * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`), and may wait in the queue
- * of its task. A `call()` is a step that is delivered once (`delivery.ts`). If its method returns a run, that
- * is a child (`children.ts`): its last commit point puts the outcome into its outbox (`outbox.ts`), which
- * also carries cancellations, the questions of a parent that has waited for long, and the sends of
- * `self.outbox()`. Ended runs go to the history (`history.ts`).
+ * **A crash or a move.** The stored key has a time at which a task needs a process. While a step runs, that
+ * time is in the past. The next process repeats the attempts that have no recorded end.
  *
- * **A limiter** (`limiter.ts`) is an entity. A step asks it through the outbox, and holds a permit
- * (`permit.ts`).
+ * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`). A `call()` is a step that
+ * its receiver commits once. If the receiver's method returns a run, that run is a child (`children.ts`,
+ * `child-messages.ts`). Ended runs go to the history (`history.ts`).
  *
- * **The context** of a start is stored with the run, if the task has the option. The body and each attempt
- * run in exactly that one, never in that of the handler which has woken them.
+ * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`).
  *
- * **A task is stuck** if a step has no attempts left, or the body breaks a rule or no longer fits its record.
- * The turn is undone, and the record stays. A command (`command.ts`) lets it go on. So does each other start
- * of a node, because that may have new code. But a step that keeps ending its OS process
- * (`../../key/deaths/`) waits for the command.
+ * **The context** of a start is stored with the run, if the task has that option. The body and each attempt
+ * run in exactly that context, never in that of the handler which has woken them.
+ *
+ * **A run is stuck** if a step has no attempts left, or if the body breaks a rule or no longer fits its
+ * record. The turn is undone, and the record stays. An operator (`commands.ts`) lets the run go on. So does
+ * each other start of a node, because that node may have new code. But a step that keeps ending its OS
+ * process (`../key/deaths/`) waits for the operator.
  */
 export { Tasks } from './tasks.ts';

@@ -1,443 +1,172 @@
 /**
- * The open steps of one run, while its body lasts in this process: it makes their attempts, records the
- * outcomes, and ends the waits that are over. `index.ts` has the story.
+ * Decides at each commit point what the open steps of one run do next: which waits are over, and which
+ * attempts are due. The object lives as long as the run's body does in this process. Only the steps that the
+ * body has reached count, because only those have a plan.
  *
- * The record of the run changes at commit points, so that an undo need not touch it. Only the outcomes of
- * attempts go there earlier: they are facts, whatever the body does with them.
+ * Usually the agenda names the few steps that need a look. In two situations the run is *held*, and a commit
+ * point looks at all open steps to choose those that may go on:
+ *
+ * - **The body is behind its record**, because a deploy has inserted a step before recorded ones. Only the
+ *   inserted steps go on, or other branches would begin new steps before the body has caught up.
+ * - **A cancellation is requested.** Only the steps whose outcome is unknown go on. When none is left, all
+ *   open steps end as cancelled, and so the body gets `TaskCancelledError`.
  */
-import { RetryAfterError } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
-import { backoffMs } from '../../platform/wait.ts';
-import type { TaskEvent } from '../../process/index.ts';
 import { earliest, labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
-import type { LostWrites } from '../key/alarm-starts.ts';
-import type { DeathCounts } from '../key/deaths/counts.ts';
-import type { DeathWatch } from '../key/deaths/watch.ts';
-import { type Work, whyStuck } from '../key/deaths/work.ts';
 import { Agenda } from './agenda.ts';
-import { Attempt, type Failure, type Result, short, textOf } from './attempt.ts';
-import { type Body, type BodyOwner, exhaustionOf, type Plan, type Problem, type TaskCode } from './body.ts';
-import { cancellation } from './cancellation.ts';
-import { askChildren, attemptOf, cancelChild, STARTED } from './children.ts';
-import { hasNotRun, sinceAfter } from '../outbox/delivery.ts';
-import { warnOfRun, watchCancellation } from './end-log.ts';
-import { type Grant, type Holder, Permit, ticketOf } from '../limiters/permit.ts';
+import { Attempts } from './attempts.ts';
+import type { Body } from './body.ts';
+import { askChildren } from './children.ts';
+import type { AttemptPlan, Plan } from './definition.ts';
+import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Run } from './run.ts';
-import { ask, leaveQueue } from './waiters.ts';
-
-const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
-const STARTED_WITHOUT =
-  'The task has { context: true }, but this run was started without one, or before the task had the option. Use withContext() around start(), or in the step';
-export const NOT_STORED = 'its result could not be stored';
-
-type Attempted = Extract<Plan, { retry: unknown }>;
-
-export interface TaskOwner extends BodyOwner {
-  readonly entity: string;
-  /** Names this start of the node. */
-  readonly host: string;
-  readonly deaths: DeathCounts;
-  readonly deathWatch: DeathWatch;
-  /** Called for each result of a step or a run. */
-  succeeded(): void;
-  /** Called when the storage has taken a write that lacks only the result of this run. */
-  probed(run: string): void;
-  /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
-  whenDurable(begin: () => void): void;
-}
-
-/** The task whose run it is. */
-export interface StepsTask {
-  readonly name: string;
-  readonly code: TaskCode | undefined;
-  /** What the earlier processes of this key could not write. It counts for the steps that they have begun. */
-  readonly lost: (LostWrites & { readonly steps: number }) | undefined;
-  endStep(index: number, result: Result): void;
-  /** @param deadly - the work that has ended its OS process too often */
-  stick(problem: Problem, deadly?: Work): void;
-  /** Called when the run gets something that format 3 cannot hold. */
-  needsNewFormat(): void;
-  tell(type: TaskEvent['type'], step?: string, error?: string): void;
-  count(what: string): void;
-}
-
-export const workOf = ({ head, steps }: Run, index: number): Work => ({
-  task: head.name,
-  index,
-  step: labelOf(steps[index]!),
-});
+import { watchCancellation } from './run-warnings.ts';
+import { awaitsChild, mayBeInterrupted, phaseOf } from './step-machine.ts';
 
 export class OpenSteps {
-  /** When the next one is due. */
+  readonly body: Body;
+  readonly attempts: Attempts;
+  /** When the run next needs a look, in milliseconds since 1970. */
   dueMs: number | undefined;
-  readonly #task: StepsTask;
+  readonly #task: RunningTask;
   readonly #owner: TaskOwner;
   readonly #run: Run;
-  readonly #body: Body;
-  /** By the index of their step. */
-  readonly #attempts = new Map<number, Attempt>();
-  readonly #permits = new Map<number, Permit>();
-  /** The steps that have got a permit since the last commit point. */
-  readonly #granted = new Map<number, Permit>();
-  /** The attempts that have an outcome, and those that this commit point has made. */
-  readonly #finished = new Set<number>();
-  readonly #launches: number[] = [];
-  /**
-   * A child for which a cancellation waits. Until it ends, no commit point needs to look at all steps. It is
-   * the middle one, because children tend to end in order.
-   */
-  #child: number | undefined;
   #agenda: Agenda;
+  /**
+   * The index of one child for which a cancellation waits. Until that child ends, a commit point can skip its
+   * look at all steps. The middle child is chosen, because children tend to end in order.
+   */
+  #awaitedChild: number | undefined;
+  /** A look at one step can make the run stuck, which closes this object in the middle of the loop. */
   #isClosed = false;
 
-  constructor(task: StepsTask, owner: TaskOwner, run: Run, body: Body) {
+  constructor(task: RunningTask, owner: TaskOwner, run: Run, body: Body) {
+    this.body = body;
+    this.attempts = new Attempts(task, owner, run);
     this.#task = task;
     this.#owner = owner;
     this.#run = run;
-    this.#body = body;
     this.#agenda = new Agenda(run);
   }
 
-  get attempts(): ReadonlyMap<number, Attempt> {
-    return this.#attempts;
-  }
-
-  get permits(): Iterable<Permit> {
-    return this.#permits.values();
-  }
-
-  get needsTurn(): boolean {
-    return this.#finished.size > 0 || (this.dueMs ?? Infinity) <= this.#owner.state.nowMs;
-  }
-
-  // ---- The end of attempts ----
-
-  /** Its outcome no longer counts. Few attempts still run then, and the stack of an error takes time. */
-  drop(index: number, reason: () => Error): void {
-    const attempt = this.#attempts.get(index);
-    if (attempt?.outcome === undefined) attempt?.giveUp(reason());
-    this.#attempts.delete(index);
-    this.#finished.delete(index);
-    this.#dropPermit(index);
+  /** Whether an attempt has ended, or a time has come. */
+  get hasNews(): boolean {
+    return this.attempts.hasOutcomes || (this.dueMs ?? Infinity) <= this.#owner.parts.nowMs;
   }
 
   close(reason: () => Error): void {
     this.#isClosed = true;
-    for (const index of this.#permits.keys()) this.#dropPermit(index);
-    for (const index of this.#attempts.keys()) {
-      this.drop(index, reason);
-      this.#owner.deaths.withdraw(workOf(this.#run, index));
-    }
+    this.attempts.dropAll(reason);
+    this.body.close();
   }
 
-  /**
-   * Records the results of attempts. The next process repeats the others, which may fail by this one's end.
-   */
-  leave(reason: Error): void {
-    for (const attempt of this.#attempts.values())
-      if (attempt.outcome === undefined) attempt.giveUp(reason);
-      else if ('error' in attempt.outcome) attempt.outcome = undefined;
-    for (const index of this.#permits.keys()) this.#dropPermit(index);
-    this.takeOutcomes();
-  }
-
-  /** Records the outcomes of attempts. Returns the problem if a step has failed for the last time. */
-  takeOutcomes(): Problem | undefined {
-    let problem: Problem | undefined;
-    for (const index of this.#finished) {
-      const { outcome, isFirst } = this.#attempts.get(index)!;
-      const step = this.#run.steps[index]!;
-      this.#finished.delete(index);
-      if (outcome === undefined) continue;
-      this.#attempts.delete(index);
-      this.#dropPermit(index);
-      this.#run.touched.add(index);
-      if ('error' in outcome && outcome.isUncounted) continue;
-      this.#task.count('error' in outcome ? 'step_failed' : 'step_done');
-      if ('error' in outcome) problem = this.#failed(step, outcome, isFirst) ?? problem;
-      else {
-        if (step.kind === 'call' && outcome.value === STARTED) this.#run.record({ ...step, awaits: true });
-        else this.#task.endStep(index, outcome);
-        this.#owner.succeeded();
-      }
-    }
-    return problem;
-  }
-
-  #failed(step: StepRecord, { error, isFinal, isLost }: Failure, isFirst: boolean): Problem | undefined {
-    const [run, { state }] = [this.#run, this.#owner];
-    const { retries, backoff, maxBackoff, onExhausted } = (
-      this.#body.waits.get(step.index)!.plan as Attempted
-    ).retry;
-    const failures = (step.failures ?? 0) + 1;
-    const counted = failures - (step.forgiven ?? 0);
-    // One outage of the storage makes no task stuck.
-    const isSpared = isLost === true && step.wasLost !== true;
-    const isLast = isFinal === true || (counted > retries && !isSpared);
-    const askedMs =
-      error instanceof RetryAfterError && Number.isFinite(error.ms) ? Math.max(0, error.ms) : undefined;
-    const pauseMs = isLast ? 0 : (askedMs ?? (backoff === 0 ? 0 : backoffMs(counted, backoff, maxBackoff)));
-    const { wasLost: _, sinceMs, ...kept } = step;
-    const mayHaveChild = sinceMs !== undefined && !(isFirst && hasNotRun(error));
-    const failed: StepRecord = {
-      ...kept,
-      failures,
-      error: textOf(error),
-      dueMs: state.nowMs + pauseMs,
-      ...(isLost && { wasLost: true }),
-      ...(mayHaveChild && { sinceMs: sinceAfter(error, sinceMs) }),
-      ...(isFinal && step.kind === 'call' && { isRefused: true }),
-    };
-    run.record(failed);
-    this.#task.tell('failure', step.name, textOf(error));
-    if (!isLast || run.head.cancel?.isThrown === false) return undefined;
-    if (onExhausted === 'stuck' || isFinal || isLost)
-      return { text: exhaustionOf(failed), step: labelOf(step), cause: error, isExhausted: true };
-    if (mayHaveChild) cancelChild(state, run.head, failed, false);
-    this.#task.needsNewFormat();
-    this.#task.endStep(step.index, { outcome: 'exhausted' });
-    return undefined;
-  }
-
-  // ---- Permits ----
-
-  /** For a step that has waited for this grant. The next commit point uses it, or releases it. */
-  granted(holder: Holder, grant: Grant): void {
-    const { system, state } = this.#owner;
-    const lost = (reason: Error): void => {
-      const attempt =
-        this.#permits.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
-      const line = `the step "${holder.label}" of the task "${holder.task}" of ${state.fullKey} is aborted: ${reason.message}`;
-      if (attempt?.hasBegun) system.logger.oncePerMinute('process', `permits of ${this.#owner.entity}`, line);
-      attempt?.revoke(reason);
-    };
-    const permit: Permit = state.life.process.ownScope.run(
-      () => new Permit(system, ticketOf(holder), grant, lost),
-    );
-    this.#permits.set(holder.index, permit);
-    this.#granted.set(holder.index, permit);
-  }
-
-  #dropPermit(index: number): void {
-    this.#permits.get(index)?.abandon();
-    this.#permits.delete(index);
-  }
-
-  /** Returns whether the step may begin. A deploy may have changed its limiter. */
-  #hasPermit(step: StepRecord, limiter: string | undefined): boolean {
-    const { state } = this.#owner;
-    const { asksMs, ...rest } = step;
-    if (this.#permits.has(step.index)) return true;
-    const waits = asksMs !== undefined && step.limiter === limiter;
-    if (!waits) leaveQueue(state, this.#run.head.run, step);
-    if (limiter === undefined) {
-      this.#run.record(rest);
-      return true;
-    }
-    if (!waits || asksMs <= state.nowMs) {
-      this.#run.record(ask(state, this.#run.head, rest, limiter, waits));
-      this.#task.needsNewFormat();
-    }
-    if (this.#run.head.cancel?.isThrown === false) {
-      const text = `is cancelled, but first waits for a permit of ${limiter}, to repeat its interrupted step "${labelOf(step)}". To end it at once, without compensation, use \`beamish tasks cancel --force\``;
-      warnOfRun(this.#owner, this.#run, 'held cancellations', text);
-    }
-    this.#agenda.keep(this.#run.steps[step.index]!);
-    return false;
-  }
-
-  // ---- Each commit point ----
-
-  /** While the body is behind its record, or a cancellation waits: returns the open steps that may go on. */
-  #unheld(): StepRecord[] {
-    const [run, body] = [this.#run, this.#body];
-    let open = run.openSteps().filter(({ index }) => body.waits.has(index));
-    // The other branches would begin new steps before the body has caught up with its record.
-    const isBehind = open.some(({ isInserted }) => isInserted) && body.unvisited !== undefined;
-    if (isBehind) open = open.filter(({ isInserted }) => isInserted);
-    const { cancel } = run.head;
-    if (cancel?.isThrown !== false) return open;
-    // The next process repeats a step that was running, because its outcome is not known.
-    const isRunning = ({ kind, index, dueMs, awaits }: StepRecord): boolean =>
-      awaits ?? (kind === 'step' && dueMs === undefined && index < cancel.asked);
-    const running = open.filter(isRunning);
-    const children = isBehind ? [] : running.filter(({ awaits }) => awaits);
-    this.#child = children[children.length >> 1]?.index;
-    // The body gets the cancellation where its record ends.
-    if (isBehind) {
-      for (const step of open) if (!isRunning(step)) this.#task.endStep(step.index, { outcome: 'skipped' });
-    }
-    // With a result on its way, the body may stand at none of the open steps.
-    else if (running.length === 0 && open.length > 0 && !body.canGoOn) {
-      for (const { index } of open) this.#task.endStep(index, { outcome: 'cancelled' });
-      run.change({ cancel: { ...cancel, isThrown: true } });
-    }
-    return running;
-  }
-
-  /** Ends the waits that are over, and prepares the attempts that are due. */
+  /** Ends the waits that are over, prepares the attempts that are due, and sets the status of the run. */
   settle(): void {
-    const [run, body] = [this.#run, this.#body];
-    const waitsOn = this.#child !== undefined && run.open.has(this.#child) && run.steps[this.#child]!.awaits;
-    const hasNews = this.#granted.size > 0 || this.needsTurn || body.unvisited !== undefined;
-    if (!waitsOn || hasNews) this.#lookAtSteps();
+    const [run, { body, attempts }] = [this.#run, this];
+    const isBlocked = this.#awaitedChild !== undefined && run.children.has(this.#awaitedChild);
+    if (!isBlocked || attempts.permits?.hasArrivals || this.hasNews || body.unvisited !== undefined)
+      this.#lookAtSteps();
     if (this.#isClosed) return;
-    const isRunning = body.canGoOn || this.#attempts.size > 0;
-    // A constant time spares the storage the update of its index.
-    run.change(
-      isRunning
-        ? { status: 'running', wakeMs: run.head.startedMs }
-        : { status: 'waiting', wakeMs: this.dueMs },
-    );
+    const hasWork = body.canGoOn || attempts.open.size > 0;
+    run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
   }
 
   #lookAtSteps(): void {
-    const [run, body] = [this.#run, this.#body];
-    const { nowMs } = this.#owner.state;
-    const isHeld = body.unvisited !== undefined || run.head.cancel?.isThrown === false;
+    const [run, { body }, { parts }] = [this.#run, this, this.#owner];
+    const { nowMs } = parts;
+    const isHeld = body.unvisited !== undefined || run.cancelPhase === 'requested';
+    // The times of the steps that are held back must not wake the key.
     if (isHeld) this.#agenda = new Agenda(run);
-    const agenda = this.#agenda;
-    const open = isHeld ? this.#unheld() : agenda.take(nowMs).map((index) => run.steps[index]!);
-    for (const step of open) {
-      const { index, dueMs, kind, awaits } = step;
-      if (awaits || !body.waits.has(index)) continue;
-      const isAttempted = kind === 'step' || kind === 'call';
-      const isDue = dueMs === undefined ? isAttempted : dueMs <= nowMs;
-      const holds = kind === 'until' && this.#holds(step);
-      if (this.#isClosed) return;
-      if (!isDue && !holds) agenda.keep(step);
-      else if (!isAttempted)
-        this.#task.endStep(index, { outcome: 'value', ...(kind === 'until' && { value: holds }) });
-      else if (!this.#attempts.has(index)) this.#due(step, body.waits.get(index)!.plan as Attempted);
+    const steps = isHeld
+      ? this.#chooseWhileHeld()
+      : this.#agenda.take(nowMs).map((index) => run.steps[index]!);
+    for (const step of steps) {
+      const plan = body.waits.get(step.index)?.plan;
+      if (plan !== undefined && !awaitsChild(step)) this.#lookAt(step, plan, nowMs);
       if (this.#isClosed) return;
     }
-    for (const index of this.#granted.keys()) if (!this.#attempts.has(index)) this.#dropPermit(index);
+    this.attempts.permits?.dropUnused();
+    // When the hold ends, the agenda must learn of all open steps again.
     if (isHeld) for (const index of run.open) run.touched.add(index);
+    const hasChildren = run.children.size > 0 || run.head.asksMs !== undefined;
     this.dueMs = earliest(
-      agenda.dueMs,
-      askChildren(this.#owner.state, run),
+      this.#agenda.dueMs,
+      hasChildren ? askChildren(parts, run) : undefined,
       watchCancellation(this.#owner, run, body),
     );
   }
 
-  #holds(step: StepRecord): boolean {
-    const { state } = this.#owner;
-    const { plan } = this.#body.waits.get(step.index)!;
+  #lookAt(step: StepRecord, plan: Plan, nowMs: number): void {
+    const { index, dueMs } = step;
+    if (plan.kind === 'step' || plan.kind === 'call') {
+      if (dueMs !== undefined && dueMs > nowMs) this.#agenda.keep(step);
+      else if (!this.attempts.open.has(index)) this.#attempt(step, plan);
+      return;
+    }
+    const holds = plan.kind === 'until' && this.#holds(step, plan.condition);
+    if (this.#isClosed) return;
+    if (!holds && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step);
+    else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: holds }) });
+  }
+
+  /** Prepares the attempt of a step that is due, unless the step must wait for a permit. */
+  #attempt(step: StepRecord, plan: AttemptPlan): void {
+    const limiter = plan.kind === 'step' ? plan.limiter : undefined;
+    const usesLimiter = limiter !== undefined || phaseOf(step) === 'awaiting permit';
+    if (!usesLimiter || this.attempts.usePermits().admit(step, limiter))
+      this.attempts.prepare(step.index, plan);
+    else this.#agenda.keep(this.#run.steps[step.index]!);
+  }
+
+  /** Runs the condition of an `until`. If the condition throws, the run is stuck. */
+  #holds(step: StepRecord, condition: (state: object) => unknown): boolean {
+    const { handlers, transaction } = this.#owner.parts;
     try {
-      const result =
-        plan.kind === 'until' && state.handlers.inside(() => plan.condition(state.transaction.value));
+      const result = handlers.inside(() => condition(transaction.value));
       if (!isPromise(result)) return Boolean(result);
       result.then(undefined, () => {});
       throw new TypeError('it must be synchronous, and only read the state');
     } catch (cause) {
-      this.#task.stick({
-        text: `the condition of "${labelOf(step)}" has thrown`,
-        step: labelOf(step),
-        cause,
-      });
+      const label = labelOf(step);
+      this.#task.markStuck({ text: `the condition of "${label}" has thrown`, step: label, cause });
       return false;
     }
   }
 
-  #due(step: StepRecord, plan: Attempted): void {
-    const limiter = plan.kind === 'step' ? plan.limiter : undefined;
-    if ((limiter === undefined && step.asksMs === undefined) || this.#hasPermit(step, limiter))
-      this.#prepare(this.#run.steps[step.index]!, plan);
+  // ---- A run that is held ----
+
+  /** Returns the open steps that may go on. */
+  #chooseWhileHeld(): StepRecord[] {
+    const [run, { body }] = [this.#run, this];
+    const reached = run.openSteps().filter(({ index }) => body.waits.has(index));
+    const inserted = body.unvisited === undefined ? [] : reached.filter(({ isInserted }) => isInserted);
+    if (run.cancelPhase !== 'requested') return inserted.length > 0 ? inserted : reached;
+    return inserted.length > 0 ? this.#skipInserted(inserted) : this.#cancelWhenIdle(reached);
   }
 
-  #prepare({ dueMs, isRefused: _, ...step }: StepRecord, plan: Attempted): void {
-    const [run, { state, wake }] = [this.#run, this.#owner];
-    const { index, sinceMs } = step;
-    const attempt = new Attempt(state.life.process, run.context, () => {
-      this.#finished.add(index);
-      wake();
-    });
-    this.#attempts.set(index, attempt);
-    if (plan.kind === 'call') {
-      if (sinceMs !== undefined && plan.to !== step.to) {
-        const text = `"${labelOf(step)}" may have called ${step.to}, and the code now calls ${plan.to}. Keep the old call until the old runs have ended`;
-        this.#task.stick({ text, step: labelOf(step) });
-        return;
-      }
-      attempt.isFirst = sinceMs === undefined;
-      run.record({ ...step, to: plan.to, sinceMs: sinceMs ?? state.nowMs });
-    } else if (dueMs !== undefined) run.record(step);
-    // The storage may refuse this very result. The record of the failure is small, and shows that it works.
-    const { steps = 0, count = 0, error } = this.#task.lost ?? {};
-    if (dueMs === undefined && index < steps && count > 1) {
-      attempt.outcome = { error: new Error(NOT_STORED, { cause: error }), isLost: true };
-      this.#finished.add(index);
-    } else if (plan.kind === 'call') this.#launches.push(index);
-    else this.#admit(step, attempt);
+  /** Whether a cancellation must wait for this step, because its effect may be under way. */
+  #delaysCancellation(step: StepRecord): boolean {
+    return awaitsChild(step) || (mayBeInterrupted(step) && step.index < this.#run.head.cancel!.asked);
   }
 
-  #admit(step: StepRecord, attempt: Attempt): void {
-    const { deaths, state } = this.#owner;
-    const work = workOf(this.#run, step.index);
-    const resume = (): void => {
-      if (this.#attempts.get(step.index) !== attempt) return;
-      this.#launches.push(step.index);
-      this.launch();
-    };
-    const answer = deaths.ask(work, resume, true);
-    if (answer === 'runs') {
-      this.#run.hasChanged = true;
-      this.#launches.push(step.index);
-    } else if (answer === 'stuck') {
-      const text = whyStuck(work, state.fullKey);
-      // As a step that has failed, it is not repeated for a cancellation.
-      this.#run.record({ ...step, failures: step.failures ?? 0, error: short(text), dueMs: state.nowMs });
-      this.#task.stick({ text, step: labelOf(step) }, work);
+  /** The body must get the cancellation where its record ends. So inserted steps that can be skipped are. */
+  #skipInserted(inserted: readonly StepRecord[]): StepRecord[] {
+    this.#awaitedChild = undefined;
+    for (const step of inserted)
+      if (!this.#delaysCancellation(step)) this.#task.endStep(step.index, { outcome: 'skipped' });
+    return inserted.filter((step) => this.#delaysCancellation(step));
+  }
+
+  /** Cancels the open steps, unless some delay that. Returns those. */
+  #cancelWhenIdle(reached: readonly StepRecord[]): StepRecord[] {
+    const delaying = reached.filter((step) => this.#delaysCancellation(step));
+    const children = delaying.filter(awaitsChild);
+    this.#awaitedChild = children[children.length >> 1]?.index;
+    // A body that still has a result to get may go on to other steps first.
+    if (delaying.length === 0 && reached.length > 0 && !this.body.canGoOn) {
+      for (const { index } of reached) this.#task.endStep(index, { outcome: 'cancelled' });
+      this.#run.changeHead({ type: 'throw cancellation' });
     }
-  }
-
-  /** Called when the commit point has its number. */
-  launch(): void {
-    const { state, system, entity, deaths, deathWatch } = this.#owner;
-    for (const permit of this.#granted.values())
-      state.gate.pass({ send: () => state.life.process.ownScope.run(() => permit.stored()) });
-    this.#granted.clear();
-    for (const index of this.#launches.splice(0)) {
-      const [run, attempt] = [this.#run, this.#attempts.get(index)];
-      if (attempt === undefined) continue;
-      const step = run.steps[index]!;
-      const { name, failures = 0 } = step;
-      const plan = this.#body.waits.get(index)!.plan as Attempted;
-      const isCall = plan.kind === 'call';
-      const code = isCall
-        ? attemptOf(state, run.head, step, { ...plan, timeout: plan.retry.timeout })
-        : plan.run;
-      const retry = isCall ? { ...plan.retry, timeout: Number.POSITIVE_INFINITY } : plan.retry;
-      const permit = this.#permits.get(index);
-      const begin = (): void => {
-        if (this.#attempts.get(index) !== attempt) return;
-        if (run.head.cancel?.isThrown === false) attempt.abortFirst(cancellation(run));
-        this.#task.tell('attempt', name);
-        const work = workOf(run, index);
-        const origin = deaths.begin(work) ?? deathWatch.origin(state.fullKey, work);
-        attempt.begin({
-          node: system.node,
-          entity,
-          key: state.key,
-          fullKey: state.fullKey,
-          task: this.#task.name,
-          step: name,
-          attempt: failures + 1,
-          run: (context) =>
-            deathWatch.run(origin, () => (permit ? permit.during(() => code(context)) : code(context))),
-          retry,
-          trace: run.head.trace,
-          idempotencyKey: `${run.head.run}-${index}`,
-          noContext: run.context ? undefined : this.#task.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
-          warn: (topic, text) =>
-            system.logger.oncePerMinute(
-              'process',
-              `${topic} ${entity} ${this.#task.name}`,
-              `the step "${name}" of the task "${this.#task.name}" of ${state.fullKey} ${text}`,
-            ),
-        });
-      };
-      this.#owner.whenDurable(() => (permit === undefined ? begin() : permit.whenHeld(begin)));
-    }
+    return delaying;
   }
 }

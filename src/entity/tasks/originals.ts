@@ -1,14 +1,16 @@
 /**
- * The objects of which updates have stored copies, after the end of their bodies. A variable of the setup may
- * still have one, and a method may change it and mean the state. That is logged.
+ * Watches the *originals* of which updates have stored copies (`update-copies.ts`), after their bodies have
+ * ended. A variable of the setup may still hold an original. A method that changes it probably means the
+ * state, where the change never arrives, so that is logged.
  *
- * It keeps none of them alive. A commit point compares only a few, and the end of the process all.
+ * The watch keeps no original alive. A commit point compares only a few originals with their shadows, and the
+ * end of the process compares all.
  */
 import { warn } from '../key/warnings.ts';
-import type { KeyParts } from './owner.ts';
+import type { KeyParts } from '../state/index.ts';
 import { isSame, type Shadow } from '../state/shadow.ts';
 
-/** Each shadow is without the shadows of the objects in it. */
+/** One object and its copy in the state, as they were at the update. Nested objects have pairs of their own. */
 export interface Pair {
   readonly original: Shadow;
   readonly copy: Shadow;
@@ -17,36 +19,41 @@ export interface Pair {
 /** A commit point compares about this many values, or one larger object. */
 const VALUES_PER_COMMIT = 64;
 
+/** Returns the object of a shadow, and all objects in that. */
 export function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
   found.add(object);
   for (const one of inner ?? []) if (one !== undefined) objectsIn(one, found);
   return found;
 }
 
+/** Like a `WeakRef`, but keeps its object. */
 const held = (object: object): { deref(): object } => ({ deref: () => object });
 
 /** An original that has become unreadable has changed no data. */
 export const isUnchanged = ({ original }: Pair): boolean => isSame(original, true);
 
 export class Originals {
-  readonly #state: KeyParts;
+  readonly #parts: KeyParts;
   /** By the original. */
   #pairs: WeakMap<object, Pair> | undefined;
   readonly #watched: { deref(): object | undefined }[] = [];
-  /** They take turns, from the last one to the first. */
+  /** Where the round through `#watched` stands. It goes from the last entry to the first. */
   #at = 0;
-  /** How many values the next commit point may compare. New objects pay for the search for dead ones. */
+  /**
+   * How many values the next commit point may compare beyond `VALUES_PER_COMMIT`. Each new original adds twice
+   * its size, so that collected originals leave `#watched` faster than new ones come.
+   */
   #credit = 0;
 
-  constructor(state: KeyParts) {
-    this.#state = state;
+  constructor(parts: KeyParts) {
+    this.#parts = parts;
   }
 
   watch(pair: Pair): void {
     const { object, values } = pair.original;
     this.#pairs ??= new WeakMap();
     // The timeline of a simulation must not depend on the garbage collector.
-    const isSimulated = this.#state.life.process.system.calls.pending.listener !== undefined;
+    const isSimulated = this.#parts.life.process.system.calls.pending.listener !== undefined;
     if (!this.#pairs.has(object)) this.#watched.push(isSimulated ? held(object) : new WeakRef(object));
     this.#pairs.set(object, pair);
     this.#credit += 2 * (values.length + 1);
@@ -61,7 +68,7 @@ export class Originals {
     this.#check(Infinity);
   }
 
-  /** Returns the credit that is left. */
+  /** Compares originals until the credit is spent, and drops those that are changed or gone. Returns the rest. */
   #check(given: number): number {
     const watched = this.#watched;
     const changed: Pair[] = [];
@@ -82,9 +89,9 @@ export class Originals {
     return credit;
   }
 
-  /** A method may have removed the copy from the state, or have stored the original itself. */
+  /** Logs only if the state still has the copy, and no method has stored the original itself meanwhile. */
   #log(changed: readonly Pair[]): void {
-    const { life, transaction } = this.#state;
+    const { life, transaction } = this.#parts;
     const stored = objectsIn(transaction.shadow);
     const lost = changed.find(
       ({ original, copy }) => stored.has(copy.object) && !stored.has(original.object),

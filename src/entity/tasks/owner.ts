@@ -1,10 +1,57 @@
-/** The parts of one key with `state`, as `self`, calls and tasks see them. `committed-state.ts` has them. */
-import type { BaseParts } from '../state/parts.ts';
+/** What the parts of a run need from above: from their key, from the tasks of that key, and from their task. */
+import type { ProcessSystem, TaskEvent } from '../../process/index.ts';
+import { labelOf } from '../../storage/stored-tasks.ts';
+import type { LostWrites } from '../key/alarm-starts.ts';
+import type { DeathCounts } from '../key/deaths/counts.ts';
+import type { DeathWatch } from '../key/deaths/watch.ts';
+import type { Work } from '../key/deaths/work.ts';
+import type { SendingParts } from '../outbox/index.ts';
 import type { Callers } from './callers.ts';
-import type { Outbox } from '../outbox/outbox.ts';
+import type { TaskCode } from './definition.ts';
+import type { FailedWrites } from './failed-writes.ts';
+import type { Originals } from './originals.ts';
+import type { Problem, Result } from './results.ts';
+import type { Run } from './run.ts';
 
-/** Both are made at their first use. */
-export interface KeyParts extends BaseParts {
+/** One key with `state`. `../durable/committed-state.ts` implements this. */
+export interface TaskParts extends SendingParts {
+  /** Made at the first read. */
   readonly callers: Callers;
-  readonly outbox: Outbox;
 }
+
+/** What all tasks of one key share. `tasks.ts` implements this. */
+export interface TaskOwner {
+  readonly parts: TaskParts;
+  readonly system: ProcessSystem;
+  /** The name of the entity. */
+  readonly entity: string;
+  /** The crash counts of the key's steps, and the node's watch for crash loops. See `../key/deaths/`. */
+  readonly deaths: DeathCounts;
+  readonly deathWatch: DeathWatch;
+  readonly originals: Originals;
+  readonly failedWrites: FailedWrites;
+  /** Asks for a turn. */
+  readonly wake: () => void;
+  /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
+  whenDurable(begin: () => void): void;
+}
+
+/** The task of a run. `task.ts` implements this, and describes the methods. */
+export interface RunningTask {
+  readonly name: string;
+  readonly code: TaskCode | undefined;
+  /** The writes that earlier processes have lost. Only the first `steps` steps had begun in those. */
+  readonly lostWrites: (LostWrites & { readonly steps: number }) | undefined;
+  endStep(index: number, result: Result): void;
+  markStuck(problem: Problem, crashingWork?: Work): void;
+  useFormat6(): void;
+  tell(type: TaskEvent['type'], step?: string, error?: string): void;
+  count(what: string): void;
+}
+
+/** Names a step for the crash counts. */
+export const workOf = ({ head, steps }: Run, index: number): Work => ({
+  task: head.name,
+  index,
+  step: labelOf(steps[index]!),
+});

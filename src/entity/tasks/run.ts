@@ -1,69 +1,85 @@
 /**
- * The record of one run of a task. It knows nothing of the user's code, and reads no clock.
+ * The record of one run of a task: its head and its steps. The two machines decide each change. This file
+ * keeps the results, indexes them, and decides which records a write has. It knows nothing of the user's
+ * code, and reads no clock.
  *
- * Each write has the head, so that has only the latest records of steps. The others are in the feed of the
- * task, where a later record of a step replaces an earlier one. Releases up to 0.1.0 read it the same way.
+ * Each write has the whole stored task, so that holds only the recent records of steps. Older records move to
+ * a feed of the task, where a later record of a step replaces an earlier one. Release 0.1.0 reads runs in the
+ * same way.
  */
 
 import { strict as assert } from 'node:assert';
 import { type CallContext, contextFrom } from '../../platform/call-context.ts';
+import type { QueuedRun } from '../../storage/stored-sends.ts';
 import { labelOf, type StepEnd, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
 import { capture } from '../state/shadow.ts';
+import {
+  type CancelPhase,
+  cancelPhaseOf,
+  firstHead,
+  type Head,
+  nextHead,
+  type RunEnd,
+  type RunEvent,
+} from './run-machine.ts';
+import { awaitsChild, nextStep, type StepEvent } from './step-machine.ts';
 
-/**
- * Steps that have ended leave the head when they are this many, or this large. Open ones: when they are more.
- */
+/** Ended steps move to the feed when they are this many, or this large. Open ones move when they are more. */
 const RECENT_STEPS = 8;
 const RECENT_BYTES = 2_000;
 
-export type Head = Omit<StoredTask, 'steps'>;
-
 export class Run {
-  /** By index. A record never changes, because a write may still need it. */
+  /** The latest record of each step, by index. */
   readonly steps: StepRecord[] = [];
   /** The indexes of the steps that have not ended. */
   readonly open = new Set<number>();
-  /** Those of them that the next commit point must look at. */
-  readonly touched = new Set<number>();
-  /** Those of them that wait for a child. */
+  /** The indexes of the steps that wait for a child. */
   readonly children = new Set<number>();
+  /** The indexes of the steps that the next commit point must look at. See `agenda.ts`. */
+  readonly touched = new Set<number>();
   readonly context: CallContext | undefined;
-  /** Whether the storage lacks something. */
-  hasChanged = false;
   #head: Head;
-  /** The indexes of each name. */
+  #needsWrite = false;
+  /** The indexes of the steps with each name. */
   readonly #named = new Map<string, number[]>();
-  /** The steps that have ended, and are still in the head. */
+  /** The steps that have ended, and are not in the feed yet. */
   #recent: StepRecord[];
   #recentBytes = 0;
-  /** The open steps whose latest record is only in the head. */
+  /** The open steps whose latest record is not in the feed. */
   readonly #recentOpen = new Set<number>();
-  /** The open step that has failed most often. The tools find it in the head. */
+  /** The open step that has failed most often. The stored task always has this step, for the tools. */
   #failing: StepRecord | undefined;
+  /** The `order` for the next step that ends. */
   #nextOrder = 0;
 
-  /** @param all - with the steps that have left the head */
+  /** @param all - the latest record of each step, including those in the feed */
   constructor({ steps, ...head }: StoredTask, all: readonly StepRecord[]) {
     this.#head = head;
     this.context = contextFrom(head.context);
-    for (const step of all) this.#put(step);
+    for (const step of all) this.#index(step);
     this.#recent = steps.filter(({ end }) => end !== undefined);
     for (const { index, end } of steps) if (end === undefined) this.#recentOpen.add(index);
+  }
+
+  static begin(task: string, run: QueuedRun, nowMs: number): Run {
+    return Run.#withoutSteps(firstHead(task, run, nowMs));
+  }
+
+  static #withoutSteps(head: Head): Run {
+    const run = new Run({ ...head, steps: [] }, []);
+    run.requestWrite();
+    return run;
   }
 
   get head(): Head {
     return this.#head;
   }
 
-  /** An undefined value removes its field. */
-  change(fields: { readonly [Name in keyof Head]?: Head[Name] | undefined }): void {
-    const entries = Object.entries(fields) as [keyof Head, unknown][];
-    if (entries.every(([name, value]) => this.#head[name] === value)) return;
-    const all = Object.entries({ ...this.#head, ...fields });
-    this.#head = Object.fromEntries(all.filter(([, value]) => value !== undefined)) as unknown as Head;
-    this.hasChanged = true;
+  get cancelPhase(): CancelPhase {
+    return cancelPhaseOf(this.#head);
   }
 
+  /** Returns the record of the `count`-th step with this name, counted from 1. */
   find(name: string, count: number): StepRecord | undefined {
     return this.steps[this.#named.get(name)?.[count - 1] ?? -1];
   }
@@ -72,7 +88,51 @@ export class Run {
     return Array.from(this.open, (index) => this.steps[index]!);
   }
 
-  #put(step: StepRecord): void {
+  // ---- Changes ----
+
+  changeHead(event: Exclude<RunEvent, { type: 'finish' }>): void {
+    const head = nextHead(this.#head, event);
+    this.#needsWrite ||= head !== this.#head;
+    this.#head = head;
+  }
+
+  /** Returns the record that takes the place of this one when the run ends. */
+  finished(nowMs: number, end: RunEnd): Run {
+    return Run.#withoutSteps(nextHead(this.#head, { type: 'finish', nowMs, ...end }));
+  }
+
+  addStep(step: StepRecord): void {
+    assert(
+      step.index === this.steps.length && step.end === undefined,
+      'a new step is open, and the last one',
+    );
+    this.#record(step);
+    this.#recentOpen.add(step.index);
+  }
+
+  /** Returns the new record of the step. */
+  changeStep(index: number, event: Exclude<StepEvent, { type: 'end' }>): StepRecord {
+    const step = nextStep(this.steps[index]!, event);
+    this.#record(step);
+    this.#recentOpen.add(index);
+    return step;
+  }
+
+  endStep(index: number, end: Omit<StepEnd, 'order'>): void {
+    const step = nextStep(this.steps[index]!, { type: 'end', end: { order: this.#nextOrder, ...end } });
+    this.#record(step);
+    this.#recentOpen.delete(index);
+    this.#recent.push(step);
+    if (end.value !== undefined) this.#recentBytes += capture([end.value], undefined, 'result').bytes;
+  }
+
+  #record(step: StepRecord): void {
+    this.#index(step);
+    this.touched.add(step.index);
+    this.#needsWrite = true;
+  }
+
+  #index(step: StepRecord): void {
     const { index, name, count, end, failures = 0 } = step;
     assert(index <= this.steps.length, 'the steps of a run have no gaps');
     if (index === this.steps.length) {
@@ -81,7 +141,7 @@ export class Run {
     }
     this.steps[index] = step;
     if (this.#failing?.index === index) this.#failing = undefined;
-    if (step.awaits) this.children.add(index);
+    if (awaitsChild(step)) this.children.add(index);
     else this.children.delete(index);
     if (end === undefined) {
       this.open.add(index);
@@ -92,30 +152,21 @@ export class Run {
     }
   }
 
-  /** Adds an open step, or replaces its record. */
-  record(step: StepRecord): void {
-    assert(this.steps[step.index]?.end === undefined, 'a step that has ended never changes');
-    this.#put(step);
-    this.touched.add(step.index);
-    this.#recentOpen.add(step.index);
-    this.hasChanged = true;
+  // ---- Writes ----
+
+  /** Makes the next commit point write, for a change that is stored outside of this record. */
+  requestWrite(): void {
+    this.#needsWrite = true;
   }
 
-  end(index: number, end: Omit<StepEnd, 'order'>): void {
-    const { dueMs: _, awaits: __, asksMs: ___, sinceMs, ...open } = this.steps[index]!;
-    // A call that was given up may still have a child.
-    const step = {
-      ...open,
-      ...(end.outcome === 'exhausted' && sinceMs && { sinceMs }),
-      end: { order: this.#nextOrder, ...end },
-    };
-    this.record(step);
-    this.#recentOpen.delete(index);
-    this.#recent.push(step);
-    if (end.value !== undefined) this.#recentBytes += capture([end.value], undefined, 'result').bytes;
+  /** Returns whether anything has changed since the last call. */
+  takeWriteRequest(): boolean {
+    const needsWrite = this.#needsWrite;
+    this.#needsWrite = false;
+    return needsWrite;
   }
 
-  /** Returns the records that leave the head now. */
+  /** Returns the records that must move to the feed now. */
   takeOlder(): StepRecord[] {
     const open = this.#recentOpen.size > RECENT_STEPS ? this.#takeOpen() : [];
     if (this.#recent.length < RECENT_STEPS && this.#recentBytes < RECENT_BYTES) return open;
@@ -136,6 +187,10 @@ export class Run {
     return this.steps;
   }
 
+  /**
+   * Returns the stored task. Beside the records that the feed lacks, it has those that a list of tasks shows:
+   * a few open steps, the one that fails most often, and the one at which the run is stuck.
+   */
   stored(): StoredTask {
     const { status, step: label } = this.#head;
     const stuck = status === 'stuck' ? this.openSteps().find((one) => labelOf(one) === label) : undefined;

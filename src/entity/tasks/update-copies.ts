@@ -1,9 +1,15 @@
 /**
- * An update stores copies. A replay does not run the update again, so there the body's variables are no
- * objects of the state. With copies, they are none in the first run either.
+ * Makes an update store *copies* of the body's objects. A replay does not run the update again, so after a
+ * restart the body's variables are not objects of the state. With copies, the first process behaves the same:
  *
- * A later update may change such a variable, and mean the state. That works only until a restart. So the
- * change reaches the copy, and is logged.
+ * ```js
+ * const line = { count: 1 };
+ * update('add', (state) => state.lines.push(line)); // the state gets a copy of the *original* `line`
+ * update('more', () => (line.count += 1));          // a mistake: after a restart, this changes nothing
+ * ```
+ *
+ * Programs for earlier releases may have that mistake. So such a change is written through to the copy, and
+ * logged. A *shadow* (`../state/shadow.ts`) is a snapshot of an object, by which changes are found.
  */
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
@@ -18,6 +24,7 @@ export class UpdateCopies {
   readonly #originals: Originals;
   /** By the original. */
   readonly #pairs = new Map<object, Pair>();
+  /** The originals that the body itself changed before the running update, which may store them again. */
   #changedByBody = new Set<Pair>();
 
   constructor(life: Life, originals: Originals) {
@@ -57,6 +64,7 @@ export class UpdateCopies {
     const changed = this.#changed().filter((pair) => !this.#changedByBody.has(pair));
     if (now === before && changed.length === 0) return state;
     const known = objectsIn(before);
+    // Forget the originals whose copies have left the state.
     for (const [object, { copy }] of this.#pairs) if (!known.has(copy.object)) this.#pairs.delete(object);
     const detached = this.#own(now, known, before);
     const stored = changed.length > 0 ? objectsIn(capture(detached, before, 'self.state')) : known;
@@ -64,7 +72,12 @@ export class UpdateCopies {
     return detached;
   }
 
-  /** Returns the object for the state: the same one if the state had it, else a copy. */
+  /**
+   * Returns the object for the state: the same one if the state had it, else a copy. Nested objects are
+   * treated likewise.
+   * @param known - the objects of the state before the update
+   * @param before - what was in the same place then. An unchanged part has the same shadow, and is skipped
+   */
   #own(shadow: Shadow, known: ReadonlySet<object>, before?: Shadow): object {
     const { object, inner } = shadow;
     if (shadow === before) return object;
@@ -80,6 +93,7 @@ export class UpdateCopies {
     return copy.object;
   }
 
+  /** Applies the change of an original to its copy in the state. */
   #writeThrough({ original, copy }: Pair, known: ReadonlySet<object>, label: string): void {
     const what = 'an object that an earlier update has stored, through a variable of the body';
     if (!isSame(copy)) throw new Error(`it changes ${what}, and the state has changed since. ${CURE}`);

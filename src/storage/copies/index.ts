@@ -2,9 +2,9 @@ import { checkInteger } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import { withAbilities } from '../abilities.ts';
 import type { AppendingStorage } from '../appended.ts';
-import { COPIES_ARE_READ_ONLY, copiesReader } from './reader.ts';
-import type { CopyKeeper } from './keeper.ts';
 import type { Storage } from '../index.ts';
+import type { CopyKeeper } from './keeper.ts';
+import { COPIES_ARE_READ_ONLY, copiesReader } from './reader.ts';
 
 interface OnNode {
   readonly keeper: CopyKeeper;

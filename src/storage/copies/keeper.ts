@@ -10,7 +10,11 @@ import type { Clock } from '../../platform/clock.ts';
 import { isUnsendable, NOCONNECTION, stoppedError } from '../../process/index.ts';
 import { AlarmIndex } from '../alarm-index.ts';
 import { type AppendDetails, type AppendingStorage, isAppended, type OpenedToAppend } from '../appended.ts';
-import type { AskHosts } from './reader.ts';
+import type { SaveDetails } from '../index.ts';
+import { compacted, entriesOf, expiryIn, extended, isJournal, Journal } from '../journal.ts';
+import { shardsOf } from '../shards.ts';
+import type { StateCodec } from '../state-codec.ts';
+import { type Sweeper, sweepInMemory } from '../sweeper.ts';
 import {
   type Copy,
   compareOpenings,
@@ -21,12 +25,8 @@ import {
   unionOf,
   withCopy,
 } from './copy.ts';
+import type { AskHosts } from './reader.ts';
 import { exists, Removals } from './removals.ts';
-import type { SaveDetails } from '../index.ts';
-import { compacted, entriesOf, expiryIn, extended, isJournal, Journal } from '../journal.ts';
-import { shardsOf } from '../shards.ts';
-import type { StateCodec } from '../state-codec.ts';
-import { type Sweeper, sweepInMemory } from '../sweeper.ts';
 
 export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
 

@@ -1,11 +1,11 @@
 /** Reads the states of `copies()`, with the requests that `keeper.ts` answers. */
 
-import { type Copy, type Opening, withCopy } from './copy.ts';
 import { isJournal, valueIn } from '../journal.ts';
 import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
 import { isOf, keysWithAlarms, type Reader } from '../reader.ts';
 import { shardsOf } from '../shards.ts';
 import { StateCodec } from '../state-codec.ts';
+import { type Copy, type Opening, withCopy } from './copy.ts';
 
 /** Returns the answers of all hosts. */
 export type AskHosts = (method: 'open' | 'keys' | 'due', args: readonly unknown[]) => Promise<unknown[]>;

@@ -7,8 +7,8 @@
  * part of a split cluster has saved.
  */
 import { isUnsendable } from '../../process/index.ts';
-import { type Copy, olderThan } from './copy.ts';
 import { isOfAbsentKey } from '../journal.ts';
+import { type Copy, olderThan } from './copy.ts';
 
 const DROPS_AT_ONCE = 100;
 

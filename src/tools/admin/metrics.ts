@@ -2,8 +2,8 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Connection } from '../../cluster/connection.ts';
 import { OPERATIONS, type Operation } from '../../entity/host/storage-meter.ts';
-import type { TaskCounts } from '../../entity/operations/task-view.ts';
 import { type LimiterLoad, limiterLoads } from '../../entity/limiters/limiter.ts';
+import type { TaskCounts } from '../../entity/operations/task-view.ts';
 import type { EntityNumbers } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
 import type { Runtime } from '../../runtime.ts';

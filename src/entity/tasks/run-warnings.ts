@@ -1,16 +1,24 @@
-/** What the log says about a run that ends, or should have ended. */
+/**
+ * What the log says about a run that ends, or should have ended. Most lines point to a body that does not do
+ * what its author expects, such as a swallowed cancellation or a step that the end of the run aborts. Nothing
+ * here changes a run.
+ *
+ * The records show what happened in parallel: a step was open when another one ended if its `given` is at most
+ * that other step's `end.order`.
+ */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { isTimestamp, YEAR_MS } from '../key/warnings.ts';
-import { short } from './attempt.ts';
-import type { Body, BodyOwner, Problem } from './body.ts';
+import { short } from '../outbox/retry.ts';
+import type { Body } from './body.ts';
 import { hidingOf } from './cancellation.ts';
+import type { TaskOwner } from './owner.ts';
+import type { Problem } from './results.ts';
 import type { Run } from './run.ts';
+import { awaitsChild, hasAttempts, mayHaveChild } from './step-machine.ts';
 
 /** A cleanup may take so long without a warning. */
 const CLEANUP_MS = 600_000;
-
-type Owner = BodyOwner & { readonly entity: string };
 
 const hasFailed = ({ end }: StepRecord): boolean => end?.outcome === 'error' || end?.outcome === 'exhausted';
 
@@ -20,16 +28,16 @@ const failedBeside = (run: Run, open: StepRecord): StepRecord | undefined =>
 
 /** @param text - continues the name of the task */
 export function warnOfRun(
-  { system, state, entity }: Owner,
+  { system, parts, entity }: TaskOwner,
   { head }: Run,
   topic: string,
   text: string,
 ): void {
-  const line = `the task "${head.name}" of ${state.fullKey} ${text}`;
+  const line = `the task "${head.name}" of ${parts.fullKey} ${text}`;
   system.logger.oncePerHour('process', `${topic} of ${entity} ${head.name}`, line, 'warn');
 }
 
-export function logEnd(owner: Owner, run: Run, body: Body): void {
+export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   const { error } = body.end!;
   if (error === undefined) logDone(owner, run, body);
   else if (error instanceof ReplyError || error instanceof StepFailedError)
@@ -41,28 +49,28 @@ export function logEnd(owner: Owner, run: Run, body: Body): void {
 
 /** For a cancelled run that ends without the outcome of its body. */
 export function logLostResult(
-  { system, state, entity }: Owner,
+  { system, parts, entity }: TaskOwner,
   { head }: Run,
   { text, cause }: Problem,
 ): void {
-  const line = `the task "${head.name}" of ${state.fullKey} counts as cancelled, although its body has run to its end: ${text}: ${short(messageOf(cause))}`;
+  const line = `the task "${head.name}" of ${parts.fullKey} counts as cancelled, although its body has run to its end: ${text}: ${short(messageOf(cause))}`;
   system.logger.oncePerMinute('process', `lost results of ${entity} ${head.name}`, line, cause);
 }
 
-/** For a commit point. Warns if the run has outlasted a hidden cancellation, or returns when that is due. */
-export function watchCancellation(owner: Owner, run: Run, { cancelled }: Body): number | undefined {
+/** Warns if a run goes on long after a cancellation that it has not recognized, or returns when that is due. */
+export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Body): number | undefined {
   const { hiddenAt } = cancelled;
   if (hiddenAt === undefined) return undefined;
   const dueMs = hiddenAt.end!.atMs + CLEANUP_MS;
-  if (dueMs > owner.state.nowMs) return dueMs;
+  if (dueMs > owner.parts.nowMs) return dueMs;
   const [open] = run.open;
   const what = open === undefined ? 'goes on' : `waits at "${labelOf(run.steps[open]!)}"`;
   warnOfRun(owner, run, 'hidden cancellations', `${what} ${hidingOf(hiddenAt)}`);
   return undefined;
 }
 
-/** For each new step. */
-export function logTimestamp(owner: Owner, run: Run, step: StepRecord): void {
+/** Warns if a new `sleep` or `until` has got a timestamp instead of a duration. */
+export function logTimestamp(owner: TaskOwner, run: Run, step: StepRecord): void {
   const { kind, beganMs, dueMs = Infinity } = step;
   const ms = dueMs - beganMs;
   if (!isTimestamp(ms, beganMs)) return;
@@ -70,7 +78,7 @@ export function logTimestamp(owner: Owner, run: Run, step: StepRecord): void {
   warnOfRun(owner, run, 'timestamps', text);
 }
 
-function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
+function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
   if (unawaited !== undefined) {
     const text = `is done, but has never waited for "${labelOf(unawaited)}". Write await ${unawaited.kind}(…), or call it only where it is needed`;
     warnOfRun(owner, run, 'unawaited waits', text);
@@ -83,34 +91,31 @@ function logDone(owner: Owner, run: Run, { cancelled: { hiddenAt }, unawaited }:
   warnOfRun(owner, run, 'open steps', text);
 }
 
-/** Nothing tells whether a step is in a `finally`. But after an error, it may well compensate. */
-function logCancelled(owner: Owner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
+/** A cancellation is ordinary. But if it has hit a step that began after an error, it may have cut a cleanup. */
+function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
   const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
   const isBefore = (step: StepRecord): boolean => hasFailed(step) && step.end!.order < hiddenAt!.given;
-  const failed =
-    hiddenAt?.kind === 'step' || hiddenAt?.kind === 'call' ? run.steps.findLast(isBefore) : undefined;
+  const failed = hiddenAt && hasAttempts(hiddenAt.kind) ? run.steps.findLast(isBefore) : undefined;
   if (failed === undefined) {
-    owner.system.logger.info('process', `the task "${run.head.name}" of ${owner.state.fullKey} ${ended}`);
+    owner.system.logger.info('process', `the task "${run.head.name}" of ${owner.parts.fullKey} ${ended}`);
     return;
   }
   const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done: catch the TaskCancelledError there, and repeat the step`;
   warnOfRun(owner, run, 'cancelled compensations', text);
 }
 
-/** A child is cancelled, but the change of a plain method stays. */
-function logOpenCall(owner: Owner, run: Run): void {
-  const { system, state, entity } = owner;
-  const step = run.openSteps().find(({ sinceMs, awaits }) => sinceMs !== undefined && !awaits);
+/** The end of a run cancels a child, but cannot take back the change of a plain method. */
+function logOpenCall(owner: TaskOwner, run: Run): void {
+  const { system, parts, entity } = owner;
+  const step = run.openSteps().find((one) => mayHaveChild(one) && !awaitsChild(one));
   if (step === undefined) return;
-  const line = `the task "${run.head.name}" of ${state.fullKey} has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
+  const line = `the task "${run.head.name}" of ${parts.fullKey} has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
   system.logger.oncePerMinute('process', `open calls of ${entity} ${run.head.name}`, line);
 }
 
-/**
- * A child that has lost a race is meant to be cancelled. Then no sibling has failed, or a later one has won.
- */
-function logOpenChild(owner: Owner, run: Run): void {
-  const child = run.openSteps().find(({ awaits }) => awaits);
+/** Warns if a sibling's error cancels a child. A child that has lost a race to a later winner is ordinary. */
+function logOpenChild(owner: TaskOwner, run: Run): void {
+  const child = run.openSteps().find(awaitsChild);
   const failed = child && failedBeside(run, child);
   if (child === undefined || failed === undefined) return;
   const { order } = failed.end!;
@@ -122,15 +127,15 @@ function logOpenChild(owner: Owner, run: Run): void {
 }
 
 function logFailed(
-  owner: Owner,
+  owner: TaskOwner,
   run: Run,
   error: ReplyError | StepFailedError,
   step: string | undefined,
 ): void {
-  const { system, state } = owner;
+  const { system, parts } = owner;
   const after = step === undefined ? '' : ` after an error of "${step}"`;
   const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
-  const line = `the task "${run.head.name}" of ${state.fullKey} has failed${after}: ${short(messageOf(error))}${code}`;
+  const line = `the task "${run.head.name}" of ${parts.fullKey} has failed${after}: ${short(messageOf(error))}${code}`;
   // A caller gets the error, which may be an everyday refusal.
   if (run.head.caller === undefined) system.logger.warn('process', line, error);
   else system.logger.oncePerMinute('process', `refusals of ${owner.entity} ${run.head.name}`, line, error);

@@ -1,0 +1,48 @@
+/**
+ * Runs a command of `beamish tasks` or the dashboard as a handler of its key. The command names a task, or an
+ * entry in the summary of the outbox. A command is no call, so no client can send one.
+ */
+import { Tuple } from '../../term/tuple.ts';
+import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { Due } from '../key/own-messages.ts';
+import type { Outbox } from '../outbox/index.ts';
+import type { OwnParts } from './own-methods.ts';
+
+/**
+ * Resolves when the command's change is durable. Resolves with undefined if the process has left for lack of
+ * work before it saw the command, so that the caller can try the next process.
+ * @param id - the only run or send to change. System messages have the id '', and undefined means any
+ */
+export function commandTask(
+  parts: OwnParts & { readonly usedOutbox: Outbox | undefined },
+  name: string,
+  command: TaskCommand,
+  id?: string,
+): Promise<TaskCommanded | undefined> {
+  const { process } = parts.life;
+  const runOfTask = () => parts.tasks?.named(name)?.run?.head;
+  const current = () => parts.usedOutbox?.stored().find((entry) => entry.name === name) ?? runOfTask();
+  return new Promise((resolve, reject) => {
+    let isSeen = false;
+    const stopListening = process.system.whenEnded(process, (reason) => {
+      const why = reason instanceof Tuple ? reason.at(1) : undefined;
+      if (!isSeen && (why === 'removed' || why === 'idle')) resolve(undefined);
+      else reject(parts.lostError());
+    });
+    const handle = (): void => {
+      isSeen = true;
+      const runBefore = runOfTask()?.run;
+      const isApplied =
+        parts.tasks?.command(name, command, id) || parts.usedOutbox?.command(name, command, id) || false;
+      const isLate = !isApplied && id !== undefined && id !== current()?.run;
+      const answer = (): void => {
+        stopListening();
+        const status = current()?.status ?? 'idle';
+        const isNextRun = status !== 'idle' && runOfTask()?.run !== runBefore;
+        resolve({ isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) });
+      };
+      parts.gate.hold({ send: answer });
+    };
+    process.post(new Due(() => parts.handlers.run(handle)));
+  });
+}

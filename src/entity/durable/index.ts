@@ -1,0 +1,15 @@
+/**
+ * Puts one key with the option `state` together: the commit points of `../state/`, the outbox, limiters and
+ * tasks. The key's process (`../host/key-process.ts`) is the only caller.
+ *
+ * - `committed-state.ts` builds the parts from the stored value, says what each write has, and ends the parts
+ *   with the process.
+ * - `state-actor.ts` finds the method for a message, and runs it as a handler. `call.ts` commits that handler,
+ *   and answers its caller.
+ * - `state-self.ts` is the user's `self`, and `gated-self.ts` lets its messages wait at the output gate.
+ * - `own-methods.ts` routes Beamish's own messages, and `commands.ts` those of an operator.
+ *
+ * To store something new with the state, write a `Part`, add it in `committed-state.ts`, and let `self` reach
+ * it through `Access.change`. If the new part also works between handlers, make it a `WorkingPart`.
+ */
+export { CommittedState } from './committed-state.ts';

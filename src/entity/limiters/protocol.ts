@@ -1,0 +1,41 @@
+/** The messages between a step and its limiter. They are stored in outboxes, and reach earlier releases. */
+import { OWN_METHOD } from '../../process/index.ts';
+
+/** To the limiter: `(holder, isRepeat, mayBeDuplicate)`. */
+export const ASK = `${OWN_METHOD}ask`;
+/** To the limiter: `(permitId, hasBegun)`. The answer says whether the permit is still held. */
+export const RENEW = `${OWN_METHOD}renew`;
+/** To the limiter: `(permitId, mayHaveBegun)`. This also withdraws a request. */
+export const RELEASE = `${OWN_METHOD}release`;
+/** To the step's key: `(holder, grant, mayBeDuplicate)`. */
+export const GRANTED = `${OWN_METHOD}granted`;
+
+/** A limiter takes back a permit that nobody has renewed for this long. */
+export const RETURNS_MS = 30_000;
+
+/** The step that wants a permit. */
+export interface Holder {
+  /** The step's key, such as `order/42`. */
+  readonly address: string;
+  readonly task: string;
+  /** The id of the run, and the index of the step in that run. */
+  readonly run: string;
+  readonly index: number;
+  /** Numbers the step's requests from 1, because each attempt needs a permit of its own. */
+  readonly count: number;
+  /** The name of the step, for the log. */
+  readonly label: string;
+}
+
+export interface Grant {
+  /** The limiter's key. */
+  readonly limiter: string;
+  /** In milliseconds since 1970. */
+  readonly atMs: number;
+  /** Whether the limiter wants to know when the attempt has begun. */
+  readonly hasRate: boolean;
+}
+
+/** Names one request, and the permit that answers it. */
+export const permitIdOf = ({ run, index, count }: Pick<Holder, 'run' | 'index' | 'count'>): string =>
+  `${run}-${index}-${count}`;

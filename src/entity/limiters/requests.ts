@@ -1,0 +1,59 @@
+/**
+ * How a step enters and leaves the queue of a limiter, through the outbox of the step's key. An undo does not
+ * take these messages back, so call the functions only during a commit, or in a handler that cannot throw.
+ */
+import { ExitError } from '../../errors.ts';
+import { addressOf, isMissingMethod } from '../../process/index.ts';
+import type { StoredSend } from '../../storage/stored-sends.ts';
+import type { MessageRules, Outbox } from '../outbox/index.ts';
+import type { KeyParts } from '../state/index.ts';
+import { ASK, GRANTED, type Grant, type Holder, permitIdOf, RELEASE } from './protocol.ts';
+
+/** @param isRepeat - whether the step already waits, and asks again in case the limiter has lost its queue */
+export function requestPermit(outbox: Outbox, limiter: string, holder: Holder, isRepeat: boolean): void {
+  outbox.addSystemMessage(limiter, ASK, [holder, isRepeat]);
+}
+
+/**
+ * Takes a step out of the queue. The messages about this permit become optional, so that a limiter without a
+ * host does not keep the key awake for ever. If the limiter misses the release, `releaseUnwanted` answers its
+ * grant.
+ */
+export function withdrawRequest(outbox: Outbox, limiter: string, permitId: string): void {
+  outbox.addSystemMessage(limiter, RELEASE, [permitId, false]);
+  outbox.makeOptional(permitId);
+}
+
+/** Returns a permit for which no step waits. */
+export function releaseUnwanted(outbox: Outbox, holder: Holder, { limiter }: Grant): void {
+  outbox.addSystemMessage(limiter, RELEASE, [permitIdOf(holder), true]);
+}
+
+/** Logs the two failures of a request that no retry will cure. */
+function logIfNoLimiter({ life, fullKey }: KeyParts, { to, isOptional }: StoredSend, error: unknown): void {
+  if (isOptional) return;
+  const { router, logger } = life.process.system;
+  const address = addressOf(to);
+  const { entity } = address;
+  const log = (why: string): unknown =>
+    logger.oncePerMinute(
+      'process',
+      `limiter ${entity}`,
+      `a step of ${fullKey} waits for the limiter ${to}, but ${why}`,
+    );
+  if (router!.lacksHost(address))
+    log(`no connected node hosts it. Add ${entity} to the option entities of a node`);
+  else if (error instanceof ExitError && isMissingMethod(error.reason))
+    log(`${entity} is no limiter there. Define it with limiter()`);
+}
+
+/** What the outbox must know about the messages of limiters. */
+export const LIMITER_MESSAGES: Readonly<Record<string, MessageRules>> = {
+  [ASK]: {
+    marksDuplicates: true,
+    topicOf: ([holder]) => permitIdOf(holder as Holder),
+    failed: logIfNoLimiter,
+  },
+  [RELEASE]: { topicOf: ([permitId]) => permitId as string },
+  [GRANTED]: { marksDuplicates: true },
+};

@@ -1,0 +1,29 @@
+/** Reports the messages of an outbox that are stuck, or that keep failing. */
+import { type StoredSend, taskOfSends } from '../../storage/stored-sends.ts';
+import type { KeyParts } from '../state/index.ts';
+import { DEFAULT_POLICY } from './retry.ts';
+
+/** A system message is never stuck, so the log names it after this many failures. */
+const MANY_FAILURES = 2 * DEFAULT_POLICY.retries;
+
+/** @param message - as it is stored after the failure */
+export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend): void {
+  const { to, method, failures = 0, error, stuck } = message;
+  const { logger, telemetry, calls } = life.process.system;
+  const entity = life.definition.name;
+  if (stuck !== undefined) {
+    const line = `the send of ${method} from ${fullKey} to ${to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${error}`;
+    logger.oncePerMinute('process', `sends ${entity} ${method}`, line);
+    telemetry.count(`entity.task_stuck.${entity}`);
+    calls.pending.listener?.task?.({
+      key: fullKey,
+      task: taskOfSends(to),
+      step: method,
+      error,
+      type: 'stuck',
+    });
+  } else if (failures > MANY_FAILURES) {
+    const line = `a message from a task of ${fullKey} has not reached ${to} in ${failures} attempts, and is repeated. Only if that key is gone for good, drop it with \`beamish tasks cancel --force\`: ${error}`;
+    logger.oncePerMinute('process', `sends ${entity} ${method}`, line);
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * The changes of one stored message after a failure or an operator's retry. These functions do no I/O, and
+ * return a new record, because a write may still need the old one.
+ */
+import type { StoredSend } from '../../storage/stored-sends.ts';
+import { isSend } from './lanes.ts';
+import {
+  DEFAULT_POLICY,
+  isExhausted,
+  kindOfFailure,
+  mayBeCommitted,
+  pauseAfter,
+  type RetryPolicy,
+  textOf,
+} from './retry.ts';
+
+/** A system message fails in each move of its receiver, so its first retries come sooner. */
+const SYSTEM_POLICY: RetryPolicy = { ...DEFAULT_POLICY, retries: Infinity, backoff: 50 };
+const OPTIONAL_POLICY: RetryPolicy = { ...SYSTEM_POLICY, retries: 2 };
+
+/** After this many failures of a hurried message, its asker is told. */
+const ASKER_FAILURES = DEFAULT_POLICY.retries;
+
+export interface FailedAttempt {
+  readonly error: unknown;
+  /** Whether no earlier attempt can have reached the receiver. */
+  readonly isFirst: boolean;
+  readonly nowMs: number;
+  /** Names this start of the node. */
+  readonly host: string;
+}
+
+/** Returns the message after a failed attempt, or undefined if the message is optional and is dropped now. */
+export function afterFailure(
+  message: StoredSend,
+  { error, isFirst, nowMs, host }: FailedAttempt,
+): StoredSend | undefined {
+  const { sinceMs, asker, ...rest } = message;
+  const failures = (message.failures ?? 0) + 1;
+  if (message.isOptional && isExhausted(OPTIONAL_POLICY, failures)) return undefined;
+  const failed: StoredSend = {
+    ...rest,
+    ...(sinceMs !== undefined && mayBeCommitted(error, isFirst) && { sinceMs }),
+    ...(asker && failures < ASKER_FAILURES && { asker }),
+    failures,
+    error: textOf(error),
+  };
+  // Nobody gets the answer to a send, so only an operator can handle a refusal.
+  if (isSend(message) && kindOfFailure(error) !== 'transient') return { ...failed, stuck: { atMs: nowMs } };
+  const policy = isSend(message) ? DEFAULT_POLICY : SYSTEM_POLICY;
+  return isExhausted(policy, failures)
+    ? { ...failed, stuck: { atMs: nowMs, host } }
+    : { ...failed, dueMs: nowMs + pauseAfter(policy, failures) };
+}
+
+/** Whether a message is stuck for this start of the node. Another start may have new code, and tries once. */
+export const isStuckOn = (host: string, { stuck }: StoredSend): boolean =>
+  stuck !== undefined && (stuck.host ?? host) === host;
+
+/** Returns the message after `beamish tasks retry`, with all its attempts again. */
+export function afterRetry(message: StoredSend, newId: () => string): StoredSend {
+  const { failures: _, error: __, dueMs: ___, stuck, sinceMs, ...rest } = message;
+  const wasRefused = stuck !== undefined && stuck.host === undefined;
+  // The receiver remembers its refusal under the old idempotency key.
+  return wasRefused ? { ...rest, id: newId() } : { ...rest, ...(sinceMs && { sinceMs }) };
+}

@@ -1,0 +1,102 @@
+/**
+ * The summary of an outbox in the head of its key. The summary has the stored form of tasks, marked with
+ * `isOutbox`. So each storage wakes the key for its outbox, and the tools list failed sends beside tasks.
+ *
+ * Each receiver whose message has failed is one entry, `outbox:account/ada`. The entry `outbox:*` stands for
+ * the messages that are under way, and for failing receivers beyond `MAX_SHOWN`.
+ */
+import { COMPOSED_FORMAT } from '../../storage/appended.ts';
+import { OTHER_SENDS, type StoredSend, taskOfSends } from '../../storage/stored-sends.ts';
+import type { StoredTask } from '../../storage/stored-tasks.ts';
+import { valueText } from '../../term/value-text.ts';
+import type { TaskCommand } from '../key/key-state.ts';
+import { isSend, type Lanes } from './lanes.ts';
+
+/** The summary has entries for at most this many failed messages. */
+const MAX_SHOWN = 20;
+const ARGS_CHARACTERS = 300;
+
+const ENTRY = { format: COMPOSED_FORMAT, isOutbox: true, run: '', args: [] } as const;
+
+/** What this file reads of an outbox. */
+export interface OutboxView {
+  readonly messages: ReadonlyMap<number, StoredSend>;
+  readonly lanes: Lanes;
+  /** The numbers of the messages that are stuck, and of those that wait for a retry. */
+  readonly stuck: ReadonlySet<number>;
+  readonly backingOff: ReadonlySet<number>;
+  readonly isWorking: boolean;
+  /** When the next retry is due, and when the outbox needs a process. */
+  readonly retryMs: number | undefined;
+  readonly wakeMs: number | undefined;
+}
+
+function* failedIn({ stuck, backingOff }: OutboxView): Generator<number> {
+  yield* stuck;
+  yield* backingOff;
+}
+
+export function summaryOf(outbox: OutboxView): StoredTask[] {
+  const byReceiver = new Map<string, StoredTask>();
+  let shown = 0;
+  for (const number of failedIn(outbox)) {
+    if (shown++ === MAX_SHOWN) break;
+    const message = outbox.messages.get(number)!;
+    if (!byReceiver.has(message.to)) byReceiver.set(message.to, entryOfReceiver(outbox, message));
+  }
+  const hasOthers = outbox.isWorking || outbox.stuck.size + outbox.backingOff.size > MAX_SHOWN;
+  return hasOthers ? [...byReceiver.values(), entryOfOthers(outbox)] : [...byReceiver.values()];
+}
+
+function entryOfReceiver({ lanes, retryMs }: OutboxView, message: StoredSend): StoredTask {
+  const { id, to, method, args, sentMs, failures = 0, error = '', dueMs, stuck } = message;
+  const step = { index: 0, kind: 'step', name: method, count: 1, beganMs: sentMs, given: 0 } as const;
+  return {
+    ...ENTRY,
+    name: taskOfSends(to),
+    run: id ?? '',
+    startedMs: sentMs,
+    ...(isSend(message) && { argsText: valueText(args, ARGS_CHARACTERS) }),
+    queued: Math.max(0, lanes.countSends(to) - 1),
+    steps: [{ ...step, failures, error, ...(dueMs !== undefined && { dueMs }) }],
+    ...(stuck === undefined
+      ? { status: 'waiting', wakeMs: retryMs! }
+      : { status: 'stuck', stoppedMs: stuck.atMs, error, step: method }),
+  };
+}
+
+function entryOfOthers({ messages, stuck, isWorking, wakeMs }: OutboxView): StoredTask {
+  const more = stuck.size - MAX_SHOWN;
+  const error = `the sends to ${more} more ${more === 1 ? 'receiver' : 'receivers'} are stuck`;
+  return {
+    ...ENTRY,
+    name: OTHER_SENDS,
+    startedMs: messages.values().next().value!.sentMs,
+    queued: messages.size,
+    steps: [],
+    status: more > 0 ? 'stuck' : isWorking ? 'running' : 'waiting',
+    ...(wakeMs !== undefined && { wakeMs }),
+    ...(more > 0 && { error }),
+  };
+}
+
+/**
+ * Returns the numbers of the messages that an operator's command on an entry of the summary means.
+ *
+ * `retry` means all failed messages of the entry. `cancel` drops only the first send. Only `end` may drop a
+ * system message, because a task would wait for that message for ever. `outbox:*` can only be retried.
+ *
+ * @param id - the only send that may be meant. System messages have the id '', and undefined means any
+ */
+export function meantBy(outbox: OutboxView, entry: string, command: TaskCommand, id?: string): number[] {
+  if (entry === OTHER_SENDS) {
+    if (command !== 'retry') return [];
+    return outbox.stuck.size > MAX_SHOWN ? [...failedIn(outbox)] : [...outbox.backingOff];
+  }
+  const numbers = [...failedIn(outbox)].filter((number) => {
+    const message = outbox.messages.get(number)!;
+    const isNamed = taskOfSends(message.to) === entry && (id === undefined || id === (message.id ?? ''));
+    return isNamed && (command !== 'cancel' || isSend(message));
+  });
+  return command === 'retry' ? numbers : numbers.slice(0, 1);
+}

@@ -1,0 +1,147 @@
+/**
+ * Handles the system messages between a parent and its child. `children.ts` has the story, and sends the
+ * parent's messages. `callers.ts` sends the child's outcome.
+ *
+ * Each message may come twice, late, or before the answer to the call. The handlers cannot throw, so they may
+ * change runs and the outbox directly.
+ */
+import { OWN_METHOD } from '../../process/index.ts';
+import type { Parent, StoredSend } from '../../storage/stored-sends.ts';
+import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
+import type { MessageRules } from '../outbox/index.ts';
+import { textOf } from '../outbox/retry.ts';
+import type { Asker, SystemSender } from '../outbox/system-messages.ts';
+import type { KeyParts } from '../state/index.ts';
+import { DAY_MS } from '../state/receipts.ts';
+import { CHILD_ENDED, cancelled, HAS_RUN, outcomeIn, type RunOutcome } from './callers.ts';
+import { ASK_CHILD, CANCEL_CHILD, callIdOf } from './children.ts';
+import type { TaskParts } from './owner.ts';
+import type { Problem } from './results.ts';
+import { warnOfRun } from './run-warnings.ts';
+import { awaitsChild, mayHaveChild } from './step-machine.ts';
+import type { Task } from './task.ts';
+import type { Tasks } from './tasks.ts';
+
+/** To a parent's key: `(task, index, callId, loss)`. */
+const CHILD_LOST = `${OWN_METHOD}lost`;
+
+/** Why a parent gets no outcome. With an `error`, the child has an outcome, and goes on trying to send it. */
+type Loss = { readonly child: 'unknown' | 'ended' } | { readonly error: string };
+
+type Parts = TaskParts & { readonly tasks: Tasks | undefined };
+
+// ---- At the child's key ----
+
+function sendLoss(outbox: SystemSender, { parent, ticket: callId }: Asker, loss: Loss): void {
+  outbox.addSystemMessage(parent.address, CHILD_LOST, [parent.task, parent.index, callId, loss]);
+}
+
+/** Answers only if no outcome will come. A parent that has got the outcome meanwhile ignores the answer. */
+async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise<void> {
+  const asker = { parent, ticket: callId };
+  const isOutcome = ({ method, args: [, run, index] }: StoredSend): boolean =>
+    method === CHILD_ENDED && run === parent.run && index === parent.index;
+  if (parts.callers.find(callId) !== undefined || parts.outbox.hurry(isOutcome, asker)) return;
+  const child = (await parts.receiptOf(callId)) === undefined ? 'unknown' : 'ended';
+  sendLoss(parts.outbox, asker, { child });
+}
+
+/**
+ * Cancels the run of a `call()`. If that call has not come yet, this stores a receipt that refuses it.
+ * @param parent - null if the parent waits for no outcome
+ */
+async function onCancelChild(parts: Parts, callId: string, parent: Parent | null): Promise<void> {
+  const { callers } = parts;
+  const open = callers.find(callId);
+  if (open !== undefined) return open.owner.cancelRunOf(callId, parent !== null);
+  const receipt = await parts.receiptOf(callId);
+  // The child has ended, and its outcome is in the outbox, has arrived, or is lost.
+  if (receipt?.value === HAS_RUN && receipt.outcome === 'begun')
+    return parent === null ? undefined : await onAskChild(parts, callId, parent);
+  const none = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
+  const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
+  if (receipt === undefined)
+    parts.write({ id: callId, untilMs, call: '', outcome: 'error', value: none.value });
+  // If a plain method has answered, the parent gets that answer. A receipt without `call` is the refusal
+  // above, from an earlier copy of this message.
+  if (parent !== null) callers.tell(parent, (receipt?.call && outcomeIn(receipt)) || none);
+}
+
+// ---- At the parent's key ----
+
+function onChildEnded(parts: Parts, name: string, runId: string, index: number, outcome: RunOutcome): void {
+  const task = parts.tasks?.named(name);
+  const run = task?.run;
+  const isAwaited = run?.head.run === runId && run.open.has(index) && mayHaveChild(run.steps[index]!);
+  if (isAwaited) takeOutcome(task!, index, outcome);
+  else parts.callers.confirmUnknown();
+}
+
+function takeOutcome(task: Task, index: number, { outcome, value }: RunOutcome): void {
+  const run = task.run!;
+  task.steps?.attempts.drop(index, () => new Error('the child has ended'));
+  // The step stays open, and gets the cancellation together with the other open steps.
+  if (outcome === 'cancelled' && run.cancelPhase === 'requested')
+    run.changeStep(index, { type: 'child cancelled' });
+  else
+    task.endStep(index, {
+      outcome: outcome === 'value' ? 'value' : 'error',
+      ...(value !== undefined && { value }),
+    });
+  // The run may be stuck because of this very step.
+  if (run.head.step === labelOf(run.steps[index]!)) task.resume();
+  // Without a body in this process, no commit point would notice that the run can go on.
+  if (task.isActive) run.changeHead({ type: 'run' });
+}
+
+function onChildLost(parts: Parts, name: string, index: number, callId: string, loss: Loss): void {
+  const task = parts.tasks?.named(name);
+  const [run, step] = [task?.run, task?.run?.steps[index]];
+  if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
+  if (run.cancelPhase === 'requested') {
+    const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work`;
+    warnOfRun(task.owner, run, 'lost children', text);
+    takeOutcome(task, index, { outcome: 'cancelled' });
+    return;
+  }
+  if ('child' in loss) run.changeStep(index, { type: 'child lost', how: loss.child });
+  // Whatever resumes the stuck run, the run then asks its children again at once.
+  run.changeHead({ type: 'plan question', atMs: parts.nowMs });
+  if (task.isActive) task.markStuck(problemOf(step, loss));
+}
+
+const LOSSES = {
+  unknown:
+    'knows nothing of it: that key was removed by a tool, was not copied, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again, like that of each other lost child',
+  ended:
+    'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again, like that of each other lost child',
+};
+
+function problemOf(step: StepRecord, loss: Loss): Problem {
+  const why =
+    'child' in loss
+      ? LOSSES[loss.child]
+      : `cannot deliver its outcome. If that is too large, raise limits.frameBytes or the limit of this storage, or cancel the run: ${loss.error}`;
+  return { text: `"${labelOf(step)}" waits for a child, but ${step.to} ${why}`, step: labelOf(step) };
+}
+
+function logUnreachable({ life, fullKey }: KeyParts, { to }: StoredSend, error: unknown): void {
+  const line = `a task of ${fullKey} waits for a child in ${to}, which it cannot reach: ${textOf(error)}`;
+  life.process.system.logger.oncePerMinute('process', `children of ${life.definition.name}`, line);
+}
+
+/** The handlers, by the name of their method. */
+export const CHILD_METHODS = {
+  [ASK_CHILD]: onAskChild,
+  [CANCEL_CHILD]: onCancelChild,
+  [CHILD_ENDED]: onChildEnded,
+  [CHILD_LOST]: onChildLost,
+};
+
+/** What the outbox must know about these messages. */
+export const CHILD_MESSAGES: Readonly<Record<string, MessageRules>> = {
+  [ASK_CHILD]: { givenUp: logUnreachable },
+  [CHILD_ENDED]: {
+    undeliverable: (outbox, asker, error) => sendLoss(outbox, asker, { error: textOf(error) }),
+  },
+};

@@ -1,0 +1,34 @@
+/** What the commands of `beamish tasks` and the dashboard do to a task: `retry`, `cancel`, and `end` by force. */
+import type { TaskCommand } from '../key/key-state.ts';
+import { cancelled } from './callers.ts';
+import type { TaskChanges } from './changes.ts';
+import type { Task } from './task.ts';
+
+/**
+ * Adds a command to the changes of the running handler. Returns false if the command would change nothing.
+ * @param runId - the only run that the command may change. Undefined means whichever run is open
+ */
+export function addCommand(task: Task, changes: TaskChanges, command: TaskCommand, runId?: string): boolean {
+  if (task.hasEnded) return false;
+  const { head, cancelPhase } = task.run!;
+  if (runId !== undefined && runId !== head.run) return false;
+  switch (command) {
+    case 'retry':
+      if (!task.canRetry) return false;
+      changes.add(task, () => task.retry());
+      return true;
+    case 'cancel':
+      // A second cancellation would drop the run that waits to replace the named one.
+      if ((runId !== undefined && cancelPhase !== 'none') || !changes.canCancel(task)) return false;
+      changes.addCancel(task);
+      return true;
+    default: {
+      const error = 'it was ended by beamish tasks cancel --force';
+      const outcome = cancelled(
+        `the task "${task.name}" of ${task.owner.parts.fullKey} was cancelled: ${error}`,
+      );
+      changes.add(task, () => task.finish(outcome, { error, step: head.step }));
+      return true;
+    }
+  }
+}

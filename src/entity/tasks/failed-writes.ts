@@ -1,0 +1,69 @@
+/**
+ * Notices when a storage keeps refusing the result of a step or a run, for example because of its size.
+ *
+ * A failed write ends the process. The next process would repeat the step, and fail in the same way, for
+ * ever. So the host counts the failed writes of each key across its processes, until a result is durable.
+ * From the second failure on, the result is a suspect:
+ *
+ * - A step fails without running again (`attempts.ts`). The record of that failure is small.
+ * - The end of a run first *probes* the storage, with a write that lacks only the last turn (`turn.ts`). If
+ *   that write succeeds and the next ones fail again, the storage is not down, and the run is stuck.
+ */
+import { backoffMs } from '../../platform/wait.ts';
+import type { LostWrites } from '../key/alarm-starts.ts';
+import type { KeyParts } from '../state/index.ts';
+
+export const NOT_STORED = 'its result could not be stored';
+
+/** The pauses before the first turn of a process whose predecessors could not write. */
+const FIRST_PAUSE_MS = 10;
+const LONGEST_PAUSE_MS = 250;
+
+/** One failed write may be an outage. */
+export const isSuspect = (writes: LostWrites | undefined): writes is LostWrites => (writes?.count ?? 0) > 1;
+
+export class FailedWrites {
+  /** The host's counts, by key. */
+  readonly #all: Map<string, LostWrites>;
+  readonly #key: string;
+  #hasResult = false;
+
+  constructor({ owner, key }: KeyParts) {
+    this.#all = owner.alarms.lostWrites;
+    this.#key = key;
+  }
+
+  /** What the host knows of this key. */
+  get known(): LostWrites | undefined {
+    return this.#all.get(this.#key);
+  }
+
+  /** How long a new process waits before its first turn, so that a failing storage causes no tight loop. */
+  get pauseMs(): number | undefined {
+    const { known } = this;
+    return isSuspect(known) ? backoffMs(known.count - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) : undefined;
+  }
+
+  add(error: unknown): void {
+    this.#all.set(this.#key, { ...this.known, count: (this.known?.count ?? 0) + 1, error });
+  }
+
+  /** Called when the storage has taken a write that lacks only the end of this run. */
+  probed(run: string): void {
+    this.#all.set(this.#key, { count: 0, error: undefined, probedRun: run });
+  }
+
+  /** Called for each result of a step or a run. */
+  gotResult(): void {
+    this.#hasResult = true;
+  }
+
+  /** Whether `forget` is due as soon as the last commit point is durable. */
+  get areOver(): boolean {
+    return this.#hasResult && this.#all.has(this.#key);
+  }
+
+  forget(): void {
+    this.#all.delete(this.#key);
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Matches the calls that a body makes in one process with the recorded steps of its run.
+ *
+ * A call is identified by its name, and by how often the body has used that name. A call without a record is
+ * a new step. If recorded steps are still unvisited then, the code no longer fits the run, unless the new step
+ * has the option `oldRuns`. Such a step is *inserted*.
+ */
+import { labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
+import type { KeyParts } from '../state/index.ts';
+import type { AddedOptions } from './interface.ts';
+import type { ResultOrder } from './result-order.ts';
+import type { Result } from './results.ts';
+import type { Run } from './run.ts';
+import { hasAttempts } from './step-machine.ts';
+
+/** One call of `step`, `call`, `update`, `sleep` or `until`. */
+export interface Visit {
+  readonly kind: StepKind;
+  readonly name: string;
+  readonly oldRuns: AddedOptions['oldRuns'];
+  /** The time of a `sleep`, or the timeout of an `until`. Otherwise `Infinity`. */
+  readonly ms: number;
+}
+
+export class Replay {
+  /** The new steps of this turn, which its commit point records. Updates and skipped steps have a result. */
+  readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
+  readonly #run: Run;
+  readonly #parts: KeyParts;
+  readonly #order: ResultOrder;
+  readonly #fail: (text: string, step: string) => void;
+  /** How often the body has used each name. */
+  readonly #counts = new Map<string, number>();
+  readonly #visited = new Set<number>();
+  /** All recorded steps before this index are visited or skipped. */
+  #caughtUp = 0;
+
+  /** @param fail - makes the run stuck */
+  constructor(run: Run, parts: KeyParts, order: ResultOrder, fail: (text: string, step: string) => void) {
+    this.#run = run;
+    this.#parts = parts;
+    this.#order = order;
+    this.#fail = fail;
+  }
+
+  /** The first recorded step that the body has not reached. A rollback may remove a step that was skipped. */
+  get unvisited(): StepRecord | undefined {
+    const { steps } = this.#run;
+    while (this.#visited.has(this.#caughtUp) || steps[this.#caughtUp]?.end?.outcome === 'skipped')
+      this.#caughtUp += 1;
+    return steps[this.#caughtUp];
+  }
+
+  /** Returns the record for a call, which may be a new one. */
+  visit(visit: Visit): StepRecord {
+    const { kind, name } = visit;
+    const count = (this.#counts.get(name) ?? 0) + 1;
+    this.#counts.set(name, count);
+    const step = this.#run.find(name, count) ?? this.#begin(visit, count);
+    // A deploy may turn a step into a call, or the reverse, once that has its result.
+    const isAlike = step.end !== undefined && hasAttempts(kind) && hasAttempts(step.kind);
+    if (step.kind !== kind && !isAlike)
+      this.#fail(
+        `"${labelOf(step)}" was recorded by ${step.kind}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
+        labelOf(step),
+      );
+    // Two calls with one name and the same `given` began in parallel, and only their order tells them apart.
+    const twin =
+      this.#order.hasFreshInsertion && !step.isInserted ? this.#run.find(name, count + 1) : undefined;
+    if (twin?.given === step.given)
+      this.#fail(
+        `an added step holds up one of the parallel branches that call "${name}", so they could swap their results. Add it before or after these branches, or to all of them`,
+        labelOf(step),
+      );
+    this.#visited.add(step.index);
+    return step;
+  }
+
+  /** Called when the body has ended, which it must not do before its record does. */
+  checkEnd(): void {
+    const { unvisited } = this;
+    if (unvisited !== undefined) this.#failBefore(unvisited, 'ends', '');
+  }
+
+  #begin({ kind, name, oldRuns, ms }: Visit, count: number): StepRecord {
+    const { unvisited } = this;
+    const beganMs = this.#parts.nowMs;
+    const step: StepRecord = {
+      index: this.#run.steps.length + this.begun.length,
+      kind,
+      name,
+      count,
+      beganMs,
+      given: this.#order.given,
+      ...(Number.isFinite(ms) && { dueMs: beganMs + ms }),
+      ...(unvisited && { isInserted: true }),
+    };
+    this.begun.push(unvisited && oldRuns === 'skip' ? { step, result: { outcome: 'skipped' } } : { step });
+    if (unvisited && oldRuns === undefined)
+      this.#failBefore(unvisited, `begins the new step "${labelOf(step)}"`, adviceForAdded(step));
+    return step;
+  }
+
+  /** @param does - what the body does too early */
+  #failBefore(unvisited: StepRecord, does: string, advice: string): void {
+    const label = labelOf(unvisited);
+    this.#fail(
+      `the body ${does}, but has not reached the recorded step "${label}". ${advice}If a deploy or a rollback has renamed or removed "${label}", keep that name until the old runs have ended. Otherwise the body depends on something that no step or update has recorded`,
+      label,
+    );
+  }
+}
+
+function adviceForAdded({ name, count }: StepRecord): string {
+  const options = "{ oldRuns: 'skip' } or { oldRuns: 'run' }";
+  // The stored results go to the first calls with this name, whichever of those is the new one.
+  return count === 1
+    ? `If a deploy has added "${name}", give it ${options}. `
+    : `If a deploy has added a step "${name}", give it a name of its own, or an earlier one runs again, and ${options}. `;
+}

@@ -1,0 +1,82 @@
+/**
+ * Chooses which result a body gets next. This file does no I/O.
+ *
+ * A body gets one result at a time, in the order in which the steps have ended. That order is stored, so a
+ * replay resolves its promises as the first process did, and each `Promise.race` has the same winner.
+ *
+ * The exception is a wait that a deploy has *inserted* before recorded steps. Its branch had gone further in
+ * the first process, so the inserted wait goes first. Otherwise another branch could overtake that branch,
+ * win its race, or take its numbered names.
+ */
+import type { StepKind, StepRecord } from '../../storage/stored-tasks.ts';
+import type { Run } from './run.ts';
+
+export class ResultOrder {
+  /** The highest `order` of the results that the body has got, plus one. */
+  given = 0;
+  readonly #run: Run;
+  /** The indexes of the waits whose steps have ended. */
+  readonly #ready: number[] = [];
+  #isSorted = true;
+  /** The inserted waits without a result. A wait that follows one of these in its branch takes its place. */
+  readonly #inserted: { readonly index: number; readonly kind: StepKind }[] = [];
+  /** The part of `#inserted` that the body has called since its last result. */
+  #fresh = { at: 0, count: 0 };
+
+  constructor(run: Run) {
+    this.#run = run;
+  }
+
+  /** Whether the body has called an inserted wait since its last result. */
+  get hasFreshInsertion(): boolean {
+    return this.#fresh.count > 0;
+  }
+
+  #orderOf(index: number): number {
+    return this.#run.steps[index]!.end!.order;
+  }
+
+  /** Called when the body waits for an inserted step. */
+  addInserted(index: number, kind: StepKind): void {
+    this.#inserted.splice(this.#fresh.at + this.#fresh.count++, 0, { index, kind });
+  }
+
+  /** Called when the body waits for a step, and that step has ended. */
+  addReady(index: number): void {
+    const last = this.#ready.at(-1);
+    if (last !== undefined && this.#orderOf(last) > this.#orderOf(index)) this.#isSorted = false;
+    this.#ready.push(index);
+  }
+
+  /** @param unvisited - the first recorded step that the body has not reached */
+  hasNext(unvisited: StepRecord | undefined): boolean {
+    return this.#placeOfNext(unvisited) >= 0;
+  }
+
+  /** Returns the step whose result comes next. Call this only if `hasNext` is true. */
+  takeNext(unvisited: StepRecord | undefined): StepRecord {
+    const [index] = this.#ready.splice(this.#placeOfNext(unvisited), 1);
+    const step = this.#run.steps[index!]!;
+    this.given = Math.max(this.given, step.end!.order + 1);
+    const at = step.isInserted
+      ? this.#inserted.findIndex((one) => one.index === index)
+      : this.#inserted.length;
+    this.#inserted.splice(at, 1);
+    this.#fresh = { at, count: 0 };
+    return step;
+  }
+
+  /** Returns a position in `#ready`, or -1 if the body must wait. */
+  #placeOfNext(unvisited: StepRecord | undefined): number {
+    if (this.#ready.length === 0) return -1;
+    if (!this.#isSorted) this.#ready.sort((one, other) => this.#orderOf(one) - this.#orderOf(other));
+    this.#isSorted = true;
+    // A result may pass the inserted waits if the first process had it before it reached the unvisited step.
+    if (this.#inserted.length === 0 || (unvisited?.given ?? Infinity) > this.#orderOf(this.#ready[0]!))
+      return 0;
+    // Inserted waits of one kind keep their order too, so only the first of each kind may get its result.
+    const firsts = new Map<StepKind, number>();
+    for (const { index, kind } of this.#inserted.toReversed()) firsts.set(kind, index);
+    return this.#ready.findIndex((index) => [...firsts.values()].includes(index));
+  }
+}

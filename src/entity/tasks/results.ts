@@ -1,0 +1,54 @@
+/** How an attempt, an update or a body can end, in the form that is stored. */
+import { messageOf, type ReplyError } from '../../errors.ts';
+import { partsOfReply } from '../../process/index.ts';
+import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tasks.ts';
+import { storable } from '../state/shadow.ts';
+
+/** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */
+export type Result = Pick<StepEnd, 'outcome' | 'value'>;
+
+/** The end of an attempt without a result. */
+export interface Failure {
+  readonly error: unknown;
+  /**
+   * - `retryable`: the retry policy decides.
+   * - `final`: another attempt would fail in the same way, and could repeat the side effect.
+   * - `lost`: the attempt ran in an earlier process, and the storage did not take its result.
+   * - `revoked`: the attempt has lost its permit. That is not the step's fault, and uses no retry.
+   */
+  readonly kind: 'retryable' | 'final' | 'lost' | 'revoked';
+}
+
+/** Why a run is stuck. */
+export interface Problem {
+  readonly text: string;
+  /** The label of the step, if one is at fault. */
+  readonly step?: string | undefined;
+  /** What the user's code has thrown. The stored error has its text, and the log has its stack too. */
+  readonly cause?: unknown;
+  /** Set if the cause is the error of the step's last attempt. */
+  readonly isExhausted?: true;
+}
+
+/** Makes an attempt of a `call()` fail, even if the cause is a `ReplyError`, which is otherwise a result. */
+export class Undelivered extends Error {
+  readonly kind: Failure['kind'];
+
+  constructor(cause: unknown, kind: Failure['kind']) {
+    super(messageOf(cause), { cause });
+    this.kind = kind;
+  }
+}
+
+/** @throws EncodeError */
+export const returned = (value: unknown): Result =>
+  value === undefined ? { outcome: 'value' } : { outcome: 'value', value: storable(value, 'result') };
+
+/** @throws EncodeError */
+export const refused = (error: ReplyError): Result => ({
+  outcome: 'error',
+  value: storable(partsOfReply(error), 'error'),
+});
+
+export const exhaustionOf = (step: StepRecord): string =>
+  `the step "${labelOf(step)}" has failed in attempt ${step.failures}`;

@@ -1,0 +1,161 @@
+/**
+ * The life of one run, as a machine without I/O. Its state is the run's *head*: the stored task without its
+ * steps. `nextHead` is the only code that changes a head, and it asserts that each event comes in a phase
+ * that allows it. The phase is the stored `status`.
+ *
+ * | Phase | The run | What comes next |
+ * |---|---|---|
+ * | running | has an attempt under way, or a result for its body. The key needs a process at once | `waiting`, `stuck`, `done`, `failed` |
+ * | waiting | needs no process before `wakeMs`, a message or a change of the state | `running`, `stuck`, `done`, `failed` |
+ * | stuck | keeps its steps, and waits for an operator or for new code | `running`; `failed` by force |
+ * | done, failed | has ended. Only its times and its error stay | |
+ *
+ * Beside the phase, an open run goes through the phases of a cancellation:
+ *
+ * | Cancellation | Meaning |
+ * |---|---|
+ * | none | Nobody has cancelled the run. |
+ * | requested | The run waits for its running steps and its children, and begins no other attempt. |
+ * | thrown | The body has got `TaskCancelledError`, and may begin new steps to compensate. |
+ */
+import { strict as assert } from 'node:assert';
+import { COMPOSED_FORMAT } from '../../storage/appended.ts';
+import type { QueuedRun } from '../../storage/stored-sends.ts';
+import type { RunStatus, StoredTask } from '../../storage/stored-tasks.ts';
+
+export type Head = Omit<StoredTask, 'steps'>;
+
+export type CancelPhase = 'none' | 'requested' | 'thrown';
+
+export const cancelPhaseOf = ({ cancel }: Head): CancelPhase =>
+  cancel === undefined ? 'none' : cancel.isThrown ? 'thrown' : 'requested';
+
+/** Whether the run is open, and not stuck. */
+export const isActive = ({ status }: Head): boolean => status === 'running' || status === 'waiting';
+
+/** How a run has ended. A run with an error has failed. `step` is the label of the step that threw it. */
+export interface RunEnd {
+  readonly error?: string | undefined;
+  readonly step?: string | undefined;
+}
+
+export type RunEvent =
+  /** The run has work now. */
+  | { readonly type: 'run' }
+  | { readonly type: 'wait'; readonly wakeMs: number | undefined }
+  | {
+      readonly type: 'get stuck';
+      readonly nowMs: number;
+      /** Names this start of the node. Any other start tries the run again. */
+      readonly host: string;
+      readonly error: string;
+      readonly step: string | undefined;
+      readonly isExhausted: true | undefined;
+    }
+  | { readonly type: 'resume' }
+  /** `steps`: how many steps have begun so far. */
+  | { readonly type: 'cancel'; readonly steps: number }
+  | { readonly type: 'throw cancellation' }
+  | ({ readonly type: 'finish'; readonly nowMs: number } & RunEnd)
+  /** This many runs now wait for this one. */
+  | { readonly type: 'queue'; readonly length: number }
+  /** The run has got something that release 0.1.0 must not load. */
+  | { readonly type: 'use format 6' }
+  /** The parent no longer waits for the outcome. */
+  | { readonly type: 'lose parent' }
+  /** When the run next asks whether its children still exist. Undefined if it has none. */
+  | { readonly type: 'plan question'; readonly atMs: number | undefined };
+
+const ACTIVE: readonly RunStatus[] = ['running', 'waiting'];
+const OPEN: readonly RunStatus[] = [...ACTIVE, 'stuck'];
+
+/** The phases in which each event may come. */
+export const RUN_EVENTS: Readonly<Record<RunEvent['type'], readonly RunStatus[]>> = {
+  run: ACTIVE,
+  wait: ACTIVE,
+  'get stuck': ACTIVE,
+  resume: ['stuck'],
+  cancel: OPEN,
+  'throw cancellation': ACTIVE,
+  finish: OPEN,
+  queue: OPEN,
+  'use format 6': OPEN,
+  'lose parent': OPEN,
+  'plan question': OPEN,
+};
+
+/** Returns the head of a run that begins now. */
+export function firstHead(name: string, { trace, ...run }: QueuedRun, nowMs: number): Head {
+  return { name, status: 'running', startedMs: nowMs, ...run, wakeMs: nowMs, ...(trace && { trace }) };
+}
+
+/** Returns the head after an event. That is the same object if nothing changes, so that no write is needed. */
+export function nextHead(head: Head, event: RunEvent): Head {
+  if (!RUN_EVENTS[event.type].includes(head.status))
+    assert.fail(
+      `a run got the event "${event.type}" in the phase "${head.status}". This is a bug of Beamish`,
+    );
+  switch (event.type) {
+    case 'run':
+      // Any past time wakes the key. A constant one spares the storage an update of its index.
+      return changed(head, { status: 'running', wakeMs: head.startedMs });
+    case 'wait':
+      return changed(head, { status: 'waiting', wakeMs: event.wakeMs });
+    case 'get stuck': {
+      const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted } = event;
+      return changed(head, {
+        status: 'stuck',
+        stoppedMs,
+        stuckOn,
+        wakeMs: undefined,
+        error,
+        step,
+        isExhausted,
+      });
+    }
+    case 'resume':
+      return changed(head, { ...NOT_STUCK, status: 'running', wakeMs: head.startedMs });
+    case 'cancel':
+      assert(cancelPhaseOf(head) === 'none', 'a run is cancelled only once');
+      return changed(head, { cancel: { asked: event.steps, isThrown: false } });
+    case 'throw cancellation':
+      assert(cancelPhaseOf(head) === 'requested', 'the body gets a requested cancellation only once');
+      return changed(head, { cancel: { ...head.cancel!, isThrown: true } });
+    case 'finish': {
+      const [{ name, run, startedMs }, { nowMs: stoppedMs, error, step }] = [head, event];
+      const status = error === undefined ? 'done' : 'failed';
+      return changed(
+        { name, run, status, startedMs, args: [] },
+        { stoppedMs, error, step: step || undefined },
+      );
+    }
+    case 'queue':
+      return changed(head, { queued: event.length || undefined });
+    case 'use format 6':
+      return changed(head, { format: COMPOSED_FORMAT });
+    case 'lose parent':
+      assert(head.caller !== undefined, 'only a run with a caller has a parent');
+      return changed(head, { caller: { ...head.caller, parent: null } });
+    case 'plan question':
+      return changed(head, { asksMs: event.atMs });
+    default:
+      return event satisfies never;
+  }
+}
+
+/** An undefined value removes its field. */
+type Fields = { readonly [Name in keyof Head]?: Head[Name] | undefined };
+
+const NOT_STUCK: Fields = {
+  stoppedMs: undefined,
+  stuckOn: undefined,
+  error: undefined,
+  step: undefined,
+  isExhausted: undefined,
+};
+
+function changed(head: Head, fields: Fields): Head {
+  if ((Object.keys(fields) as (keyof Head)[]).every((name) => head[name] === fields[name])) return head;
+  const all = Object.entries({ ...head, ...fields });
+  return Object.fromEntries(all.filter(([, value]) => value !== undefined)) as unknown as Head;
+}

@@ -1,0 +1,194 @@
+/**
+ * The life of one step, as a machine without I/O. `nextStep` is the only code that changes a `StepRecord`,
+ * and it asserts that each event comes in a phase that allows it. ARCHITECTURE.md has the diagram.
+ *
+ * | Phase | The step | What comes next |
+ * |---|---|---|
+ * | waiting | is a `sleep` or an `until`, or for a moment an `update` | `ended` |
+ * | running | may have an attempt under way, which the next process repeats after a crash | any phase but `waiting` and `child lost` |
+ * | scheduled | has no attempt under way. The next one is due at `dueMs` | `running`, `awaiting permit`, `awaiting child`, `ended` |
+ * | awaiting permit | is in the queue of its limiter, and asks again at `asksMs` | `scheduled` or `running`, as before the request; `ended` |
+ * | awaiting child | is a `call` whose receiver will send an outcome, or confirm a cancellation | `child lost`, `running`, `ended` |
+ * | child lost | will never get that outcome, so its run is stuck | `awaiting child`, `scheduled`, `running`, `ended` |
+ * | ended | has its result, and never changes again | |
+ *
+ * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the fields that
+ * earlier releases read and write too.
+ */
+import { strict as assert } from 'node:assert';
+import type { StepEnd, StepKind, StepRecord } from '../../storage/stored-tasks.ts';
+
+export type StepPhase =
+  | 'waiting'
+  | 'running'
+  | 'scheduled'
+  | 'awaiting permit'
+  | 'awaiting child'
+  | 'child lost'
+  | 'ended';
+
+/** Whether steps of this kind have attempts, failures and retries. */
+export const hasAttempts = (kind: StepKind): boolean => kind === 'step' || kind === 'call';
+
+export function phaseOf(step: StepRecord): StepPhase {
+  if (step.end !== undefined) return 'ended';
+  if (!hasAttempts(step.kind)) return 'waiting';
+  if (step.awaits) return step.lostChild === undefined ? 'awaiting child' : 'child lost';
+  if (step.asksMs !== undefined) return 'awaiting permit';
+  return step.dueMs === undefined ? 'running' : 'scheduled';
+}
+
+// ---- Questions that span phases ----
+
+/** In the phases `awaiting child` and `child lost`. */
+export const awaitsChild = (step: StepRecord): boolean => step.awaits === true;
+
+/** Whether the receiver of a `call` may have committed it. Then a child may exist, whatever the phase. */
+export const mayHaveChild = (step: StepRecord): boolean => step.sinceMs !== undefined;
+
+/** Whether the function of an open `step` may have run without a recorded outcome. */
+export const mayBeInterrupted = (step: StepRecord): boolean =>
+  step.kind === 'step' && step.dueMs === undefined;
+
+/** Whether an open step has failed, and has begun no attempt since. */
+export const isFailing = (step: StepRecord): boolean =>
+  step.failures !== undefined && step.dueMs !== undefined;
+
+export const isQueuedAt = (step: StepRecord, limiter: string | undefined): boolean =>
+  phaseOf(step) === 'awaiting permit' && step.limiter === limiter;
+
+// ---- Events ----
+
+export type StepEvent =
+  /** The next attempt of a `step` is due. */
+  | { readonly type: 'attempt' }
+  /** An attempt of a `call` is due. */
+  | { readonly type: 'call'; readonly to: string; readonly nowMs: number }
+  | {
+      readonly type: 'failure';
+      readonly error: string;
+      readonly retryAtMs: number;
+      /** Whether the attempt had a result, which the storage did not take. */
+      readonly isLost: boolean;
+      /** Whether the receiver will refuse this idempotency key again. */
+      readonly isRefused: boolean;
+      /** Since when the receiver may have committed the call. Undefined if it surely has not. */
+      readonly sinceMs: number | undefined;
+    }
+  /** The step has ended its OS process too often. */
+  | { readonly type: 'crash loop'; readonly error: string; readonly nowMs: number }
+  | { readonly type: 'request permit'; readonly limiter: string; readonly nowMs: number }
+  /** The step has its permit, or no longer wants one. */
+  | { readonly type: 'leave queue' }
+  /** The receiver has started a child. Or the run is cancelled, and the receiver must confirm that. */
+  | { readonly type: 'await child' }
+  /** The receiver has confirmed the cancellation. The step ends when the body gets that cancellation. */
+  | { readonly type: 'child cancelled' }
+  | { readonly type: 'child lost'; readonly how: NonNullable<StepRecord['lostChild']> }
+  /** The run asks its children again, because a lost one may have been restored. */
+  | { readonly type: 'ask child' }
+  /** The three effects of `beamish tasks retry`. */
+  | { readonly type: 'retry attempt' | 'retry permit' | 'retry child'; readonly nowMs: number }
+  | { readonly type: 'end'; readonly end: StepEnd };
+
+/** The phases in which each event may come. */
+export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[]>> = {
+  attempt: ['scheduled'],
+  call: ['running', 'scheduled'],
+  failure: ['running'],
+  'crash loop': ['running'],
+  'request permit': ['running', 'scheduled', 'awaiting permit'],
+  'leave queue': ['awaiting permit'],
+  'await child': ['running', 'scheduled', 'awaiting child', 'child lost'],
+  'child cancelled': ['awaiting child', 'child lost'],
+  'child lost': ['awaiting child', 'child lost'],
+  'ask child': ['child lost'],
+  'retry attempt': ['scheduled', 'awaiting permit'],
+  'retry permit': ['awaiting permit'],
+  'retry child': ['child lost'],
+  end: ['waiting', 'running', 'scheduled', 'awaiting permit', 'awaiting child', 'child lost'],
+};
+
+/** A limiter may have lost its queue, so a step asks again after this, and whenever its wait has doubled. */
+const ASKS_AGAIN_MS = 3_600_000;
+
+/** Returns the step's record after an event. The old record stays as it is, because a write may need it. */
+export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
+  const phase = phaseOf(step);
+  if (!STEP_EVENTS[event.type].includes(phase))
+    assert.fail(`a step got the event "${event.type}" in the phase "${phase}". This is a bug of Beamish`);
+  switch (event.type) {
+    case 'attempt':
+      assert(step.kind === 'step', 'the attempt of a call must record its receiver');
+      return without(step, 'dueMs');
+    case 'call':
+      assert(step.kind === 'call', 'only a call has a receiver');
+      assert(!mayHaveChild(step) || step.to === event.to, 'a call that may have run keeps its receiver');
+      return { ...without(step, 'dueMs', 'isRefused'), to: event.to, sinceMs: step.sinceMs ?? event.nowMs };
+    case 'failure':
+      return {
+        ...without(step, 'wasLost', 'sinceMs'),
+        failures: (step.failures ?? 0) + 1,
+        error: event.error,
+        dueMs: event.retryAtMs,
+        ...(event.isLost && { wasLost: true }),
+        ...(event.sinceMs !== undefined && { sinceMs: event.sinceMs }),
+        ...(event.isRefused && { isRefused: true }),
+      };
+    case 'crash loop':
+      // The step becomes `scheduled`, because a cancellation would repeat a `running` one.
+      return { ...step, failures: step.failures ?? 0, error: event.error, dueMs: event.nowMs };
+    case 'request permit':
+      assert(step.kind === 'step', 'only a step has a limiter');
+      return withRequest(step, event.limiter, event.nowMs);
+    case 'leave queue':
+      return without(step, 'asksMs');
+    case 'await child':
+      assert(mayHaveChild(step), 'only a call that may have run can have a child');
+      return { ...without(step, 'dueMs'), awaits: true };
+    case 'child cancelled':
+      return without(step, 'sinceMs', 'awaits');
+    case 'child lost':
+      return { ...step, lostChild: event.how };
+    case 'ask child':
+      return without(step, 'lostChild');
+    case 'retry attempt': {
+      assert(isFailing(step), 'only a step that has failed gets its attempts again');
+      const kept = step.isRefused ? withNewKey(without(step, 'isRefused', 'sinceMs')) : step;
+      return { ...kept, forgiven: step.failures!, dueMs: event.nowMs };
+    }
+    case 'retry permit':
+      return { ...step, asksMs: event.nowMs };
+    case 'retry child': {
+      // With the same idempotency key, the call finds an unknown child if that has been restored meanwhile.
+      const unsent = without(step, 'lostChild', 'awaits', 'sinceMs');
+      return { ...(step.lostChild === 'ended' ? withNewKey(unsent) : unsent), dueMs: event.nowMs };
+    }
+    case 'end': {
+      const { dueMs: _, awaits: __, asksMs: ___, sinceMs, ...rest } = step;
+      // A call that was given up may still have a child, which the end of the run must cancel.
+      return { ...rest, ...(event.end.outcome === 'exhausted' && sinceMs && { sinceMs }), end: event.end };
+    }
+    default:
+      return event satisfies never;
+  }
+}
+
+function withRequest(step: StepRecord, limiter: string, nowMs: number): StepRecord {
+  const isRepeat = isQueuedAt(step, limiter);
+  const permits = (step.permits ?? 0) + Number(!isRepeat);
+  const asksMs = nowMs + Math.max(ASKS_AGAIN_MS, isRepeat ? nowMs - (step.dueMs ?? step.beganMs) : 0);
+  // Before its first permit, a step has surely not run. `dueMs` tells that to `mayBeInterrupted`.
+  const notRun = permits === 1 && { dueMs: nowMs };
+  return { ...notRun, ...without(step, 'asksMs'), limiter, permits, asksMs };
+}
+
+/** The receiver remembers its answer under the old idempotency key, which contains `refusals`. */
+const withNewKey = (step: StepRecord): StepRecord => ({ ...step, refusals: (step.refusals ?? 0) + 1 });
+
+function without(step: StepRecord, ...fields: readonly (keyof StepRecord)[]): StepRecord {
+  const kept: Partial<Record<keyof StepRecord, unknown>> = {};
+  for (const field of Object.keys(step) as (keyof StepRecord)[])
+    if (!fields.includes(field)) kept[field] = step[field];
+  return kept as StepRecord;
+}

@@ -1,0 +1,132 @@
+/**
+ * The permits of one run's steps, in one process. `../limiters/index.ts` has the story. A run whose steps
+ * have no limiter makes no such object.
+ *
+ * A grant arrives in a handler, and becomes a `Permit`. That handler's commit point either prepares an
+ * attempt with the permit, or drops the permit. The end of the attempt drops it too.
+ */
+import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
+import {
+  type Grant,
+  type Holder,
+  Permit,
+  permitIdOf,
+  requestPermit,
+  withdrawRequest,
+} from '../limiters/index.ts';
+import type { SendingParts } from '../outbox/index.ts';
+import type { Attempt } from './attempt.ts';
+import type { RunningTask, TaskOwner } from './owner.ts';
+import type { Run } from './run.ts';
+import { warnOfRun } from './run-warnings.ts';
+import { isQueuedAt, phaseOf } from './step-machine.ts';
+
+/** Tells the limiter that a step in the phase `awaiting permit` gives up. Call this only during a commit. */
+export function withdraw({ outbox }: SendingParts, { head }: Run, step: StepRecord): void {
+  withdrawRequest(
+    outbox,
+    step.limiter!,
+    permitIdOf({ run: head.run, index: step.index, count: step.permits! }),
+  );
+}
+
+export class StepPermits {
+  readonly #task: RunningTask;
+  readonly #owner: TaskOwner;
+  readonly #run: Run;
+  /** All three maps are by the index of the step. */
+  readonly #attempts: ReadonlyMap<number, Attempt>;
+  readonly #held = new Map<number, Permit>();
+  /** The permits that have arrived since the last commit point, even if they are dropped already. */
+  readonly #arrived = new Map<number, Permit>();
+
+  constructor(task: RunningTask, owner: TaskOwner, run: Run, attempts: ReadonlyMap<number, Attempt>) {
+    this.#task = task;
+    this.#owner = owner;
+    this.#run = run;
+    this.#attempts = attempts;
+  }
+
+  get all(): Permit[] {
+    return [...this.#held.values()];
+  }
+
+  get hasArrivals(): boolean {
+    return this.#arrived.size > 0;
+  }
+
+  of(index: number): Permit | undefined {
+    return this.#held.get(index);
+  }
+
+  /**
+   * Returns whether a step that is due may begin. If not, the step is in the queue of its limiter afterwards.
+   * Call this only during a commit.
+   * @param limiter - what the code says now. A deploy may have changed or removed the step's limiter
+   */
+  admit(step: StepRecord, limiter: string | undefined): boolean {
+    if (this.#held.has(step.index)) return true;
+    const [run, { parts }] = [this.#run, this.#owner];
+    const isQueued = isQueuedAt(step, limiter);
+    if (!isQueued && phaseOf(step) === 'awaiting permit') withdraw(parts, run, step);
+    if (limiter === undefined) {
+      run.changeStep(step.index, { type: 'leave queue' });
+      return true;
+    }
+    if (!isQueued || step.asksMs! <= parts.nowMs) this.#request(step.index, limiter, isQueued);
+    if (run.cancelPhase === 'requested') {
+      const text = `is cancelled, but first waits for a permit of ${limiter}, to repeat its interrupted step "${labelOf(step)}". To end it at once, without compensation, use \`beamish tasks cancel --force\``;
+      warnOfRun(this.#owner, run, 'held cancellations', text);
+    }
+    return false;
+  }
+
+  #request(index: number, limiter: string, isRepeat: boolean): void {
+    const { outbox, fullKey: address, nowMs } = this.#owner.parts;
+    const step = this.#run.changeStep(index, { type: 'request permit', limiter, nowMs });
+    const { name: task, run } = this.#run.head;
+    const holder: Holder = { address, task, run, index, count: step.permits!, label: labelOf(step) };
+    requestPermit(outbox, limiter, holder, isRepeat);
+    this.#task.useFormat6();
+  }
+
+  /** Takes the grant for which a step has waited. */
+  add(holder: Holder, grant: Grant): void {
+    const { system, parts, entity } = this.#owner;
+    const lost = (reason: Error): void => {
+      // By now, the step may have a later attempt with another permit.
+      const attempt = this.#held.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
+      const line = `the step "${holder.label}" of the task "${holder.task}" of ${parts.fullKey} is aborted: ${reason.message}`;
+      if (attempt?.hasBegun) system.logger.oncePerMinute('process', `permits of ${entity}`, line);
+      attempt?.revoke(reason);
+    };
+    // The permit's timers must not inherit the async context of the running handler.
+    const permit: Permit = parts.life.process.ownScope.run(
+      () => new Permit(system, permitIdOf(holder), grant, lost),
+    );
+    this.#held.set(holder.index, permit);
+    this.#arrived.set(holder.index, permit);
+  }
+
+  /** Called when the commit point has its number. A permit may be released only once that is durable. */
+  committed(): void {
+    const { gate, life } = this.#owner.parts;
+    for (const permit of this.#arrived.values())
+      gate.pass({ send: () => life.process.ownScope.run(() => permit.stored()) });
+    this.#arrived.clear();
+  }
+
+  drop(index: number): void {
+    this.#held.get(index)?.abandon();
+    this.#held.delete(index);
+  }
+
+  /** Drops the new permits for which this commit point has prepared no attempt. */
+  dropUnused(): void {
+    for (const index of this.#arrived.keys()) if (!this.#attempts.has(index)) this.drop(index);
+  }
+
+  dropAll(): void {
+    for (const index of this.#held.keys()) this.drop(index);
+  }
+}

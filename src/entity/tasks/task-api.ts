@@ -1,0 +1,151 @@
+/**
+ * The object that `self.task()` returns. `interface.ts` documents its members. They change no task directly,
+ * but add to the changes of the running handler (`changes.ts`).
+ */
+import { ExitError, LimitError } from '../../errors.ts';
+import { activeContext, contextText } from '../../platform/call-context.ts';
+import { QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
+import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
+import { traceOf } from '../outbox/delivery.ts';
+import { storable } from '../state/shadow.ts';
+import { busyError, isCall, type MethodCall, type StartedRun } from './callers.ts';
+import type { TaskChanges } from './changes.ts';
+import { shortRunId } from './children.ts';
+import { pastRuns } from './history.ts';
+import type { Task as TaskApi } from './interface.ts';
+import { TWO_METHODS, warnIfBlocked, warnIfLost, warnOfAwaitedRun } from './start-warnings.ts';
+import type { Task } from './task.ts';
+
+const MAX_QUEUED = 10_000;
+
+type Status = Pick<TaskApi, 'status' | 'error'>;
+/** What a run takes from the code that starts it. */
+type Input = Pick<QueuedRun, 'args' | 'trace' | 'context'>;
+
+const IDLE: Status = { status: 'idle', error: undefined };
+
+export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
+  const { access } = task.owner.parts;
+  const { overlap, keep } = task.code!;
+  /**
+   * Makes a change if it is possible. Outside of a handler, `access` makes the change later, so the result
+   * only says whether the change is possible now.
+   */
+  const request = (
+    what: string,
+    isPossible: () => boolean,
+    change: () => void,
+    skip?: () => void,
+  ): boolean => {
+    const result = isPossible();
+    access.change(`has ${what} the task "${task.name}"`, () => (isPossible() ? change() : skip?.()));
+    return result;
+  };
+  return {
+    start: (...args) => {
+      const input = inputOf(task, args);
+      return request(
+        'started',
+        () => overlap !== 'skip' || !changes.isOpen(task),
+        () => addStart(task, changes, input),
+        () => warnIfBlocked(task, changes) || warnIfLost(task, changes, input.args),
+      );
+    },
+    run: (...args) => runForCaller(task, changes, inputOf(task, args)) as never,
+    runs: () =>
+      access.read(`the runs of the task "${task.name}"`, async () =>
+        pastRuns(task.owner.parts.feeds, task.name, keep),
+      ),
+    cancel: () =>
+      request(
+        'cancelled',
+        () => changes.canCancel(task),
+        () => changes.addCancel(task),
+      ),
+    get status() {
+      return readStatus(task, changes).status;
+    },
+    get error() {
+      return readStatus(task, changes).error;
+    },
+  };
+}
+
+function readStatus(task: Task, changes: TaskChanges): Status {
+  const [{ name, run }, { views, access, life }] = [task, task.owner.parts];
+  // The function of `self.latest()` sees only what is durable.
+  if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
+  const isRefused = access.refuses(`reads the status of the task "${name}"`);
+  if (!isRefused && changes.has(task)) access.reads();
+  // A handler that polls this status would wait for ever, because the task gets no turn meanwhile.
+  if (changes.isOpen(task))
+    life.waits.polls({ what: `a new status of its own task "${name}"`, cure: TWO_METHODS });
+  const status = changes.statusOf(task);
+  return { status, error: status === run?.head.status ? run.head.error : undefined };
+}
+
+/** Takes the trace and the context now, because the change itself may come later. @throws EncodeError */
+function inputOf(task: Task, given: readonly unknown[]): Input {
+  const args = storable(given, 'arguments');
+  const trace = traceOf(task.owner.system);
+  const context = task.code!.keepsContext ? contextText(activeContext()) : undefined;
+  return { args, ...(trace && { trace }), ...(context && { context }) };
+}
+
+function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRun {
+  const { access, handlers, fullKey, views, life } = task.owner.parts;
+  const call = handlers.running;
+  views?.refuseInSelect();
+  if (!(isCall(call) && access.reads()))
+    throw new TypeError(
+      `run() of the task "${task.name}" is only for a method, which returns it to its caller. Use start() here. To wait for a run in a task, use call()`,
+    );
+  if (task.code!.overlap === 'skip' && changes.isOpen(task)) {
+    warnIfBlocked(task, changes);
+    call.busyError = busyError(task.name, fullKey);
+    throw call.busyError;
+  }
+  const started = addStart(task, changes, input, call)!;
+  started.onAwait = () => {
+    if (handlers.running === call) warnOfAwaitedRun(life, task.name);
+  };
+  return started;
+}
+
+/** @param call - set for `run()`, whose caller waits for the outcome */
+function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodCall): StartedRun | undefined {
+  const { system, parts } = task.owner;
+  const queued = queuedAfterStart(task, changes);
+  const run = Buffer.from(system.random.bytes(16)).toString('hex');
+  const [caller, started] = call?.startsRun(task.name, run) ?? [];
+  if (caller !== undefined && wouldDeadlock(task, changes, caller)) {
+    started!.isUndone = true;
+    const why = `a call() would queue a run of the task "${task.name}" behind one that waits for that call`;
+    throw new ExitError(QUEUES_BEHIND_ANCESTOR, parts.fullKey, why);
+  }
+  // A replacement cancels a stuck run, and so does not wait, unless that run is stuck in its compensation.
+  if (task.run?.head.status === 'stuck' && (queued > 0 || task.run.cancelPhase !== 'none'))
+    warnIfBlocked(task, changes);
+  // A start takes back an earlier `self.remove()` of this handler.
+  parts.transaction.keep();
+  const apply = (): void => task.start({ run, ...input, ...(caller && { caller }) });
+  changes.addStart({ task, apply, args: input.args, queued, started }, parts.handlers.origin);
+  return started;
+}
+
+/** Returns 0 unless the new run must wait in the queue of `overlap: 'queue'`. @throws LimitError */
+function queuedAfterStart(task: Task, changes: TaskChanges): number {
+  if (task.code!.overlap !== 'queue' || !changes.isOpen(task)) return 0;
+  const queued = changes.lastStartOf(task)?.queued ?? task.queued;
+  if (queued < MAX_QUEUED) return queued + 1;
+  throw new LimitError(
+    'queue',
+    `the task "${task.name}" of ${task.owner.parts.fullKey} has ${MAX_QUEUED} queued runs, so it takes no more. Try again later, or divide the work among more keys`,
+  );
+}
+
+/** Whether the new run would wait behind an open run that is one of its own ancestors. */
+function wouldDeadlock(task: Task, changes: TaskChanges, { parent }: StoredCaller): boolean {
+  const isOpen = !task.hasEnded && changes.lastOf(task) !== 'remove';
+  return isOpen && parent?.ancestors.includes(shortRunId(task.run!.head.run)) === true;
+}

@@ -1,0 +1,141 @@
+/**
+ * One turn of a task: a handler that gives the body its results, and lasts until the body has begun a new
+ * step or has nothing more to get. So a whole replay is one turn.
+ *
+ * While the body runs, its updates change the state, and its new steps are only noted. The turn's one commit
+ * point records those steps, and ends the run if the body is over. If the body has broken a rule instead, the
+ * turn is undone, and the commit point only marks the run as stuck.
+ */
+import { ReplyError, StepFailedError } from '../../errors.ts';
+import { methodError, partsOfReply } from '../../process/index.ts';
+import { short } from '../outbox/retry.ts';
+import type { Body } from './body.ts';
+import { cancelled, type RunOutcome } from './callers.ts';
+import { cancellation } from './cancellation.ts';
+import type { TaskChanges } from './changes.ts';
+import { isSuspect, NOT_STORED } from './failed-writes.ts';
+import { type Problem, refused, returned } from './results.ts';
+import { logEnd, logLostResult, logTimestamp } from './run-warnings.ts';
+import type { Task } from './task.ts';
+
+/** What the commit point of a turn must do. */
+type Verdict =
+  /** Record the new steps. The run stays open. */
+  | { readonly type: 'continue'; readonly body: Body }
+  /** Record the new steps, and end the run with the outcome of its body. */
+  | { readonly type: 'finish'; readonly body: Body; readonly outcome: RunOutcome }
+  /** Record the new steps, and end a cancelled run whose outcome cannot be stored. */
+  | { readonly type: 'finish as cancelled'; readonly body: Body; readonly problem: Problem }
+  /** Undo the turn, and test the storage. The turn may remove the key, so no part of it may commit alone. */
+  | { readonly type: 'probe' }
+  /** Undo the turn, and mark the run as stuck. */
+  | { readonly type: 'stuck'; readonly problem: Problem };
+
+const stuck = (problem: Problem): Verdict => ({ type: 'stuck', problem });
+
+/** Runs a turn. Returns a promise, for which the next handler must wait. */
+export function takeTurn(task: Task, changes: TaskChanges): unknown {
+  const { handlers, transaction } = task.owner.parts;
+  const commit = (verdict: Verdict): void => {
+    const { type } = verdict;
+    if (type === 'stuck' || type === 'probe') transaction.undo();
+    changes.addTurn(task, () => apply(task, verdict), type === 'finish' || type === 'finish as cancelled');
+    transaction.commit();
+  };
+  return handlers.run(() => play(task), {
+    kind: 'turn',
+    returned: (verdict) => commit(verdict as Verdict),
+    thrown: (cause) => commit(stuck({ text: 'its changes cannot be stored', cause })),
+  });
+}
+
+// ---- Before the commit point ----
+
+async function play(task: Task): Promise<Verdict> {
+  const { clock } = task.owner.system;
+  const problem = task.steps?.attempts.recordOutcomes();
+  if (problem !== undefined) return stuck(problem);
+  if (task.code === undefined)
+    return stuck({ text: `the code has no task "${task.name}". Keep it until its runs have ended` });
+  const { body } = task.useSteps(task.code);
+  while (body.canGoOn && body.problem === undefined && body.begun.length === 0 && !body.isOver) {
+    body.goOn();
+    // The body runs in microtasks, so it has come to rest when none is left.
+    await new Promise<void>(clock.afterMicrotasks ?? ((resolve) => clock.setImmediate(resolve)));
+  }
+  body.rest();
+  if (body.problem !== undefined) return stuck(body.problem);
+  return body.isOver ? verdictAtEnd(task, body) : { type: 'continue', body };
+}
+
+function verdictAtEnd(task: Task, body: Body): Verdict {
+  const run = task.run!;
+  // A cancelled run must end. If it became stuck, each retry would meet the same problem.
+  const withoutOutcome = (problem: Problem): Verdict =>
+    run.cancelPhase === 'none' ? stuck(problem) : { type: 'finish as cancelled', body, problem };
+  let outcome: RunOutcome;
+  try {
+    outcome = outcomeOf(task, body.end!);
+  } catch (cause) {
+    return withoutOutcome({ text: 'its caller cannot get what the body has returned', cause });
+  }
+  const { lostWrites } = task;
+  if (outcome.value === undefined || !isSuspect(lostWrites)) return { type: 'finish', body, outcome };
+  if (lostWrites.probedRun !== run.head.run) return { type: 'probe' };
+  // The storage works, and refuses this outcome. Forget the failed writes, so that a retry writes it again.
+  task.owner.failedWrites.gotResult();
+  task.lostWrites = undefined;
+  return withoutOutcome({ text: NOT_STORED, cause: lostWrites.error });
+}
+
+const cancelledOutcome = ({ name, owner }: Task): RunOutcome =>
+  cancelled(`the task "${name}" of ${owner.parts.fullKey} was cancelled`);
+
+/** Returns what the run's caller gets. Without a caller, the body may return anything. @throws EncodeError */
+function outcomeOf(task: Task, { error, value }: NonNullable<Body['end']>): RunOutcome {
+  if (task.run!.head.caller === undefined) return { outcome: 'value' };
+  if (error === undefined) return returned(value) as RunOutcome;
+  if (error instanceof ReplyError) return refused(error) as RunOutcome;
+  if (!(error instanceof StepFailedError)) return cancelledOutcome(task);
+  // The text may have details of the server. A `methodError` hides its text from browsers.
+  const parts = partsOfReply(methodError(error.message, undefined));
+  return { outcome: 'error', value: { ...parts, name: error.code, code: error.code } };
+}
+
+// ---- During the commit ----
+
+function apply(task: Task, verdict: Verdict): void {
+  if (verdict.type === 'probe') task.probe();
+  else if (verdict.type === 'stuck') {
+    if (task.isActive) task.markStuck(verdict.problem);
+  }
+  // An update of this turn may have removed the key, which has deleted the run.
+  else if (task.steps?.body === verdict.body) {
+    recordNewSteps(task, verdict.body);
+    if (verdict.type === 'finish') finish(task, verdict.body, verdict.outcome);
+    if (verdict.type === 'finish as cancelled') finishAsCancelled(task, verdict.problem);
+  }
+}
+
+function recordNewSteps(task: Task, body: Body): void {
+  const run = task.run!;
+  for (const { step, result } of body.begun.splice(0)) {
+    const plan = body.waits.get(step.index)?.plan;
+    run.addStep(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
+    if (step.kind === 'call') task.useFormat6();
+    logTimestamp(task.owner, run, step);
+    task.tell('began', step.name);
+    if (result !== undefined) task.endStep(step.index, result);
+  }
+}
+
+function finish(task: Task, body: Body, outcome: RunOutcome): void {
+  const { error } = body.end!;
+  logEnd(task.owner, task.run!, body);
+  task.finish(outcome, error && { error: short(error.message), step: body.thrownBy });
+}
+
+function finishAsCancelled(task: Task, problem: Problem): void {
+  logLostResult(task.owner, task.run!, problem);
+  task.finish(cancelledOutcome(task), { error: cancellation(task.run!).message });
+}

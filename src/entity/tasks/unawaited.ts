@@ -1,0 +1,99 @@
+/**
+ * Finds the steps and waits that a body has never awaited. A forgotten `await` would silently lose a step's
+ * error, or skip a `sleep`.
+ */
+import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
+import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
+import { isCancellation } from './cancellation.ts';
+import type { TaskOwner } from './owner.ts';
+import type { Problem } from './results.ts';
+import type { Run } from './run.ts';
+
+/** The promise of a step or wait, which knows whether the body has ever asked for its result. */
+export class WaitPromise extends Promise<unknown> {
+  /** Next.js with webpack compiles a field to an assignment, which the getter of `Promise` refuses. */
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  isAwaited = false;
+
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise
+  override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
+    this.isAwaited = true;
+    return super.then(...handlers) as Promise<A | B>;
+  }
+}
+
+/**
+ * Returns the error with which a run fails if its body throws this value. Returns undefined for other errors,
+ * which make the run stuck. If all steps of a `Promise.any` fail, their cancellation or first error counts.
+ */
+export function endingErrorOf(thrown: unknown): Error | undefined {
+  if (thrown instanceof ReplyError || isCancellation(thrown) || thrown instanceof StepFailedError)
+    return thrown;
+  if (!(thrown instanceof AggregateError && Array.isArray(thrown.errors))) return undefined;
+  const all = thrown.errors.map(endingErrorOf);
+  return all.includes(undefined) ? undefined : (all.find(isCancellation) ?? all[0]);
+}
+
+interface Watched {
+  readonly step: StepRecord;
+  readonly promise: WaitPromise;
+}
+
+export class UnawaitedSteps {
+  /** The steps that failed while nothing awaited them. The body may still await them later. */
+  readonly #failed: (Watched & { readonly error: unknown })[] = [];
+  /** The first error of an async helper that nothing awaited. Nothing shows whether the body did so later. */
+  #helperError: unknown;
+  /** Whether a step failed while the body awaited it. */
+  #hasSeenFailure = false;
+  /** The calls of `sleep` and `until`, which the body may await at any time before its end. */
+  readonly #waits: Watched[] = [];
+
+  get firstWait(): StepRecord | undefined {
+    return this.#waits.find(({ promise }) => !promise.isAwaited)?.step;
+  }
+
+  addWait(step: StepRecord, promise: WaitPromise): void {
+    // A loop with a million sleeps must not keep them all.
+    while (this.#waits.at(-1)?.promise.isAwaited) this.#waits.pop();
+    this.#waits.push({ step, promise });
+  }
+
+  /** Called when the body gets an error, which may rightly make it skip an `await`. */
+  excuseWaits(): void {
+    this.#waits.length = 0;
+  }
+
+  stepFailed(step: StepRecord, promise: WaitPromise, error: unknown): void {
+    if (promise.isAwaited) this.#hasSeenFailure = true;
+    else if (!isCancellation(error)) this.#failed.push({ step, promise, error });
+  }
+
+  helperFailed(error: unknown): void {
+    if (!isCancellation(endingErrorOf(error))) this.#helperError ??= error;
+  }
+
+  /**
+   * Checks a body that has returned. Returns a problem if the body has missed the error of a `call()`. Other
+   * missed errors are only logged, because programs for 0.1.0 may ignore the error of a step.
+   */
+  check({ parts, system, entity }: TaskOwner, { head }: Run): Problem | undefined {
+    const missed = this.#failed.filter(({ promise }) => !promise.isAwaited);
+    const { step, error = this.#helperError } =
+      missed.find(({ step }) => step.kind === 'call') ?? missed[0] ?? {};
+    if (error === undefined) return undefined;
+    const text =
+      step === undefined
+        ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
+        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
+    // A body that has caught one error rightly skips the `await` of other branches.
+    const hasCaught = this.#hasSeenFailure || missed.length < this.#failed.length;
+    if (step?.kind === 'call' && !hasCaught) return { text, step: labelOf(step), cause: error };
+    const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
+    system.logger.oncePerHour('process', `unasked ${entity} ${head.name}`, line, 'warn');
+    return undefined;
+  }
+}
