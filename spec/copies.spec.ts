@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { sendTo, setup } from 'xstate';
 import * as first from '../src/index.ts';
 import { ErrorReason } from '../src/term/error-reason.ts';
-import { world } from './entity/state/tasks/world.ts';
+import { world } from './entity/tasks/world.ts';
 import { Nodes } from './support/nodes.ts';
 
 let second: typeof first;

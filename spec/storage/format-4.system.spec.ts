@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import * as current from '../../src/index.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
-import { contextJob } from '../entity/state/tasks/context-job.ts';
+import { contextJob } from '../entity/tasks/context-job.ts';
 import { needs, needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { freePort } from '../support/ports.ts';

@@ -9,7 +9,7 @@ import { MARK } from '../../src/storage/appended.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import { shardOf, shardsOf } from '../../src/storage/shards.ts';
 import type { Any } from '../entity/state/lab.ts';
-import { warnings } from '../entity/state/tasks/world.ts';
+import { warnings } from '../entity/tasks/world.ts';
 import { needs, needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';

@@ -1,5 +1,5 @@
 /**
- * The caller's side of a method that returns `task.run()`. `entity/state/tasks/callers.ts` is the other side.
+ * The caller's side of a method that returns `task.run()`. `entity/tasks/callers.ts` is the other side.
  *
  * The answer is the handle of a stream that resumes (`streams/`), whose position is `run:` and a *ticket*.
  * Its only item is the result of the run. After a move or a crash, the link does not repeat the call: it

@@ -7,7 +7,7 @@ import { simulate } from '../../properties/common.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { SEED } from '../../support/seeds.ts';
-import { type Any, type Program, SECOND, world } from './tasks/world.ts';
+import { type Any, type Program, SECOND, world } from '../tasks/world.ts';
 
 class Declined extends ReplyError {
   override readonly name = 'Declined';

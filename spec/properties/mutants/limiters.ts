@@ -1,8 +1,8 @@
 /** The part of `list.ts` that removes each rule of limiters in turn. */
 import type { Mutant } from './list.ts';
 
-const LIMITER = 'entity/state/tasks/limiter.ts';
-const PERMIT = 'entity/state/tasks/permit.ts';
+const LIMITER = 'entity/limiters/limiter.ts';
+const PERMIT = 'entity/limiters/permit.ts';
 
 export const LIMITER_MUTANTS: readonly Mutant[] = [
   {
@@ -48,8 +48,8 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
   {
     bug: 'the permit of a dead holder never returns',
     file: LIMITER,
-    find: 'this.#takeBack(ticket, true);',
-    replace: 'this.renew(ticket, false); break;',
+    find: 'this.#takeBack(permitId, true);',
+    replace: 'this.renew(permitId, false); break;',
     caughtBy: 'limitsHold',
     likelySeed: 19,
   },
@@ -72,7 +72,7 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
   {
     bug: 'a permit is not released when its function ends',
     file: PERMIT,
-    find: 'this.release(true);',
+    find: 'this.#release(true);',
     replace: "this.#phase = 'released'; this.#clearTimer();",
     caughtBy: 'limitsHold',
     likelySeed: 16,
@@ -80,8 +80,8 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
   {
     bug: 'a permit is released when its attempt is given up, although its function still runs',
     file: PERMIT,
-    find: "if (this.#phase === 'granted' && this.#isOwn) this.release(false);",
-    replace: "if (this.#isOwn) this.release(this.#phase === 'running');",
+    find: "if (this.#phase === 'granted' && this.#isStored) this.#release(false);",
+    replace: "if (this.#isStored) this.#release(this.#phase === 'running');",
     caughtBy: 'limitsHold',
     likelySeed: 16,
   },
@@ -101,9 +101,9 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'an attempt that loses its permit counts as a failure',
-    file: 'entity/state/tasks/attempt.ts',
-    find: '{ error: reason, isUncounted: true }',
-    replace: '{ error: reason }',
+    file: 'entity/tasks/attempt.ts',
+    find: "{ error: reason, kind: 'revoked' }",
+    replace: "{ error: reason, kind: 'retryable' }",
     caughtBy: 'lostPermitsEnd',
   },
 ];

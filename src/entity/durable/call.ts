@@ -63,7 +63,9 @@ export class Call implements MethodCall {
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
   readonly #keyed: Keyed | undefined;
-  /** Whether the call has an idempotency key. Without an answer from this process, it goes to the next one. */
+  /**
+   * Whether the call has an idempotency key. Without an answer from this process, it goes to the next one.
+   */
   readonly #isRepeatable: boolean;
   /** Set when the answer is not the result of the handler. */
   #deferred: Deferred | undefined;
@@ -174,8 +176,8 @@ export class Call implements MethodCall {
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
-    // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is never
-    // tried again after a refusal, and a late duplicate of it must start no run.
+    // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
+    // never tried again after a refusal, and a late duplicate of it must start no run.
     const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);
     if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, false);
@@ -237,8 +239,8 @@ export class Call implements MethodCall {
   }
 
   /**
-   * For `self.deferReply()`. The answer is an output of whichever handler gives it. If that handler is undone,
-   * the call goes on waiting.
+   * For `self.deferReply()`. The answer is an output of whichever handler gives it. If that handler is
+   * undone, the call goes on waiting.
    */
   defer(): Deferred {
     // A send is delivered when its handler has committed.

@@ -265,7 +265,9 @@ export class CommittedState
     return messages.some(isOwnCall) && messages.every((one) => isOwn(one) || isOwnCall(one));
   }
 
-  /** Runs the setup. Its changes are stored, but the defaults from the option `state` alone cause no write. */
+  /**
+   * Runs the setup. Its changes are stored, but the defaults from the option `state` alone cause no write.
+   */
   begin(): unknown {
     const { options, getter } = this.life.definition;
     const loaded = this.#loaded;

@@ -1,9 +1,10 @@
 /**
  * The `self` that an entity with `state` really gets: all that it sends passes the output gate.
  *
- * Each member checks and copies its arguments at once, because the state may change before the message leaves.
- * A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call (`#call`)
- * waits only for earlier commit points. `spec/entity/state/members.spec.ts` lists the members that bypass this.
+ * Each member checks and copies its arguments at once, because the state may change before the message
+ * leaves. A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call
+ * (`#call`) waits only for earlier commit points. `spec/entity/state/members.spec.ts` lists the members that
+ * bypass this.
  */
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { messageOf } from '../../errors.ts';

@@ -4,8 +4,8 @@
  *
  * - `committed-state.ts` builds the parts from the stored value, says what each write has, and ends the parts
  *   with the process.
- * - `state-actor.ts` finds the method for a message, and runs it as a handler. `call.ts` commits that handler,
- *   and answers its caller.
+ * - `state-actor.ts` finds the method for a message, and runs it as a handler. `call.ts` commits that
+ *   handler, and answers its caller.
  * - `state-self.ts` is the user's `self`, and `gated-self.ts` lets its messages wait at the output gate.
  * - `own-methods.ts` routes Beamish's own messages, and `commands.ts` those of an operator.
  *

@@ -2,9 +2,9 @@
  * The actor of an entity with `state`. The base class finds the method for a message, and calls `invoke`,
  * which runs the method as a handler (`call.ts`).
  *
- * A call with an idempotency key first looks for its *receipt*: the stored outcome of an earlier call with that
- * key. If there is one, a function that repeats the outcome takes the place of the method. Either function
- * runs inside of `aroundCall`, so middleware checks each repetition too.
+ * A call with an idempotency key first looks for its *receipt*: the stored outcome of an earlier call with
+ * that key. If there is one, a function that repeats the outcome takes the place of the method. Either
+ * function runs inside of `aroundCall`, so middleware checks each repetition too.
  */
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
@@ -140,8 +140,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   // ---- Idempotency keys ----
 
   /**
-   * Finds the receipt of a call, and passes it to `run`. If the storage fails, or an earlier call with the same
-   * key still waits for its deferred reply, the call stays unanswered here, and is repeated later.
+   * Finds the receipt of a call, and passes it to `run`. If the storage fails, or an earlier call with the
+   * same key still waits for its deferred reply, the call stays unanswered here, and is repeated later.
    */
   #withReceipt(caller: PendingCall, run: (receipt: Receipt | undefined) => unknown): unknown {
     const failed = (error: unknown): void => {
@@ -177,7 +177,9 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       : run(receipt);
   }
 
-  /** Returns the handler for a call with an idempotency key, and the function to run in place of its method. */
+  /**
+   * Returns the handler for a call with an idempotency key, and the function to run in place of its method.
+   */
   #once(
     caller: PendingCall,
     receipt: Receipt | undefined,
@@ -226,8 +228,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   }
 
   /**
-   * Wraps a method. The receipt gets the method's own outcome, whatever `aroundCall` makes of it. A method that
-   * throws is undone, even if `aroundCall` catches the error.
+   * Wraps a method. The receipt gets the method's own outcome, whatever `aroundCall` makes of it. A method
+   * that throws is undone, even if `aroundCall` catches the error.
    */
   #observed(method: Method, call: Call, keyed?: Keyed): Method {
     const { handlers } = this.parts;

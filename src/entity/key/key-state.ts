@@ -1,7 +1,8 @@
 /**
- * The state of one key, as its process sees it. There are two kinds: `../durable/` for the option `state`, and
- * `../on-save/` for `self.onSave()` and statecharts. The process (`../host/key-process.ts`) calls the members
- * in about the order in which they stand here. A kind leaves out the optional ones that it does not need.
+ * The state of one key, as its process sees it. There are two kinds: `../durable/` for the option `state`,
+ * and `../on-save/` for `self.onSave()` and statecharts. The process (`../host/key-process.ts`) calls the
+ * members in about the order in which they stand here. A kind leaves out the optional ones that it does not
+ * need.
  */
 import type { FencedError } from '../../errors.ts';
 import type { Behaviour } from '../../process/index.ts';

@@ -53,7 +53,9 @@ interface Page<T> {
   failure?: { readonly error: unknown };
 }
 
-/** Each feed of an entity with `state` has such readers, because the feed can become paged while they read. */
+/**
+ * Each feed of an entity with `state` has such readers, because the feed can become paged while they read.
+ */
 export class PagingReader<T> extends Reader<T> {
   readonly #feed: PagedFeed<T>;
   #page: Page<T> | undefined;

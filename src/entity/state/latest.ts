@@ -20,9 +20,9 @@ import type { TimerHandle } from '../../platform/clock.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { describeThrown, Follower, type Process, RESUMES, type Resumable } from '../../process/index.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
+import type { RunStatus } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
-import type { Task } from '../tasks/interface.ts';
 import type { Gate } from './gate.ts';
 import { capture, copyFrom, isSame, type Shadow, storable } from './shadow.ts';
 
@@ -47,7 +47,9 @@ const NEXT_VALUE = {
 /** What views see of a commit point. */
 export interface Viewed {
   readonly shadow: Shadow;
-  readonly tasks: ReadonlyMap<string, Pick<Task, 'status' | 'error'>> | undefined;
+  readonly tasks:
+    | ReadonlyMap<string, { readonly status: RunStatus | 'idle'; readonly error: string | undefined }>
+    | undefined;
 }
 
 type Select = (state: never) => unknown;

@@ -20,7 +20,9 @@ export interface KeyParts extends AccessOwner {
   readonly nowMs: number;
   /** Asks for a write of the last commit point, and of this receipt. That does not make the key exist. */
   write(receipt?: Receipt): void;
-  /** Returns undefined for an expired receipt. If the storage fails, this rejects and the process restarts. */
+  /**
+   * Returns undefined for an expired receipt. If the storage fails, this rejects and the process restarts.
+   */
   receiptOf(id: string): Promise<Receipt | undefined>;
   /** @param what - for the error @throws OptionsError if the entity has the option `merge` */
   refuseMerge(what: string): void;

@@ -1,7 +1,7 @@
 /**
  * Knows which open steps of a run a commit point must look at, so that a commit point costs no more in a run
- * with thousands of open steps. `take` hands steps out, and the caller gives back with `keep` those that go on
- * waiting. Any change of a record puts its step into `run.touched`, and so hands it out again.
+ * with thousands of open steps. `take` hands steps out, and the caller gives back with `keep` those that go
+ * on waiting. Any change of a record puts its step into `run.touched`, and so hands it out again.
  */
 import { encodePart } from '../../storage/key-order.ts';
 import { entriesIn, type SortedMap, without, withValue } from '../../storage/sorted-map.ts';

@@ -1,6 +1,7 @@
 /**
  * The async context of one attempt of a step. It watches the calls that the function makes, and logs two
- * mistakes: two calls that share one idempotency key, and a call that middleware refuses for lack of a context.
+ * mistakes: two calls that share one idempotency key, and a call that middleware refuses for lack of a
+ * context.
  */
 import type { TracedStep } from '../../platform/tracing.ts';
 import { describeDestination, isRefusal, isStream, type PendingCall } from '../../process/index.ts';
@@ -30,7 +31,9 @@ export class AttemptScope extends StepScope {
     return this.#watch?.step;
   }
 
-  /** Warns if one receiver answers twice for one idempotency key. A second call after a failure is a retry. */
+  /**
+   * Warns if one receiver answers twice for one idempotency key. A second call after a failure is a retry.
+   */
   override callEnded({ method, options, routed }: PendingCall, hasFailed: boolean, outcome: unknown): void {
     if (this.#watch === undefined || method === undefined) return;
     if (hasFailed) {

@@ -1,10 +1,10 @@
 /**
- * One call of the function of a step, beside the handlers. `attempts.ts` makes an attempt, begins it later, and
- * records its outcome.
+ * One call of the function of a step, beside the handlers. `attempts.ts` makes an attempt, begins it later,
+ * and records its outcome.
  *
  * An attempt can be interrupted in three ways. After `cancel`, its signal is aborted, but its outcome still
- * counts. After `giveUp`, it has no outcome, and its function can no longer commit. `revoke` and the timeout give
- * it up too, but set a failure as its outcome.
+ * counts. After `giveUp`, it has no outcome, and its function can no longer commit. `revoke` and the timeout
+ * give it up too, but set a failure as its outcome.
  */
 import { strict as assert } from 'node:assert';
 import { BeamishError, messageOf, ReplyError } from '../../errors.ts';
@@ -95,7 +95,9 @@ export class Attempt {
     return inContext(this.#context, () => this.#scope.during(code));
   }
 
-  /** Ends with a result. A result that cannot be stored is a final failure, because the effect has happened. */
+  /**
+   * Ends with a result. A result that cannot be stored is a final failure, because the effect has happened.
+   */
   #encode(result: () => Result): void {
     try {
       this.#end(result());

@@ -63,7 +63,9 @@ export class Attempts {
 
   // ---- The start ----
 
-  /** Prepares an attempt for a step that is due. This can make the run stuck. Call it only during a commit. */
+  /**
+   * Prepares an attempt for a step that is due. This can make the run stuck. Call it only during a commit.
+   */
   prepare(index: number, plan: AttemptPlan): void {
     const [run, { parts, wake }] = [this.#run, this.#owner];
     const step = run.steps[index]!;
@@ -242,7 +244,8 @@ export class Attempts {
 
   /**
    * For a process that leaves: records the results that have arrived, and aborts the other attempts. Failures
-   * are discarded, because the end of this process may have caused them. The next process repeats those steps.
+   * are discarded, because the end of this process may have caused them. The next process repeats those
+   * steps.
    */
   leave(reason: Error): void {
     for (const attempt of this.#open.values())

@@ -6,8 +6,8 @@
  * steps behind those waits. `update` runs at once, as a part of the turn, after a savepoint that can undo it.
  * `replay.ts` finds the record for each of these calls, and `result-order.ts` chooses the next result.
  *
- * If the code breaks a rule, the body gets a `problem`, and the run becomes stuck. The code never sees that as
- * an error that it could catch: its waits just do not end.
+ * If the code breaks a rule, the body gets a `problem`, and the run becomes stuck. The code never sees that
+ * as an error that it could catch: its waits just do not end.
  */
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
@@ -124,7 +124,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const [{ end }, { steps }] = [this, this.#run];
     if (end === undefined) return false;
     const open = [...this.waits].filter(([, { plan }]) => hasAttempts(plan.kind));
-    // A removal ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the outcome.
+    // A removal ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the
+    // outcome.
     const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
     // A cancelled run waits for its children, and for the steps that compensate in other branches.
     if (cancelPhase !== 'none' && open.some(([index]) => steps[index] && awaitsChild(steps[index])))

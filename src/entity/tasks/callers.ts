@@ -2,9 +2,9 @@
  * Gives the outcomes of runs to those who wait for them. `../../process/runs.ts` is the side of a client.
  *
  * Each caller of `run()` has a *call id*: its idempotency key, or else a random id. While the run is open or
- * queued, its record has that id, in the field `ticket`. The caller then reads a stream whose only item is the
- * outcome, and opens that stream again after a move. The commit point that ends the run stores the outcome as
- * a receipt under the call id. A parent gets the outcome through the outbox instead.
+ * queued, its record has that id, in the field `ticket`. The caller then reads a stream whose only item is
+ * the outcome, and opens that stream again after a move. The commit point that ends the run stores the
+ * outcome as a receipt under the call id. A parent gets the outcome through the outbox instead.
  */
 import { ExitError, ReplyError } from '../../errors.ts';
 import {
@@ -28,7 +28,9 @@ import type { Handler } from '../state/handlers.ts';
 /** The system message to a parent's key: `(task, runId, index, outcome)`. */
 export const CHILD_ENDED = `${OWN_METHOD}ended`;
 
-/** The value in the receipt of a child that has ended. The outcome itself is in the outbox, or has arrived. */
+/**
+ * The value in the receipt of a child that has ended. The outcome itself is in the outbox, or has arrived.
+ */
 export const HAS_RUN = 'run';
 
 /** How long the receipt of `confirmUnknown` stays. */

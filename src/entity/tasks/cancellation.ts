@@ -2,8 +2,8 @@
  * Makes the `TaskCancelledError` that a body gets, and tracks whether the body has recognized it.
  *
  * A body may catch its cancellation and return. But `Promise.allSettled` and a `catch` for all errors swallow
- * the cancellation by accident, which deserves a warning. So `instanceof TaskCancelledError` marks the error as
- * recognized. A read of its `code` does not, because the body may be looking for another code.
+ * the cancellation by accident, which deserves a warning. So `instanceof TaskCancelledError` marks the error
+ * as recognized. A read of its `code` does not, because the body may be looking for another code.
  */
 import { TaskCancelledError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';

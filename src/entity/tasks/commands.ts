@@ -1,4 +1,6 @@
-/** What the commands of `beamish tasks` and the dashboard do to a task: `retry`, `cancel`, and `end` by force. */
+/**
+ * What the commands of `beamish tasks` and the dashboard do to a task: `retry`, `cancel`, and `end` by force.
+ */
 import type { TaskCommand } from '../key/key-state.ts';
 import { cancelled } from './callers.ts';
 import type { TaskChanges } from './changes.ts';

@@ -10,7 +10,9 @@ import { warn } from '../key/warnings.ts';
 import type { KeyParts } from '../state/index.ts';
 import { isSame, type Shadow } from '../state/shadow.ts';
 
-/** One object and its copy in the state, as they were at the update. Nested objects have pairs of their own. */
+/**
+ * One object and its copy in the state, as they were at the update. Nested objects have pairs of their own.
+ */
 export interface Pair {
   readonly original: Shadow;
   readonly copy: Shadow;
@@ -40,8 +42,8 @@ export class Originals {
   /** Where the round through `#watched` stands. It goes from the last entry to the first. */
   #at = 0;
   /**
-   * How many values the next commit point may compare beyond `VALUES_PER_COMMIT`. Each new original adds twice
-   * its size, so that collected originals leave `#watched` faster than new ones come.
+   * How many values the next commit point may compare beyond `VALUES_PER_COMMIT`. Each new original adds
+   * twice its size, so that collected originals leave `#watched` faster than new ones come.
    */
   #credit = 0;
 
@@ -68,7 +70,9 @@ export class Originals {
     this.#check(Infinity);
   }
 
-  /** Compares originals until the credit is spent, and drops those that are changed or gone. Returns the rest. */
+  /**
+   * Compares originals until the credit is spent, and drops those that are changed or gone. Returns the rest.
+   */
   #check(given: number): number {
     const watched = this.#watched;
     const changed: Pair[] = [];

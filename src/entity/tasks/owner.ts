@@ -1,4 +1,6 @@
-/** What the parts of a run need from above: from their key, from the tasks of that key, and from their task. */
+/**
+ * What the parts of a run need from above: from their key, from the tasks of that key, and from their task.
+ */
 import type { ProcessSystem, TaskEvent } from '../../process/index.ts';
 import { labelOf } from '../../storage/stored-tasks.ts';
 import type { LostWrites } from '../key/alarm-starts.ts';

@@ -2,8 +2,8 @@
  * Matches the calls that a body makes in one process with the recorded steps of its run.
  *
  * A call is identified by its name, and by how often the body has used that name. A call without a record is
- * a new step. If recorded steps are still unvisited then, the code no longer fits the run, unless the new step
- * has the option `oldRuns`. Such a step is *inserted*.
+ * a new step. If recorded steps are still unvisited then, the code no longer fits the run, unless the new
+ * step has the option `oldRuns`. Such a step is *inserted*.
  */
 import { labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { KeyParts } from '../state/index.ts';

@@ -89,7 +89,9 @@ export function firstHead(name: string, { trace, ...run }: QueuedRun, nowMs: num
   return { name, status: 'running', startedMs: nowMs, ...run, wakeMs: nowMs, ...(trace && { trace }) };
 }
 
-/** Returns the head after an event. That is the same object if nothing changes, so that no write is needed. */
+/**
+ * Returns the head after an event. That is the same object if nothing changes, so that no write is needed.
+ */
 export function nextHead(head: Head, event: RunEvent): Head {
   if (!RUN_EVENTS[event.type].includes(head.status))
     assert.fail(

@@ -3,8 +3,8 @@
  * what its author expects, such as a swallowed cancellation or a step that the end of the run aborts. Nothing
  * here changes a run.
  *
- * The records show what happened in parallel: a step was open when another one ended if its `given` is at most
- * that other step's `end.order`.
+ * The records show what happened in parallel: a step was open when another one ended if its `given` is at
+ * most that other step's `end.order`.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -57,7 +57,9 @@ export function logLostResult(
   system.logger.oncePerMinute('process', `lost results of ${entity} ${head.name}`, line, cause);
 }
 
-/** Warns if a run goes on long after a cancellation that it has not recognized, or returns when that is due. */
+/**
+ * Warns if a run goes on long after a cancellation that it has not recognized, or returns when that is due.
+ */
 export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Body): number | undefined {
   const { hiddenAt } = cancelled;
   if (hiddenAt === undefined) return undefined;
@@ -91,7 +93,9 @@ function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaite
   warnOfRun(owner, run, 'open steps', text);
 }
 
-/** A cancellation is ordinary. But if it has hit a step that began after an error, it may have cut a cleanup. */
+/**
+ * A cancellation is ordinary. But if it has hit a step that began after an error, it may have cut a cleanup.
+ */
 function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
   const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
   const isBefore = (step: StepRecord): boolean => hasFailed(step) && step.end!.order < hiddenAt!.given;

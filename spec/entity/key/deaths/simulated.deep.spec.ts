@@ -6,7 +6,7 @@ import { explore } from '../../../../src/testing/index.ts';
 import { names, simulate } from '../../../properties/common.ts';
 import { isDeep, SEED } from '../../../support/seeds.ts';
 import { controlled } from '../../controlled.ts';
-import { type Any, MINUTE, SECOND } from '../../state/tasks/world.ts';
+import { type Any, MINUTE, SECOND } from '../../tasks/world.ts';
 
 const HOUR = 60 * MINUTE;
 const KINDS = ['step', 'alarm', 'cron', 'onSave'] as const;

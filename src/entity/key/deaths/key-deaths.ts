@@ -63,8 +63,8 @@ export class KeyDeaths {
    */
   leaves(why: Leave): void {
     const hasMarkers = this.counts?.close(why === 'moved' && !this.#owner.deathWatch.isLeaving());
-    // Skip the write if another process may have opened this key, because fencing would refuse it. The markers
-    // that stay in the storage are harmless: they count as crashes only if this node has ended.
+    // Skip the write if another process may have opened this key, because fencing would refuse it. The
+    // markers that stay in the storage are harmless: they count as crashes only if this node has ended.
     if (hasMarkers && !mayHaveRival(why, this.#owner)) void this.#store.storeDeaths();
   }
 

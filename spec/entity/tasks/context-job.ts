@@ -1,4 +1,4 @@
-import type * as beamish from '../../../../src/index.ts';
+import type * as beamish from '../../../src/index.ts';
 
 /** The entity that has written `spec/golden/files-4.json`, for any release. Its older steps are in a feed. */
 export const contextJob = ({ entity, ReplyError }: typeof beamish, options: beamish.TaskOptions = {}) =>

@@ -1,7 +1,7 @@
 /** Programs that are easy to get wrong, each with a new process just before and just after each write. */
 import { describe, expect, it } from 'vitest';
-import { ReplyError } from '../../../../src/index.ts';
-import { variants } from '../../../support/seeds.ts';
+import { ReplyError } from '../../../src/index.ts';
+import { variants } from '../../support/seeds.ts';
 import { type Any, type Program, SECOND, world } from './world.ts';
 
 interface Case {

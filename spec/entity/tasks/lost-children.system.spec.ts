@@ -1,8 +1,8 @@
 /** A parent whose child, or whose child's outcome, will never come. */
 import { expect, it } from 'vitest';
-import { entity, hosts, memory, states } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
-import type { Any } from '../lab.ts';
+import { entity, hosts, memory, states } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import type { Any } from '../state/lab.ts';
 
 const [PARENTS, CHILDREN] = ['parents@a.sim', 'children@b.sim'];
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];

@@ -1,6 +1,6 @@
 /** Cancellations that reach a body at a bad moment, or that it hides. */
 import { describe, expect, it } from 'vitest';
-import { entity, limiter, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
+import { entity, limiter, ReplyError, TaskCancelledError } from '../../../src/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const LOGGED = { nodeOptions: {} };

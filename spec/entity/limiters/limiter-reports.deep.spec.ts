@@ -1,12 +1,12 @@
 /** What users of other queues and limiters have reported, as tests of `limiter()`. */
 import { expect, it, vi } from 'vitest';
-import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
-import { runtimeOf } from '../../../../src/node.ts';
-import { COMPOSED_FORMAT } from '../../../../src/storage/appended.ts';
-import { explore } from '../../../../src/testing/index.ts';
-import { simulate } from '../../../properties/common.ts';
-import { ONE_SEED, PATIENT } from '../../../testing/explore/support.ts';
-import { type Any, MINUTE, SECOND, warnings } from './world.ts';
+import { entity, hosts, limiter, memory } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { COMPOSED_FORMAT } from '../../../src/storage/appended.ts';
+import { explore } from '../../../src/testing/index.ts';
+import { simulate } from '../../properties/common.ts';
+import { ONE_SEED, PATIENT } from '../../testing/explore/support.ts';
+import { type Any, MINUTE, SECOND, warnings } from '../tasks/world.ts';
 
 const [JOBS, OTHER, LIMITS] = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
 const HOUR = 60 * MINUTE;
@@ -245,7 +245,7 @@ it('a host with older code is loud: it has no such limiter, or cannot load a ste
 
 it('a limiter may be of a second copy of the package', async () => {
   vi.resetModules();
-  const second = await import('../../../../src/index.ts');
+  const second = await import('../../../src/index.ts');
   using w = await world([second.limiter('model', { concurrency: 1 })]);
   await w.add(SECOND, '1', '2');
   expect(w.began).toEqual(['1']);

@@ -1,9 +1,9 @@
 /** What users of other workflow engines have reported about children, results, cancellation, queues and outboxes. */
 import { describe, expect, it } from 'vitest';
-import { entity, hosts, memory, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
-import { runtimeOf } from '../../../../src/node.ts';
-import { StateCodec } from '../../../../src/storage/state-codec.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { entity, hosts, memory, ReplyError, TaskCancelledError } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { StateCodec } from '../../../src/storage/state-codec.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 import { type Any, MINUTE, SECOND, warnings } from './world.ts';
 
 const [A, B, WEB] = ['a@a.sim', 'b@b.sim', 'web@web.sim'];

@@ -7,12 +7,12 @@ import {
   ReplyError,
   states,
   withContext,
-} from '../../../../src/index.ts';
-import { runtimeOf } from '../../../../src/node.ts';
-import { MARK } from '../../../../src/storage/appended.ts';
-import { simulate } from '../../../properties/common.ts';
-import { jsonStorage } from '../../../storage/storage-backends.ts';
-import { SEED } from '../../../support/seeds.ts';
+} from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { MARK } from '../../../src/storage/appended.ts';
+import { simulate } from '../../properties/common.ts';
+import { jsonStorage } from '../../storage/storage-backends.ts';
+import { SEED } from '../../support/seeds.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, warnings, world } from './world.ts';
 
 const as = <T>(user: string, run: () => T): T => withContext({ user }, run);

@@ -1,6 +1,6 @@
 /** Runs with results, queues, children, the outbox and history, each in its ordinary use. */
 import { describe, expect, it, vi } from 'vitest';
-import { Run } from '../../../../src/entity/tasks/run.ts';
+import { Run } from '../../../src/entity/tasks/run.ts';
 import {
   entity,
   hosts,
@@ -9,10 +9,10 @@ import {
   RetryAfterError,
   StepFailedError,
   TaskCancelledError,
-} from '../../../../src/index.ts';
-import { runtimeOf } from '../../../../src/node.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
-import { type Any, sleep } from '../lab.ts';
+} from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import { type Any, sleep } from '../state/lab.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'web@web.sim'];
 const HOUR = 3_600_000;

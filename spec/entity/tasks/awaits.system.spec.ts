@@ -1,6 +1,6 @@
 /** An `await` too many or too few. The nodes are real, because Node.js decides when it reports a rejection. */
 import { describe, expect, it, vi } from 'vitest';
-import { entity, memory, ReplyError, startNode } from '../../../../src/index.ts';
+import { entity, memory, ReplyError, startNode } from '../../../src/index.ts';
 import { type Any, warnings } from './world.ts';
 
 const refuse = () => Promise.reject(new ReplyError('no funds'));

@@ -1,8 +1,8 @@
 /** Limiters in their ordinary use, and through a crash. */
 import { expect, it } from 'vitest';
-import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
-import { type Any, sleep } from '../lab.ts';
+import { entity, hosts, limiter, memory } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import { type Any, sleep } from '../state/lab.ts';
 
 const NAMES = ['jobs@a.sim', 'limits@b.sim'];
 

@@ -1,8 +1,8 @@
 /** Steps with a limiter under cancellations, failed writes, deploys and a lost queue. */
 import { expect, it } from 'vitest';
-import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
-import { type Any, sleep } from '../lab.ts';
+import { entity, hosts, limiter, memory } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import { type Any, sleep } from '../state/lab.ts';
 
 const [JOBS, LIMITS] = ['jobs@a.sim', 'limits@b.sim'];
 const One = limiter('model', { concurrency: 1 });

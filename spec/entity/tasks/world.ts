@@ -1,8 +1,8 @@
-import { entity, type Storage } from '../../../../src/index.ts';
-import { runtimeOf } from '../../../../src/node.ts';
-import { simulate } from '../../../properties/common.ts';
-import { SEED } from '../../../support/seeds.ts';
-import { controlled } from '../../controlled.ts';
+import { entity, type Storage } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { simulate } from '../../properties/common.ts';
+import { SEED } from '../../support/seeds.ts';
+import { controlled } from '../controlled.ts';
 
 export const SECOND = 1_000;
 export const MINUTE = 60 * SECOND;

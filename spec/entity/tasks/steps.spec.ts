@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { entity, memory, ReplyError, startNode, TaskCancelledError } from '../../../../src/index.ts';
+import { entity, memory, ReplyError, startNode, TaskCancelledError } from '../../../src/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const aborted = (signal: AbortSignal) =>

@@ -1,4 +1,4 @@
-import { entity, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
+import { entity, ReplyError, TaskCancelledError } from '../../../src/index.ts';
 
 /** The entity that has written `spec/golden/files-3-tasks.json`. `work` is the function of each step. */
 export const goldenJob = (work: (name: string, idempotencyKey: string) => unknown) =>

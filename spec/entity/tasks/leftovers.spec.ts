@@ -1,8 +1,8 @@
 /** Work that a key still has when it is stuck, removed, or run by older code. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { entity, memory, ReplyError } from '../../../../src/index.ts';
-import { runtimeOf } from '../../../../src/node.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { entity, memory, ReplyError } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 
 let cluster: SimCluster;
 beforeEach(() => {

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { freePort } from '../../../support/ports.ts';
+import { freePort } from '../../support/ports.ts';
 
 const PROGRAM = `
 import { entity, hosts, limiter, memory, startNode } from './src/index.ts';

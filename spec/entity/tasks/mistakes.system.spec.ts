@@ -1,7 +1,7 @@
 /** Mistakes that would lose work in silence, each beside the correct code that looks like it. */
 import { describe, expect, it } from 'vitest';
-import { entity, memory, ReplyError } from '../../../../src/index.ts';
-import { explore } from '../../../../src/testing/index.ts';
+import { entity, memory, ReplyError } from '../../../src/index.ts';
+import { explore } from '../../../src/testing/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const LOGGED = { nodeOptions: {} };

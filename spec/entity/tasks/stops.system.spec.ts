@@ -1,8 +1,8 @@
 /** Steps, permits and the callers of runs, when nodes stop and writes fail. */
 import { expect, it } from 'vitest';
-import { entity, limiter, memory, ReplyError } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
-import { type Any, sleep } from '../lab.ts';
+import { entity, limiter, memory, ReplyError } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import { type Any, sleep } from '../state/lab.ts';
 
 const One = limiter('one', { concurrency: 1 });
 

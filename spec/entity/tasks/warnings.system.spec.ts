@@ -1,8 +1,8 @@
 /** What the log says when a task gives another result than its author expects. */
 import { describe, expect, it } from 'vitest';
-import { entity, memory, ReplyError } from '../../../../src/index.ts';
-import { simulate } from '../../../properties/common.ts';
-import { SEED } from '../../../support/seeds.ts';
+import { entity, memory, ReplyError } from '../../../src/index.ts';
+import { simulate } from '../../properties/common.ts';
+import { SEED } from '../../support/seeds.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, warnings, world } from './world.ts';
 
 const LOGGED = { nodeOptions: {} };
