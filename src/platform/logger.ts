@@ -4,6 +4,11 @@ import { isError } from '../errors.ts';
 import { plainText } from '../plain-text.ts';
 import type { Clock } from './clock.ts';
 import type { Telemetry } from './events.ts';
+import { LogRates } from './log-rates.ts';
+import { WARNINGS, type WarningCode } from './warnings/index.ts';
+import { LOG_AREAS, type LogArea, type WarningRule } from './warnings/rule.ts';
+
+export { LOG_AREAS, type LogArea, type WarningCode };
 
 /** The level of a log line. A line at `warn` or `error` asks somebody to act. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -32,22 +37,7 @@ const RECENT_LINES = 50;
 /** Longer lines are cut, because they stay in memory. */
 const RECENT_CHARACTERS = 2_000;
 
-/**
- * The parts of a node that write log lines. `node.debug(area, on)` switches their `debug` lines on and off.
- */
-export const LOG_AREAS = [
-  'node',
-  'epmd',
-  'discovery',
-  'connection',
-  'handshake',
-  'process',
-  'registry',
-  'otp',
-] as const;
-
-/** The part of a node that has written a log line. */
-export type LogArea = (typeof LOG_AREAS)[number];
+const PAUSES_MS = { minute: 60_000, hour: 3_600_000 };
 
 /** One line of the log. */
 export interface LogRecord {
@@ -57,11 +47,39 @@ export interface LogRecord {
   readonly area: LogArea;
   /** The name of the node. */
   readonly node: string;
-  /** Does not repeat the level, the area or the node. */
+  /** Does not repeat the level, the area, the node or the code. */
   readonly message: string;
   /** What your code has thrown, if the line is about an `Error`. The message already has its text. */
   readonly error?: Error;
+  /**
+   * Each line at `warn` or `error` has a stable code, such as `TASK_STUCK`. The page "Warnings" explains it.
+   */
+  readonly code?: string;
+  /** The key that a warning is about, with its entity, such as `order/42`. */
+  readonly key?: string;
+  /** The name of the task that a warning is about. */
+  readonly task?: string;
+  /** The name of the step that a warning is about. A repeated name has its number, as in `charge#2`. */
+  readonly step?: string;
 }
+
+/** What a warning is about. */
+export interface About {
+  readonly key?: string | undefined;
+  readonly task?: string | undefined;
+  readonly step?: string | undefined;
+  /** What the user's code has thrown. */
+  readonly thrown?: unknown;
+  /**
+   * A rate applies to each code, entity and task. This divides the rate further, for example by peer or by
+   * line of code. Leave out whatever users can have very many of, such as keys and names of steps.
+   */
+  readonly per?: string | undefined;
+}
+
+/** Returns the text of a line for people. The code ends the first line, before any stack. */
+export const textOfLine = ({ message, code }: Pick<LogRecord, 'message' | 'code'>): string =>
+  code === undefined ? message : message.replace(/$/m, ` [${code}]`);
 
 /**
  * Where log lines go. Records contain no cookie and no secret. If `write` throws or returns a promise that is
@@ -74,8 +92,9 @@ export interface Log {
 
 /**
  * Your app's logger: pino, winston, `console`, or any other object with these methods. They get the
- * text of the line and the fields `{ node, area }`. If the logger has a method `bindings`, as pino does, the
- * fields come first. If your code has thrown an `Error`, that is the field `err`, except for `console`.
+ * text of the line and the fields `{ node, area }`, for a warning also `code`, `key`, `task` and `step`. If
+ * the logger has a method `bindings`, as pino does, the fields come first. If your code has thrown an
+ * `Error`, that is the field `err`, except for `console`.
  */
 export interface AppLogger {
   /** Gets the lines at the level `debug`. */
@@ -100,17 +119,17 @@ export function logTo(logger: AppLogger): Log {
   // It would print the stack twice, and the second time as it is.
   const isConsole = logger === console || logger instanceof Console;
   return {
-    write: ({ level, area, node, message, error }) => {
+    write: ({ level, node, area, message, error, ...ofWarning }) => {
       // Many loggers write to a terminal, and `console` changes nothing.
-      const text = plainText(message);
+      const text = plainText(textOfLine({ message, ...ofWarning }));
       const write = (fields: object): unknown =>
         takesFieldsFirst ? logger[level](fields, text) : logger[level](text, fields);
-      if (error === undefined || isConsole) return write({ node, area });
+      if (error === undefined || isConsole) return write({ node, area, ...ofWarning });
       try {
-        return write({ node, area, err: error });
+        return write({ node, area, ...ofWarning, err: error });
       } catch {
         // `JSON.stringify` throws for the circular errors of HTTP clients.
-        return write({ node, area });
+        return write({ node, area, ...ofWarning });
       }
     },
   };
@@ -143,6 +162,9 @@ export class RecentLines {
   }
 }
 
+const droppedText = (count: number): string =>
+  count === 0 ? '' : ` (and ${count} more like this since the last such line)`;
+
 /**
  * Drops lines below the level, and lines that repeat too soon. `debug` lines are written for the areas that
  * are switched on, whatever the level is. If the log throws, the line is lost and counted as `log.failed`.
@@ -159,7 +181,7 @@ export class Logger {
   readonly #written: ReadonlySet<LogLevel>;
   /** The latest lines for the dashboard, also those below the level. Debug lines are not kept. */
   readonly #recent = new RecentLines();
-  readonly #last = new Map<string, { readonly atMs: number; dropped: number }>();
+  readonly #rates = new LogRates();
 
   /** @param level - `debug` switches on the `debug` lines of all areas */
   constructor(
@@ -196,6 +218,29 @@ export class Logger {
     this.#write('info', area, message, thrown);
   }
 
+  /**
+   * For a state that can last long. @param topic - a constant. Lines with one topic and subject are repeats
+   */
+  infoOncePerHour(area: LogArea, topic: string, message: string, subject = ''): void {
+    const dropped = this.#rates.admit(topic, subject, PAUSES_MS.hour, this.#clock.nowMs());
+    if (dropped !== undefined) this.#write('info', area, message + droppedText(dropped));
+  }
+
+  /**
+   * Writes a warning or an error. Its code decides its level, its area and its rate.
+   * @returns false if the line was dropped because it repeats too soon
+   */
+  report(code: WarningCode, message: string, { key, task, step, thrown, per = '' }: About = {}): boolean {
+    const [level, area, rate] = WARNINGS[code] as WarningRule;
+    const subject = `${key?.split('/', 1)[0] ?? ''} ${task ?? ''} ${per}`;
+    const dropped =
+      rate === 'always' ? 0 : this.#rates.admit(code, subject, PAUSES_MS[rate], this.#clock.nowMs());
+    if (dropped === undefined) return false;
+    const fields = { code, ...(key && { key }), ...(task && { task }), ...(step && { step }) };
+    this.#write(level, area, message + droppedText(dropped), thrown, fields);
+    return true;
+  }
+
   warn(area: LogArea, message: string, thrown?: unknown): void {
     this.#write('warn', area, message, thrown);
   }
@@ -226,15 +271,9 @@ export class Logger {
     message: string,
     thrown?: unknown,
   ): boolean {
-    const nowMs = this.#clock.nowMs();
-    const last = this.#last.get(cause);
-    if (last !== undefined && nowMs - last.atMs < pauseMs) {
-      last.dropped++;
-      return false;
-    }
-    this.#last.set(cause, { atMs: nowMs, dropped: 0 });
-    const count = last?.dropped ? ` (and ${last.dropped} more like this since the last such line)` : '';
-    this.#write(level, area, message + count, thrown);
+    const dropped = this.#rates.admit('', cause, pauseMs, this.#clock.nowMs());
+    if (dropped === undefined) return false;
+    this.#write(level, area, message + droppedText(dropped), thrown);
     return true;
   }
 
@@ -242,8 +281,15 @@ export class Logger {
     return this.#recent.after(afterMs);
   }
 
-  #write(level: LogLevel, area: LogArea, message: string, thrown?: unknown): void {
-    if (level !== 'debug') this.#recent.add(this.#clock.wallMs(), level, area, message);
+  #write(
+    level: LogLevel,
+    area: LogArea,
+    message: string,
+    thrown?: unknown,
+    fields?: Partial<LogRecord>,
+  ): void {
+    if (level !== 'debug')
+      this.#recent.add(this.#clock.wallMs(), level, area, textOfLine({ message, ...fields }));
     if (level !== 'debug' && !this.#written.has(level)) return;
     const failed = (error: unknown): void =>
       this.#telemetry?.emit('log.failed', () => ({ level, area, message, error }));
@@ -254,6 +300,7 @@ export class Logger {
         area,
         node: this.node,
         message,
+        ...fields,
         ...(isError(thrown) && { error: thrown }),
       });
       if (written instanceof Promise) written.then(undefined, failed);
