@@ -144,7 +144,7 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'leave queue':
       return without(step, 'asksMs');
     case 'await child':
-      assert(mayHaveChild(step), 'only a call that may have run can have a child');
+      assert(step.kind === 'call' && mayHaveChild(step), 'only a call that may have run can have a child');
       return { ...without(step, 'dueMs'), awaits: true };
     case 'child cancelled':
       return without(step, 'sinceMs', 'awaits');

@@ -1,0 +1,126 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { cancelPhaseOf, firstHead, nextHead, RUN_EVENTS } from '../../../src/entity/tasks/run-machine.ts';
+import { mayBeInterrupted, nextStep, phaseOf, STEP_EVENTS } from '../../../src/entity/tasks/step-machine.ts';
+
+const begin = (kind: string) => ({ index: 0, kind, name: 'pay', count: 1, beganMs: 1, given: 0 });
+const FAILURE = { type: 'failure', error: 'down', retryAtMs: 9, isLost: false, isRefused: false };
+const CALL = { type: 'call', to: 'bank/1', nowMs: 2 };
+const REQUEST = { type: 'request permit', limiter: 'quota/a', nowMs: 2 };
+const END = { type: 'end', end: { order: 0, atMs: 5, outcome: 'value' } };
+const after = (step, ...events) => events.reduce((last, event) => nextStep(Object.freeze(last), event), step);
+
+describe('the step machine', () => {
+  const withoutData = ['attempt', 'leave queue', 'await child', 'child cancelled', 'ask child'];
+  const retries = ['retry attempt', 'retry permit', 'retry child'];
+  const events = [
+    ...withoutData.map((type) => ({ type })),
+    ...retries.map((type) => ({ type, nowMs: 3 })),
+    { ...FAILURE, sinceMs: 2 },
+    { type: 'crash loop', error: 'it crashes', nowMs: 3 },
+    { type: 'child lost', how: 'ended' },
+    CALL,
+    REQUEST,
+    END,
+  ];
+
+  /** Returns each change of the phase that any order of events can cause. */
+  function transitions(): Set<string> {
+    const found = new Set<string>();
+    const seen = new Set<string>();
+    const steps = ['step', 'call', 'sleep'].map(begin);
+    for (const step of steps)
+      for (const event of events) {
+        let next: typeof step;
+        try {
+          next = after(step, event);
+        } catch (error) {
+          expect(error).toMatchObject({ code: 'ERR_ASSERTION' });
+          continue;
+        }
+        if (phaseOf(next) !== phaseOf(step)) found.add(`${phaseOf(step)} --> ${phaseOf(next)}`);
+        const shape = `${next.kind} ${Object.keys(next).sort()}`;
+        // After its child has confirmed a cancellation, a step only waits for its end.
+        if (event.type === 'child cancelled') continue;
+        if (!seen.has(shape)) steps.push(next);
+        seen.add(shape);
+      }
+    return found;
+  }
+
+  it('the diagram in ARCHITECTURE.md has exactly the transitions of the machine', () => {
+    expect(new Set(events.map(({ type }) => type))).toEqual(new Set(Object.keys(STEP_EVENTS)));
+    const text = readFileSync(new URL('../../../ARCHITECTURE.md', import.meta.url), 'utf8');
+    const drawn = Array.from(text.matchAll(/^ {2}(\w+ --> \w+):/gm), ([, arrow]) =>
+      arrow.replaceAll('_', ' '),
+    );
+    expect([...transitions()].sort()).toEqual(drawn.sort());
+  });
+
+  it('an event in the wrong phase fails, and names both', () => {
+    expect(() => after(begin('step'), END, FAILURE)).toThrow('the event "failure" in the phase "ended"');
+    expect(() => after(begin('sleep'), REQUEST)).toThrow('"request permit" in the phase "waiting"');
+    expect(() => after(begin('call'), CALL, { ...CALL, to: 'bank/2' })).toThrow('keeps its receiver');
+  });
+
+  it('a step has surely not run before its first permit, but may have run before its second', () => {
+    const waiting = after(begin('step'), REQUEST);
+    expect(mayBeInterrupted(waiting)).toBe(false);
+    const repeated = after(waiting, { type: 'leave queue' }, { type: 'attempt' }, REQUEST);
+    expect(repeated.permits).toBe(2);
+    expect(mayBeInterrupted(repeated)).toBe(true);
+  });
+
+  it('a retry gives a call a new idempotency key only if the receiver has refused the old one', () => {
+    const retried = (isRefused: boolean) =>
+      after(begin('call'), CALL, { ...FAILURE, sinceMs: 2, isRefused }, { type: 'retry attempt', nowMs: 3 });
+    expect(retried(false)).toMatchObject({ sinceMs: 2, forgiven: 1, dueMs: 3 });
+    expect(retried(false)).not.toHaveProperty('refusals');
+    expect(retried(true)).toMatchObject({ refusals: 1 });
+    expect(retried(true)).not.toHaveProperty('sinceMs');
+  });
+});
+
+describe('the run machine', () => {
+  const head = Object.freeze(firstHead('ship', { run: 'id', args: ['secret'] }, 7));
+  const STUCK = { type: 'get stuck', nowMs: 8, host: 'a', error: 'down', step: 'pay', isExhausted: true };
+  const play = (...events) => events.reduce(nextHead, head);
+
+  it('an event that changes nothing returns the same head, so nothing is written', () => {
+    expect(play({ type: 'run' }, { type: 'queue', length: 0 })).toBe(head);
+  });
+
+  it('a resumed run keeps no trace of having been stuck', () => {
+    expect(play(STUCK)).toMatchObject({ status: 'stuck', stuckOn: 'a' });
+    expect(play(STUCK)).not.toHaveProperty('wakeMs');
+    expect(play(STUCK, { type: 'resume' })).toStrictEqual({ ...head });
+    expect(() => play(STUCK, { type: 'run' })).toThrow('the event "run" in the phase "stuck"');
+  });
+
+  it('a cancellation is requested once, and then thrown once', () => {
+    const [cancel, thrown] = [{ type: 'cancel', steps: 2 }, { type: 'throw cancellation' }];
+    expect([head, play(cancel), play(cancel, thrown)].map(cancelPhaseOf)).toEqual([
+      'none',
+      'requested',
+      'thrown',
+    ]);
+    for (const events of [[thrown], [cancel, cancel], [cancel, thrown, thrown]])
+      expect(() => play(...events)).toThrow('only once');
+  });
+
+  it('a run that has ended has lost its arguments, and takes no event', () => {
+    const finish = { type: 'finish', nowMs: 9, error: 'no' };
+    const ended = {
+      name: 'ship',
+      run: 'id',
+      status: 'failed',
+      startedMs: 7,
+      stoppedMs: 9,
+      error: 'no',
+      args: [],
+    };
+    expect(play(finish)).toStrictEqual(ended);
+    for (const type of Object.keys(RUN_EVENTS))
+      expect(() => play(finish, { type })).toThrow('phase "failed"');
+  });
+});
