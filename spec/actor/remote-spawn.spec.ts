@@ -217,6 +217,40 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
     expect(setups).toEqual(expected);
   });
 
+  describe.each(['crashes', 'is killed'])('beside a frozen node, a named child that %s', (how) => {
+    async function endChild(): Promise<void> {
+      cluster.pause(a.name);
+      if (how === 'crashes') await expect(run(b.client(Counter, name).crash())).rejects.toThrow('boom');
+      else b.exit(b.global.whereis('x')!, 'kill');
+      await cluster.advance(5_000);
+    }
+    beforeEach(connect);
+
+    it.each(['one_for_all', 'rest_for_one'] as const)('restarts its siblings by %s', async (strategy) => {
+      await supervise(b, [named, child(Sibling, [], { name: 's' })], { strategy, intensity: 1 });
+      const sibling = b.whereis('s');
+      await endChild();
+      expect([sibling, undefined]).not.toContain(b.whereis('s'));
+      cluster.resume(a.name);
+      await cluster.advance(10_000);
+      expect(await run(add(c))).toBe(11);
+    });
+
+    it('counts as a restart', async () => {
+      await supervise(b, [named], { intensity: 0 });
+      await endChild();
+      expect(b.whereis('top')).toBeUndefined();
+    });
+
+    it('does not start again if it is temporary', async () => {
+      const top = await supervise(b, [child(Counter, [10], { name, restart: 'temporary' })]);
+      await endChild();
+      cluster.resume(a.name);
+      await cluster.advance(10_000);
+      expect([setups, await run(top.whichChildren())]).toEqual([[b.name], []]);
+    });
+  });
+
   it('a child that is terminated during a late registration leaves no process and no name', async () => {
     await connect();
     cluster.pause(a.name);

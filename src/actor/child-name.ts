@@ -25,8 +25,6 @@ import type { ChildSpec } from './child.ts';
 const PATIENCE_MS = 3_000;
 
 export class ChildName {
-  /** Whether the supervisor has stopped waiting for a registration, and has not seen its outcome yet. */
-  isLate = false;
   /** While the child stands by: the process that had the name at the last attempt. */
   rival: Pid | undefined = undefined;
   readonly #supervisor: Process;
@@ -37,6 +35,8 @@ export class ChildName {
   #reserved: Process | undefined;
   /** The registration that is under way. */
   #claim: Promise<boolean> | undefined;
+  /** Whether the supervisor has stopped waiting for a registration, and has not seen its outcome yet. */
+  #isLate = false;
   #handover: Handover | undefined;
   /** Undefined while the child does not want the name. */
   #unwatch: (() => void) | undefined;
@@ -53,9 +53,14 @@ export class ChildName {
     return this.#supervisor.system.registry.global.whereis(this.#name);
   }
 
+  /** Whether the last registration has found that another process has the name. */
+  get isTaken(): boolean {
+    return this.rival !== undefined;
+  }
+
   /** Whether the child stands by, and a start may succeed now. */
   get isWorthTrying(): boolean {
-    return this.isLate ? this.#claim === undefined : this.rival !== undefined && this.holder === undefined;
+    return this.#isLate ? this.#claim === undefined : this.isTaken && this.holder === undefined;
   }
 
   /**
@@ -63,13 +68,15 @@ export class ChildName {
    * @param mustDecide - whether to wait until the name has a holder, however long that takes
    */
   async reserve(mustDecide = false): Promise<boolean> {
-    if (this.isLate && this.#claim !== undefined && !mustDecide) return false;
+    if (this.#isLate && this.#claim !== undefined && !mustDecide) return false;
     const claim = this.#claim ?? this.#beginClaim();
     const { clock, logger } = this.#supervisor.system;
-    this.isLate = false;
-    if (!mustDecide) await atMost(clock, PATIENCE_MS, claim);
-    if (mustDecide || this.#claim !== claim) return await claim;
-    this.isLate = true;
+    this.#isLate = false;
+    if (mustDecide) return await claim;
+    await atMost(clock, PATIENCE_MS, claim);
+    const hasEnded = this.#claim !== claim;
+    if (hasEnded) return await claim;
+    this.#isLate = true;
     logger.warn(
       'process',
       `${this.#supervisor.describe()} starts ${this.#spec.id} later, because the cluster has not decided on the global name ${inspectTerm(this.#name)} within ${PATIENCE_MS} ms. Check whether a node is frozen or unreachable`,
@@ -83,7 +90,7 @@ export class ChildName {
       if (this.#claim !== claim) return;
       this.#claim = undefined;
       // After an error, the next start tries again and reports it.
-      if (this.isLate) this.#onChange();
+      if (this.#isLate) this.#onChange();
     };
     claim.then(ended, ended);
     this.#claim = claim;
@@ -131,7 +138,7 @@ export class ChildName {
     this.#unwatch?.();
     this.#unwatch = undefined;
     this.#claim = undefined;
-    this.isLate = false;
+    this.#isLate = false;
     this.rival = undefined;
     this.#endReserved();
     this.#handover?.finish();

@@ -116,10 +116,6 @@ export class Child {
   get pid(): Pid | undefined {
     return this.process?.pid ?? this.name?.rival;
   }
-
-  get standsBy(): boolean {
-    return this.name !== undefined && (this.name.isLate || this.name.rival !== undefined);
-  }
 }
 
 export interface StartFailure {
@@ -239,7 +235,7 @@ export class Supervision {
     if (failure !== undefined) this.#setProcess(child, undefined);
     if (child.name !== undefined && failure?.reason === KILLED) await this.#reserveName(child.name, needsPid);
     this.#starting = undefined;
-    if (child.standsBy) return undefined;
+    if (child.name?.isTaken) return undefined;
     if (failure !== undefined) child.name?.giveUp();
     else {
       child.hasRun = true;
@@ -350,7 +346,8 @@ export class Supervision {
     const { restart } = child.spec;
     const wanted = restart === 'permanent' || (restart === 'transient' && !isCleanExit(reason));
     if (child.name !== undefined && (wanted || reason === KILLED)) await this.#reserveName(child.name);
-    if (child.standsBy) return undefined;
+    // A late registration excuses nothing: the exit counts, and the strategy applies to the siblings.
+    if (child.name?.isTaken) return undefined;
     if (wanted) return await this.recover(child, reason);
     child.name?.giveUp();
     // A transient child stays in the list, because `restartChild` can start it again by id.
