@@ -110,16 +110,23 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     );
   });
 
-  it("the printed restore refuses a schema that has the app's own tables", async () => {
+  it("the printed restore refuses a schema that has the app's own tables or types", async () => {
     const { url, run } = await shellFor('shared');
     const saved = states(postgres(url, { schema: 'public' }));
     await saved.put('cart/ada', 1);
     await saved.backup('dump').catch((error) => run(commandIn(error)));
-    await server.query('CREATE TABLE invoices AS SELECT 1 AS id', [], url);
-    await expect(saved.restore('dump').catch((error) => run(commandIn(error)))).rejects.toMatchObject({
-      stderr: expect.stringContaining('the schema has tables of your own'),
-    });
-    expect(await server.query('TABLE invoices', [], url)).toEqual([{ id: 1 }]);
+    for (const [kind, definition] of [
+      ['TABLE', '(id int)'],
+      ['TYPE', "AS ENUM ('paid')"],
+      ['SEQUENCE', ''],
+    ]) {
+      await server.query(`CREATE ${kind} mine ${definition}`, [], url);
+      await expect(saved.restore('dump').catch((error) => run(commandIn(error)))).rejects.toMatchObject({
+        stderr: expect.stringContaining('the schema has objects of your own'),
+      });
+      // This fails if the restore has dropped the object.
+      await server.query(`DROP ${kind} mine`, [], url);
+    }
   });
 
   it('the printed commands work for an unusual schema and path', async () => {

@@ -24,9 +24,16 @@ export function backupCommands(source: unknown, schemaName: string, path: string
   const tag = schemaName.includes('$') ? '$check$' : '$$';
   const check = (condition: string): string =>
     `-c ${word(`DO ${tag} BEGIN ASSERT ${condition}; END ${tag}`)}`;
-  // The app may have its own tables in a schema such as `public`. The restore would turn those back too.
-  const foreign = `SELECT FROM pg_tables WHERE schemaname = ${literal(schemaName)} AND tablename <> ALL ('${TABLES}')`;
-  const refusal = 'the schema has tables of your own, which this would replace. Restore the whole database';
+  // The app may have its own tables, types or extensions in a schema such as `public`. The restore would turn
+  // those back or drop them, together with the columns that use them.
+  const foreign = [
+    `SELECT FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid = to_regnamespace(${literal(quoted(schemaName))})`,
+    "classid NOT IN ('pg_proc'::regclass, 'pg_default_acl'::regclass)",
+    `objid NOT IN (SELECT oid FROM pg_class WHERE relname = ANY ('${TABLES}'))`,
+    // The sequence of an identity column is a part of its table.
+    "objid NOT IN (SELECT objid FROM pg_depend WHERE deptype = 'i')",
+  ].join(' AND ');
+  const refusal = 'the schema has objects of your own, which this would replace. Restore the whole database';
   return {
     backup: `pg_dump --format=custom --schema=${word(pattern)} --file=${partial} ${url} && mv ${partial} ${dump}`,
     // `pg_restore --clean` fails on the tables of a later migration.
