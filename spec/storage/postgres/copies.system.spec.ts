@@ -12,11 +12,12 @@ import { needs } from '../../support/needs.ts';
 import { history, Nodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { EarlierRelease, needsCommit } from '../../support/releases/earlier.ts';
+import { releasedSchema } from './released-schema.ts';
 
 const CURRENT = { entity, startNode, postgres };
 const PATIENT = { timeout: 60_000 };
 const KEYS = Array.from({ length: 20 }, (_, at) => `${at}`);
-const SCHEMA_7 = schemaScript('beamish').replace('beamish_version) = 7 THEN', 'beamish_version) = -1 THEN');
+const SCHEMA_7 = releasedSchema(7, 'beamish');
 
 describe('copies of a database', needs('PostgreSQL'), () => {
   let server: PostgresServer;

@@ -5,7 +5,6 @@ import { states } from '../../../src/index.ts';
 import { indexOf } from '../../../src/storage/abilities.ts';
 import { idOf } from '../../../src/storage/postgres/columns.ts';
 import { schemaScript } from '../../../src/storage/postgres/schema.ts';
-import { version1 } from '../../../src/storage/postgres/version-1.ts';
 import { StateCodec } from '../../../src/storage/state-codec.ts';
 import {
   log,
@@ -16,6 +15,7 @@ import {
   whereCases,
 } from '../../entity/operations/search/where-cases.ts';
 import { needs } from '../../support/needs.ts';
+import { releasedSchema } from './released-schema.ts';
 import { fill, holding, newSchema, roomKeys, storageAt, useServer, waitingForLocks } from './server.ts';
 
 describe('a search in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
@@ -37,8 +37,7 @@ describe('a search in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('finds what nodes of version 1 write before and after the migration, also with few rights', async () => {
     const schema = newSchema();
-    await query(`CREATE ROLE migrated LOGIN; CREATE SCHEMA ${schema};
-      CREATE TABLE ${schema}.beamish_version AS SELECT 1 AS version, 1 AS compatible_with; ${version1(schema)}
+    await query(`CREATE ROLE migrated LOGIN; ${releasedSchema(1, schema)}
       GRANT USAGE ON SCHEMA ${schema} TO migrated; GRANT SELECT ON ${schema}.beamish_version TO migrated`);
     await writeAsVersion1(schema, 'a', WAITING.where);
     const storage = storageAt(running.server.urlOf('postgres', 'migrated'), { schema });

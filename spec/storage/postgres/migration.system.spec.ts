@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
 import { lacksLateIndex, schemaScript, TABLES } from '../../../src/storage/postgres/schema.ts';
-import { version1 } from '../../../src/storage/postgres/version-1.ts';
 import { needs } from '../../support/needs.ts';
+import { releasedSchema } from './released-schema.ts';
 import { fill, holding, newSchema, storageAt, useServer } from './server.ts';
 
 describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'), () => {
@@ -17,8 +17,7 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
 
   async function oldSchema(): Promise<string> {
     const schema = newSchema();
-    await query(`CREATE SCHEMA ${schema};
-      CREATE TABLE ${schema}.beamish_version AS SELECT 1 AS version, 1 AS compatible_with; ${version1(schema)}
+    await query(`${releasedSchema(1, schema)}
       INSERT INTO ${schema}.states (entity, key, saved_at, shard, id, token, number, bytes)
       VALUES ('room', 'old', now(), 0, 'id', gen_random_uuid(), 0, '')`);
     return schema;

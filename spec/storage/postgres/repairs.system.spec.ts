@@ -4,11 +4,10 @@ import { Scan } from '../../../src/entity/operations/search/scan.ts';
 import { MARK } from '../../../src/storage/appended.ts';
 import { ALL } from '../../../src/storage/key-order.ts';
 import { schemaScript } from '../../../src/storage/postgres/schema.ts';
-import { version1 } from '../../../src/storage/postgres/version-1.ts';
-import { version2 } from '../../../src/storage/postgres/version-2.ts';
 import { DamagedError } from '../../../src/storage/reader.ts';
 import { needs } from '../../support/needs.ts';
 import { DAY_MS, put, withReceipts } from '../sweep-cases.ts';
+import { releasedTables } from './released-schema.ts';
 import { containing, DETAILS, failuresOf, newSchema, storageAt, useServer } from './server.ts';
 
 const APPENDS = { ...DETAILS, appends: true };
@@ -29,8 +28,7 @@ describe('a schema of postgres() that is in use', needs('PostgreSQL', 'PgBouncer
   async function ownedSchema(): Promise<string> {
     const schema = newSchema();
     await query(`CREATE ROLE ${schema} LOGIN; CREATE SCHEMA ${schema} AUTHORIZATION ${schema};
-      SET LOCAL ROLE ${schema}; CREATE TABLE ${schema}.beamish_version AS SELECT 2 AS version, 1 AS compatible_with;
-      DO $all$ BEGIN ${version1(schema)} ${version2(schema)} END $all$;
+      SET LOCAL ROLE ${schema}; ${releasedTables(2, schema)}
       INSERT INTO ${schema}.states (entity, key, saved_at, shard, id, token, number, bytes)
       VALUES ('room', 'old', now(), 0, 'id', gen_random_uuid(), 0, '')`);
     return schema;

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { schemaScript, TABLES, VERSION } from '../../../src/storage/postgres/schema.ts';
 import { needs } from '../../support/needs.ts';
+import { releasedSchema } from './released-schema.ts';
 import { holding, newSchema, storageAt, useServer, waitingForLocks } from './server.ts';
 
 const PATIENT = { timeout: 60_000 };
@@ -9,14 +10,12 @@ const PATIENT = { timeout: 60_000 };
 describe('a migration beside a vacuum', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer({ settings: { autovacuum_naptime: 1 } });
   const query = (sql: string) => running.server.query(sql);
-  const scriptUpTo = (version: number, schema: string) =>
-    schemaScript(schema).replace(`beamish_version) = ${version} THEN`, 'beamish_version) = -1 THEN');
   const versionOf = async (schema: string) =>
     (await query(`SELECT version FROM ${schema}.beamish_version`))[0]!.version;
 
   async function schemaOf(version: number): Promise<string> {
     const schema = newSchema();
-    await query(scriptUpTo(version, schema));
+    await query(releasedSchema(version, schema));
     return schema;
   }
 

@@ -13,8 +13,8 @@ import { fromText, toText } from './columns.ts';
 import { CookieMarks } from './cookie-marks.ts';
 import type { Database, OwnConnection } from './database.ts';
 import { Failure, isSlow } from './failure.ts';
+import { listOfHosts } from './functions/renew.ts';
 import type { Health } from './health.ts';
-import { listOfHosts } from './version-8.ts';
 
 /** A row as JSON. NULL columns are absent. */
 interface StoredRow extends Omit<HostRow, 'leaseMs' | 'sharesCookie'> {

@@ -4,7 +4,7 @@
  *
  * The first statement checks the version of the schema, and creates or migrates it if need be (`prepare.ts`).
  * `states.ts` turns each `open` and `save` into a request, and `batcher.ts` sends the requests of many keys
- * as one call of a function of `version-1.ts`. `database.ts` gives each statement its time limit. `hosts.ts`
+ * as one call of a function in `functions/`. `database.ts` gives each statement its time limit. `hosts.ts`
  * renews the lease of a node on a connection of its own, and `health.ts` knows whether the pool works too.
  * `terms.ts` queries the index of `version-2.ts`, `order.ts` those of `version-6.ts`, and `sweep.ts` deletes
  * what has expired.

@@ -1,8 +1,8 @@
 /** Reads the events and receipts of a key in pages, so that a time limit does not limit their size. */
 import { type Answer, Batcher, type Kind, type Request } from './batcher.ts';
 import type { Database, Query } from './database.ts';
+import { FIRST_PAGE_BYTES } from './functions/open.ts';
 import { idArray } from './statement.ts';
-import { FIRST_PAGE_BYTES } from './version-1.ts';
 
 /** Bytes are in Base64. */
 export interface Stored {

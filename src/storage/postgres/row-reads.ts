@@ -1,4 +1,4 @@
-/** Reads pages of rows (`version-5.ts`). One statement has the reads of all keys that wait. */
+/** Reads pages of rows (`functions/read.ts`). One statement has the reads of all keys that wait. */
 import type { RowRange } from '../rows.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
 import type { Database } from './database.ts';

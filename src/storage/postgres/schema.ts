@@ -1,12 +1,18 @@
-/** The versions of the schema, as SQL. `beamish schema` prints it, so this file must not load `pg`. */
+/**
+ * The SQL that creates or migrates the schema. It applies the versions that a database lacks, which change
+ * tables, indexes and data (`version-1.ts` and so on). Then it installs today's functions (`functions/`).
+ * A new schema is a migration from version 0.
+ *
+ * `prepare.ts` runs this SQL for a node. `beamish schema` prints it, so this file must not load `pg`.
+ */
 import { show, wrongOption } from '../../checks.ts';
+import { ALL_FUNCTIONS, FUNCTIONS, installFunctions } from './functions/index.ts';
 import { version1 } from './version-1.ts';
 import { lateIndexSteps, version2 } from './version-2.ts';
 import { version3 } from './version-3.ts';
 import { expiryIndex, version4 } from './version-4.ts';
 import { version5 } from './version-5.ts';
 import { keyIndex, version6 } from './version-6.ts';
-import { version7 } from './version-7.ts';
 import { version8 } from './version-8.ts';
 
 interface Migration {
@@ -24,7 +30,8 @@ const MIGRATIONS: readonly Migration[] = [
   { sql: version4, compatibleWith: 1, alters: ['receipts'] },
   { sql: version5, compatibleWith: 1, alters: ['states', 'absent'] },
   { sql: version6, compatibleWith: 1, alters: ['states'] },
-  { sql: version7, compatibleWith: 1, alters: [] },
+  // Version 7 changed only functions.
+  { sql: () => '', compatibleWith: 1, alters: [] },
   { sql: version8, compatibleWith: 1, alters: ['hosts'] },
 ];
 export const VERSION = MIGRATIONS.length;
@@ -43,15 +50,7 @@ export const TABLES = [
   'entity_tables',
   'entity_rows',
 ];
-export const FUNCTIONS = ['read_lists', 'open', 'write', 'renew', 'read_rows'];
-const TRIGGER_FUNCTIONS = [
-  'refuse_update',
-  'delete_lists',
-  'copy_terms',
-  'clear_terms',
-  'drop_tables',
-  'copy_places',
-];
+export { FUNCTIONS };
 
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */
 const LOCK_MS = 100;
@@ -150,7 +149,7 @@ BEGIN
       WHERE relnamespace = main.space AND relname = ANY ('{beamish_version,${TABLES}}')
       UNION ALL
       SELECT oid, 'FUNCTION ' || oid::regprocedure, proowner FROM pg_proc
-      WHERE pronamespace = main.space AND proname = ANY ('{${FUNCTIONS},${TRIGGER_FUNCTIONS}}')) parts
+      WHERE pronamespace = main.space AND proname = ANY ('{${ALL_FUNCTIONS}}')) parts
     WHERE owner <> main.owner AND oid <> ALL (earlier)
   LOOP
     BEGIN
@@ -188,19 +187,21 @@ BEGIN
 END;`;
 }
 
-/** Applies the versions that the schema lacks. It must run in one transaction. */
+/** Applies the versions that the schema lacks, and installs the functions. Run it in one transaction. */
 export function migrationScript(name: string): string {
   const schema = quoted(name);
   const steps = MIGRATIONS.map(
     ({ sql, compatibleWith }, before) => `
 IF (SELECT version FROM ${schema}.beamish_version) = ${before} THEN${sql(schema)}
 UPDATE ${schema}.beamish_version SET version = ${before + 1}, compatible_with = ${compatibleWith};
+applied := applied || ${before + 1};
 END IF;`,
   );
   // IF NOT EXISTS in a CREATE would ask for the right to create.
   return `DO $migration$
 DECLARE
   earlier oid[];
+  applied integer[] := '{}';
 BEGIN${migrationLocks(name)}
 SET LOCAL lock_timeout = ${LOCK_MS};
 earlier := ARRAY(
@@ -216,7 +217,7 @@ IF NOT ${hasVersion(name)} THEN
   END IF;
   CREATE TABLE ${schema}.beamish_version (version integer PRIMARY KEY, compatible_with integer NOT NULL);
   INSERT INTO ${schema}.beamish_version VALUES (0, 0);
-END IF;${steps.join('')}${keepOwner(schema)}
+END IF;${steps.join('')}${installFunctions(schema)}${keepOwner(schema)}
 END
 $migration$;
 `;

@@ -1,4 +1,4 @@
-/** Opens and writes keys with the functions of `version-1.ts`, and keeps their tokens. */
+/** Opens and writes keys with the SQL functions `open` and `write`, and keeps their tokens. */
 
 import { FencedError, messageOf } from '../../errors.ts';
 import {
@@ -22,13 +22,13 @@ import { type Answer, Batcher, type Request } from './batcher.ts';
 import { columnsOf, copyOf, entryText, idOf, type KeyColumns } from './columns.ts';
 import type { Database } from './database.ts';
 import { Failure } from './failure.ts';
+import { UNUSED_HOURS } from './functions/open.ts';
+import { MISSING_TABLE } from './functions/write.ts';
 import type { Health } from './health.ts';
 import { Lookups } from './lookups.ts';
 import { type Page, Reads, type Stored } from './reads.ts';
 import { type FoundRows, RowReads } from './row-reads.ts';
 import { binaryArray, idArray } from './statement.ts';
-import { UNUSED_HOURS } from './version-1.ts';
-import { MISSING_TABLE } from './version-7.ts';
 
 interface Token {
   readonly id: string;

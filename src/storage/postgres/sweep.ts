@@ -4,8 +4,8 @@
  */
 import type { Sweeper } from '../sweeper.ts';
 import type { Database } from './database.ts';
+import { UNUSED_HOURS } from './functions/open.ts';
 import type { States } from './states.ts';
-import { UNUSED_HOURS } from './version-1.ts';
 import { IS_IN_EXPIRY_INDEX } from './version-4.ts';
 
 const BATCH = 1_000;

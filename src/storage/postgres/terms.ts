@@ -11,11 +11,11 @@ import { type Answer, Batcher, type Request } from './batcher.ts';
 import { entryText, fromText, idOf, toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { Failure, NOT_PERMITTED, READ_ONLY } from './failure.ts';
+import { placesIn, termsIn } from './functions/write.ts';
 import { type KeyRow, orderIn, withSignatures } from './order.ts';
 import { idArray } from './statement.ts';
 import type { States } from './states.ts';
 import { PREFIX_LENGTH } from './version-2.ts';
-import { placesIn, termsIn } from './version-6.ts';
 
 /** How many rows get new terms in one statement. */
 const PAGE = 256;

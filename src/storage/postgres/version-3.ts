@@ -5,16 +5,9 @@
  * Each renewal writes `lease_ms`, the length of the host's lease; `cookies`, the marks of `cookie-marks.ts`;
  * and `problem`, why it cannot load or save. Earlier releases leave them NULL.
  */
-import { renew } from './version-1-hosts.ts';
 
 export const version3 = (schema: string): string => `
 ALTER TABLE ${schema}.beamish_version ADD IF NOT EXISTS salt uuid;
 UPDATE ${schema}.beamish_version SET salt = gen_random_uuid() WHERE salt IS NULL;
 ALTER TABLE ${schema}.hosts
-  ADD IF NOT EXISTS lease_ms integer, ADD IF NOT EXISTS cookies jsonb, ADD IF NOT EXISTS problem text;${renew(
-    schema,
-    {
-      isTooWeak: "NOT IN ('on', 'remote_apply')",
-      set: ",\n    lease_ms = (r->>'leaseMs')::integer, cookies = r->'cookies', problem = r->>'problem'",
-    },
-  )}`;
+  ADD IF NOT EXISTS lease_ms integer, ADD IF NOT EXISTS cookies jsonb, ADD IF NOT EXISTS problem text;`;

@@ -1,16 +1,23 @@
-/** The part of version 1 of the schema that makes it an arbiter (`hosts.ts`). */
+/** The function `renew`, which makes the database an arbiter (`../hosts.ts`). */
+import { STAMP } from '../version-8.ts';
+
+/** An SQL expression: all rows of the table `hosts` as JSON, the oldest first. */
+export const listOfHosts = (schema: string): string => `(
+    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'port' || jsonb_build_object(
+      CASE WHEN stamp = ${STAMP} THEN 'port' ELSE 'formerPort' END, port,
+      'ageMs', 1000 * extract(epoch FROM now() - renewed_at))) ORDER BY id)
+    FROM ${schema}.hosts h)`;
 
 /**
- * `renew` is a function, so that one statement has a lock timeout of its own, also through PgBouncer.
+ * Carries out a `Renewal` of `../../arbiter.ts`. This is a function, so that one statement has a lock timeout
+ * of its own, also through PgBouncer.
  *
  * No two renewals wait for each other in a circle: each locks its own row, skips the locked rows of others,
  * and either claims shards, in order, or frees them.
  *
  * `renewed_at` is for people and for discovery. Ownership never depends on the clock of the server.
- *
- * @param more - the SQL in which later versions differ
  */
-export const renew = (schema: string, more = { isTooWeak: "= 'off'", set: '' }): string => `
+export const renew = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.renew(r jsonb) RETURNS text LANGUAGE plpgsql
 SET search_path = ${schema}, pg_temp SET lock_timeout = '1s' AS $renew$
 DECLARE
@@ -19,7 +26,9 @@ DECLARE
   numbers smallint[];
   claimed jsonb;
 BEGIN
-  IF current_setting('synchronous_commit') ${more.isTooWeak} THEN SET LOCAL synchronous_commit = on; END IF;
+  IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
+    SET LOCAL synchronous_commit = on;
+  END IF;
   IF r->'host' IS NOT NULL THEN
     INSERT INTO hosts (run, node, creation, port, entities, number, renewed_at)
     SELECT r->>'run', h.*, 0, now()
@@ -30,7 +39,9 @@ BEGIN
       WHERE run = r->>'replaces' OR (entities = '[]' AND renewed_at < now() - interval '1 minute')
       FOR UPDATE SKIP LOCKED);
   END IF;
-  UPDATE hosts SET number = (r->>'number')::bigint, renewed_at = now()${more.set}
+  UPDATE hosts SET number = (r->>'number')::bigint, renewed_at = now(),
+    lease_ms = (r->>'leaseMs')::integer, cookies = r->'cookies', problem = r->>'problem',
+    stamp = ${STAMP}
   WHERE run = r->>'run' AND number >= (r->>'after')::bigint AND number < (r->>'number')::bigint
   RETURNING id INTO own;
   IF own IS NULL THEN RETURN NULL; END IF;
@@ -50,29 +61,7 @@ BEGIN
         WHERE (entity, shard) IN (SELECT * FROM unnest(names, numbers)) AND host = own GROUP BY entity) c;
     END IF;
   END IF;
-  RETURN jsonb_build_object('claimed', coalesce(claimed, '[]'), 'hosts', (
-    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at')
-      || jsonb_build_object('ageMs', 1000 * extract(epoch FROM now() - renewed_at)) ORDER BY id)
-    FROM hosts h));
+  RETURN jsonb_build_object('claimed', coalesce(claimed, '[]'), 'hosts', ${listOfHosts(schema)});
 END
 $renew$;
 `;
-
-export const hostTables = (schema: string): string => `
-CREATE TABLE IF NOT EXISTS ${schema}.hosts (
-  id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-  run text NOT NULL UNIQUE,
-  node text NOT NULL,
-  creation bigint NOT NULL,
-  port integer,
-  entities jsonb NOT NULL,
-  number bigint NOT NULL,
-  renewed_at timestamptz NOT NULL
-) WITH (fillfactor = 20);
-CREATE TABLE IF NOT EXISTS ${schema}.shards (
-  entity text COLLATE "C",
-  shard smallint,
-  host bigint NOT NULL REFERENCES ${schema}.hosts ON DELETE CASCADE,
-  PRIMARY KEY (entity, shard)
-);
-CREATE INDEX IF NOT EXISTS shards_host ON ${schema}.shards (host);${renew(schema)}`;

@@ -1,0 +1,62 @@
+/**
+ * The functions of today's schema. Each stands whole in this folder, and its earlier bodies are only in git.
+ * A migration (`../schema.ts`) changes the tables first, and then installs all of these functions once.
+ *
+ * To change a function, edit it here. A database gets the change with its next version, so a release that
+ * changes a function needs a new version, even if it changes no table.
+ *
+ * Nodes of earlier releases call today's functions, so keep their calls working. CREATE OR REPLACE keeps the
+ * owner and the grants of a function, but cannot change its parameters or its result. For that, drop the old
+ * function as `../version-2.ts` does, which loses its grants, and update its line in `DEFINITIONS`.
+ */
+import { open } from './open.ts';
+import { readLists, readRows } from './read.ts';
+import { renew } from './renew.ts';
+import { clearTerms, copyPlaces, copyTerms, deleteLists, dropTables, refuseUpdate } from './triggers.ts';
+import { write } from './write.ts';
+
+interface Definition {
+  readonly name: string;
+  /** The types of its parameters. A trigger function has none. */
+  readonly types?: string;
+  /** The first version that has a function with this name and these types. */
+  readonly since: number;
+  readonly sql: (schema: string) => string;
+}
+
+const WRITE_TYPES = `bytea[], uuid[], bigint[], bigint[], text[], text[], boolean[],
+  bytea[], text[], integer[], double precision[], text[], text[], text[]`;
+
+const DEFINITIONS: readonly Definition[] = [
+  { name: 'read_lists', types: 'bytea, jsonb, boolean, integer', since: 1, sql: readLists },
+  { name: 'open', types: 'bytea[], boolean[]', since: 1, sql: open },
+  { name: 'write', types: WRITE_TYPES, since: 2, sql: write },
+  { name: 'renew', types: 'jsonb', since: 1, sql: renew },
+  { name: 'read_rows', types: 'bytea, text, bytea, bytea, boolean, integer', since: 5, sql: readRows },
+  { name: 'refuse_update', since: 1, sql: refuseUpdate },
+  { name: 'delete_lists', since: 1, sql: deleteLists },
+  { name: 'drop_tables', since: 5, sql: dropTables },
+  { name: 'copy_terms', since: 2, sql: copyTerms },
+  { name: 'clear_terms', since: 2, sql: clearTerms },
+  { name: 'copy_places', since: 6, sql: copyPlaces },
+];
+
+export const ALL_FUNCTIONS = DEFINITIONS.map(({ name }) => name);
+/** The functions that nodes call. */
+export const FUNCTIONS = DEFINITIONS.filter(({ types }) => types !== undefined).map(({ name }) => name);
+
+/**
+ * Returns PL/pgSQL that installs the functions. Its variable `applied` has the versions that this migration
+ * has applied. If there are none, the functions stay as they are: they may be those of a newer release.
+ *
+ * A function that exists before its first version belongs to the application, and must not be replaced.
+ */
+export const installFunctions = (schema: string): string =>
+  DEFINITIONS.map(
+    ({ name, types = '', since, sql }) => `
+
+IF ${since} = ANY (applied) AND to_regprocedure($$${schema}.${name}(${types})$$) IS NOT NULL THEN
+  RAISE duplicate_function USING MESSAGE = 'the schema already has a function ${name}';
+END IF;
+IF ${since} <= ANY (applied) THEN${sql(schema)}END IF;`,
+  ).join('');

@@ -1,0 +1,144 @@
+/**
+ * The trigger functions, each with its triggers. They also cover what people and earlier releases do.
+ *
+ * CREATE TRIGGER blocks writes to its table. So only the migration that applies the trigger's version runs
+ * it, and that version names the table in `alters` (`../schema.ts`).
+ */
+import { PREFIX_LENGTH } from '../version-2.ts';
+import { STEM_BYTES, stemOfPlace } from '../version-6.ts';
+import { settings } from './settings.ts';
+
+/** Refuses a change by hand to the columns that are only copies. */
+export const refuseUpdate = (schema: string): string => `
+CREATE OR REPLACE FUNCTION ${schema}.refuse_update() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  RAISE 'entity, key and state are read-only copies: Beamish would not see this change'
+  USING HINT = 'Change a state with "npx beamish states put".';
+END
+$$;
+IF 1 = ANY (applied) THEN
+  CREATE TRIGGER refuse_update AFTER UPDATE ON ${schema}.states FOR EACH ROW
+  WHEN (OLD.number = NEW.number AND OLD.bytes = NEW.bytes
+    AND (OLD.entity, OLD.key, OLD.state) IS DISTINCT FROM (NEW.entity, NEW.key, NEW.state))
+  EXECUTE FUNCTION ${schema}.refuse_update();
+END IF;
+`;
+
+/**
+ * Deletes the events and receipts of a removed key, and drops its tables. It leaves a blank row until the
+ * sweep, so that the next `open` syncs, and makes the removal durable (`open.ts`).
+ */
+export const deleteLists = (schema: string): string => `
+CREATE OR REPLACE FUNCTION ${schema}.delete_lists() RETURNS trigger ${settings(schema)} AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM states WHERE id = OLD.id)
+    AND NOT EXISTS (SELECT FROM absent WHERE id = OLD.id) THEN
+    DELETE FROM events WHERE id = OLD.id;
+    DELETE FROM receipts WHERE id = OLD.id;
+    INSERT INTO absent (id, token, number, opened_at) VALUES (OLD.id, gen_random_uuid(), 0, now())
+    ON CONFLICT (id) DO NOTHING;
+    UPDATE entity_tables SET id = NULL WHERE id = OLD.id;
+  END IF;
+  RETURN NULL;
+END
+$$;
+IF 1 = ANY (applied) THEN
+  CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.states FOR EACH ROW
+  EXECUTE FUNCTION ${schema}.delete_lists();
+  CREATE TRIGGER delete_lists AFTER DELETE ON ${schema}.absent FOR EACH ROW WHEN (OLD.bytes IS NOT NULL)
+  EXECUTE FUNCTION ${schema}.delete_lists();
+END IF;
+`;
+
+/** Cleans up as `delete_lists` does, but after a TRUNCATE, which runs no trigger for rows. */
+export const dropTables = (schema: string): string => `
+CREATE OR REPLACE FUNCTION ${schema}.drop_tables() RETURNS trigger
+LANGUAGE plpgsql SET search_path = ${schema}, pg_temp AS $$
+BEGIN
+  UPDATE entity_tables t SET id = NULL WHERE id IS NOT NULL
+    AND NOT EXISTS (SELECT FROM states WHERE id = t.id)
+    AND NOT EXISTS (SELECT FROM absent WHERE id = t.id AND bytes IS NOT NULL);
+  DELETE FROM events t WHERE NOT EXISTS (SELECT FROM states WHERE id = t.id)
+    AND NOT EXISTS (SELECT FROM absent WHERE id = t.id AND bytes IS NOT NULL);
+  DELETE FROM receipts t WHERE NOT EXISTS (SELECT FROM states WHERE id = t.id)
+    AND NOT EXISTS (SELECT FROM absent WHERE id = t.id AND bytes IS NOT NULL);
+  RETURN NULL;
+END
+$$;
+IF 5 = ANY (applied) THEN
+  CREATE TRIGGER drop_tables AFTER TRUNCATE ON ${schema}.states EXECUTE FUNCTION ${schema}.drop_tables();
+  CREATE TRIGGER drop_tables AFTER TRUNCATE ON ${schema}.absent EXECUTE FUNCTION ${schema}.drop_tables();
+END IF;
+`;
+
+/** Copies the changes of `states.terms` to `index_terms`. */
+export const copyTerms = (schema: string): string => `
+CREATE OR REPLACE FUNCTION ${schema}.copy_terms() RETURNS trigger ${settings(schema)} AS $$
+BEGIN
+  IF OLD.terms IS NOT NULL THEN
+    DELETE FROM index_terms WHERE term = ANY (OLD.terms) AND term <> ALL (coalesce(NEW.terms, '{}'))
+      AND prefix = coalesce(left(OLD.key, ${PREFIX_LENGTH}), '') AND id = OLD.id;
+  END IF;
+  IF NEW.terms IS NOT NULL THEN
+    INSERT INTO index_terms (term, shard, times, prefix, id)
+    SELECT t, NEW.shard, count(*), coalesce(left(NEW.key, ${PREFIX_LENGTH}), ''), NEW.id
+    FROM unnest(NEW.terms) t
+    GROUP BY t HAVING count(*) IS DISTINCT FROM cardinality(array_positions(OLD.terms, t))
+    ON CONFLICT (term, prefix, id) DO UPDATE SET times = excluded.times;
+  END IF;
+  RETURN NULL;
+END
+$$;
+IF 2 = ANY (applied) THEN
+  CREATE TRIGGER add_terms AFTER INSERT ON ${schema}.states FOR EACH ROW WHEN (NEW.terms IS NOT NULL)
+  EXECUTE FUNCTION ${schema}.copy_terms();
+  CREATE TRIGGER change_terms AFTER UPDATE OF terms ON ${schema}.states FOR EACH ROW
+  WHEN (OLD.terms IS DISTINCT FROM NEW.terms) EXECUTE FUNCTION ${schema}.copy_terms();
+  CREATE TRIGGER delete_terms AFTER DELETE ON ${schema}.states FOR EACH ROW WHEN (OLD.terms IS NOT NULL)
+  EXECUTE FUNCTION ${schema}.copy_terms();
+END IF;
+`;
+
+/** Empties `index_terms` after a TRUNCATE. */
+export const clearTerms = (schema: string): string => `
+CREATE OR REPLACE FUNCTION ${schema}.clear_terms() RETURNS trigger
+LANGUAGE plpgsql SET search_path = ${schema}, pg_temp AS $$
+BEGIN
+  DELETE FROM index_terms;
+  RETURN NULL;
+END
+$$;
+IF 2 = ANY (applied) THEN
+  CREATE TRIGGER clear_terms AFTER TRUNCATE ON ${schema}.states EXECUTE FUNCTION ${schema}.clear_terms();
+END IF;
+`;
+
+/** Copies the changes of `states.places` to `index_places`. */
+export const copyPlaces = (schema: string): string => `
+CREATE OR REPLACE FUNCTION ${schema}.copy_places() RETURNS trigger ${settings(schema)} AS $$
+DECLARE
+  p bytea;
+BEGIN
+  IF TG_OP = 'TRUNCATE' THEN
+    DELETE FROM index_places;
+    RETURN NULL;
+  END IF;
+  FOREACH p IN ARRAY coalesce(OLD.places, '{}') LOOP
+    CONTINUE WHEN p = ANY (NEW.places);
+    DELETE FROM index_places WHERE stem = ${stemOfPlace('p')} AND id = OLD.id;
+  END LOOP;
+  INSERT INTO index_places SELECT ${stemOfPlace('n')}, NEW.id, substr(n, ${STEM_BYTES + 1})
+  FROM unnest(NEW.places) n WHERE n <> ALL (coalesce(OLD.places, '{}')) ON CONFLICT DO NOTHING;
+  RETURN NULL;
+END
+$$;
+IF 6 = ANY (applied) THEN
+  CREATE TRIGGER add_places AFTER INSERT ON ${schema}.states FOR EACH ROW WHEN (NEW.places IS NOT NULL)
+  EXECUTE FUNCTION ${schema}.copy_places();
+  CREATE TRIGGER change_places AFTER UPDATE OF places ON ${schema}.states FOR EACH ROW
+  WHEN (OLD.places IS DISTINCT FROM NEW.places) EXECUTE FUNCTION ${schema}.copy_places();
+  CREATE TRIGGER delete_places AFTER DELETE ON ${schema}.states FOR EACH ROW WHEN (OLD.places IS NOT NULL)
+  EXECUTE FUNCTION ${schema}.copy_places();
+  CREATE TRIGGER clear_places AFTER TRUNCATE ON ${schema}.states EXECUTE FUNCTION ${schema}.copy_places();
+END IF;
+`;
