@@ -28,7 +28,7 @@ export const TOPICS = [
     title: 'Tasks API',
     about: 'The durable tasks of entities, and their steps.',
     guide: 'concepts/tasks.md',
-    paths: /^entity\/state\/tasks/,
+    paths: /^entity\/tasks\//,
     first: ['Task', 'TaskContext', 'StepContext'],
   },
   {
